@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cql_mutation::{CellRef, ClusteringKey, ColumnRef, Deletion, RowBuilder, RowRef};
 use cql_schema::{Column, ColumnNumber, Table};
-use cql_types::{CqlType, PartitionKey, ValueError};
+use cql_types::{CqlType, PartitionKey, Seconds, ValueError};
 
 use crate::change::Moment;
 use crate::error::{TableError, TableFailure, full_name};
@@ -165,7 +165,7 @@ impl<'a> CellWriter<'a> {
                 deleted_at,
             } = self.moment.deletion();
             let before = Deletion {
-                timestamp: timestamp.saturating_sub(1),
+                timestamp: timestamp.previous(),
                 deleted_at,
             };
             self.row.collection_deletion(ColumnNumber(number), before);
@@ -188,7 +188,7 @@ pub struct CellReader<'a> {
     key: &'a PartitionKey,
     clustering: Option<&'a ClusteringKey>,
     row: Option<RowRef<'a>>,
-    now: i64,
+    now: Seconds,
 }
 
 impl<'a> CellReader<'a> {
@@ -197,7 +197,7 @@ impl<'a> CellReader<'a> {
         key: &'a PartitionKey,
         clustering: Option<&'a ClusteringKey>,
         row: Option<RowRef<'a>>,
-        now: i64,
+        now: Seconds,
     ) -> Self {
         Self {
             table,

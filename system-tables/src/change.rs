@@ -4,7 +4,7 @@ use std::fmt;
 use std::marker::PhantomData;
 
 use cql_mutation::{CellRef, Deletion, Liveness, Mutation};
-use cql_types::{TableId, WriteTime};
+use cql_types::{Seconds, TableId, WriteTime};
 
 use crate::catalog;
 use crate::error::TableError;
@@ -42,24 +42,24 @@ impl From<WriteTime> for Stamp {
 /// A stamp as the cells of one table need it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Moment {
-    timestamp: i64,
-    second: i64,
+    timestamp: WriteTime,
+    second: Seconds,
     ttl_s: u32,
 }
 
 impl Moment {
     pub(crate) fn new(table: &cql_schema::Table, stamp: Stamp) -> Self {
-        let timestamp = stamp.at.0;
+        let timestamp = stamp.at;
         let ttl_s = stamp.ttl_s.unwrap_or(table.options.default_time_to_live);
         Self {
             timestamp,
-            second: timestamp.div_euclid(1_000_000),
+            second: timestamp.seconds(),
             ttl_s,
         }
     }
 
-    fn expires_at(self) -> i64 {
-        self.second.saturating_add(i64::from(self.ttl_s))
+    fn expires_at(self) -> Seconds {
+        self.second.after(self.ttl_s)
     }
 
     pub(crate) fn cell(self, value: &[u8]) -> CellRef<'_> {

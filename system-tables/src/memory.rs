@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use cql_mutation::{Mutation, PartitionUpdate, Slices};
-use cql_types::{PartitionKey, TableId, Token};
+use cql_types::{PartitionKey, Seconds, TableId, Token};
 
 use crate::change::Change;
 use crate::error::{StoreFailure, TableError};
@@ -17,7 +17,7 @@ use crate::read::{Partitions, TableReader};
 #[derive(Clone, Debug, Default)]
 pub struct MemoryTables {
     partitions: BTreeMap<(TableId, Token, PartitionKey), PartitionUpdate>,
-    now: i64,
+    now: Seconds,
 }
 
 impl MemoryTables {
@@ -28,7 +28,7 @@ impl MemoryTables {
     }
 
     /// Reads as of this second from now on.
-    pub fn set_now(&mut self, now: i64) {
+    pub fn set_now(&mut self, now: Seconds) {
         self.now = now;
     }
 
@@ -59,7 +59,7 @@ impl MemoryTables {
 }
 
 impl TableReader for MemoryTables {
-    fn now(&self) -> i64 {
+    fn now(&self) -> Seconds {
         self.now
     }
 

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::ops::RangeBounds;
 
 use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowBuf, Slice, Slices};
-use cql_types::PartitionKey;
+use cql_types::{PartitionKey, Seconds};
 
 use crate::cells::{CellReader, RowCells, StaticCells};
 use crate::error::{StoreFailure, TableError, TableFailure, full_name};
@@ -26,7 +26,7 @@ use crate::table::Table;
 /// * The static row comes with every read of a partition.
 pub trait TableReader {
     /// The second since the epoch as of which expiring values are read; the same for the life of the reader.
-    fn now(&self) -> i64;
+    fn now(&self) -> Seconds;
 
     /// One partition; none if nothing of it is stored.
     ///
@@ -276,7 +276,7 @@ struct Opened<'r> {
     update: Option<Cow<'r, PartitionUpdate>>,
     slice: Slice,
     next: usize,
-    now: i64,
+    now: Seconds,
 }
 
 impl Opened<'_> {

@@ -7,13 +7,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use cql_types::{
-    CqlDuration, CqlType, ListIter, MapIter, TupleIter, Uuid, ValueError, VectorIter, compare,
-    push_count, push_element, push_vector_element, validate,
+    CqlDuration, CqlType, ListIter, MapIter, TupleIter, Uuid, ValueError, VectorIter, WriteTime,
+    compare, push_count, push_element, push_vector_element, validate,
 };
 
 /// Milliseconds since the epoch.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Timestamp(pub i64);
+
+impl From<WriteTime> for Timestamp {
+    fn from(time: WriteTime) -> Self {
+        Self(time.millis())
+    }
+}
 
 /// A day; 2^31 is 1970-01-01.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use cql_mutation::{PartitionUpdate, Slices};
-use cql_types::{CqlDuration, PartitionKey, Partitioner, Token, Uuid, WriteTime, table_id_for};
+use cql_types::{
+    CqlDuration, PartitionKey, Partitioner, Seconds, Token, Uuid, WriteTime, table_id_for,
+};
 use system_tables::error::StoreFailure;
 use system_tables::memory::MemoryTables;
 use system_tables::read::Partitions;
@@ -352,9 +354,9 @@ fn values_expire_with_their_table_or_their_stamp() {
         .apply(large_rows::insert(&place, &row, at(5_000_000)))
         .unwrap();
     let days_30 = 30 * 86_400;
-    store.set_now(5 + days_30 - 1);
+    store.set_now(Seconds(5 + days_30 - 1));
     assert_eq!(large_rows::read(&store, &place).unwrap(), [row]);
-    store.set_now(5 + days_30);
+    store.set_now(Seconds(5 + days_30));
     assert_eq!(large_rows::read(&store, &place).unwrap(), []);
 
     let name = scylla_local::Key {
@@ -363,7 +365,7 @@ fn values_expire_with_their_table_or_their_stamp() {
     let row = scylla_local::Row {
         value: "1".to_owned(),
     };
-    store.set_now(0);
+    store.set_now(Seconds(0));
     store
         .apply(scylla_local::insert(
             &name,
@@ -372,7 +374,7 @@ fn values_expire_with_their_table_or_their_stamp() {
         ))
         .unwrap();
     assert_eq!(scylla_local::read(&store, &name).unwrap(), Some(row));
-    store.set_now(10);
+    store.set_now(Seconds(10));
     assert_eq!(scylla_local::read(&store, &name).unwrap(), None);
 }
 
@@ -508,7 +510,7 @@ fn errors_name_table_key_and_column() {
     assert_eq!(&*table.name, "truncated");
     let mut builder = cql_mutation::RowBuilder::new();
     let column = tablets::TABLE.schema().column("stage").unwrap().number;
-    builder.set(column, 1, b"warp");
+    builder.set(column, WriteTime(1), b"warp");
     let row = builder.finish();
     let partition = PartitionKey::from_components(&[uuid(9).as_bytes()]).unwrap();
     let mut clustering = Vec::new();
@@ -592,8 +594,8 @@ fn changes_of_one_partition_become_one_mutation() {
 fn a_failing_store_is_named() {
     struct Broken;
     impl TableReader for Broken {
-        fn now(&self) -> i64 {
-            0
+        fn now(&self) -> Seconds {
+            Seconds(0)
         }
         fn partition(
             &self,

@@ -216,7 +216,7 @@ impl Actor {
 
     /// What time it is for the node, in seconds.
     pub(crate) fn now(&self) -> i64 {
-        self.node.env.clock.expiry_seconds()
+        self.node.env.clock.expiry_seconds().0
     }
 
     /// Asks for what must be answered.

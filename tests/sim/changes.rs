@@ -182,7 +182,7 @@ fn cut_at_every_step(kind: Kind, seed: u64) {
             };
             let now = node.shared.env.clock.expiry_seconds();
             machine.crash(Some(node), how, power).await;
-            world.borrow_mut().node_down(now);
+            world.borrow_mut().node_down(now.0);
         }
         assert!(whole > 0, "{STEPS} steps were not enough for {kind:?}");
         let told = world.borrow().told;
@@ -294,7 +294,7 @@ fn make_in_trouble(kind: Kind, seed: u64, troubles: &[Trouble]) {
             drop(actor);
             let now = node.shared.env.clock.expiry_seconds();
             machine.crash(Some(node), Crash::Process, seed).await;
-            world.borrow_mut().node_down(now);
+            world.borrow_mut().node_down(now.0);
         }
         assert!(without > 0, "{kind:?} was always made");
     });

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use cql_protocol::ErrorCode;
-use cql_types::PartitionKey;
+use cql_types::{PartitionKey, ShardId};
 use node_api::{OperatorError, TabletMove};
 use node_env::Rng;
 
@@ -42,12 +42,12 @@ impl Actor {
         let definition = state.schema.table(KEYSPACE, table)?;
         let token = definition.token(&key);
         let from = state.owner(definition.id, token)?;
-        (from != to).then(|| TabletMove {
+        (from != ShardId(to)).then(|| TabletMove {
             keyspace: KEYSPACE.to_owned(),
             table: table.to_owned(),
             token,
             from: (local.host_id, from),
-            to: (local.host_id, to),
+            to: (local.host_id, ShardId(to)),
         })
     }
 }

@@ -416,7 +416,7 @@ impl Story {
                 self.crash(Some(node)).await;
             }
         }
-        self.world.borrow_mut().node_down(clock.expiry_seconds());
+        self.world.borrow_mut().node_down(clock.expiry_seconds().0);
         self.note_logs();
         Ok(())
     }
@@ -449,7 +449,7 @@ fn watch_clock(
             clock.follow_wall();
             let jump = world.borrow().clock_jump;
             let right = (wall.wall_micros() - jump).div_euclid(1_000_000);
-            let seconds = clock.expiry_seconds() - right;
+            let seconds = clock.expiry_seconds().0 - right;
             if seconds.abs() > CLOCK_ERROR_S {
                 let why =
                     format!("the node's time is wrong by {seconds} s after a jump of {jump} µs");

@@ -18,7 +18,7 @@ use std::time::Duration;
 use backend::Factory;
 use backend_memory::{MemoryDisk, MemoryFactory};
 use cql_protocol::Version;
-use cql_types::Token;
+use cql_types::{ShardId, Token};
 use messina::boot::{BootError, Control, Identity, NodeOptions, NodeShared, Shard, Wire, boot};
 use node_api::{OperatorError, TabletMove};
 use node_config::{Config, Host, Seed, Seeds};
@@ -299,8 +299,8 @@ impl Node {
             keyspace: "k".to_owned(),
             table: "t".to_owned(),
             token,
-            from: (host, from),
-            to: (host, to),
+            from: (host, ShardId(from)),
+            to: (host, ShardId(to)),
         };
         messina::move_tablet(&self.shared, &wanted).await
     }

@@ -15,7 +15,7 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use cql_types::{CqlType, canonical, compare, length_u32};
+use cql_types::{CqlType, Seconds, canonical, compare, length_u32};
 
 use crate::row::{CellRef, ComplexRef};
 
@@ -78,7 +78,7 @@ fn has_scale(ty: &CqlType) -> bool {
 pub fn assemble_collection(
     ty: &CqlType,
     column: &ComplexRef<'_>,
-    now: i64,
+    now: Seconds,
     out: &mut Vec<u8>,
 ) -> bool {
     let mut live: Vec<(&[u8], &[u8])> = column
@@ -130,7 +130,7 @@ pub fn assemble_collection(
 pub fn assemble_facts<const N: usize>(
     ty: &CqlType,
     column: &ComplexRef<'_>,
-    now: i64,
+    now: Seconds,
     fact: impl Fn(&CellRef<'_>) -> Option<[u8; N]>,
     out: &mut Vec<u8>,
 ) -> bool {

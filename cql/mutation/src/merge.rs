@@ -12,6 +12,7 @@
 use std::cmp::Ordering;
 
 use cql_schema::ColumnNumber;
+use cql_types::WriteTime;
 
 use crate::row::{ComplexRef, Deletion, Header, RawColumn, RowBuf, RowRef, RowWriter};
 
@@ -139,7 +140,7 @@ pub(crate) fn shadow_whole(row: RowRef<'_>, deletion: Deletion) -> Shadowed {
         _ => return Shadowed::Gone,
     }
     let mut out = Vec::with_capacity(row.as_bytes().len());
-    let younger = |timestamp: i64| !deletion.shadows(timestamp);
+    let younger = |timestamp: WriteTime| !deletion.shadows(timestamp);
     let header = Header {
         liveness: row.liveness().filter(|marker| younger(marker.timestamp)),
         deletion: row.deletion().filter(|inner| younger(inner.timestamp)),
@@ -163,14 +164,14 @@ pub(crate) fn shadow_whole(row: RowRef<'_>, deletion: Deletion) -> Shadowed {
 
 /// The time up to which everything is gone.
 #[derive(Clone, Copy)]
-struct Bound(Option<i64>);
+struct Bound(Option<WriteTime>);
 
 impl Bound {
     fn of(deletion: Option<Deletion>) -> Self {
         Self(deletion.map(|deletion| deletion.timestamp))
     }
 
-    fn younger(self, timestamp: i64) -> bool {
+    fn younger(self, timestamp: WriteTime) -> bool {
         self.0.is_none_or(|bound| timestamp > bound)
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 
 use cql_schema::ColumnNumber;
+use cql_types::{Seconds, WriteTime};
 
 use crate::row::{CellRef, CellValue, ColumnRef, Deletion, Liveness, RowBuf, RowBuilder, RowRef};
 
@@ -15,7 +16,7 @@ pub struct Row {
     /// The row deletion.
     pub deletion: Option<Deletion>,
     /// The clustering as written and its write time.
-    pub written_clustering: Option<(i64, Vec<u8>)>,
+    pub written_clustering: Option<(WriteTime, Vec<u8>)>,
     /// The columns by number.
     pub columns: BTreeMap<u16, Column>,
 }
@@ -38,11 +39,11 @@ pub enum Column {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Cell {
     /// Write time in microseconds.
-    pub timestamp: i64,
+    pub timestamp: WriteTime,
     /// Time to live in seconds; 0 for none.
     pub ttl: u32,
     /// The second of expiry; 0 if `ttl` is 0.
-    pub expires_at: i64,
+    pub expires_at: Seconds,
     /// Bytes, or the way in which they are gone.
     pub value: Value,
 }
@@ -55,7 +56,7 @@ pub enum Value {
     /// Expired, its bytes dropped.
     Expired,
     /// Deleted in this second.
-    Tombstone(i64),
+    Tombstone(Seconds),
 }
 
 impl Cell {
@@ -222,7 +223,7 @@ impl fmt::Display for Cell {
     }
 }
 
-fn write_expiry(f: &mut fmt::Formatter<'_>, ttl: u32, expires_at: i64) -> fmt::Result {
+fn write_expiry(f: &mut fmt::Formatter<'_>, ttl: u32, expires_at: Seconds) -> fmt::Result {
     match ttl {
         0 => Ok(()),
         _ => write!(f, "+{ttl}s/{expires_at}"),

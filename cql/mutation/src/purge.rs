@@ -5,6 +5,8 @@
 //! Expiry is judged by the policy's `now`, so this is the one place beside reading that knows a
 //! time; it runs at flush and compaction, whose result is never replayed.
 
+use cql_types::{Seconds, WriteTime};
+
 use crate::row::{
     CellRef, CellValue, ColumnRef, ComplexRef, Deletion, Header, Liveness, RowBuf, RowRef,
     RowWriter,
@@ -14,25 +16,25 @@ use crate::row::{
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PurgePolicy {
     /// Tombstones made before this second are known everywhere: `now` minus gc grace.
-    pub gc_before: i64,
+    pub gc_before: Seconds,
     /// Tombstones with a write time (µs) below this shadow nothing that can still arrive.
-    pub floor: i64,
+    pub floor: WriteTime,
     /// The second at which expiry is judged. At most the `now` of the oldest read that is still
     /// running, since a cell that loses its bytes is gone for every read.
-    pub now: i64,
+    pub now: Seconds,
 }
 
 impl PurgePolicy {
     /// Nothing may go.
     pub const NOTHING: Self = Self {
-        gc_before: i64::MIN,
-        floor: i64::MIN,
-        now: i64::MIN,
+        gc_before: Seconds::MIN,
+        floor: WriteTime::MIN,
+        now: Seconds::MIN,
     };
 
     /// Whether a tombstone may be forgotten.
     #[must_use]
-    pub const fn may_forget(&self, timestamp: i64, deleted_at: i64) -> bool {
+    pub fn may_forget(&self, timestamp: WriteTime, deleted_at: Seconds) -> bool {
         deleted_at < self.gc_before && timestamp < self.floor
     }
 
@@ -40,13 +42,13 @@ impl PurgePolicy {
     ///
     /// For ranges and partitions a scan must have shown that nothing older is left.
     #[must_use]
-    pub const fn may_forget_deletion(&self, deletion: &Deletion) -> bool {
+    pub fn may_forget_deletion(&self, deletion: &Deletion) -> bool {
         self.may_forget(deletion.timestamp, deletion.deleted_at)
     }
 
     /// The write time of the newest tombstone or expired cell that [`purge`](crate::purge) drops from the row.
     #[must_use]
-    pub fn newest_purged(&self, row: RowRef<'_>) -> Option<i64> {
+    pub fn newest_purged(&self, row: RowRef<'_>) -> Option<WriteTime> {
         let marker = row.liveness().filter(|one| self.marker(*one).is_none());
         let cell = |cell: CellRef<'_>| self.cell(cell).is_none().then_some(cell.timestamp);
         let deletion = |one: Option<Deletion>| {
@@ -65,7 +67,7 @@ impl PurgePolicy {
     }
 
     pub(crate) fn marker(&self, marker: Liveness) -> Option<Liveness> {
-        let written_at = marker.expires_at.saturating_sub(i64::from(marker.ttl));
+        let written_at = marker.expires_at.before(marker.ttl);
         let gone = !marker.is_live(self.now) && self.may_forget(marker.timestamp, written_at);
         (!gone).then_some(marker)
     }
@@ -75,7 +77,7 @@ impl PurgePolicy {
             CellValue::Tombstone { deleted_at } => self.may_forget(cell.timestamp, deleted_at),
             CellValue::Live(_) | CellValue::Expired if cell.is_live(self.now) => false,
             CellValue::Live(_) | CellValue::Expired => {
-                let written_at = cell.expires_at.saturating_sub(i64::from(cell.ttl));
+                let written_at = cell.expires_at.before(cell.ttl);
                 self.may_forget(cell.timestamp, written_at)
             }
         };

@@ -9,6 +9,7 @@
 //! ones; decoding checks the order and takes the rest on trust.
 
 use bytes::Bytes;
+use cql_types::WriteTime;
 
 use crate::clustering::ClusteringKey;
 use crate::codec::{DecodeError, OrTruncated as _, Reader, bytes_len, put_bytes, put_varint};
@@ -49,7 +50,7 @@ pub struct LongCell {
 impl LongCell {
     /// Its write time.
     #[must_use]
-    pub fn timestamp(&self) -> Option<i64> {
+    pub fn timestamp(&self) -> Option<WriteTime> {
         RowRef::trusted(&self.cell).min_timestamp()
     }
 
@@ -104,17 +105,20 @@ impl PartitionUpdate {
 
     /// The smallest write time in it; `None` if it is empty. What a log segment's replay floor needs.
     #[must_use]
-    pub fn min_timestamp(&self) -> Option<i64> {
+    pub fn min_timestamp(&self) -> Option<WriteTime> {
         self.timestamps(|row| row.as_ref().min_timestamp()).min()
     }
 
     /// The largest write time in it; `None` if it is empty.
     #[must_use]
-    pub fn max_timestamp(&self) -> Option<i64> {
+    pub fn max_timestamp(&self) -> Option<WriteTime> {
         self.timestamps(|row| row.as_ref().max_timestamp()).max()
     }
 
-    fn timestamps(&self, of_row: fn(&RowBuf) -> Option<i64>) -> impl Iterator<Item = i64> {
+    fn timestamps(
+        &self,
+        of_row: fn(&RowBuf) -> Option<WriteTime>,
+    ) -> impl Iterator<Item = WriteTime> {
         let rows = self
             .static_row
             .iter()

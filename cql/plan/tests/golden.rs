@@ -22,15 +22,17 @@ use std::ops::Bound as Limit;
 use cql_mutation::{Filter, Mutation, Order, Partitions, ReadCommand, Row, RowRef, Slice, Statics};
 use cql_plan::{BindContext, Paging, Prepared, PreparedKind, Writes, check_count};
 use cql_schema::Table;
-use cql_types::{Bound, PartitionKey, decode_clustering, parse_scalar, to_literal};
+use cql_types::{
+    Bound, PartitionKey, Seconds, WriteTime, decode_clustering, parse_scalar, to_literal,
+};
 use goldenscript::{Command, Context, Runner};
 
 use support::{Outcome, Session};
 
 const CTX: BindContext = BindContext {
-    timestamp: 1000,
+    timestamp: WriteTime(1000),
     node_time: 1000,
-    now: 100,
+    now: Seconds(100),
     unique: 7,
     statement: 0,
 };

@@ -9,7 +9,7 @@ mod support;
 use cql_mutation::ColumnRef;
 use cql_plan::{BindContext, PreparedKind, Writes};
 use cql_schema::ColumnNumber;
-use cql_types::{Bound, CqlType, to_literal};
+use cql_types::{Bound, CqlType, Seconds, WriteTime, to_literal};
 use proptest::prelude::*;
 
 use draw::Draw;
@@ -45,9 +45,9 @@ fn written(ty: &CqlType, literal: &str) -> Option<Result<Vec<u8>, String>> {
         panic!("{insert} is no write");
     };
     let ctx = BindContext {
-        timestamp: 1,
+        timestamp: WriteTime(1),
         node_time: 1,
-        now: 1,
+        now: Seconds(1),
         unique: 1,
         statement: 0,
     };
@@ -58,7 +58,7 @@ fn written(ty: &CqlType, literal: &str) -> Option<Result<Vec<u8>, String>> {
     }
     let (_, row) = writes.mutations[0].update.rows.first().unwrap();
     match row.as_ref().cell(ColumnNumber(0)) {
-        Some(ColumnRef::Simple(cell)) => Some(Ok(cell.live_value(1).unwrap().to_vec())),
+        Some(ColumnRef::Simple(cell)) => Some(Ok(cell.live_value(Seconds(1)).unwrap().to_vec())),
         Some(ColumnRef::Complex(_)) | None => panic!("{insert} writes no value"),
     }
 }

@@ -7,7 +7,9 @@ mod support;
 use std::cmp::Ordering;
 
 use cql_plan::{BindContext, Paging, PreparedKind};
-use cql_types::{Bound, CqlType, compare, encode_clustering, parse_scalar, to_literal};
+use cql_types::{
+    Bound, CqlType, Seconds, WriteTime, compare, encode_clustering, parse_scalar, to_literal,
+};
 use proptest::prelude::*;
 
 use support::Session;
@@ -265,9 +267,9 @@ fn check(case: &Case) -> Result<(), TestCaseError> {
         panic!("a SELECT reads");
     };
     let ctx = BindContext {
-        timestamp: 1,
+        timestamp: WriteTime(1),
         node_time: 1,
-        now: 1,
+        now: Seconds(1),
         unique: 1,
         statement: 0,
     };

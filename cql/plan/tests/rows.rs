@@ -18,7 +18,7 @@ use cql_mutation::{
 };
 use cql_plan::{BindContext, Paging, PreparedKind, ResultColumn, RowSink, Totals, Writes};
 use cql_schema::Table;
-use cql_types::{Bound, PartitionKey, Partitioner, TableId, Token, to_literal};
+use cql_types::{Bound, PartitionKey, Partitioner, Seconds, TableId, Token, WriteTime, to_literal};
 use goldenscript::{Command, Context, Runner};
 
 use support::{Outcome, Session};
@@ -187,9 +187,9 @@ impl Runner for Written {
         }
         self.time += 1;
         let ctx = BindContext {
-            timestamp: self.time,
+            timestamp: WriteTime(self.time),
             node_time: self.time,
-            now: 100,
+            now: Seconds(100),
             unique: u64::try_from(self.time)?,
             statement: 0,
         };
@@ -219,9 +219,9 @@ fn expired_elements_have_no_index() {
     let mut store = Store::new();
     let mut at = |now: i64, text: &str| {
         let ctx = BindContext {
-            timestamp: now * 1_000_000,
+            timestamp: WriteTime(now * 1_000_000),
             node_time: now * 1_000_000,
-            now,
+            now: Seconds(now),
             unique: 1,
             statement: 0,
         };
@@ -251,9 +251,9 @@ fn long_numbers_are_stored_and_not_calculated_with() {
     let mut session = Session::new();
     let mut store = Store::new();
     let ctx = BindContext {
-        timestamp: 1,
+        timestamp: WriteTime(1),
         node_time: 1,
-        now: 1,
+        now: Seconds(1),
         unique: 1,
         statement: 0,
     };

@@ -3,7 +3,7 @@
 //! Types and option values are text: they mean something only together with the schema they are
 //! applied to, and a change may be applied again to a newer one.
 
-use cql_types::ComponentOrder;
+use cql_types::{ComponentOrder, WriteTime};
 
 /// A schema change.
 #[derive(Debug, Clone, PartialEq)]
@@ -133,7 +133,7 @@ pub enum AlterTableAction {
         /// Skip those that are missing.
         if_exists: bool,
         /// USING TIMESTAMP, µs.
-        timestamp: Option<i64>,
+        timestamp: Option<WriteTime>,
     },
     /// RENAME.
     Rename {

@@ -4,7 +4,9 @@ use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
-use cql_types::{ComponentOrder, CqlType, PartitionKey, Partitioner, TableId, Token, Uuid};
+use cql_types::{
+    ComponentOrder, CqlType, PartitionKey, Partitioner, TableId, Token, Uuid, WriteTime,
+};
 
 use crate::options::TableOptions;
 
@@ -35,7 +37,7 @@ pub struct Table {
     next_column: u16,
     clustering_types: Vec<(CqlType, ComponentOrder)>,
     partition_types: Vec<CqlType>,
-    void: Vec<(ColumnNumber, i64)>,
+    void: Vec<(ColumnNumber, WriteTime)>,
     /// Indices into `columns`, sorted by name.
     by_name: Vec<u16>,
     /// Index into `columns` by column number; `ABSENT` for dropped ones.
@@ -60,7 +62,7 @@ pub struct Column {
     /// Order of a clustering column; ascending for all others.
     pub order: ComponentOrder,
     /// When the column was dropped before it was added again, µs since the epoch: values written up to then are void.
-    pub void_until: Option<i64>,
+    pub void_until: Option<WriteTime>,
 }
 
 /// Role of a column.
@@ -132,7 +134,7 @@ pub struct DroppedColumn {
     /// The number under which its values are stored.
     pub number: ColumnNumber,
     /// When it was dropped, µs since the epoch.
-    pub dropped_at: i64,
+    pub dropped_at: WriteTime,
 }
 
 /// The parts of a [`Table`], as read back from stored rows or as written by hand.
@@ -411,7 +413,7 @@ impl Table {
 
     /// Columns that were dropped and added again, with the write time (µs) up to which their values are void; mostly none.
     #[must_use]
-    pub fn void(&self) -> &[(ColumnNumber, i64)] {
+    pub fn void(&self) -> &[(ColumnNumber, WriteTime)] {
         &self.void
     }
 

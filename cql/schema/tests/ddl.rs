@@ -15,7 +15,7 @@ use cql_schema::{
     Change, DataCenter, Internals, Keyspace, KeyspaceKind, Proposer, Replication, Schema, apply,
     describe_keyspace, describe_keyspace_only, describe_table,
 };
-use cql_types::{TableId, Uuid};
+use cql_types::{TableId, Uuid, WriteTime};
 use goldenscript::{Block, Context, Runner};
 
 use support::Command;
@@ -71,8 +71,8 @@ impl Proposer for Ids {
         self.next += 1;
         Uuid::from_u128(self.next)
     }
-    fn write_time(&self) -> i64 {
-        1_000_000
+    fn write_time(&self) -> WriteTime {
+        WriteTime(1_000_000)
     }
     fn data_centers(&self) -> Vec<DataCenter> {
         self.data_centers.clone()

@@ -10,7 +10,7 @@ use cql_schema::{
     Keyspace, KeyspaceKind, Proposer, RawUserType, Replication, Schema, Table, apply,
     resolve_user_types,
 };
-use cql_types::{TableId, Uuid};
+use cql_types::{TableId, Uuid, WriteTime};
 use proptest::prelude::*;
 
 struct Ids(u128);
@@ -23,8 +23,8 @@ impl Proposer for Ids {
         self.0 += 1;
         Uuid::from_u128(self.0)
     }
-    fn write_time(&self) -> i64 {
-        i64::try_from(self.0).unwrap()
+    fn write_time(&self) -> WriteTime {
+        WriteTime(i64::try_from(self.0).unwrap())
     }
     fn data_centers(&self) -> Vec<DataCenter> {
         Vec::new()

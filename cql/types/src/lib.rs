@@ -32,6 +32,7 @@ mod identifier;
 mod key;
 mod length;
 mod literal;
+mod location;
 mod normalize;
 mod partition_key;
 mod partitioner;
@@ -67,6 +68,7 @@ pub use key::{
 };
 pub use length::{length_u32, length_usize};
 pub use literal::{parse_scalar, to_literal};
+pub use location::{ShardId, Space};
 pub use normalize::normalize;
 pub use partition_key::{Components, KeyError, MAX_KEY_BYTES, PartitionKey};
 pub use partitioner::Partitioner;

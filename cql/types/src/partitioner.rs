@@ -4,6 +4,7 @@
 //! the bytes of the tail (length modulo 16) are sign-extended before they are mixed in.
 //! It costs about one multiplication per four bytes and allocates nothing.
 
+use crate::location::ShardId;
 use crate::token::Token;
 
 /// The rule by which the keys of a table become tokens; the same for all versions of a table.
@@ -55,7 +56,7 @@ impl Partitioner {
 
     /// The last token of [`Partitioner::FixedShard`] that names a shard. Those above 32,767 cannot be named.
     #[must_use]
-    pub fn last_token_of(shard: u32) -> Token {
+    pub fn last_token_of(ShardId(shard): ShardId) -> Token {
         // Behind the last shard that a key can name there are no tokens.
         let shard = i16::try_from(shard).unwrap_or(i16::MAX);
         Token((i64::from(shard) << HASH_BITS) | HASH_MASK)
@@ -205,9 +206,9 @@ mod tests {
             prop_assert_eq!(token.0 >> 48, i64::from(shard));
             let hash = murmur3_h1(key.as_bytes());
             prop_assert_eq!(token.0 & 0xffff_ffff_ffff, hash & 0xffff_ffff_ffff);
-            let shard = u32::from(shard.cast_unsigned());
+            let shard = ShardId(shard.cast_unsigned().into());
             prop_assert!(token <= Partitioner::last_token_of(shard));
-            prop_assert!(shard == 0 || token > Partitioner::last_token_of(shard - 1));
+            prop_assert!(shard == ShardId(0) || token > Partitioner::last_token_of(ShardId(shard.0 - 1)));
         }
 
         #[test]

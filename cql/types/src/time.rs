@@ -25,6 +25,18 @@ impl WriteTime {
     pub const fn seconds(self) -> Seconds {
         Seconds(self.0.div_euclid(1_000_000))
     }
+
+    /// The millisecond this moment lies in, as a `timestamp` column has it.
+    #[must_use]
+    pub const fn millis(self) -> i64 {
+        self.0.div_euclid(1_000)
+    }
+
+    /// One microsecond earlier, stopping at [`WriteTime::MIN`]: a deletion at that time spares what is written at this one.
+    #[must_use]
+    pub const fn previous(self) -> Self {
+        Self(self.0.saturating_sub(1))
+    }
 }
 
 impl Seconds {
@@ -38,17 +50,23 @@ impl Seconds {
     pub const fn after(self, ttl: u32) -> Self {
         Self(self.0.saturating_add(ttl as i64))
     }
+
+    /// So many seconds earlier, stopping at [`Seconds::MIN`].
+    #[must_use]
+    pub const fn before(self, seconds: u32) -> Self {
+        Self(self.0.saturating_sub(seconds as i64))
+    }
 }
 
 impl fmt::Display for WriteTime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}µs", self.0)
+        self.0.fmt(f)
     }
 }
 
 impl fmt::Display for Seconds {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}s", self.0)
+        self.0.fmt(f)
     }
 }
 
@@ -60,6 +78,8 @@ mod tests {
     fn seconds_round_towards_the_past() {
         assert_eq!(WriteTime(1_999_999).seconds(), Seconds(1));
         assert_eq!(WriteTime(-1).seconds(), Seconds(-1));
+        assert_eq!(WriteTime(-1).millis(), -1);
         assert_eq!(Seconds::MAX.after(1), Seconds::MAX);
+        assert_eq!(Seconds::MIN.before(1), Seconds::MIN);
     }
 }

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
-use cql_types::{HostId, Token};
+use cql_types::{HostId, ShardId, Token};
 use futures_util::future::BoxFuture;
 use serde::Serialize;
 
@@ -123,9 +123,9 @@ pub struct TabletMove {
     /// A token that it owns.
     pub token: Token,
     /// Node and shard that have it.
-    pub from: (HostId, u32),
+    pub from: (HostId, ShardId),
     /// Node and shard that get it.
-    pub to: (HostId, u32),
+    pub to: (HostId, ShardId),
 }
 
 /// As the history of agreed changes has it.

@@ -21,7 +21,7 @@ use cql_mutation::{
     purge, shadow,
 };
 use cql_schema::Table;
-use cql_types::{PartitionKey, TableId, Token};
+use cql_types::{PartitionKey, Seconds, TableId, Token, WriteTime};
 use rpds::RedBlackTreeMapSync;
 use system_tables::TableReader;
 use system_tables::error::StoreFailure;
@@ -30,8 +30,8 @@ use system_tables::read::Partitions as StoredPartitions;
 /// Typed access for the accessors of the system tables.
 impl TableReader for LocalImage {
     /// Nothing in these tables is judged by the time of day: what has expired is removed by its writer.
-    fn now(&self) -> i64 {
-        0
+    fn now(&self) -> Seconds {
+        Seconds(0)
     }
 
     fn partition(
@@ -355,9 +355,9 @@ fn remains(row: RowBuf, deletion: Deletion) -> Option<RowBuf> {
 /// A row without its tombstones.
 fn live(row: RowBuf) -> Option<RowBuf> {
     let everything = PurgePolicy {
-        gc_before: i64::MAX,
-        floor: i64::MAX,
-        now: 0,
+        gc_before: Seconds::MAX,
+        floor: WriteTime::MAX,
+        now: Seconds(0),
     };
     match purge(row.as_ref(), &everything) {
         Purged::Unchanged => Some(row),

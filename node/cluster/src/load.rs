@@ -11,7 +11,10 @@ use cql_schema::{
     Column, ColumnKind, ColumnNumber, DroppedColumn, Keyspace, KeyspaceKind, RawUserType,
     Replication, Schema, Table, TableOptions, TableParts, Tablets, resolve_user_types,
 };
-use cql_types::{ComponentOrder, HostId, Partitioner, TableId, Token, UdtType, Uuid, parse_type};
+use cql_types::{
+    ComponentOrder, HostId, Partitioner, ShardId, Space, TableId, Token, UdtType, Uuid, WriteTime,
+    parse_type,
+};
 use system_tables::types::{
     ClusteringOrder, ColumnRole, SpaceState, TabletReplica as TabletReplicaRow,
 };
@@ -327,7 +330,7 @@ fn load_columns(
             ColumnKind::Static | ColumnKind::Regular => numbers
                 .of(&column.column_name)
                 .filter(|(_, row)| !row.retired)
-                .map(|(number, row)| (number, row.void_until))
+                .map(|(number, row)| (number, row.void_until.map(WriteTime)))
                 .ok_or_else(|| {
                     let why = format!("column {} has no number", column.column_name);
                     broken(full(), why)
@@ -387,13 +390,13 @@ fn load_dropped(
             kind: column.kind.map_or(ColumnKind::Regular, kind_of),
             number,
             // Without an exact time the whole millisecond counts, so that nothing that was dropped comes back.
-            dropped_at: row.void_until.unwrap_or_else(|| {
+            dropped_at: WriteTime(row.void_until.unwrap_or_else(|| {
                 column
                     .dropped_time
                     .0
                     .saturating_mul(1_000)
                     .saturating_add(999)
-            }),
+            })),
         });
     }
     Ok(dropped)
@@ -409,7 +412,7 @@ pub(crate) fn load_tablets(image: &LocalImage, table: &Table) -> Result<TabletMa
     let replica = |replica: TabletReplicaRow| {
         Ok(TabletReplica {
             host: HostId(replica.host_id),
-            shard: natural(replica.shard, || format!("a shard in {}", name()))?,
+            shard: ShardId(natural(replica.shard, || format!("a shard in {}", name()))?),
         })
     };
     let tablets = rows.into_iter().map(|row| {
@@ -441,7 +444,7 @@ pub(crate) fn load_spaces(
         places.push(SpacePlace {
             first: Token(row.first_token),
             last: Token(row.last_token),
-            space: u32::try_from(row.space).map_err(|_| {
+            space: u32::try_from(row.space).map(Space).map_err(|_| {
                 broken(
                     format!("space {} of {}.{}", row.space, table.keyspace, table.name),
                     "its number does not fit 32 bits",

@@ -5,7 +5,7 @@
 
 use cql_mutation::{ColumnSet, Mutation};
 use cql_schema::{KeyspaceKind, Table, TableOptions};
-use cql_types::WriteTime;
+use cql_types::{Space, WriteTime};
 use system_tables::{AnyTable, Change, HomeKind, TableError, catalog, system_schema};
 
 use crate::image::LocalImage;
@@ -69,7 +69,7 @@ pub fn values_of_later_columns(
 }
 
 /// The tables that the local store keeps, each with the number of its space.
-pub fn stored_tables() -> impl Iterator<Item = (u32, &'static dyn AnyTable)> {
+pub fn stored_tables() -> impl Iterator<Item = (Space, &'static dyn AnyTable)> {
     tables_at_home(&[HomeKind::Local, HomeKind::Group0])
 }
 
@@ -79,16 +79,16 @@ pub fn agreed_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
 }
 
 /// The tables of which every shard keeps a part, each with the number of its space.
-pub(crate) fn shard_tables() -> impl Iterator<Item = (u32, &'static dyn AnyTable)> {
+pub(crate) fn shard_tables() -> impl Iterator<Item = (Space, &'static dyn AnyTable)> {
     tables_at_home(&[HomeKind::ShardLocal])
 }
 
 fn tables_at_home(
     homes: &'static [HomeKind],
-) -> impl Iterator<Item = (u32, &'static dyn AnyTable)> {
+) -> impl Iterator<Item = (Space, &'static dyn AnyTable)> {
     let tables = catalog::tables().iter().copied();
     let tables = tables.filter(|table| homes.contains(&table.home()));
-    tables.filter_map(|table| Some((table.declaration().space?, table)))
+    tables.filter_map(|table| Some((Space(table.declaration().space?), table)))
 }
 
 /// The columns of a stored table that the image has: all but those that its description leaves on the disk.

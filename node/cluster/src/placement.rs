@@ -11,7 +11,7 @@
 use std::collections::BTreeMap;
 
 use cql_schema::Replication;
-use cql_types::{HostId, length_u32};
+use cql_types::{HostId, ShardId, length_u32};
 
 use crate::tablet::{Tablet, TabletMap, TabletReplica, dealt, last_tokens};
 
@@ -118,7 +118,7 @@ fn replicas(index: usize, count: usize, centers: &[(Vec<&Seat>, usize)]) -> Vec<
         }
         chosen.extend(here.iter().map(|seat| TabletReplica {
             host: seat.host,
-            shard: 0,
+            shard: ShardId(0),
         }));
     }
     chosen

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cql_schema::{Column, ColumnKind, Delta, Diff, Keyspace, Table};
 use cql_types::{ComponentOrder, Partitioner, UdtType, WriteTime};
 use system_tables::types::{ClusteringOrder, ColumnRole};
-use system_tables::{Change, Group0, Timestamp, system, system_schema};
+use system_tables::{Change, Group0, system, system_schema};
 
 /// The rows that make a delta lasting.
 pub fn rows_of_delta(delta: &Delta, at: WriteTime) -> Change<Group0> {
@@ -289,7 +289,7 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
         let row = system_schema::dropped_columns::Row {
             table_name: table.name.to_string(),
             column_name: dropped.name.to_string(),
-            dropped_time: Timestamp(dropped.dropped_at.div_euclid(1_000)),
+            dropped_time: dropped.dropped_at.into(),
             r#type: dropped.ty.to_string(),
             kind: Some(role_of(dropped.kind)),
         };
@@ -375,7 +375,7 @@ fn number_rows(table: &Table, at: WriteTime) -> Change<Group0> {
             number: i32::from(number.0),
             column_name: name.to_string(),
             retired,
-            void_until,
+            void_until: void_until.map(|time| time.0),
         };
         change.add(system::messina_columns::upsert(&key, &row, at));
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cql_mutation::{ReadCommand, ReadResult};
 use cql_schema::{Schema, Table};
-use cql_types::{HostId, TableId, Token};
+use cql_types::{HostId, ShardId, Space, TableId, Token};
 
 use crate::image::LocalImage;
 use crate::tablet::Tablets;
@@ -45,13 +45,13 @@ pub struct SpacePlace {
     /// The last token.
     pub last: Token,
     /// The number of the space in the engine.
-    pub space: u32,
+    pub space: Space,
 }
 
 impl SpacePlace {
     /// All tokens.
     #[must_use]
-    pub const fn whole(space: u32) -> Self {
+    pub const fn whole(space: Space) -> Self {
         Self {
             first: Token::MIN,
             last: Token::MAX,
@@ -82,7 +82,7 @@ pub struct ClusterState {
 impl ClusterState {
     /// The shard of this node that owns a token of a table; `None` if the table is not kept in shards, or is gone.
     #[must_use]
-    pub fn owner(&self, table: TableId, token: Token) -> Option<u32> {
+    pub fn owner(&self, table: TableId, token: Token) -> Option<ShardId> {
         let map = self.tablets.get(table)?;
         map.shard_on(self.local.host_id, self.local.shards, token)
     }
@@ -95,7 +95,7 @@ impl ClusterState {
 
     /// The space that holds a token of a table.
     #[must_use]
-    pub fn space(&self, table: TableId, token: Token) -> Option<u32> {
+    pub fn space(&self, table: TableId, token: Token) -> Option<Space> {
         self.places(table)?
             .iter()
             .find(|place| place.first <= token && token <= place.last)

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_types::{HostId, Partitioner, TableId, Token, length_usize};
+use cql_types::{HostId, Partitioner, ShardId, TableId, Token, length_usize};
 
 /// A place for a tablet: a shard of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -15,18 +15,18 @@ pub struct TabletReplica {
     /// The node.
     pub host: HostId,
     /// The shard of that node; see [`TabletReplica::shard_of`].
-    pub shard: u32,
+    pub shard: ShardId,
 }
 
 impl TabletReplica {
     /// The shard that keeps it while its node runs with so many shards. A node may start with fewer than it had, and needs
     /// nobody's consent for it.
     #[must_use]
-    pub const fn shard_of(self, shards: u32) -> u32 {
-        if self.shard < shards {
+    pub const fn shard_of(self, shards: u32) -> ShardId {
+        if self.shard.0 < shards {
             self.shard
         } else {
-            self.shard % shards
+            ShardId(self.shard.0 % shards)
         }
     }
 }
@@ -43,7 +43,7 @@ pub struct Tablet {
 impl Tablet {
     /// The shard of `host` that keeps it, if one does, while that node runs with so many shards.
     #[must_use]
-    pub fn shard_on(&self, host: HostId, shards: u32) -> Option<u32> {
+    pub fn shard_on(&self, host: HostId, shards: u32) -> Option<ShardId> {
         let here = self.replicas.iter().find(|replica| replica.host == host);
         here.map(|replica| replica.shard_of(shards))
     }
@@ -131,8 +131,8 @@ impl TabletMap {
         assert!(shards > 0, "a node has shards");
         // A token cannot name more.
         let shards = shards.min(u32::from(i16::MAX.unsigned_abs()) + 1);
-        let tablets = (0..shards).map(|shard| Tablet {
-            last_token: if shard + 1 == shards {
+        let tablets = ShardId::all(shards).map(|shard| Tablet {
+            last_token: if shard.0 + 1 == shards {
                 Token::MAX
             } else {
                 Partitioner::last_token_of(shard)
@@ -185,7 +185,7 @@ impl TabletMap {
 
     /// The shard of `host` that keeps a token, if one does, while that node runs with so many shards.
     #[must_use]
-    pub fn shard_on(&self, host: HostId, shards: u32, token: Token) -> Option<u32> {
+    pub fn shard_on(&self, host: HostId, shards: u32, token: Token) -> Option<ShardId> {
         self.tablet(token)?.shard_on(host, shards)
     }
 
@@ -198,10 +198,10 @@ impl TabletMap {
         let mut were_spread = true;
         let replicas = self.tablets.iter().flat_map(|tablet| &tablet.replicas);
         for replica in replicas.filter(|replica| replica.host == host) {
-            if let Some(count) = counts.get_mut(replica.shard_of(shards) as usize) {
+            if let Some(count) = counts.get_mut(replica.shard_of(shards).index()) {
                 *count += 1;
             }
-            were_spread &= replica.shard < shards;
+            were_spread &= replica.shard.0 < shards;
         }
         let (least, most) = (counts.iter().min()?, counts.iter().max()?);
         let all: usize = counts.iter().sum();
@@ -241,12 +241,12 @@ pub(crate) fn last_tokens(count: u32) -> impl Iterator<Item = Token> {
 }
 
 /// The shard of the tablet with this index among so many.
-pub(crate) fn dealt(index: usize, count: usize, shards: u32) -> u32 {
+pub(crate) fn dealt(index: usize, count: usize, shards: u32) -> ShardId {
     let shard = index * shards as usize / count;
     let Ok(shard) = u32::try_from(shard) else {
         unreachable!("tablet {index} of {count} gets shard {shard} of {shards}")
     };
-    shard
+    ShardId(shard)
 }
 
 /// Cuts each tablet in two, in its place.
@@ -370,7 +370,7 @@ mod tests {
             let mut owners: Vec<u32> = map
                 .tablets()
                 .iter()
-                .flat_map(|tablet| tablet.replicas.iter().map(|replica| replica.shard))
+                .flat_map(|tablet| tablet.replicas.iter().map(|replica| replica.shard.0))
                 .collect();
             owners.sort_unstable();
             owners.dedup();
@@ -391,17 +391,17 @@ mod tests {
                     (shard << 48) | 0x7fff,
                     (shard << 48) | ((1 << 48) - 1),
                 ] {
-                    assert_eq!(i64::from(owner(token)), kept_by, "{token} of {shards}");
+                    assert_eq!(i64::from(owner(token).0), kept_by, "{token} of {shards}");
                 }
             }
-            assert_eq!((owner(i64::MIN), owner(-1)), (0, 0));
+            assert_eq!((owner(i64::MIN), owner(-1)), (ShardId(0), ShardId(0)));
         }
     }
 
     /// How many tablets each shard keeps.
     fn counts(map: &TabletMap, shards: u32) -> Vec<usize> {
         let replicas = map.tablets().iter().flat_map(|tablet| &tablet.replicas);
-        let kept: Vec<u32> = replicas.map(|replica| replica.shard_of(shards)).collect();
+        let kept: Vec<u32> = replicas.map(|replica| replica.shard_of(shards).0).collect();
         let count = |shard| kept.iter().filter(|kept| **kept == shard).count();
         (0..shards).map(count).collect()
     }
@@ -437,7 +437,7 @@ mod tests {
         );
         let mut moved = even.tablets().to_vec();
         for tablet in &mut moved[..3] {
-            tablet.replicas[0].shard = 3;
+            tablet.replicas[0].shard = ShardId(3);
         }
         let moved = TabletMap::new(moved).unwrap();
         assert_eq!(moved.spread(HOST, 4), None, "an operator wants it so");
@@ -448,7 +448,7 @@ mod tests {
     fn a_list_with_a_hole_is_no_map() {
         let replica = TabletReplica {
             host: HOST,
-            shard: 0,
+            shard: ShardId(0),
         };
         let tablet = |last| Tablet {
             last_token: Token(last),

@@ -145,7 +145,7 @@ pub(crate) fn decode(mut data: &[u8]) -> Result<Vec<Mutation>, String> {
 mod tests {
     use cql_mutation::{ClusteringKey, Liveness, PartitionUpdate, RowBuilder};
     use cql_schema::Table;
-    use cql_types::CqlType;
+    use cql_types::{CqlType, WriteTime};
 
     use super::*;
 
@@ -156,7 +156,7 @@ mod tests {
         let mutations: Vec<Mutation> = (0..3_u8)
             .map(|key| {
                 let mut row = RowBuilder::new();
-                row.liveness(Liveness::lasting(i64::from(key)));
+                row.liveness(Liveness::lasting(WriteTime(i64::from(key))));
                 let update = PartitionUpdate::of_row(ClusteringKey::new(&[]), row.take());
                 let key = PartitionKey::from_components(&[&[key]]).unwrap();
                 Mutation::new(&table, key, update)

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::Table;
-use cql_types::Consistency;
+use cql_types::{Consistency, ShardId};
 use node_cluster::ClusterState;
 use node_env::{NodeClock, Rng, SeededRng, Setting};
 use node_replica::{Answer, LogError, LogPosition, Mailbox, Replica, ShardView, Siblings, Ticket};
@@ -120,7 +120,7 @@ impl Coordinator {
 
     /// The shard.
     #[must_use]
-    pub fn shard(&self) -> u32 {
+    pub fn shard(&self) -> ShardId {
         self.replica.shard()
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::{Mutation, Partitions, ReadCommand};
-use cql_types::{Consistency, Uuid, WriteTime};
+use cql_types::{Consistency, Seconds, Uuid, WriteTime};
 use node_cluster::LocalImage;
 use node_env::Deadline;
 use node_replica::{AllPinned, LogError, ShardView, WriteBatch};
@@ -34,7 +34,7 @@ impl Coordinator {
         self: &Rc<Self>,
         mutations: Vec<Mutation>,
         level: Consistency,
-        assigned: Option<i64>,
+        assigned: Option<WriteTime>,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         let (entry, row) = self.entry_of(&mutations)?;
@@ -95,11 +95,11 @@ impl Coordinator {
             shard: i32::from(partition),
         };
         let row = batchlog_v2::Row {
-            written_at: Timestamp(at.div_euclid(1_000)),
+            written_at: Timestamp::from(at),
             id: Uuid::from_u64_pair(self.unique(), self.unique()),
             data: encode(mutations),
         };
-        let mutation = one(batchlog_v2::insert(&key, &row, WriteTime(at)))?;
+        let mutation = one(batchlog_v2::insert(&key, &row, at))?;
         let pins = self.replica.pin_tombstones(mutations);
         let entry = Entry::new(key, row.clustering(), mutation.key.clone(), pins);
         Ok((entry, mutation))
@@ -111,7 +111,7 @@ impl Coordinator {
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         let parts = by_owner(&self.state(), mutations)?;
-        let assigned = Some(self.clock.newest_micros());
+        let assigned = Some(self.clock.newest_time());
         self.write_parts(parts, assigned, deadline).await
     }
 
@@ -123,7 +123,7 @@ impl Coordinator {
     /// # Cancel safety
     /// Safe: the next start does it.
     pub async fn finish_earlier_batches(self: &Rc<Self>, pinned: AllPinned) {
-        let now = Timestamp(self.clock.write_time().div_euclid(1_000));
+        let now = Timestamp::from(self.clock.write_time());
         let earlier = EarlierBatches::new(now, pinned);
         self.batches.earlier.replace(Some(earlier));
         let finishing = Deadline::after(START_PATIENCE).run(self.finish_earlier());
@@ -167,7 +167,7 @@ impl Coordinator {
         is_asked: impl Fn(&batchlog_v2::Row) -> bool,
     ) -> Result<u64, String> {
         let table = batchlog_v2::TABLE.schema();
-        let mut command = ReadCommand::all_of(table, partitions, 0);
+        let mut command = ReadCommand::all_of(table, partitions, Seconds(0));
         command.page.rows = ENTRIES_PER_PAGE;
         let (mut finished, mut failed) = (0, None);
         loop {
@@ -229,7 +229,7 @@ impl Coordinator {
         };
         let written = self.write_ways(ways, None, deadline()).await;
         written.map_err(|error| error.to_string())?;
-        let at = WriteTime(self.clock.write_time());
+        let at = self.clock.write_time();
         let removal = one(batchlog_v2::delete_row(key, &row.clustering(), at));
         let removal = removal.map_err(|error| error.to_string())?;
         let removed = self.write_own(vec![removal], deadline()).await;
@@ -248,7 +248,7 @@ impl Coordinator {
         loop {
             self.batches.has_applied.notified().await;
             let entries = std::mem::take(&mut *self.batches.applied.borrow_mut());
-            let at = WriteTime(self.clock.write_time());
+            let at = self.clock.write_time();
             let rows = entries.iter();
             let rows = rows.map(|entry| batchlog_v2::delete_row(&entry.key, &entry.place, at));
             let rows = rows.collect::<Change<ShardLocal>>().into_mutations();
@@ -340,7 +340,7 @@ fn is_wanted(state: &ShardView, mutation: &Mutation, written_at: Timestamp) -> b
 mod tests {
     use cql_mutation::{ClusteringKey, Liveness, PartitionUpdate, RowBuilder};
     use cql_schema::Table;
-    use cql_types::{CqlType, PartitionKey};
+    use cql_types::{CqlType, PartitionKey, ShardId};
 
     use super::*;
 
@@ -350,22 +350,25 @@ mod tests {
         let table = table.build().unwrap();
         let mutation = |key: u8| {
             let mut row = RowBuilder::new();
-            row.liveness(Liveness::lasting(1));
+            row.liveness(Liveness::lasting(WriteTime(1)));
             let update = PartitionUpdate::of_row(ClusteringKey::new(&[]), row.take());
             let key = PartitionKey::from_components(&[&[key]]).unwrap();
             Mutation::new(&table, key, update)
         };
         let mutations: Vec<Mutation> = (0..10).map(mutation).collect();
-        let all = vec![(0, mutations.clone()), (1, vec![mutation(10)])];
+        let all = vec![
+            (ShardId(0), mutations.clone()),
+            (ShardId(1), vec![mutation(10)]),
+        ];
         let whole = WriteBatch::bytes_of(&mutations);
         assert_eq!(in_frames(all.clone(), whole * 2), all);
         let frames = in_frames(all, whole / 3);
         assert!(frames.len() > 4);
         let fits = |(_, frame): &Part| WriteBatch::bytes_of(frame) <= whole / 3;
         assert!(frames.iter().all(fits));
-        let of_first = frames.into_iter().filter(|(shard, _)| *shard == 0);
+        let of_first = frames.into_iter().filter(|(shard, _)| *shard == ShardId(0));
         let again: Vec<Mutation> = of_first.flat_map(|(_, frame)| frame).collect();
         assert_eq!(again, mutations);
-        assert_eq!(in_frames(vec![(0, mutations)], 1).len(), 10);
+        assert_eq!(in_frames(vec![(ShardId(0), mutations)], 1).len(), 10);
     }
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use cql_mutation::{PageLimit, Partitions, Position, ReadCommand, ReadResult, ReadStats};
 use cql_schema::{KeyspaceKind, Table};
-use cql_types::{Consistency, HostId};
+use cql_types::{Consistency, HostId, ShardId};
 use node_env::Deadline;
 use node_replica::{
     Answer, FetchError, LogPosition, NoAnswer, Read, ReplicaRequest, ShardView, StorageError,
@@ -452,7 +452,7 @@ impl Coordinator {
 
     async fn read_part(
         &self,
-        shard: u32,
+        shard: ShardId,
         table: &Arc<Table>,
         command: &ReadCommand,
         moves: u64,
@@ -475,7 +475,7 @@ impl Coordinator {
 }
 
 /// The shard that owns all partitions that a read names, if one does.
-fn one_owner(state: &ShardView, table: &Table, command: &ReadCommand) -> Option<u32> {
+fn one_owner(state: &ShardView, table: &Table, command: &ReadCommand) -> Option<ShardId> {
     let Partitions::Keys(keys) = &command.partitions else {
         return None;
     };

@@ -5,14 +5,14 @@ use std::rc::Rc;
 
 use cql_mutation::{Partitions, Position, ReadCommand};
 use cql_schema::Table;
-use cql_types::{HostId, Token};
+use cql_types::{HostId, ShardId, Token};
 use node_replica::{Route, ShardView};
 
 /// Who keeps partitions.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Keeper {
     /// This shard can answer alone.
-    Shard(u32),
+    Shard(ShardId),
     /// These nodes.
     Nodes(Rc<[HostId]>),
 }

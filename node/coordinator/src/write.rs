@@ -14,7 +14,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 
 use cql_mutation::Mutation;
-use cql_types::Consistency;
+use cql_types::{Consistency, ShardId, WriteTime};
 use futures_util::future::join_all;
 use node_env::Deadline;
 use node_replica::{
@@ -48,7 +48,7 @@ pub(crate) enum Ways {
 }
 
 /// What one shard is to apply.
-pub(crate) type Part = (u32, Vec<Mutation>);
+pub(crate) type Part = (ShardId, Vec<Mutation>);
 
 impl Coordinator {
     /// Writes mutations; all of one partition become visible in one turn.
@@ -78,7 +78,7 @@ impl Coordinator {
         if owner.is_none() && self.write_virtual(&mutations)? {
             return Ok(WriteOutcome::Here(LogPosition::NONE));
         }
-        let assigned = Some(self.clock.newest_micros());
+        let assigned = Some(self.clock.newest_time());
         let mut mutations = mutations;
         if owner == Some(self.shard()) && self.replica.has_room(&mutations) {
             mutations = match self.replica.apply(mutations, assigned) {
@@ -120,7 +120,7 @@ impl Coordinator {
             Ok(()) => Ok(WriteOutcome::Here(LogPosition::NONE)),
             Err(ApplyError::Moved(mutations)) => {
                 let deadline = Deadline::after(self.options.get().write_timeout);
-                let assigned = Some(self.clock.newest_micros());
+                let assigned = Some(self.clock.newest_time());
                 let coordinator = Rc::clone(self);
                 // It was on one shard alone, which is enough for every level.
                 let level = Consistency::One;
@@ -161,7 +161,7 @@ impl Coordinator {
         self: &Rc<Self>,
         mut mutations: Vec<Mutation>,
         level: Consistency,
-        assigned: Option<i64>,
+        assigned: Option<WriteTime>,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         loop {
@@ -216,7 +216,7 @@ impl Coordinator {
     pub(crate) async fn write_ways(
         self: &Rc<Self>,
         ways: Ways,
-        assigned: Option<i64>,
+        assigned: Option<WriteTime>,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         match ways {
@@ -231,7 +231,7 @@ impl Coordinator {
     pub(crate) async fn write_parts(
         &self,
         mut parts: Vec<Part>,
-        assigned: Option<i64>,
+        assigned: Option<WriteTime>,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         let mut has_begun = false;
@@ -280,9 +280,9 @@ impl Coordinator {
     /// Writes on one shard; returns what is not there any more.
     async fn write_part(
         &self,
-        shard: u32,
+        shard: ShardId,
         mutations: Vec<Mutation>,
-        assigned: Option<i64>,
+        assigned: Option<WriteTime>,
         deadline: Deadline,
     ) -> Result<Vec<Mutation>, WriteError> {
         let written = if shard == self.shard() {
@@ -326,7 +326,7 @@ impl Coordinator {
 }
 
 /// The shard that owns all of these partitions, if one does.
-fn one_owner(state: &ShardView, mutations: &[Mutation]) -> Option<u32> {
+fn one_owner(state: &ShardView, mutations: &[Mutation]) -> Option<ShardId> {
     let mut owners = mutations
         .iter()
         .map(|mutation| state.sole_owner(mutation.table, mutation.token));
@@ -349,7 +349,7 @@ pub(crate) fn by_owner(
     {
         return Ok(vec![(first, mutations)]);
     }
-    let mut parts: BTreeMap<u32, Vec<Mutation>> = BTreeMap::new();
+    let mut parts: BTreeMap<ShardId, Vec<Mutation>> = BTreeMap::new();
     for (owner, mutation) in owners.into_iter().zip(mutations) {
         parts.entry(owner).or_default().push(mutation);
     }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use cql_mutation::{ClusteringKey, Liveness, Mutation, PartitionUpdate, RowBuilder};
 use cql_schema::Table;
-use cql_types::{Consistency, PartitionKey, Uuid, WriteTime};
+use cql_types::{Consistency, PartitionKey, ShardId, Uuid, WriteTime};
 use messina_tests::machine::{Machine, Node};
 use node_coordinator::{Coordinator, ShardView, WriteError};
 use node_env::Deadline;
@@ -35,9 +35,9 @@ fn partition(key: i32) -> PartitionKey {
 
 fn row_of(table: &Table, key: i32, value_bytes: usize) -> Mutation {
     let mut row = RowBuilder::new();
-    row.liveness(Liveness::lasting(1));
+    row.liveness(Liveness::lasting(WriteTime(1)));
     for column in table.regulars() {
-        row.set(column.number, 1, &vec![7; value_bytes]);
+        row.set(column.number, WriteTime(1), &vec![7; value_bytes]);
     }
     let update = PartitionUpdate::of_row(ClusteringKey::new(&[]), row.take());
     Mutation::new(table, partition(key), update)
@@ -135,7 +135,7 @@ fn written_of_parted(changes: u64) -> (usize, usize) {
         let table = arrived.schema.table("k", "t").unwrap();
         let owner = |state: &ShardView, key| state.owner(table.id, table.token(&partition(key)));
         // Another shard has all of it, so that shard is sent the whole batch.
-        let keys = (0..KEYS).filter(|key| owner(&arrived, *key) == Some(1));
+        let keys = (0..KEYS).filter(|key| owner(&arrived, *key) == Some(ShardId(1)));
         let keys: Vec<i32> = keys.collect();
         // Every shard has a log before the batch comes.
         for key in 0..KEYS {
@@ -145,7 +145,7 @@ fn written_of_parted(changes: u64) -> (usize, usize) {
         node.move_tablet(moved, 1, 0).await.unwrap();
         let now = coordinator(&node).state();
         let owners: BTreeSet<_> = keys.iter().map(|key| owner(&now, *key)).collect();
-        assert_eq!(owners, BTreeSet::from([Some(0), Some(1)]));
+        assert_eq!(owners, BTreeSet::from([Some(ShardId(0)), Some(ShardId(1))]));
         let batch = keys.iter().map(|key| row_of(table, *key, 1)).collect();
         machine.sim.files.go_down_after(changes);
         let patience = Deadline::after(Duration::from_secs(1));

@@ -5,14 +5,14 @@ use std::sync::Arc;
 
 use cql_mutation::{ClusteringKey, Liveness, Mutation, PartitionUpdate, RowBuilder};
 use cql_schema::Table;
-use cql_types::{Consistency, PartitionKey};
+use cql_types::{Consistency, PartitionKey, ShardId, WriteTime};
 use messina_tests::machine::Machine;
 use node_coordinator::WriteError;
 use node_env::simulation::run;
 
 fn insert(table: &Table, number: i32) -> Mutation {
     let mut row = RowBuilder::new();
-    row.liveness(Liveness::lasting(1));
+    row.liveness(Liveness::lasting(WriteTime(1)));
     let update = PartitionUpdate::of_row(ClusteringKey::new(&[]), row.take());
     let key = PartitionKey::from_components(&[&number.to_be_bytes()]).unwrap();
     Mutation::new(table, key, update)
@@ -38,7 +38,7 @@ fn a_batch_that_does_not_fit_into_the_log_of_a_shard_is_refused() {
         let (mut first, mut second) = (Vec::new(), Vec::new());
         for insert in inserts.take(2_000) {
             match state.owner(table.id, insert.token).unwrap() {
-                0 => first.push(insert),
+                ShardId(0) => first.push(insert),
                 _ => second.push(insert),
             }
         }

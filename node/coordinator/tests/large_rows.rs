@@ -9,7 +9,7 @@ use cql_mutation::{
     CellRef, ClusteringKey, Mutation, PartitionUpdate, PartitionUpdateBuilder, Partitions,
     ReadCommand, RowBuilder, Slice, Slices,
 };
-use cql_types::{Consistency, PartitionKey};
+use cql_types::{Consistency, PartitionKey, Seconds, WriteTime};
 use messina_tests::machine::{Client, Machine, Node};
 use node_coordinator::{Coordinator, PendingRead, ReadError, ReadPage};
 use node_env::Deadline;
@@ -57,7 +57,7 @@ async fn write_large_row(node: &Node) {
     let state = coordinator(node, 0).state();
     for column in state.schema.table("k", "t").unwrap().regulars() {
         let mut row = RowBuilder::new();
-        row.set(column.number, 1, &[7; VALUE_BYTES]);
+        row.set(column.number, WriteTime(1), &[7; VALUE_BYTES]);
         let update = PartitionUpdate::of_row(ClusteringKey::new(&[]), row.take());
         write(node, update).await;
     }
@@ -71,7 +71,7 @@ fn read(node: &Node, shard: usize) -> PendingRead {
     let coordinator = coordinator(node, shard);
     let state = coordinator.state();
     let table = Arc::clone(state.schema.table("k", "t").unwrap());
-    let mut command = ReadCommand::all_of(&table, Partitions::Keys(vec![key()]), 0);
+    let mut command = ReadCommand::all_of(&table, Partitions::Keys(vec![key()]), Seconds(0));
     command.slices = Slices::new(vec![Slice::row(&[])]);
     coordinator.read_later(state, table, command, Consistency::One)
 }
@@ -113,7 +113,7 @@ fn a_large_static_row_is_read_only_as_far_as_it_is_asked_for() {
         let map = state.schema.table("k", "t").unwrap().statics()[0].number;
         for element in 0..i32::from(VALUES) {
             let mut row = RowBuilder::new();
-            let value = CellRef::live(1, &[7; VALUE_BYTES]);
+            let value = CellRef::live(WriteTime(1), &[7; VALUE_BYTES]);
             row.element(map, &element.to_be_bytes(), value);
             let mut update = PartitionUpdateBuilder::new();
             update.static_row(row.take());

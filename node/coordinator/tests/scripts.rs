@@ -12,7 +12,7 @@ use cql_mutation::{
     RowBuilder, Slice, Slices,
 };
 use cql_schema::Table;
-use cql_types::{Consistency, PartitionKey};
+use cql_types::{Consistency, PartitionKey, Seconds, WriteTime};
 use goldenscript::{Context, Runner};
 use messina_tests::machine::{Machine, Node};
 use node_coordinator::{Coordinator, ReadOutcome, ShardView, WriteOutcome};
@@ -102,7 +102,7 @@ impl Run {
         let table = table(&state);
         let token = table.token(&key(number));
         let from = state.owner(table.id, token).unwrap();
-        let moving = self.node.move_tablet(token, from, to);
+        let moving = self.node.move_tablet(token, from.0, to);
         match self.runtime.block_on(moving) {
             Ok(()) => format!("from shard {from}"),
             Err(error) => format!("! {error}"),
@@ -115,7 +115,7 @@ impl Run {
         let mut owners: BTreeMap<u32, Vec<String>> = BTreeMap::new();
         for number in 0..10 {
             let owner = state.owner(table.id, table.token(&key(number))).unwrap();
-            owners.entry(owner).or_default().push(number.to_string());
+            owners.entry(owner.0).or_default().push(number.to_string());
         }
         let lines = owners.iter();
         let lines = lines.map(|(shard, keys)| format!("shard {shard}: {}", keys.join(" ")));
@@ -133,7 +133,7 @@ impl Run {
         let table = table(state);
         let mutations = numbers(keys).into_iter().map(|number| {
             let mut row = RowBuilder::new();
-            row.liveness(Liveness::lasting(1));
+            row.liveness(Liveness::lasting(WriteTime(1)));
             let update = PartitionUpdate::of_row(ClusteringKey::new(&[]), row.take());
             Mutation::new(&table, key(number), update)
         });
@@ -182,7 +182,7 @@ impl Run {
                 end: Bound::Unbounded,
             },
         };
-        let mut command = ReadCommand::all_of(&table, partitions, 0);
+        let mut command = ReadCommand::all_of(&table, partitions, Seconds(0));
         command.slices = Slices::new(vec![Slice::row(&[])]);
         command.page.rows = page.unwrap_or(PageLimit::NONE.rows);
         let coordinator = self.coordinator(shard);

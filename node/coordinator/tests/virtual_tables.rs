@@ -8,7 +8,7 @@ use std::task::{Context, Waker};
 use std::time::Duration;
 
 use cql_mutation::{Partitions, ReadCommand};
-use cql_types::{Consistency, PartitionKey};
+use cql_types::{Consistency, PartitionKey, Seconds};
 use messina_tests::machine::{Machine, Node};
 use node_coordinator::{Coordinator, CoordinatorOptions, PendingRead};
 use node_env::simulation::run;
@@ -21,7 +21,7 @@ fn coordinator(node: &Node) -> &Rc<Coordinator> {
 fn read(node: &Node, table: &str, partitions: Partitions) -> PendingRead {
     let state = coordinator(node).state();
     let table = Arc::clone(state.schema.table("system", table).unwrap());
-    let command = ReadCommand::all_of(&table, partitions, 0);
+    let command = ReadCommand::all_of(&table, partitions, Seconds(0));
     coordinator(node).read_later(state, table, command, Consistency::One)
 }
 

@@ -180,6 +180,8 @@ impl SimMachine {
 mod tests {
     use std::path::Path;
 
+    use cql_types::WriteTime;
+
     use super::*;
     use crate::files::SyncPoint;
     use crate::simulation::run;
@@ -198,8 +200,8 @@ mod tests {
             let second = machine.boot();
             assert!(second.files.entry(Path::new("/data")).unwrap().is_some());
             assert_eq!(
-                second.clock.newest_micros(),
-                SimClock::START_MICROS + 1_000_000
+                second.clock.newest_time(),
+                WriteTime(SimClock::START_MICROS + 1_000_000)
             );
             assert_ne!(first.rng("a").next_u64(), second.rng("a").next_u64());
             assert_eq!(second.rng("a").next_u64(), second.rng("a").next_u64());
@@ -209,7 +211,7 @@ mod tests {
     #[test]
     fn the_real_world_is_there() {
         let env = Env::real(RealSpawnOptions::default()).unwrap();
-        assert!(env.clock.write_time() > SimClock::START_MICROS);
+        assert!(env.clock.write_time() > WriteTime(SimClock::START_MICROS));
         assert!(format!("{env:?}").contains("RealFiles"));
     }
 }

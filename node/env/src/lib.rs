@@ -43,7 +43,7 @@ pub use gate::{Gate, GateClosed, GatePass};
 pub use hosts::{Hosts, SimHosts, SystemHosts};
 pub use injection::{Injected, Injections, Point};
 pub use metrics::{Counter, Metric};
-pub use node_clock::{NodeClock, RequestTime};
+pub use node_clock::NodeClock;
 pub use published::{Published, Reader, Setting, Watermark};
 pub use spawn::{Loop, LoopHandle, Phase, Spawn, Turn, Urgency, Waker, offload};
 pub use tasks::{GroupClosed, TaskGroup, TaskPanic};

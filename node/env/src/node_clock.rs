@@ -20,6 +20,8 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use cql_types::{Seconds, WriteTime};
+
 use crate::clock::{Clock, micros};
 
 /// By how much the wall clock may be corrected without anybody asking why.
@@ -72,21 +74,6 @@ fn is_step(difference: i64) -> bool {
     difference.saturating_abs() <= micros(STEP_MAX)
 }
 
-/// When a request happens.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct RequestTime {
-    /// Its write time, which no other request of the node has.
-    pub write: i64,
-}
-
-impl RequestTime {
-    /// Its "now" in seconds: what has expired by then is gone, and a time to live begins.
-    #[must_use]
-    pub fn expiry_seconds(self) -> i64 {
-        self.write.div_euclid(1_000_000)
-    }
-}
-
 impl NodeClock {
     /// Starts at the wall clock's time.
     #[must_use]
@@ -114,7 +101,7 @@ impl NodeClock {
     /// A wall clock that is behind that time has gone back, and is treated as one that jumps.
     /// One that is ahead may be so because the node was down: requests follow it, but until it has proved stable nothing is
     /// purged that was alive at `newest`.
-    pub fn resume(&self, newest: i64) {
+    pub fn resume(&self, WriteTime(newest): WriteTime) {
         self.last_own.fetch_max(newest, Ordering::AcqRel);
         let mut watch = self.lock();
         let behind = newest.saturating_sub(self.now());
@@ -181,48 +168,46 @@ impl NodeClock {
     /// The write time of a request, larger than that of every request whose time was asked for before, on any shard.
     /// Only when the node follows a wall clock that has gone back by a jump do write times go back too.
     #[must_use]
-    pub fn request_time(&self) -> RequestTime {
-        RequestTime {
-            write: next_above(&self.last_request, self.now()),
-        }
+    pub fn request_time(&self) -> WriteTime {
+        next_above(&self.last_request, self.now())
     }
 
     /// A write time for the node's own tables, larger than all before it, those of earlier runs included, whatever the wall
     /// clock does: their rows must never lose against an older row.
     #[must_use]
-    pub fn write_time(&self) -> i64 {
+    pub fn write_time(&self) -> WriteTime {
         next_above(&self.last_own, self.now())
     }
 
     /// Makes every later [`NodeClock::write_time`] larger than `time`.
-    pub fn raise_above(&self, time: i64) {
-        self.last_own.fetch_max(time, Ordering::AcqRel);
+    pub fn raise_above(&self, time: WriteTime) {
+        self.last_own.fetch_max(time.0, Ordering::AcqRel);
     }
 
     /// Where a later run of the node has to go on: see [`NodeClock::resume`].
     #[must_use]
-    pub fn newest_micros(&self) -> i64 {
-        self.now().max(self.last_request.load(Ordering::Acquire))
+    pub fn newest_time(&self) -> WriteTime {
+        WriteTime(self.now().max(self.last_request.load(Ordering::Acquire)))
     }
 
     /// Seconds since 1970: what expires at this time or before is gone.
     #[must_use]
-    pub fn expiry_seconds(&self) -> i64 {
-        self.now().div_euclid(1_000_000)
+    pub fn expiry_seconds(&self) -> Seconds {
+        WriteTime(self.now()).seconds()
     }
 
     /// Seconds since 1970 for everything that cannot be taken back: what had expired by then may be removed, and a tombstone
     /// is as old as it is then. Steady time and the wall clock must agree that it is so late: if one of them is ahead by
     /// mistake, nothing is lost.
     #[must_use]
-    pub fn purge_seconds(&self) -> i64 {
+    pub fn purge_seconds(&self) -> Seconds {
         if self.purge_limit.load(Ordering::Acquire) != UNLIMITED {
             // Perhaps it has proved stable meanwhile.
             self.follow_wall();
         }
         let limit = self.purge_limit.load(Ordering::Acquire);
         let wall = self.clock.wall_micros();
-        self.now().min(limit).min(wall).div_euclid(1_000_000)
+        WriteTime(self.now().min(limit).min(wall)).seconds()
     }
 
     /// Time since some fixed moment of this process, for measuring.
@@ -264,12 +249,12 @@ impl NodeClock {
 }
 
 /// Raises `last` to `now`, or by one if it is there already.
-fn next_above(last: &AtomicI64, now: i64) -> i64 {
+fn next_above(last: &AtomicI64, now: i64) -> WriteTime {
     let mut before = last.load(Ordering::Relaxed);
     loop {
         let next = now.max(before.saturating_add(1));
         match last.compare_exchange_weak(before, next, Ordering::AcqRel, Ordering::Relaxed) {
-            Ok(_) => return next,
+            Ok(_) => return WriteTime(next),
             Err(newer) => before = newer,
         }
     }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use cql_schema::{Change, SchemaChange, SchemaError};
-use cql_types::{HostId, TableId, Token};
+use cql_types::{HostId, TableId, Token, WriteTime};
 use node_cluster::TabletReplica;
 use system_tables::TableError;
 
@@ -17,7 +17,7 @@ pub(crate) struct Asked {
     pub(crate) wanted: Wanted,
     pub(crate) description: String,
     /// A write time between those of the requests before it and those that come later.
-    pub(crate) at: i64,
+    pub(crate) at: WriteTime,
     pub(crate) asker: Asker,
     /// After so many ticks it is answered, whatever has come of it.
     pub(crate) patience: u64,

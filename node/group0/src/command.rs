@@ -6,7 +6,7 @@
 use std::fmt;
 
 use cql_mutation::{DecodeError, Mutation};
-use cql_types::{HostId, TableId, Uuid, timeuuid_micros};
+use cql_types::{HostId, Space, TableId, Uuid, timeuuid_micros};
 use node_rpc::body;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -47,9 +47,9 @@ pub(crate) struct SpaceChange {
     /// The table.
     pub(crate) table: TableId,
     /// Its new space.
-    pub(crate) live: Option<u32>,
+    pub(crate) live: Option<Space>,
     /// The spaces that it had.
-    pub(crate) dead: Vec<u32>,
+    pub(crate) dead: Vec<Space>,
 }
 
 /// The form in the log.
@@ -129,8 +129,8 @@ impl Command {
         });
         let spaces = self.spaces.iter().map(|change| WrittenSpaces {
             table: id(&change.table.0),
-            live: change.live,
-            dead: change.dead.clone(),
+            live: change.live.map(|space| space.0),
+            dead: change.dead.iter().map(|space| space.0).collect(),
         });
         let written = Written {
             format: FORMAT,
@@ -181,8 +181,8 @@ impl Command {
                 .map(|change| {
                     Ok(SpaceChange {
                         table: TableId(read_id(&change.table)?),
-                        live: change.live,
-                        dead: change.dead,
+                        live: change.live.map(Space),
+                        dead: change.dead.into_iter().map(Space).collect(),
                     })
                 })
                 .collect::<Result<_, CommandError>>()?,
@@ -205,8 +205,8 @@ mod tests {
             rows: AgreedRows::default(),
             spaces: vec![SpaceChange {
                 table: TableId(Uuid::from_u128(4)),
-                live: Some(1_025),
-                dead: vec![1_024],
+                live: Some(Space(1_025)),
+                dead: vec![Space(1_024)],
             }],
         }
     }

@@ -34,7 +34,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cql_mutation::Mutation;
 use cql_schema::SchemaChange;
-use cql_types::{HostId, TableId, Uuid, WriteTime};
+use cql_types::{HostId, Space, TableId, Uuid, WriteTime};
 use node_cluster::{ClusterState, schema_events};
 use node_env::SeededRng;
 use node_raft::{Driver, GroupId, GroupState, LogEntry, Members, Payload, Snapshot};
@@ -58,7 +58,7 @@ pub(crate) enum Event {
     /// A change is asked for. The next one after this was answered.
     Ask(Asked),
     /// A number that no space ever had, durably.
-    Space(u32),
+    Space(Space),
     /// The log has room.
     Room,
     /// There is no number, or no room.
@@ -180,7 +180,7 @@ pub(crate) struct Group0 {
     /// The largest frame that the local log takes.
     frame_max: usize,
     /// Numbers that no space ever had.
-    spaces: Vec<u32>,
+    spaces: Vec<Space>,
     /// The tick at which a number was asked for, until it comes.
     space_asked: Option<u64>,
     /// Entries that are agreed on and not applied.

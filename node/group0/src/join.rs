@@ -365,7 +365,7 @@ pub(crate) fn step_rows(topology: &Topology, step: &TopologyStep, at: WriteTime)
         rows.add(system::topology::clear_topology_request(&key, &place, at));
         rows.add(system::topology::clear_request_id(&key, &place, at));
         let request = system::topology_requests::Key { id };
-        let end = Timestamp(at.0.div_euclid(1_000));
+        let end = Timestamp::from(at);
         rows.add(system::topology_requests::set_done(&request, true, at));
         rows.add(system::topology_requests::set_end_time(&request, end, at));
         if let Some(error) = error {

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::Arc;
 
-use cql_types::{HostId, TableId, Token, Uuid, WriteTime};
+use cql_types::{HostId, Space, TableId, Token, Uuid, WriteTime};
 use node_cluster::{ClusterState, LoadError, LocalImage, Reloaded, SCHEMA_VERSION_KEY, reload};
 use node_replica::LocalFrame;
 use system_tables::types::SpaceState;
@@ -31,7 +31,7 @@ use crate::peer_rows::peer_rows;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct DeadSpace {
     pub(crate) table: TableId,
-    pub(crate) space: u32,
+    pub(crate) space: Space,
 }
 
 /// What a command has made.
@@ -91,7 +91,7 @@ pub(crate) fn apply(
     command: &Command,
     newest: Option<Uuid>,
     before: &ClusterState,
-    numbers: &[u32],
+    numbers: &[Space],
     frame: &mut LocalFrame,
 ) -> Result<Applied, Void> {
     if command.prev_state_id != newest {
@@ -150,7 +150,7 @@ pub(crate) fn given_up(changes: &[SpaceChange]) -> Vec<DeadSpace> {
 fn own_spaces(
     command: &Command,
     before: &ClusterState,
-    numbers: &[u32],
+    numbers: &[Space],
     image: &LocalImage,
 ) -> Result<Vec<SpaceChange>, Void> {
     let mut numbers = numbers.iter();
@@ -170,7 +170,7 @@ fn own_spaces(
 }
 
 /// The spaces that a table has on this node.
-pub(crate) fn spaces_of(state: &ClusterState, table: TableId) -> Vec<u32> {
+pub(crate) fn spaces_of(state: &ClusterState, table: TableId) -> Vec<Space> {
     let places = state.places(table).into_iter().flat_map(|all| all.iter());
     places.map(|place| place.space).collect()
 }
@@ -189,7 +189,7 @@ fn keeps(image: &LocalImage, table: TableId, host: HostId) -> Result<bool, Table
 /// not older than its last truncation, and no other table has any.
 pub(crate) fn adopted_spaces(
     state: &ClusterState,
-    numbers: &[u32],
+    numbers: &[Space],
 ) -> Result<Vec<SpaceChange>, Void> {
     let (image, host) = (&*state.image, state.local.host_id);
     let mut numbers = numbers.iter();
@@ -217,8 +217,8 @@ pub(crate) fn adopted_spaces(
         let table = TableId(partition.key.table_id);
         let rows = partition.rows.iter();
         let live = rows.filter(|row| row.state == SpaceState::Live);
-        let dead: Vec<u32> = live
-            .filter_map(|row| u32::try_from(row.space).ok())
+        let dead: Vec<Space> = live
+            .filter_map(|row| u32::try_from(row.space).map(Space).ok())
             .collect();
         if state.schema.table_by_id(table).is_none() && !dead.is_empty() {
             let live = None;
@@ -240,11 +240,7 @@ fn was_emptied(image: &LocalImage, table: TableId) -> Result<bool, TableError> {
     };
     let here = system::truncated::read_static(image, &key)?;
     let here = here.and_then(|statics| statics.truncated_at);
-    Ok(here.is_none_or(|here| here < millis(write_time(emptied))))
-}
-
-fn millis(at: WriteTime) -> Timestamp {
-    Timestamp(at.0.div_euclid(1_000))
+    Ok(here.is_none_or(|here| here < Timestamp::from(write_time(emptied))))
 }
 
 fn changes_schema(rows: &AgreedRows) -> bool {
@@ -271,10 +267,10 @@ fn space_key(table: TableId) -> system::messina_spaces::Key {
 }
 
 /// A space holds all tokens of its table.
-fn space_place(space: u32) -> system::messina_spaces::Clustering {
+fn space_place(space: Space) -> system::messina_spaces::Clustering {
     system::messina_spaces::Clustering {
         first_token: Token::MIN.0,
-        space: i64::from(space),
+        space: i64::from(space.0),
     }
 }
 
@@ -293,7 +289,7 @@ pub(crate) fn space_rows(change: &SpaceChange, at: WriteTime) -> Change<Local> {
     let Some(live) = change.live else { return rows };
     let row = system::messina_spaces::Row {
         first_token: Token::MIN.0,
-        space: i64::from(live),
+        space: i64::from(live.0),
         last_token: Token::MAX.0,
         state: SpaceState::Live,
     };
@@ -302,7 +298,11 @@ pub(crate) fn space_rows(change: &SpaceChange, at: WriteTime) -> Change<Local> {
         let key = system::truncated::Key {
             table_uuid: change.table.0,
         };
-        rows.add(system::truncated::set_truncated_at(&key, millis(at), at));
+        rows.add(system::truncated::set_truncated_at(
+            &key,
+            Timestamp::from(at),
+            at,
+        ));
     }
     rows
 }
@@ -319,7 +319,7 @@ pub(crate) fn dead_spaces(state: &ClusterState) -> Result<Vec<DeadSpace>, TableE
         let table = TableId(partition.key.table_id);
         let rows = partition.rows.iter();
         for row in rows.filter(|row| row.state == SpaceState::Dead) {
-            match u32::try_from(row.space) {
+            match u32::try_from(row.space).map(Space) {
                 Ok(space) => dead.push(DeadSpace { table, space }),
                 Err(_) => {
                     tracing::warn!(table = %table.0, space = row.space, "a dead space has an impossible number and stays as it is");

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cql_schema::{DataCenter, Delta, Diff, Proposer, apply};
-use cql_types::{TableId, Uuid, timeuuid_from};
+use cql_types::{Space, TableId, Uuid, WriteTime, timeuuid_from};
 use node_cluster::{ClusterState, rows_of_delta};
 use node_env::{Rng, SeededRng};
 use system_tables::{Change as Rows, Group0, system};
@@ -40,7 +40,7 @@ pub(crate) struct Draft {
 /// Gives ids to new objects.
 struct Ids<'a> {
     state: &'a ClusterState,
-    asked_at: i64,
+    asked_at: WriteTime,
     state_id: Uuid,
     rng: &'a mut SeededRng,
 }
@@ -57,7 +57,7 @@ impl Proposer for Ids<'_> {
         self.state_id
     }
 
-    fn write_time(&self) -> i64 {
+    fn write_time(&self) -> WriteTime {
         self.asked_at
     }
 
@@ -85,7 +85,7 @@ pub(crate) fn propose(
     asked: &Asked,
     state: &ClusterState,
     state_id: Uuid,
-    spaces: &[u32],
+    spaces: &[Space],
     frame_max: usize,
     rng: &mut SeededRng,
 ) -> Result<Proposal, Group0Error> {
@@ -153,7 +153,7 @@ fn schema_change(
     delta: Delta,
     state: &ClusterState,
     state_id: Uuid,
-    spaces: &[u32],
+    spaces: &[Space],
 ) -> Result<Proposal, Group0Error> {
     let agreed = Agreed {
         done: delta.done.clone(),

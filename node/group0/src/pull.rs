@@ -9,7 +9,7 @@
 //! The receiver says what it wants to read next; a question or an answer that is lost is asked again.
 
 use cql_mutation::{PageLimit, Partitions, Position, ReadCommand, ReadResult};
-use cql_types::{HostId, Uuid};
+use cql_types::{HostId, Seconds, Uuid};
 use node_cluster::{LocalImage, agreed_tables};
 use node_raft::{Members, Snapshot};
 use serde_bytes::ByteBuf;
@@ -79,7 +79,7 @@ impl Pulling {
         let command = ReadCommand {
             page: PART,
             resume,
-            ..ReadCommand::all_of(table.schema(), everything, 0)
+            ..ReadCommand::all_of(table.schema(), everything, Seconds(0))
         };
         let mut read = Vec::new();
         command.encode(&mut read);

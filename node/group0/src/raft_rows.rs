@@ -12,7 +12,7 @@ use std::ops::Bound;
 
 use bytes::Bytes;
 use cql_mutation::{Partitions, ReadCommand, Slices};
-use cql_types::{HostId, Uuid, WriteTime};
+use cql_types::{HostId, Seconds, Uuid, WriteTime};
 use node_cluster::LocalImage;
 use node_raft::{
     GroupId, GroupState, HardState, LogEntry, MemberId, Members, Payload, Snapshot, Write,
@@ -76,7 +76,7 @@ pub(crate) fn add_write(
     let key = group_key(write.group);
     if let Some(snapshot) = &write.snapshot {
         let place = (snapshot.index, snapshot.term);
-        let rows = snapshot_rows(write.group, place, u64::MAX >> 1, before(at));
+        let rows = snapshot_rows(write.group, place, u64::MAX >> 1, at.previous());
         frame.write(rows)?;
     }
     if let Some(hard_state) = &write.hard_state {
@@ -102,11 +102,6 @@ pub(crate) fn add_write(
         frame.write(system::raft::delete_range(&key, range, at))?;
     }
     Ok(())
-}
-
-/// For deletions that leave alone what is written with them; everything before is older.
-fn before(at: WriteTime) -> WriteTime {
-    WriteTime(at.0 - 1)
 }
 
 fn payload_bytes(payload: &Payload) -> Vec<u8> {
@@ -174,7 +169,7 @@ pub(crate) fn member_rows(
         (Disposition::Current, false, &members.next_learners),
         (Disposition::Previous, true, &members.outgoing),
     ];
-    let mut change = system::raft_snapshot_config::delete_partition(&key, before(at));
+    let mut change = system::raft_snapshot_config::delete_partition(&key, at.previous());
     for (disposition, can_vote, set) in sets {
         for member in set {
             let row = system::raft_snapshot_config::Row {
@@ -296,7 +291,7 @@ impl KeptGroup {
         let partitions = Partitions::Keys(vec![table.key(&group_key(self.group))?]);
         Ok(ReadCommand {
             slices: Slices::new(vec![table.slice(&(applied..))?]),
-            ..ReadCommand::all_of(table.schema(), partitions, 0)
+            ..ReadCommand::all_of(table.schema(), partitions, Seconds(0))
         })
     }
 

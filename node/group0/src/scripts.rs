@@ -14,7 +14,7 @@ use cql_schema::{
     AlterTable, AlterTableAction, AlterType, AlterTypeAction, Change, ColumnDefinition,
     CreateKeyspace, CreateTable, CreateType, DropKeyspace, DropTable, PropertyValue,
 };
-use cql_types::{HostId, TableId, Token, Uuid, WriteTime, timeuuid_from};
+use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime, timeuuid_from};
 use goldenscript::{Context, Runner};
 use node_cluster::{ClusterState, LocalImage, LocalNode, TabletReplica, load};
 use node_env::SeededRng;
@@ -189,7 +189,7 @@ impl Machine {
         Event::Ask(Asked {
             wanted,
             description: description.to_owned(),
-            at: self.now().0,
+            at: self.now(),
             asker: Asker::Owner,
             patience: u64::MAX,
         })
@@ -197,7 +197,7 @@ impl Machine {
 
     fn space(&mut self) -> Event {
         self.spaces += 1;
-        Event::Space(1_023 + self.spaces)
+        Event::Space(Space(1_023 + self.spaces))
     }
 
     fn kept(&mut self) -> Event {
@@ -255,7 +255,7 @@ impl Machine {
                     None
                 }
                 Effect::Bury(DeadSpace { space, .. }) => {
-                    writeln!(out, "bury space {space}").unwrap();
+                    writeln!(out, "bury {space}").unwrap();
                     None
                 }
                 Effect::Send { to, .. } => panic!("a node alone speaks to {to}"),
@@ -294,7 +294,7 @@ impl Machine {
             rows: AgreedRows::default(),
             spaces: vec![SpaceChange {
                 table,
-                live: Some(9_999),
+                live: Some(Space(9_999)),
                 dead: state
                     .places(table)
                     .unwrap()
@@ -356,7 +356,7 @@ fn places(state: &ClusterState, tables: impl IntoIterator<Item = TableId>) -> St
         .map(
             |id| match (state.schema.table_by_id(id), state.places(id)) {
                 (Some(table), Some(places)) => {
-                    let spaces: Vec<u32> = places.iter().map(|place| place.space).collect();
+                    let spaces: Vec<u32> = places.iter().map(|place| place.space.0).collect();
                     let tablets = state.tablets.get(id).unwrap().tablets().len();
                     let (keyspace, name) = (&table.keyspace, &table.name);
                     format!("\n  {keyspace}.{name}: {tablets} tablets in {spaces:?}")
@@ -444,7 +444,7 @@ impl Runner for Machine {
             Command::Kept => self.kept(),
             Command::Buried(table, space) => Event::Buried(DeadSpace {
                 table: self.table(table),
-                space: *space,
+                space: Space(*space),
             }),
             Command::SpreadTablets => self.ask(Wanted::SpreadTablets, "spread"),
             Command::MoveTablet {
@@ -457,7 +457,7 @@ impl Runner for Machine {
             } => {
                 let place = |number: &Option<u64>, shard: &u32| TabletReplica {
                     host: number.map_or(HOST, host),
-                    shard: *shard,
+                    shard: ShardId(*shard),
                 };
                 let wanted = TabletMove {
                     table: self.table(table),

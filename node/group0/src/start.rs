@@ -88,7 +88,7 @@ pub async fn start(
     options: Group0Options,
 ) -> Result<(Running, Group0Handle), StartError> {
     parts.env.injections.register(POINTS);
-    let now = WriteTime(parts.env.clock.write_time());
+    let now = parts.env.clock.write_time();
     let frame_max = parts.store.frame_max();
     let origin = match read_group(&parts.store, &parts.image).await? {
         Some(old) => Origin::Old(Box::new(old)),

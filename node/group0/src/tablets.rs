@@ -105,7 +105,7 @@ fn replica_rows(
     };
     let replicas = replicas.iter().map(|replica| ReplicaRow {
         host_id: replica.host.0,
-        shard: int(replica.shard),
+        shard: int(replica.shard.0),
     });
     system::tablets::set_replicas(key, &place, &replicas.collect::<Vec<_>>(), at)
 }
@@ -177,7 +177,7 @@ pub(crate) fn move_tablet(
     if to.host != local.host_id {
         return refused(format!("there is no node {} in this cluster", to.host));
     }
-    if to.shard >= local.shards {
+    if to.shard.0 >= local.shards {
         let (shard, shards) = (to.shard, local.shards);
         return refused(format!(
             "there is no shard {shard}: the node has {shards}, from 0 on"

@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cql_schema::SchemaChange;
-use cql_types::{HostId, TableId, WriteTime};
+use cql_types::{HostId, Space, TableId};
 use node_cluster::{ClusterState, LocalImage, LocalNode, SpacePlace};
 use node_env::{Deadline, Env, Point, Published};
 use node_replica::{
@@ -295,7 +295,7 @@ impl Running {
         let asked = Asked {
             wanted,
             description,
-            at: self.hands.env.clock.request_time().write,
+            at: self.hands.env.clock.request_time(),
             asker: Asker::Owner,
             patience: u64::try_from(ticks).unwrap_or(u64::MAX),
         };
@@ -416,7 +416,7 @@ impl Running {
 
     /// Takes an event and everything that follows from it at once.
     async fn drive(&mut self, event: Event) {
-        let now = WriteTime(self.hands.env.clock.write_time());
+        let now = self.hands.env.clock.write_time();
         let effects = self.group0.step(event, now);
         let leader = self.group0.leading_host();
         if leader != *self.hands.leader.load() {
@@ -441,7 +441,7 @@ impl Running {
                 }
                 Effect::Keep(frame) => match self.hands.keep(&frame).await {
                     Ok(()) => {
-                        let now = WriteTime(self.hands.env.clock.write_time());
+                        let now = self.hands.env.clock.write_time();
                         effects.extend(self.group0.step(Event::Kept, now));
                     }
                     Err(why) => return self.end(why),
@@ -485,7 +485,7 @@ impl Running {
     }
 
     /// Spaces of tables that are gone, and that are still to be given up.
-    pub fn dead_spaces(&self) -> impl Iterator<Item = u32> {
+    pub fn dead_spaces(&self) -> impl Iterator<Item = Space> {
         self.hands.dead.iter().map(|dead| dead.space)
     }
 
@@ -567,7 +567,7 @@ impl Hands {
 fn bury(spaces: Spaces, dead: DeadSpace) -> Coming {
     Box::pin(async move {
         while let Err(error) = spaces.kill(dead.space).await {
-            tracing::warn!(space = dead.space, %error, "a dead space could not be given up; it is tried again");
+            tracing::warn!(space = dead.space.0, %error, "a dead space could not be given up; it is tried again");
             tokio::time::sleep(BURY_AGAIN).await;
         }
         Event::Buried(dead)

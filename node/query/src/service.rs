@@ -98,7 +98,7 @@ impl Service {
         counters: Arc<RequestCounters>,
         env: &Env,
     ) -> Self {
-        let Some(connected) = clients.connected.get(coordinator.shard() as usize) else {
+        let Some(connected) = clients.connected.get(coordinator.shard().index()) else {
             unreachable!("there are clients for each shard");
         };
         let executor = Executor::new(

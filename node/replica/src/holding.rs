@@ -21,9 +21,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use cql_mutation::Partitions;
 use cql_schema::Table;
-use cql_types::{HostId, TableId, Token};
+use cql_types::{HostId, ShardId, TableId, Token};
 use node_cluster::{ClusterState, TabletMap, Tablets};
-use node_storage::{Space, SpaceRange};
+use node_storage::SpaceRange;
 
 /// What a shard owns and has not taken over.
 #[derive(Debug)]
@@ -39,7 +39,7 @@ pub(crate) struct Holding {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Place {
     pub(crate) host: HostId,
-    pub(crate) shard: u32,
+    pub(crate) shard: ShardId,
     /// How many shards the node has.
     pub(crate) shards: u32,
 }
@@ -120,7 +120,7 @@ impl Holding {
             };
             for (first, last) in place.gained(held.as_ref(), map) {
                 coming.extend(places.iter().map(|part| SpaceRange {
-                    space: Space(part.space),
+                    space: part.space,
                     first: first.max(part.first),
                     last: last.min(part.last),
                 }));

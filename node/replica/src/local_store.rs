@@ -17,9 +17,9 @@ use std::sync::Arc;
 
 use cql_mutation::{Mutation, PageLimit, Partitions, ReadCommand};
 use cql_schema::Table;
-use cql_types::TableId;
+use cql_types::{Seconds, Space, TableId};
 use node_cluster::{LocalImage, columns_in_image};
-use node_storage::{LogError, ShardStore, Space, SpaceRange, StorageError, WriteBatch, WriteError};
+use node_storage::{LogError, ShardStore, SpaceRange, StorageError, WriteBatch, WriteError};
 use system_tables::{AgreedRows, Change, Local, TableError};
 
 /// What one step of reading the tables at boot takes.
@@ -35,7 +35,7 @@ pub struct LocalTable {
     /// The table.
     pub table: Arc<Table>,
     /// The number of its space: below those that are handed out, and never given to another table.
-    pub space: u32,
+    pub space: Space,
 }
 
 /// Rows that become durable together, and the image with them.
@@ -162,7 +162,7 @@ impl LocalStore {
             };
             let command = ReadCommand {
                 columns: columns_in_image(table),
-                ..ReadCommand::all_of(table, everything, 0)
+                ..ReadCommand::all_of(table, everything, Seconds(0))
             };
             store.read_into(&mut image, command).await?;
         }
@@ -183,7 +183,7 @@ impl LocalStore {
     ) -> Result<(), LocalStoreError> {
         let LocalTable { table, space } = self.table(command.table);
         command.page = BOOT_PAGE;
-        let places = [SpaceRange::whole(Space(*space))];
+        let places = [SpaceRange::whole(*space)];
         loop {
             let answer = self
                 .store
@@ -239,7 +239,7 @@ impl LocalStore {
     /// Not safe: nobody knows then whether it was written.
     pub async fn write(&mut self, frame: &LocalFrame) -> Result<(), LocalStoreError> {
         let place = |mutation: &Mutation| {
-            let space = Space(self.table(mutation.table).space);
+            let space = self.table(mutation.table).space;
             (space, mutation.clone())
         };
         let mutations: Vec<_> = frame.mutations.iter().map(place).collect();

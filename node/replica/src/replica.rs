@@ -9,6 +9,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use cql_types::ShardId;
 use node_cluster::ClusterState;
 use node_env::Reader;
 use node_storage::ShardStore;
@@ -20,7 +21,7 @@ use crate::view::ShardView;
 
 /// What one shard keeps.
 pub struct Replica {
-    shard: u32,
+    shard: ShardId,
     store: ShardStore,
     states: RefCell<Reader<ClusterState>>,
     view: RefCell<Rc<ShardView>>,
@@ -32,7 +33,7 @@ pub struct Replica {
 impl Replica {
     /// A replica over the store of a shard, which holds everything that the newest state gives it.
     #[must_use]
-    pub fn new(shard: u32, store: ShardStore, mut states: Reader<ClusterState>) -> Self {
+    pub fn new(shard: ShardId, store: ShardStore, mut states: Reader<ClusterState>) -> Self {
         let holding = Holding::all(states.load());
         let view = Rc::new(ShardView::new(Arc::clone(states.load())));
         Self {
@@ -47,7 +48,7 @@ impl Replica {
 
     /// The shard.
     #[must_use]
-    pub fn shard(&self) -> u32 {
+    pub fn shard(&self) -> ShardId {
         self.shard
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use cql_mutation::{Mutation, ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
+use cql_types::WriteTime;
 
 use crate::error::{ApplyError, FetchError};
 
@@ -26,7 +27,7 @@ pub struct Write {
     /// They become visible in one turn.
     pub mutations: Vec<Mutation>,
     /// The write time, if this node assigned it.
-    pub assigned: Option<i64>,
+    pub assigned: Option<WriteTime>,
 }
 
 /// A read of partitions that one shard owns.

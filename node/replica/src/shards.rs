@@ -14,7 +14,7 @@
 use std::fmt;
 use std::sync::Arc;
 
-use cql_types::{TableId, Token};
+use cql_types::{ShardId, TableId, Token};
 use node_env::Metric;
 use node_storage::{SpaceRange, UnflushedRows};
 use tokio::sync::{mpsc, oneshot};
@@ -31,7 +31,7 @@ pub(crate) type SlotNumber = usize;
 /// A request of another shard.
 #[derive(Debug)]
 pub(crate) struct Asked {
-    pub(crate) by: u32,
+    pub(crate) by: ShardId,
     pub(crate) slot: SlotNumber,
     pub(crate) request: ReplicaRequest,
 }
@@ -77,7 +77,7 @@ pub struct HandedOver {
 #[derive(Debug, Clone)]
 pub struct ShardSizes {
     /// The shard.
-    pub shard: u32,
+    pub shard: ShardId,
     /// What operators are told about its store.
     pub metrics: Vec<Metric>,
     /// Its store at this moment.

@@ -13,6 +13,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
+use cql_types::ShardId;
 use node_env::Deadline;
 use slab::Slab;
 use tokio::sync::{Notify, oneshot};
@@ -32,7 +33,7 @@ pub type Answer = Result<ReplicaAnswer, NoAnswer>;
 
 /// The other shards of the node, as one of them sees them.
 pub struct Siblings {
-    here: u32,
+    here: ShardId,
     shards: Vec<ShardHandle>,
     slots: RefCell<Slab<Slot>>,
     /// The first request is under way.
@@ -108,7 +109,7 @@ impl Mailbox {
 impl Siblings {
     /// For shard `here`; `shards` lead to all shards of the node, by number.
     #[must_use]
-    pub fn new(here: u32, shards: Vec<ShardHandle>) -> Self {
+    pub fn new(here: ShardId, shards: Vec<ShardHandle>) -> Self {
         Self {
             here,
             shards,
@@ -117,8 +118,8 @@ impl Siblings {
         }
     }
 
-    pub(crate) fn shard(&self, number: u32) -> &ShardHandle {
-        let Some(shard) = self.shards.get(number as usize) else {
+    pub(crate) fn shard(&self, number: ShardId) -> &ShardHandle {
+        let Some(shard) = self.shards.get(number.index()) else {
             unreachable!("a tablet belongs to shard {number}, which does not exist")
         };
         shard
@@ -127,7 +128,7 @@ impl Siblings {
     /// The others, without this shard.
     pub(crate) fn others(&self) -> impl Iterator<Item = &ShardHandle> {
         let numbered = (0..).zip(&self.shards);
-        let others = numbered.filter(|(number, _)| *number != self.here);
+        let others = numbered.filter(|(number, _)| ShardId(*number) != self.here);
         others.map(|(_, shard)| shard)
     }
 
@@ -137,7 +138,7 @@ impl Siblings {
     /// The request itself, if there is no place for it in the queue of the shard.
     pub fn send(
         &self,
-        shard: u32,
+        shard: ShardId,
         request: ReplicaRequest,
         deadline: Deadline,
     ) -> Result<Ticket, ReplicaRequest> {
@@ -155,7 +156,7 @@ impl Siblings {
     /// The write itself, if there is no place for it.
     pub fn send_write(
         &self,
-        shard: u32,
+        shard: ShardId,
         write: Write,
         deadline: Deadline,
     ) -> Result<Ticket, Write> {
@@ -188,7 +189,7 @@ impl Siblings {
     ///
     /// # Cancel safety
     /// The answer is lost; the request may go on.
-    pub async fn ask(&self, shard: u32, request: ReplicaRequest, deadline: Deadline) -> Answer {
+    pub async fn ask(&self, shard: ShardId, request: ReplicaRequest, deadline: Deadline) -> Answer {
         let shard = self.shard(shard);
         let place = deadline.run(shard.next_place()).await;
         let place = place.map_err(|_| NoAnswer::NotSent)?;
@@ -282,7 +283,7 @@ mod tests {
     fn two_shards() -> (Rc<Siblings>, RequestQueue, TaskGroup) {
         let (here, ShardInbox { answers, .. }) = ShardHandle::new();
         let (there, ShardInbox { requests, .. }) = ShardHandle::new();
-        let siblings = Rc::new(Siblings::new(0, vec![here, there]));
+        let siblings = Rc::new(Siblings::new(ShardId(0), vec![here, there]));
         let tasks = TaskGroup::new("shard 0");
         let receiving = Rc::clone(&siblings).receive(answers);
         tasks.spawn("answers", receiving).unwrap();
@@ -321,19 +322,27 @@ mod tests {
         run(async {
             let (siblings, mut requests, _tasks) = two_shards();
             let soon = Deadline::after(Duration::from_secs(1));
-            let late = siblings.ask(1, write(), soon).await;
+            let late = siblings.ask(ShardId(1), write(), soon).await;
             assert_eq!(late.unwrap_err(), NoAnswer::Late);
-            let given_up = siblings.ask(1, write(), Deadline::after(Duration::from_secs(60)));
+            let given_up = siblings.ask(
+                ShardId(1),
+                write(),
+                Deadline::after(Duration::from_secs(60)),
+            );
             let patience = Deadline::after(Duration::from_secs(1));
             assert!(patience.run(given_up).await.is_err());
-            let ticket = siblings.send(1, write(), Deadline::after(Duration::from_secs(60)));
+            let ticket = siblings.send(
+                ShardId(1),
+                write(),
+                Deadline::after(Duration::from_secs(60)),
+            );
             let slots = [
                 next(&mut requests).await,
                 next(&mut requests).await,
                 next(&mut requests).await,
             ];
             for (number, slot) in (1..).zip(slots) {
-                siblings.shard(0).answer(slot, gone(number));
+                siblings.shard(ShardId(0)).answer(slot, gone(number));
             }
             assert_eq!(number_of(siblings.answer(ticket.unwrap()).await), 3);
             // Now their places are free.
@@ -348,18 +357,18 @@ mod tests {
             let mailbox = Rc::new(Mailbox::default());
             for tag in [10, 20] {
                 let deadline = Deadline::after(Duration::from_secs(1));
-                let ticket = siblings.send(1, write(), deadline).unwrap();
+                let ticket = siblings.send(ShardId(1), write(), deadline).unwrap();
                 siblings.deliver(ticket, Rc::clone(&mailbox), tag);
             }
             let (first, second) = (next(&mut requests).await, next(&mut requests).await);
-            siblings.shard(0).answer(second, gone(2));
+            siblings.shard(ShardId(0)).answer(second, gone(2));
             let mut letters = VecDeque::new();
             mailbox.has_mail().await;
             mailbox.empty(&mut letters);
             // The other one has no answer, and is told so.
             mailbox.has_mail().await;
             mailbox.empty(&mut letters);
-            siblings.shard(0).answer(first, gone(1));
+            siblings.shard(ShardId(0)).answer(first, gone(1));
             let told = letters
                 .into_iter()
                 .map(|letter| (letter.tag, letter.answer));
@@ -377,12 +386,13 @@ mod tests {
         run(async {
             let (siblings, requests, _tasks) = two_shards();
             let soon = Deadline::after(Duration::from_secs(1));
-            while siblings.send(1, write(), soon).is_ok() {}
-            let not_sent = siblings.ask(1, write(), soon).await.unwrap_err();
+            while siblings.send(ShardId(1), write(), soon).is_ok() {}
+            let not_sent = siblings.ask(ShardId(1), write(), soon).await.unwrap_err();
             assert_eq!(not_sent, NoAnswer::NotSent);
             assert!(!not_sent.is_unknown());
             drop(requests);
-            let stopping = siblings.ask(1, write(), Deadline::after(Duration::from_secs(1)));
+            let stopping =
+                siblings.ask(ShardId(1), write(), Deadline::after(Duration::from_secs(1)));
             let stopping = stopping.await.unwrap_err();
             assert_eq!(stopping, NoAnswer::Stopping);
             assert!(!stopping.is_unknown());

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use cql_types::{TableId, Token};
+use cql_types::{Space, TableId, Token};
 use node_cluster::ClusterState;
-use node_storage::{Space, SpaceOptions, SpaceRange, Storage, StorageError};
+use node_storage::{SpaceOptions, SpaceRange, Storage, StorageError};
 
 /// Makes and kills spaces.
 #[derive(Clone)]
@@ -33,8 +33,8 @@ impl Spaces {
     ///
     /// # Cancel safety
     /// Safe; a number may be lost.
-    pub async fn create(&self) -> Result<u32, StorageError> {
-        Ok(self.storage.new_space().await?.0)
+    pub async fn create(&self) -> Result<Space, StorageError> {
+        self.storage.new_space().await
     }
 
     /// Gives up everything in a space: constant time; its bytes come back by compaction.
@@ -44,14 +44,14 @@ impl Spaces {
     ///
     /// # Cancel safety
     /// Safe; the space may or may not be dead.
-    pub async fn kill(&self, space: u32) -> Result<(), StorageError> {
-        self.storage.kill(SpaceRange::whole(Space(space))).await
+    pub async fn kill(&self, space: Space) -> Result<(), StorageError> {
+        self.storage.kill(SpaceRange::whole(space)).await
     }
 
     /// Whether a space was given up.
     #[must_use]
-    pub fn is_dead(&self, space: u32) -> bool {
-        self.storage.is_dead(Space(space), Token::MIN)
+    pub fn is_dead(&self, space: Space) -> bool {
+        self.storage.is_dead(space, Token::MIN)
     }
 
     /// Tells storage how long the tombstones of some tables are kept.
@@ -61,7 +61,7 @@ impl Spaces {
             Some((state.places(*id)?, table.options.gc_grace_seconds))
         });
         let options = tables.flat_map(|(places, gc_grace_s)| {
-            let spaces = places.iter().map(|place| Space(place.space));
+            let spaces = places.iter().map(|place| place.space);
             spaces.map(move |space| (space, SpaceOptions { gc_grace_s }))
         });
         self.storage.set_space_options(options);

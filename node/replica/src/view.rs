@@ -10,7 +10,7 @@ use std::ops::Deref;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_types::{HostId, TableId, Token};
+use cql_types::{HostId, ShardId, Space, TableId, Token};
 use node_cluster::{ClusterState, SpacePlace, TabletMap};
 
 /// A state of the cluster, and the ways to its tables.
@@ -25,7 +25,7 @@ pub struct ShardView {
 pub struct Route {
     tablets: TabletMap,
     /// The shard of this node that keeps each tablet, if one does.
-    owners: Vec<Option<u32>>,
+    owners: Vec<Option<ShardId>>,
     /// Whether other nodes keep any of them, too.
     is_shared: bool,
     places: Arc<[SpacePlace]>,
@@ -34,13 +34,13 @@ pub struct Route {
 impl Route {
     /// The shard of this node that owns a token, if one does.
     #[must_use]
-    pub fn owner(&self, token: Token) -> Option<u32> {
+    pub fn owner(&self, token: Token) -> Option<ShardId> {
         *self.owners.get(self.tablets.index(token))?
     }
 
     /// The shard that owns a token, if no other node has anything of the table.
     #[must_use]
-    pub fn sole_owner(&self, token: Token) -> Option<u32> {
+    pub fn sole_owner(&self, token: Token) -> Option<ShardId> {
         if self.is_shared {
             return None;
         }
@@ -68,7 +68,7 @@ impl Route {
 
     /// The number of the space that holds a token.
     #[must_use]
-    pub fn space(&self, token: Token) -> Option<u32> {
+    pub fn space(&self, token: Token) -> Option<Space> {
         let holds = |place: &&SpacePlace| place.first <= token && token <= place.last;
         self.places.iter().find(holds).map(|place| place.space)
     }
@@ -140,13 +140,13 @@ impl ShardView {
 
     /// The shard of this node that owns a token of a table; `None` if no shard here does, or the table is gone.
     #[must_use]
-    pub fn owner(&self, table: TableId, token: Token) -> Option<u32> {
+    pub fn owner(&self, table: TableId, token: Token) -> Option<ShardId> {
         self.route(table)?.owner(token)
     }
 
     /// The shard that owns a token of a table which no other node has anything of.
     #[must_use]
-    pub fn sole_owner(&self, table: TableId, token: Token) -> Option<u32> {
+    pub fn sole_owner(&self, table: TableId, token: Token) -> Option<ShardId> {
         self.route(table)?.sole_owner(token)
     }
 

@@ -18,7 +18,7 @@ use cql_mutation::{
     ClusteringKey, Liveness, Mutation, PartitionUpdateBuilder, Partitions, ReadCommand, RowBuilder,
 };
 use cql_schema::{Keyspace, KeyspaceKind, Replication, Schema, Table};
-use cql_types::{CqlType, HostId, PartitionKey, Token, Uuid, WriteTime};
+use cql_types::{CqlType, HostId, PartitionKey, Seconds, ShardId, Space, Token, Uuid, WriteTime};
 use goldenscript::{Context, Runner};
 use node_cluster::{ClusterState, LocalImage, LocalNode, SpacePlace, TabletMap, stored_tables};
 use node_env::files::{Crash, Fault, SyncFault};
@@ -147,14 +147,18 @@ impl Machine {
         });
         let (store, image) = LocalStore::load(local, tables.collect()).await.unwrap();
         let space = self.published.load().space(self.table.id, Token(0));
-        let state = state(&self.table, shards, space);
+        let state = state(&self.table, shards, space.map(|space| space.0));
         let owner = |_, table, token| state.owner(table, token).map_or(Owner::Gone, Owner::Shard);
         let (replayed, _) = storage.replay(&owner).await.unwrap();
         let mut replicas = Vec::new();
         for (number, replayed) in (0..).zip(replayed) {
-            let store = storage.open_shard(number, replayed);
+            let store = storage.open_shard(ShardId(number), replayed);
             tasks.spawn("shard", store.run()).unwrap();
-            replicas.push(Replica::new(number, store, self.published.subscribe()));
+            replicas.push(Replica::new(
+                ShardId(number),
+                store,
+                self.published.subscribe(),
+            ));
         }
         self.published.publish(state);
         self.node = Some(Node {
@@ -202,11 +206,13 @@ impl Machine {
             Command::Own => return node.own().await,
             Command::Space => {
                 let made = Spaces::new(node.storage.clone()).create().await;
-                return made
-                    .map_or_else(|error| format!("error: {error}"), |space| space.to_string());
+                return made.map_or_else(
+                    |error| format!("error: {error}"),
+                    |space| space.0.to_string(),
+                );
             }
             Command::Kill(space) => {
-                return outcome(Spaces::new(node.storage.clone()).kill(*space).await);
+                return outcome(Spaces::new(node.storage.clone()).kill(Space(*space)).await);
             }
             Command::Table(space) => {
                 let shards = u32::try_from(node.shards.len()).unwrap();
@@ -214,14 +220,17 @@ impl Machine {
             }
             Command::Write(shard, p) => {
                 let mut update = PartitionUpdateBuilder::new();
-                let row = RowBuilder::new().liveness(Liveness::lasting(1)).take();
+                let row = RowBuilder::new()
+                    .liveness(Liveness::lasting(WriteTime(1)))
+                    .take();
                 update.row(ClusteringKey::new(&[]), row);
                 let mutations = vec![Mutation::new(&self.table, key(*p), update.finish())];
                 let replica = &node.shards[*shard];
                 return outcome(replica.write(mutations, None).await);
             }
             Command::Read(shard, p) => {
-                let command = ReadCommand::all_of(&self.table, Partitions::Keys(vec![key(*p)]), 0);
+                let command =
+                    ReadCommand::all_of(&self.table, Partitions::Keys(vec![key(*p)]), Seconds(0));
                 let replica = &node.shards[*shard];
                 let moves = replica.state().tablets.moves();
                 let answer = replica.read(&self.table, &command, moves).await;
@@ -268,7 +277,7 @@ impl Node {
             end: std::ops::Bound::Unbounded,
         };
         let mut image = LocalImage::default();
-        let command = ReadCommand::all_of(table, everything, 0);
+        let command = ReadCommand::all_of(table, everything, Seconds(0));
         self.store.read_into(&mut image, command).await.unwrap();
         let rows = system::scylla_local::scan(&image).unwrap();
         let rows: BTreeMap<_, _> = rows
@@ -315,7 +324,7 @@ fn state(table: &Arc<Table>, shards: u32, space: Option<u32>) -> ClusterState {
             .into_iter()
             .collect(),
         spaces: space
-            .map(|space| (table.id, Arc::from([place(space)])))
+            .map(|space| (table.id, Arc::from([place(Space(space))])))
             .into_iter()
             .collect(),
         image: Arc::default(),

@@ -96,7 +96,7 @@ impl Endpoint {
     /// What it says now.
     pub(crate) fn hello(&self) -> Hello {
         Hello {
-            time: self.shared.clock.newest_micros(),
+            time: self.shared.clock.newest_time().0,
             ..self.shared.hello.clone()
         }
     }

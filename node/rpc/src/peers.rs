@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 
 use bytes::Bytes;
-use cql_types::HostId;
+use cql_types::{HostId, ShardId};
 use node_env::{Deadline, TaskGroup};
 
 use crate::endpoint::Endpoint;
@@ -48,9 +48,9 @@ pub struct Peers {
 impl Peers {
     /// Without connections; made inside of the thread's runtime.
     #[must_use]
-    pub fn new(endpoint: Endpoint, shard: u32) -> Self {
+    pub fn new(endpoint: Endpoint, shard: ShardId) -> Self {
         // It is a hint: the other node decides who answers.
-        let [low, high, ..] = shard.to_le_bytes();
+        let [low, high, ..] = shard.0.to_le_bytes();
         Self {
             endpoint,
             shard: u16::from_le_bytes([low, high]),

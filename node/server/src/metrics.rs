@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backend::Health;
+use cql_types::ShardId;
 use node_api::{Mode, NodeStatus, ShardStatus};
 use node_cluster::ClusterState;
 use node_env::{Deadline, Env, Metric, metrics, offload};
@@ -74,7 +75,10 @@ pub(crate) async fn node_status(
             Gauge "messina_shard_tablets" = tablets(&state, shard),
         };
         let metrics = [tablets, requests.metrics(), store.metrics].concat();
-        shards.push(ShardStatus { shard, metrics });
+        shards.push(ShardStatus {
+            shard: shard.0,
+            metrics,
+        });
     }
     if let Some(failure) = &local.failure {
         troubles.push(format!(
@@ -145,7 +149,7 @@ fn engine_trouble(health: Health) -> Option<String> {
 }
 
 /// How many tablets of user tables a shard of this node owns.
-fn tablets(state: &ClusterState, shard: u32) -> usize {
+fn tablets(state: &ClusterState, shard: ShardId) -> usize {
     let tables = state.tablets.iter();
     let of_users = tables.filter(|(table, _)| catalog::find(*table).is_none());
     of_users

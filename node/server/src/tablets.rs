@@ -32,7 +32,7 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), O
     let place = |(host, shard)| TabletReplica { host, shard };
     let (from, to) = (place(wanted.from), place(wanted.to));
     // A shard that does not exist has nothing to wait for, and is refused with the move.
-    if let Some(shard) = node.requests.get(from.shard as usize)
+    if let Some(shard) = node.requests.get(from.shard.index())
         && !in_time(node, shard.departure(table, wanted.token)).await?
     {
         return Err(OperatorError::Refused {
@@ -50,7 +50,7 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), O
     };
     let agreed = node.group0.move_tablet(change, &wanted.to_string()).await;
     agreed.map_err(not_agreed)?;
-    let Some(shard) = node.requests.get(to.shard as usize) else {
+    let Some(shard) = node.requests.get(to.shard.index()) else {
         unreachable!("a tablet went to shard {}, which does not exist", to.shard)
     };
     if in_time(node, shard.arrival(table, wanted.token)).await? {

@@ -3,11 +3,10 @@
 //! Its bytes, the body of a frame, are in `docs/storage-format.md`.
 
 use cql_mutation::{LeftOut, LongCell, Mutation, RowBuf};
-use cql_types::length_u32;
+use cql_types::{Space, WriteTime, length_u32};
 
 use crate::layout::value::take_bytes;
 use crate::log::frame::{Apart, u32_at, u64_at};
-use crate::space::Space;
 
 /// Changes that are logged together and become visible together.
 #[derive(Clone, Debug, Default)]
@@ -15,7 +14,7 @@ pub struct WriteBatch {
     /// Each change, and the space it goes to.
     pub mutations: Vec<(Space, Mutation)>,
     /// The largest write time (µs) in the batch that this node's clock assigned; the clock starts above it after a restart.
-    pub assigned: Option<i64>,
+    pub assigned: Option<WriteTime>,
 }
 
 impl WriteBatch {
@@ -91,7 +90,7 @@ impl WriteBatch {
         mut encode: impl FnMut(&Mutation, &mut Vec<u8>) -> usize,
     ) {
         // No clock has ever told this time.
-        out.extend_from_slice(&self.assigned.unwrap_or(i64::MIN).to_le_bytes());
+        out.extend_from_slice(&self.assigned.unwrap_or(WriteTime::MIN).0.to_le_bytes());
         out.extend_from_slice(&length_u32(self.mutations.len()).to_le_bytes());
         for (space, mutation) in &self.mutations {
             out.extend_from_slice(&space.0.to_le_bytes());
@@ -116,7 +115,7 @@ pub(crate) struct SharedBody {
 
 /// The body of a frame, read piece by piece.
 pub(crate) struct BatchReader<'a> {
-    pub(crate) assigned: Option<i64>,
+    pub(crate) assigned: Option<WriteTime>,
     left: u32,
     bytes: &'a [u8],
     at: usize,
@@ -125,10 +124,10 @@ pub(crate) struct BatchReader<'a> {
 impl<'a> BatchReader<'a> {
     /// `None` if the bytes are no batch.
     pub(crate) fn new(bytes: &'a [u8]) -> Option<Self> {
-        let assigned = u64_at(bytes, 0)?.cast_signed();
+        let assigned = WriteTime(u64_at(bytes, 0)?.cast_signed());
         let left = u32_at(bytes, 8)?;
         Some(Self {
-            assigned: (assigned != i64::MIN).then_some(assigned),
+            assigned: (assigned != WriteTime::MIN).then_some(assigned),
             left,
             bytes,
             at: 12,
@@ -169,11 +168,15 @@ mod tests {
 
     fn batch() -> WriteBatch {
         let mut element = RowBuilder::new();
-        element.element(ColumnNumber(4), b"key", CellRef::live(5, &[1; 9_000]));
+        element.element(
+            ColumnNumber(4),
+            b"key",
+            CellRef::live(WriteTime(5), &[1; 9_000]),
+        );
         let mut inserted = RowBuilder::new();
-        inserted.liveness(Liveness::lasting(5));
+        inserted.liveness(Liveness::lasting(WriteTime(5)));
         for (column, bytes) in [(0, 10), (1, 8_000), (2, 20)] {
-            inserted.set(ColumnNumber(column), 5, &vec![2; bytes]);
+            inserted.set(ColumnNumber(column), WriteTime(5), &vec![2; bytes]);
         }
         let mut update = PartitionUpdateBuilder::new();
         update
@@ -181,16 +184,18 @@ mod tests {
             .row(ClusteringKey::new(b"b"), element.take())
             .static_row(
                 RowBuilder::new()
-                    .set(ColumnNumber(9), 5, &[3; 7_000])
+                    .set(ColumnNumber(9), WriteTime(5), &[3; 7_000])
                     .take(),
             );
-        let short = RowBuilder::new().set(ColumnNumber(1), 5, b"short").take();
+        let short = RowBuilder::new()
+            .set(ColumnNumber(1), WriteTime(5), b"short")
+            .take();
         let short = PartitionUpdate::of_row(ClusteringKey::new(b"a"), short);
         WriteBatch {
             mutations: [short.clone(), update.finish(), short]
                 .map(|update| (Space(1_025), mutation(update)))
                 .into(),
-            assigned: Some(5),
+            assigned: Some(WriteTime(5)),
         }
     }
 

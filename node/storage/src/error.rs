@@ -3,13 +3,13 @@
 use std::fmt;
 
 use cql_mutation::DecodeError;
+use cql_types::Space;
 use node_env::FileError;
 use node_env::spawn::OffloadError;
 
 use crate::layout::key::parse_place;
 use crate::log::LogError;
 use crate::log::replay::ReplayError;
-use crate::space::Space;
 
 /// Why a write was not accepted, or is in doubt.
 #[derive(Debug, Clone, PartialEq, Eq)]

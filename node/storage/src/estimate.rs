@@ -4,13 +4,13 @@
 //! of tokens.
 
 use backend::{Direction, Engine};
-use cql_types::Token;
+use cql_types::{Space, Token};
 
 use crate::error::StorageError;
 use crate::layout::cut::Reader;
 use crate::layout::key::{PartitionPrefix, parse_front};
 use crate::purge::rules::key_bounds;
-use crate::space::{Space, SpaceRange};
+use crate::space::SpaceRange;
 
 /// Partitions that are counted; 64 of them are wrong by an eighth, as a rule.
 const PARTITIONS_COUNTED: usize = 64;

@@ -68,7 +68,7 @@ pub use purge::floor;
 pub use purge::rules::SpaceOptions;
 pub use read::ReadAnswer;
 pub use replay::{Owner, ReplayReport, Replayed};
-pub use space::{Space, SpaceRange};
+pub use space::SpaceRange;
 pub use stats::{LogCounters, NodeCounters, ShardCounters};
 pub use storage::Storage;
 pub use store::{ShardStore, StoreStatus, UnflushedRows};

@@ -20,7 +20,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use cql_mutation::{LongCell, PartitionUpdate};
-use cql_types::{PartitionKey, Token};
+use cql_types::{PartitionKey, Space, Token, WriteTime};
 
 pub(crate) use partition::Partition;
 pub(crate) use row::{Row, large_row_bytes};
@@ -28,7 +28,7 @@ pub(crate) use row::{Row, large_row_bytes};
 use crate::layout::key::Place;
 use crate::log::{LogId, LogPosition};
 use crate::purge::floor::{FloorPin, Floors};
-use crate::space::{Space, SpaceRange};
+use crate::space::SpaceRange;
 
 /// About what an entry of a map of places takes beside the partition.
 const SLOT_BYTES: usize = 24;
@@ -45,7 +45,7 @@ pub(crate) struct Memtable {
     /// The first segment that its log needs once it is flushed.
     first_segment: AtomicU64,
     /// The largest write time that this node assigned.
-    assigned: i64,
+    assigned: WriteTime,
     floors: Arc<Floors>,
     pins: BTreeMap<Space, FloorPin>,
     /// How long the parts of large rows are.
@@ -89,7 +89,7 @@ impl Memtable {
             last: LogPosition::NONE,
             durable: AtomicU64::new(0),
             first_segment: AtomicU64::new(0),
-            assigned: i64::MIN,
+            assigned: WriteTime::MIN,
             floors,
             pins: BTreeMap::new(),
             part_bytes,
@@ -155,11 +155,11 @@ impl Memtable {
     }
 
     /// Notes a write time that this node assigned.
-    pub(crate) fn assigned(&mut self, time: i64) {
+    pub(crate) fn assigned(&mut self, time: WriteTime) {
         self.assigned = self.assigned.max(time);
     }
 
-    pub(crate) fn largest_assigned(&self) -> i64 {
+    pub(crate) fn largest_assigned(&self) -> WriteTime {
         self.assigned
     }
 
@@ -266,7 +266,7 @@ impl Memtable {
     }
 
     /// The replay floor of a space once this memtable is flushed.
-    pub(crate) fn floor_after_flush(&self, space: Space) -> i64 {
+    pub(crate) fn floor_after_flush(&self, space: Space) -> WriteTime {
         let own = match self.origin {
             Origin::Log(_) | Origin::Import => self.pins.get(&space).map(FloorPin::id),
             // Its logs may be replayed again, so it holds the floor down for itself too.
@@ -276,7 +276,7 @@ impl Memtable {
     }
 
     /// Whether it may hold something of the space that is not younger than `time`.
-    pub(crate) fn may_hold_older(&self, space: Space, time: i64) -> bool {
+    pub(crate) fn may_hold_older(&self, space: Space, time: WriteTime) -> bool {
         // Without a pin nobody knows.
         self.pins.get(&space).is_none_or(|pin| pin.time() <= time)
     }

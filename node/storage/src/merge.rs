@@ -36,6 +36,7 @@ pub(crate) use store_change::StoreChange;
 use std::sync::{Arc, OnceLock};
 
 use backend::Engine;
+use cql_types::WriteTime;
 use node_env::{NodeClock, Waker};
 
 use crate::budget::Backlog;
@@ -97,7 +98,7 @@ pub(crate) struct MergeContext {
     /// Compaction is due after every ingest.
     pub(crate) compactor: Waker,
     /// The largest assigned write time that is stored.
-    pub(crate) assigned: i64,
+    pub(crate) assigned: WriteTime,
     pub(crate) local_log: LocalLog,
     /// How long the parts of large rows are.
     pub(crate) part_bytes: usize,

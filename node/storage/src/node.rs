@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use backend::{Capability, Direction, Engine, Factory, OpenOptions};
+use cql_types::{Space, WriteTime};
 use node_env::files::FileLock;
 use node_env::{Env, FileError, Files, LoopHandle, Urgency, offload};
 
@@ -27,7 +28,7 @@ use crate::options::StorageOptions;
 use crate::purge::floor::{FloorPin, Floors};
 use crate::purge::hooks::{GcParts, GcRules};
 use crate::purge::rules::{Spaces, key_bounds};
-use crate::space::{Space, SpaceRange};
+use crate::space::SpaceRange;
 use crate::stats::NodeCounters;
 
 /// Numbers of spaces are made durable in blocks of this many.
@@ -70,7 +71,7 @@ struct StoredEntries {
     next_space: u32,
     logs: BTreeMap<LogId, KnownLog>,
     dead: Vec<SpaceRange>,
-    assigned: i64,
+    assigned: WriteTime,
 }
 
 impl Node {
@@ -107,7 +108,7 @@ impl Node {
         let old_logs = logs.iter().map(|log| (*log, known(log))).collect();
 
         // The clock of an earlier run may have been ahead.
-        let began = env.clock.expiry_seconds().max(found.assigned / 1_000_000);
+        let began = env.clock.expiry_seconds().max(found.assigned.seconds());
         let (floors, spaces) = (
             Arc::new(Floors::before_replay()),
             Arc::new(Spaces::new(began)),
@@ -130,7 +131,7 @@ impl Node {
             Arc::clone(&backlog),
             Arc::clone(&counters),
         );
-        let assigned = Arc::new(AtomicI64::new(found.assigned));
+        let assigned = Arc::new(AtomicI64::new(found.assigned.0));
         let local_log = LocalLog::default();
         let context = MergeContext {
             local_log: Arc::clone(&local_log),
@@ -374,7 +375,7 @@ fn read_entries(reader: &Reader) -> Result<StoredEntries, StorageError> {
         next_space: Space::FIRST_DYNAMIC.0,
         logs: BTreeMap::new(),
         dead: Vec::new(),
-        assigned: i64::MIN,
+        assigned: WriteTime::MIN,
     };
     let (start, end) = StoreKey::all();
     let mut scan = reader.scan(start, end, Direction::Forward)?;
@@ -391,7 +392,7 @@ fn read_entries(reader: &Reader) -> Result<StoredEntries, StorageError> {
                 found.logs.entry(log).or_default().first_segment = Some(number);
             }
             StoreKey::Dead(range) => found.dead.push(range),
-            StoreKey::Assigned => found.assigned = number.cast_signed(),
+            StoreKey::Assigned => found.assigned = WriteTime(number.cast_signed()),
         }
     }
     Ok(found)

@@ -25,14 +25,14 @@ mod walk;
 use std::ops::Bound;
 
 use cql_mutation::{Partitions, ReadCommand, ReadResult};
-use cql_types::Token;
+use cql_types::{Space, Token};
 
 pub(crate) use copy::{CopyBudget, copy};
 pub(crate) use single::read_single_rows;
 pub(crate) use walk::{Walk, WalkEnd, WalkTurn};
 
 use crate::log::LogPosition;
-use crate::space::{Space, SpaceRange};
+use crate::space::SpaceRange;
 
 /// A result, and what must be durable before it may leave.
 #[derive(Debug, Clone, PartialEq, Eq)]

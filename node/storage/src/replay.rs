@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use cql_mutation::Mutation;
-use cql_types::{TableId, Token, length_usize};
+use cql_types::{ShardId, Space, TableId, Token, WriteTime, length_usize};
 
 use crate::batch::BatchReader;
 use crate::error::StorageError;
@@ -20,7 +20,6 @@ use crate::log::{LogId, LogPosition};
 use crate::memtable::{Memtable, Origin};
 use crate::node::{Node, ReplayGroup};
 use crate::purge::rules::SpaceRules;
-use crate::space::Space;
 use crate::yield_now::yield_now;
 
 /// Frames between two chances for others to run.
@@ -30,7 +29,7 @@ const FRAMES_PER_TURN: u64 = 256;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Owner {
     /// This shard.
-    Shard(u32),
+    Shard(ShardId),
     /// Nobody: its table is gone.
     Gone,
     /// Nobody knows: no table was ever there, so the definition of one is lost.
@@ -167,7 +166,7 @@ impl Replay<'_> {
         let mut batch =
             BatchReader::new(body).ok_or_else(|| unreadable("it is no batch".to_owned()))?;
         if let Some(assigned) = batch.assigned {
-            self.node.assigned.fetch_max(assigned, Ordering::AcqRel);
+            self.node.assigned.fetch_max(assigned.0, Ordering::AcqRel);
         }
         while let Some(next) = batch.next() {
             let (space, bytes) = next.ok_or_else(|| unreadable("it ends too early".to_owned()))?;
@@ -206,11 +205,11 @@ impl Replay<'_> {
         Ok(())
     }
 
-    fn apply(&mut self, space: Space, mutation: Mutation, assigned: Option<i64>) -> Owner {
+    fn apply(&mut self, space: Space, mutation: Mutation, assigned: Option<WriteTime>) -> Owner {
         let owner = if self.rules.is_dead(space, mutation.token) {
             // The mark stays as long as the log: without it the next replay would not know the space.
             if self.dead.insert(space) {
-                self.group.pin(self.node.floors.pin(space, i64::MAX));
+                self.group.pin(self.node.floors.pin(space, WriteTime::MAX));
             }
             Owner::Gone
         } else {
@@ -221,7 +220,7 @@ impl Replay<'_> {
             return owner;
         };
         let shards = self.open.len();
-        let Some(place) = self.open.get_mut(shard as usize) else {
+        let Some(place) = self.open.get_mut(shard.index()) else {
             unreachable!("shard {shard} of {shards} is to own a token");
         };
         let memtable = place.get_or_insert_with(|| self.node.memtable(Origin::Replay));

@@ -5,7 +5,7 @@ use std::sync::atomic::Ordering;
 
 use backend::{Engine, Factory};
 use cql_mutation::Mutation;
-use cql_types::{TableId, Token};
+use cql_types::{ShardId, Space, TableId, Token, WriteTime};
 use node_env::spawn::LoopEnd;
 use node_env::{Deadline, Env, Metric};
 
@@ -18,7 +18,7 @@ use crate::options::StorageOptions;
 use crate::purge::floor::Floors;
 use crate::purge::rules::SpaceOptions;
 use crate::replay::{Owner, ReplayReport, Replayed, replay};
-use crate::space::{Space, SpaceRange};
+use crate::space::SpaceRange;
 use crate::stats::{NodeCounters, engine_metrics};
 use crate::store::ShardStore;
 
@@ -60,7 +60,7 @@ impl Storage {
     pub async fn open_local(&self) -> Result<(ShardStore, ReplayReport), StorageError> {
         let logs = self.old_logs(|log| log.shard == LogId::LOCAL);
         let (mut replayed, report) =
-            replay(&self.node, logs, 1, &|_, _, _| Owner::Shard(0)).await?;
+            replay(&self.node, logs, 1, &|_, _, _| Owner::Shard(ShardId(0))).await?;
         let limit_bytes = self.node.options.memtable_bytes / 8;
         let log = self.node.options.local_log();
         let mine = replayed.pop();
@@ -97,7 +97,7 @@ impl Storage {
     /// Opens the store of a shard, on that shard, with what the replay found for it. Its log takes nothing of the disk before
     /// the first write.
     #[must_use]
-    pub fn open_shard(&self, shard: u32, replayed: Replayed) -> ShardStore {
+    pub fn open_shard(&self, shard: ShardId, replayed: Replayed) -> ShardStore {
         let limit_bytes = self.node.options.memtable_bytes / u64::from(self.node.options.shards);
         let log = self.node.options.log;
         ShardStore::open(&self.node, shard, log, limit_bytes, Some(replayed))
@@ -184,9 +184,9 @@ impl Storage {
 
     /// The largest write time that this node's clock ever assigned, as far as the engine and the logs that were replayed know.
     #[must_use]
-    pub fn largest_assigned(&self) -> Option<i64> {
+    pub fn largest_assigned(&self) -> Option<WriteTime> {
         let assigned = self.node.assigned.load(Ordering::Acquire);
-        (assigned != i64::MIN).then_some(assigned)
+        (assigned != i64::MIN).then_some(WriteTime(assigned))
     }
 
     /// Counters of the merger, replay and compactions.

@@ -26,6 +26,7 @@ use std::time::Duration;
 use backend::Health;
 use cql_mutation::{ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
+use cql_types::{ShardId, Space, WriteTime};
 use node_env::{Deadline, Metric, Urgency, metrics};
 use tokio::sync::Notify;
 
@@ -38,7 +39,7 @@ use crate::node::Node;
 use crate::purge::floor::FloorPin;
 use crate::read::{self, ReadAnswer, WalkEnd};
 use crate::replay::Replayed;
-use crate::space::{Space, SpaceRange};
+use crate::space::SpaceRange;
 use crate::stats::{LogCounters, ShardCounters};
 use crate::yield_now::yield_now;
 use shard::{Sealed, Shard};
@@ -74,7 +75,7 @@ pub struct StoreStatus {
 impl ShardStore {
     pub(crate) fn open(
         node: &Arc<Node>,
-        number: u32,
+        number: ShardId,
         options: LogOptions,
         limit_bytes: u64,
         replayed: Option<Replayed>,
@@ -215,7 +216,7 @@ impl ShardStore {
 
     /// Keeps tombstones of a space that are not older than `time` (µs) until the pin is dropped; see [`crate::purge::floor`].
     #[must_use]
-    pub fn pin_floor(&self, space: Space, time: i64) -> FloorPin {
+    pub fn pin_floor(&self, space: Space, time: WriteTime) -> FloorPin {
         self.shard.node.floors.pin(space, time)
     }
 

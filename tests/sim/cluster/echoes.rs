@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use cql_types::ShardId;
 use node_env::{Deadline, Rng as _, SeededRng};
 use node_rpc::simulation::SimNetwork;
 use node_rpc::verb::{ECHO, SHARD_ECHO, Verb};
@@ -21,7 +22,7 @@ struct Speaker {
 
 impl From<Member> for Speaker {
     fn from(member: Member) -> Self {
-        let peers = Peers::new(member.node.shared.endpoint.clone(), 1);
+        let peers = Peers::new(member.node.shared.endpoint.clone(), ShardId(1));
         Self { member, peers }
     }
 }

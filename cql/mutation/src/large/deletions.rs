@@ -1,6 +1,7 @@
 //! What the deletions of a head shadow in the parts of its row.
 
 use cql_schema::ColumnNumber;
+use cql_types::WriteTime;
 
 use super::split::{CellWriter, PlacedCell, cells};
 use crate::merge::Shadowed;
@@ -15,9 +16,9 @@ pub fn shadow_part(part: RowRef<'_>, head: RowRef<'_>) -> Shadowed {
 /// The deletions of a head, for looking at cells one by one.
 #[derive(Debug, Clone)]
 pub(crate) struct Deletions {
-    row: Option<i64>,
+    row: Option<WriteTime>,
     /// Ascending by column.
-    columns: Vec<(ColumnNumber, i64)>,
+    columns: Vec<(ColumnNumber, WriteTime)>,
 }
 
 impl Deletions {
@@ -32,12 +33,12 @@ impl Deletions {
     }
 
     /// Adds a deletion around the row.
-    pub(crate) fn under(mut self, outer: Option<i64>) -> Self {
+    pub(crate) fn under(mut self, outer: Option<WriteTime>) -> Self {
         self.row = self.row.max(outer);
         self
     }
 
-    pub(crate) fn row(&self) -> Option<i64> {
+    pub(crate) fn row(&self) -> Option<WriteTime> {
         self.row
     }
 

@@ -1,5 +1,7 @@
 //! Range tombstones as bytes: in updates, and in the chunks that the engine keeps.
 
+use cql_types::{Seconds, WriteTime};
+
 use super::{RangeTombstoneRef, RangeTombstones};
 use crate::codec::{
     DecodeError, OrTruncated as _, Reader, bytes_len, put_bytes, put_signed, put_varint,
@@ -125,17 +127,17 @@ fn decode_range<'a>(reader: &mut Reader<'a>) -> Result<RangeTombstoneRef<'a>, De
 
 /// Eight bytes of write time, then the deletion second as the difference to the second of it.
 pub(crate) fn put_deletion(deletion: Deletion, out: &mut Vec<u8>) {
-    out.extend_from_slice(&deletion.timestamp.to_le_bytes());
-    let second = deletion.timestamp.div_euclid(1_000_000);
-    put_signed(out, deletion.deleted_at.wrapping_sub(second));
+    out.extend_from_slice(&deletion.timestamp.0.to_le_bytes());
+    let second = deletion.timestamp.seconds().0;
+    put_signed(out, deletion.deleted_at.0.wrapping_sub(second));
 }
 
 /// The inverse of [`put_deletion`].
 pub(crate) fn take_deletion(reader: &mut Reader<'_>) -> Option<Deletion> {
-    let timestamp = i64::from_le_bytes(reader.array()?);
-    let second = timestamp.div_euclid(1_000_000);
+    let timestamp = WriteTime(i64::from_le_bytes(reader.array()?));
+    let second = timestamp.seconds().0;
     Some(Deletion {
         timestamp,
-        deleted_at: second.wrapping_add(reader.signed()?),
+        deleted_at: Seconds(second.wrapping_add(reader.signed()?)),
     })
 }

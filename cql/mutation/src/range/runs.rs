@@ -98,6 +98,8 @@ impl From<RangeTombstones> for RangeTombstoneRuns {
 
 #[cfg(test)]
 mod tests {
+    use cql_types::{Seconds, WriteTime};
+
     use super::*;
     use crate::clustering::ClusteringKey;
     use crate::range::RangeTombstone;
@@ -107,8 +109,8 @@ mod tests {
             start: ClusteringKey::new(&start.to_be_bytes()),
             end: ClusteringKey::new(&end.to_be_bytes()),
             deletion: Deletion {
-                timestamp,
-                deleted_at: 0,
+                timestamp: WriteTime(timestamp),
+                deleted_at: Seconds(0),
             },
         }
     }
@@ -160,7 +162,10 @@ mod tests {
             runs.covering(&position.to_be_bytes())
                 .map(|deletion| deletion.timestamp)
         };
-        assert_eq!((at(&seen, 2), at(&seen, 6)), (Some(7), None));
-        assert_eq!((at(&runs, 2), at(&runs, 6)), (Some(8), Some(8)));
+        assert_eq!((at(&seen, 2), at(&seen, 6)), (Some(WriteTime(7)), None));
+        assert_eq!(
+            (at(&runs, 2), at(&runs, 6)),
+            (Some(WriteTime(8)), Some(WriteTime(8)))
+        );
     }
 }

@@ -3,7 +3,7 @@
 use std::ops::Bound;
 
 use bytes::Bytes;
-use cql_types::{PartitionKey, TableId, Token, Uuid};
+use cql_types::{PartitionKey, Seconds, TableId, Token, Uuid};
 
 use super::{ColumnSet, Filter, FilterColumn, PageLimit, Position};
 use crate::clustering::Slices;
@@ -46,7 +46,7 @@ pub struct ReadCommand {
     /// How much one answer may hold.
     pub page: PageLimit,
     /// The second at which expiry is judged.
-    pub now: i64,
+    pub now: Seconds,
     /// Where the page before ended; apart, because it is large and most reads have none.
     pub resume: Option<Box<Position>>,
 }
@@ -91,7 +91,7 @@ pub enum Statics {
 impl ReadCommand {
     /// A read of all columns and rows of some partitions, without limits.
     #[must_use]
-    pub fn all_of(table: &cql_schema::Table, partitions: Partitions, now: i64) -> Self {
+    pub fn all_of(table: &cql_schema::Table, partitions: Partitions, now: Seconds) -> Self {
         Self {
             table: table.id,
             partitions,
@@ -174,7 +174,7 @@ impl ReadCommand {
         for limit in [rows, bytes, tombstones, visits, row_bytes] {
             put_varint(out, limit);
         }
-        put_signed(out, self.now);
+        put_signed(out, self.now.0);
         if let Some(position) = &self.resume {
             put_bytes(out, &position.encode());
         }
@@ -230,7 +230,7 @@ impl ReadCommand {
             visits: number()?,
             row_bytes: number()?,
         };
-        let now = reader.signed().or_truncated(WHAT)?;
+        let now = Seconds(reader.signed().or_truncated(WHAT)?);
         let resume = match flags & FLAG_RESUME {
             0 => None,
             _ => Some(Position::decode(reader.bytes().or_truncated(WHAT)?)?.into()),

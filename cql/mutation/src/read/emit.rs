@@ -1,6 +1,7 @@
 //! One row from its stored form to what a reader sees of it.
 
 use cql_schema::ColumnNumber;
+use cql_types::{Seconds, WriteTime};
 
 use super::ColumnSet;
 use crate::large::cells;
@@ -10,7 +11,7 @@ use crate::row::{CellRef, CellValue, Front, Header, RowRef, RowWriter};
 #[derive(Debug, Clone, Copy)]
 pub(super) struct View<'a> {
     /// The second at which expiry is judged.
-    pub(super) now: i64,
+    pub(super) now: Seconds,
     /// The columns that exist; others were dropped, or are newer than the reader's schema.
     pub(super) known: &'a ColumnSet,
     /// The columns wanted.
@@ -18,14 +19,14 @@ pub(super) struct View<'a> {
     /// Whether all known columns are wanted.
     pub(super) wants_all: bool,
     /// Columns of which older values are void, because they were dropped with it.
-    pub(super) void: &'a [(ColumnNumber, i64)],
+    pub(super) void: &'a [(ColumnNumber, WriteTime)],
     /// The deletion around the row: what is not younger is gone.
-    pub(super) bound: Option<i64>,
+    pub(super) bound: Option<WriteTime>,
 }
 
 impl View<'_> {
     /// The write time up to which values of a column are void.
-    pub(super) fn void_until(&self, column: ColumnNumber) -> Option<i64> {
+    pub(super) fn void_until(&self, column: ColumnNumber) -> Option<WriteTime> {
         let void = self.void.iter().find(|(void, _)| *void == column);
         void.map(|(_, until)| *until)
     }
@@ -86,7 +87,7 @@ pub(super) fn write_visible(row: RowRef<'_>, view: &View<'_>, out: &mut Vec<u8>)
             tombstones: 0,
         };
     }
-    let younger = |timestamp: i64| view.bound.is_none_or(|bound| timestamp > bound);
+    let younger = |timestamp: WriteTime| view.bound.is_none_or(|bound| timestamp > bound);
     let marker = front.liveness;
     let liveness = marker.filter(|marker| younger(marker.timestamp) && marker.is_live(view.now));
     let mut seen = Seen {
@@ -111,8 +112,9 @@ pub(super) fn write_visible(row: RowRef<'_>, view: &View<'_>, out: &mut Vec<u8>)
             continue;
         }
         let void_until = view.void_until(number);
-        let younger =
-            |timestamp: i64| younger(timestamp) && void_until.is_none_or(|until| timestamp > until);
+        let younger = |timestamp: WriteTime| {
+            younger(timestamp) && void_until.is_none_or(|until| timestamp > until)
+        };
         let wanted = view.wanted.contains(number);
         if !column.is_complex() {
             if !younger(column.timestamp) {

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 
 use bytes::Bytes;
 use cql_schema::{Column, ColumnKind, ColumnNumber, Table};
-use cql_types::{CqlType, ListIter, MapIter, PartitionKey, compare};
+use cql_types::{CqlType, ListIter, MapIter, PartitionKey, Seconds, compare};
 
 use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_varint};
 use crate::collection::assemble_collection;
@@ -126,7 +126,7 @@ pub struct Subject<'a> {
     /// The row.
     pub row: Option<RowRef<'a>>,
     /// The second at which expiry is judged.
-    pub now: i64,
+    pub now: Seconds,
 }
 
 impl Filter {

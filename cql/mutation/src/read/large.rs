@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use cql_schema::ColumnNumber;
-use cql_types::length_usize;
+use cql_types::{WriteTime, length_usize};
 
 use super::emit::{Seen, View, without_value};
 use crate::clustering::ClusteringKey;
@@ -147,7 +147,7 @@ impl LargeRead {
 
 /// The visible front of a row.
 fn front<'a>(head: &'a RowBuf, deletions: &Deletions, view: &View<'_>) -> Header<'a> {
-    let younger = |time: i64| deletions.row().is_none_or(|bound| time > bound);
+    let younger = |time: WriteTime| deletions.row().is_none_or(|bound| time > bound);
     let marker = head.as_ref().liveness();
     let written = head.as_ref().written_clustering();
     Header {

@@ -1,6 +1,7 @@
 //! Making a row from the parts of a statement.
 
 use cql_schema::ColumnNumber;
+use cql_types::{Seconds, WriteTime};
 
 use super::cell::{CellRef, Deletion, Liveness};
 use super::front::WrittenClustering;
@@ -18,7 +19,7 @@ use crate::codec::varint_len;
 pub struct RowBuilder {
     liveness: Option<Liveness>,
     deletion: Option<Deletion>,
-    clustering: Option<(i64, Vec<u8>)>,
+    clustering: Option<(WriteTime, Vec<u8>)>,
     out: Vec<u8>,
     /// Present as soon as the header of this piece is in `out`.
     writer: Option<RowWriter<'static>>,
@@ -70,7 +71,7 @@ impl RowBuilder {
     /// Keeps the clustering key as the client wrote it, where the encoded key cannot give it back.
     ///
     /// `timestamp` must be at least that of everything else in this row: that of the statement.
-    pub fn written_clustering(&mut self, timestamp: i64, bytes: &[u8]) -> &mut Self {
+    pub fn written_clustering(&mut self, timestamp: WriteTime, bytes: &[u8]) -> &mut Self {
         self.before_header();
         let new = (timestamp, bytes);
         if self
@@ -96,7 +97,7 @@ impl RowBuilder {
     }
 
     /// Sets a simple column to a value that stays.
-    pub fn set(&mut self, number: ColumnNumber, timestamp: i64, value: &[u8]) -> &mut Self {
+    pub fn set(&mut self, number: ColumnNumber, timestamp: WriteTime, value: &[u8]) -> &mut Self {
         self.cell(number, CellRef::live(timestamp, value))
     }
 
@@ -104,8 +105,8 @@ impl RowBuilder {
     pub fn tombstone(
         &mut self,
         number: ColumnNumber,
-        timestamp: i64,
-        deleted_at: i64,
+        timestamp: WriteTime,
+        deleted_at: Seconds,
     ) -> &mut Self {
         self.cell(number, CellRef::tombstone(timestamp, deleted_at))
     }
@@ -178,7 +179,7 @@ impl RowBuilder {
         row
     }
 
-    fn is_deleted(&self, timestamp: i64) -> bool {
+    fn is_deleted(&self, timestamp: WriteTime) -> bool {
         self.deletion
             .is_some_and(|deletion| deletion.shadows(timestamp))
     }
@@ -201,7 +202,7 @@ impl RowBuilder {
         self.complex.number = None;
     }
 
-    fn open(&mut self, number: ColumnNumber, deletion: Option<Deletion>, first: i64) {
+    fn open(&mut self, number: ColumnNumber, deletion: Option<Deletion>, first: WriteTime) {
         self.put(first, |writer, out| {
             writer.open_complex(number, deletion, first, out)
         });
@@ -212,7 +213,7 @@ impl RowBuilder {
     }
 
     /// Writes after the header, which is written first if it is not there yet.
-    fn put(&mut self, first: i64, write: impl FnOnce(&mut RowWriter<'static>, &mut Vec<u8>)) {
+    fn put(&mut self, first: WriteTime, write: impl FnOnce(&mut RowWriter<'static>, &mut Vec<u8>)) {
         if self.writer.is_none() {
             let mut out = std::mem::take(&mut self.out);
             self.writer = Some(RowWriter::begin(self.header(), first, &mut out));
@@ -271,9 +272,9 @@ mod tests {
     fn a_usual_row_fills_its_room() {
         let values = [&[1; 34][..], &[], &[2; 300]];
         let mut row = RowBuilder::with_room(values.iter().map(|value| value.len()));
-        row.liveness(Liveness::lasting(5));
+        row.liveness(Liveness::lasting(WriteTime(5)));
         for (number, value) in (0..).zip(values) {
-            row.set(ColumnNumber(number), 5, value);
+            row.set(ColumnNumber(number), WriteTime(5), value);
         }
         assert_eq!(row.out.len(), row.out.capacity());
     }

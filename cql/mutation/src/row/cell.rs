@@ -9,31 +9,33 @@
 
 use std::cmp::{Ordering, Reverse};
 
+use cql_types::{Seconds, WriteTime};
+
 /// The marker of a row, written by INSERT: the row exists even if all its columns are null.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Liveness {
     /// Write time in microseconds.
-    pub timestamp: i64,
+    pub timestamp: WriteTime,
     /// Time to live in seconds as written; 0 means that the marker stays.
     pub ttl: u32,
     /// The second in which the marker stops to count; 0 if `ttl` is 0.
-    pub expires_at: i64,
+    pub expires_at: Seconds,
 }
 
 impl Liveness {
     /// A marker that stays.
     #[must_use]
-    pub const fn lasting(timestamp: i64) -> Self {
+    pub const fn lasting(timestamp: WriteTime) -> Self {
         Self {
             timestamp,
             ttl: 0,
-            expires_at: 0,
+            expires_at: Seconds(0),
         }
     }
 
     /// A marker that expires; with `ttl` 0 one that stays.
     #[must_use]
-    pub const fn expiring(timestamp: i64, ttl: u32, expires_at: i64) -> Self {
+    pub const fn expiring(timestamp: WriteTime, ttl: u32, expires_at: Seconds) -> Self {
         match ttl {
             0 => Self::lasting(timestamp),
             _ => Self {
@@ -46,11 +48,11 @@ impl Liveness {
 
     /// Whether the row exists by this marker at second `now`.
     #[must_use]
-    pub const fn is_live(&self, now: i64) -> bool {
+    pub fn is_live(&self, now: Seconds) -> bool {
         self.ttl == 0 || self.expires_at > now
     }
 
-    fn rank(&self) -> (i64, bool, i64, Reverse<u32>) {
+    fn rank(&self) -> (WriteTime, bool, Seconds, Reverse<u32>) {
         (
             self.timestamp,
             self.ttl != 0,
@@ -78,15 +80,15 @@ impl Ord for Liveness {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Deletion {
     /// Write time in microseconds.
-    pub timestamp: i64,
+    pub timestamp: WriteTime,
     /// The second in which it was made, by the clock of who made it; gc grace counts from here.
-    pub deleted_at: i64,
+    pub deleted_at: Seconds,
 }
 
 impl Deletion {
     /// Whether something written at `timestamp` is gone.
     #[must_use]
-    pub const fn shadows(&self, timestamp: i64) -> bool {
+    pub fn shadows(&self, timestamp: WriteTime) -> bool {
         timestamp <= self.timestamp
     }
 }
@@ -101,7 +103,7 @@ pub enum CellValue<'a> {
     /// The column was deleted.
     Tombstone {
         /// The second of the deletion.
-        deleted_at: i64,
+        deleted_at: Seconds,
     },
 }
 
@@ -109,11 +111,11 @@ pub enum CellValue<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CellRef<'a> {
     /// Write time in microseconds.
-    pub timestamp: i64,
+    pub timestamp: WriteTime,
     /// Time to live in seconds as written; 0 for a cell that stays and for a tombstone.
     pub ttl: u32,
     /// The second in which the cell expires; 0 if `ttl` is 0.
-    pub expires_at: i64,
+    pub expires_at: Seconds,
     /// Value or tombstone.
     pub value: CellValue<'a>,
 }
@@ -121,18 +123,23 @@ pub struct CellRef<'a> {
 impl<'a> CellRef<'a> {
     /// A value that stays.
     #[must_use]
-    pub const fn live(timestamp: i64, value: &'a [u8]) -> Self {
+    pub const fn live(timestamp: WriteTime, value: &'a [u8]) -> Self {
         Self {
             timestamp,
             ttl: 0,
-            expires_at: 0,
+            expires_at: Seconds(0),
             value: CellValue::Live(value),
         }
     }
 
     /// A value that expires; with `ttl` 0 one that stays.
     #[must_use]
-    pub const fn expiring(timestamp: i64, ttl: u32, expires_at: i64, value: &'a [u8]) -> Self {
+    pub const fn expiring(
+        timestamp: WriteTime,
+        ttl: u32,
+        expires_at: Seconds,
+        value: &'a [u8],
+    ) -> Self {
         match ttl {
             0 => Self::live(timestamp, value),
             _ => Self {
@@ -146,11 +153,11 @@ impl<'a> CellRef<'a> {
 
     /// A deleted cell.
     #[must_use]
-    pub const fn tombstone(timestamp: i64, deleted_at: i64) -> Self {
+    pub const fn tombstone(timestamp: WriteTime, deleted_at: Seconds) -> Self {
         Self {
             timestamp,
             ttl: 0,
-            expires_at: 0,
+            expires_at: Seconds(0),
             value: CellValue::Tombstone { deleted_at },
         }
     }
@@ -167,7 +174,7 @@ impl<'a> CellRef<'a> {
 
     /// Whether a read at second `now` sees a value.
     #[must_use]
-    pub const fn is_live(&self, now: i64) -> bool {
+    pub fn is_live(&self, now: Seconds) -> bool {
         match self.value {
             CellValue::Live(_) => self.ttl == 0 || self.expires_at > now,
             CellValue::Expired | CellValue::Tombstone { .. } => false,
@@ -182,7 +189,7 @@ impl<'a> CellRef<'a> {
 
     /// The value that a read at second `now` sees.
     #[must_use]
-    pub const fn live_value(&self, now: i64) -> Option<&'a [u8]> {
+    pub fn live_value(&self, now: Seconds) -> Option<&'a [u8]> {
         match self.value {
             CellValue::Live(value) if self.ttl == 0 || self.expires_at > now => Some(value),
             CellValue::Live(_) | CellValue::Expired | CellValue::Tombstone { .. } => None,
@@ -191,10 +198,10 @@ impl<'a> CellRef<'a> {
 
     /// What `ttl(column)` answers at second `now`: seconds left, `None` for a cell that stays.
     #[must_use]
-    pub const fn ttl_left(&self, now: i64) -> Option<i64> {
+    pub const fn ttl_left(&self, now: Seconds) -> Option<i64> {
         match self.ttl {
             0 => None,
-            _ => Some(self.expires_at.saturating_sub(now)),
+            _ => Some(self.expires_at.0.saturating_sub(now.0)),
         }
     }
 
@@ -215,7 +222,7 @@ impl<'a> CellRef<'a> {
         self.rank().cmp(&other.rank())
     }
 
-    fn rank(&self) -> (i64, u8, i64, Reverse<u32>, Option<&'a [u8]>) {
+    fn rank(&self) -> (WriteTime, u8, Seconds, Reverse<u32>, Option<&'a [u8]>) {
         let (class, second, value) = match self.value {
             CellValue::Tombstone { deleted_at } => (2, deleted_at, None),
             CellValue::Expired => (1, self.expires_at, None),

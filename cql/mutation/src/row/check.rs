@@ -1,5 +1,7 @@
 //! What [`RowRef::parse`](super::RowRef::parse) checks.
 
+use cql_types::WriteTime;
+
 use super::cell::Deletion;
 use super::columns::{Cells, ColumnRef, ComplexRef};
 use super::format::{
@@ -99,7 +101,7 @@ fn check_head(head: u8, known: u8) -> Result<(), DecodeError> {
 
 /// What a deletion around a thing allows inside.
 #[derive(Clone, Copy)]
-struct Shadow(Option<i64>);
+struct Shadow(Option<WriteTime>);
 
 impl Shadow {
     const NONE: Self = Self(None);
@@ -108,7 +110,7 @@ impl Shadow {
         Self(Some(deletion.timestamp))
     }
 
-    fn check(self, timestamp: Option<i64>) -> Result<(), DecodeError> {
+    fn check(self, timestamp: Option<WriteTime>) -> Result<(), DecodeError> {
         match (self.0, timestamp) {
             (Some(shadow), Some(timestamp)) if timestamp <= shadow => Err(DecodeError::Invalid {
                 what: "a row holds what its own deletion shadows",

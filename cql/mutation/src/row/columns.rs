@@ -3,13 +3,14 @@
 use std::fmt;
 
 use cql_schema::ColumnNumber;
+use cql_types::{Seconds, WriteTime};
 
 use super::cell::{CellRef, CellValue, Deletion};
 use super::format::{
     HEAD_COMPLEX, HEAD_COMPLEX_DELETION, HEAD_KIND_MASK, HEAD_KIND_SHIFT, HEAD_SKIP_MASK,
     HEAD_TIME, KIND_EXPIRING, KIND_LIVE, KIND_TOMBSTONE,
 };
-use super::front::{Front, read_deletion, read_expiry, read_second};
+use super::front::{Front, read_deletion, read_expiry, read_second, read_time};
 use crate::codec::Reader;
 
 /// A column of a row.
@@ -24,7 +25,7 @@ pub enum ColumnRef<'a> {
 impl ColumnRef<'_> {
     /// Whether a read at second `now` sees anything of it.
     #[must_use]
-    pub fn is_live(&self, now: i64) -> bool {
+    pub fn is_live(&self, now: Seconds) -> bool {
         match self {
             Self::Simple(cell) => cell.is_live(now),
             Self::Complex(complex) => complex.elements().any(|(_, cell)| cell.is_live(now)),
@@ -37,12 +38,12 @@ impl ColumnRef<'_> {
 pub struct ComplexRef<'a> {
     /// The collection deletion: what is older than it and not listed is gone.
     pub deletion: Option<Deletion>,
-    base: i64,
+    base: WriteTime,
     body: &'a [u8],
 }
 
 impl<'a> ComplexRef<'a> {
-    const fn new(deletion: Option<Deletion>, base: i64, body: &'a [u8]) -> Self {
+    const fn new(deletion: Option<Deletion>, base: WriteTime, body: &'a [u8]) -> Self {
         Self {
             deletion,
             base,
@@ -69,13 +70,13 @@ impl fmt::Debug for ComplexRef<'_> {
 /// The columns of a row.
 #[derive(Debug, Clone)]
 pub struct Cells<'a> {
-    base: i64,
+    base: WriteTime,
     next_number: u32,
     reader: Reader<'a>,
 }
 
 impl<'a> Cells<'a> {
-    pub(super) const fn new(base: i64, reader: Reader<'a>) -> Self {
+    pub(super) const fn new(base: WriteTime, reader: Reader<'a>) -> Self {
         Self {
             base,
             next_number: 0,
@@ -130,12 +131,12 @@ impl<'a> Iterator for Cells<'a> {
 /// The elements of a complex column: path and cell.
 #[derive(Debug, Clone)]
 pub struct Elements<'a> {
-    base: i64,
+    base: WriteTime,
     reader: Reader<'a>,
 }
 
 impl<'a> Elements<'a> {
-    pub(super) const fn new(base: i64, body: &'a [u8]) -> Self {
+    pub(super) const fn new(base: WriteTime, body: &'a [u8]) -> Self {
         Self {
             base,
             reader: Reader::new(body),
@@ -164,11 +165,11 @@ impl<'a> Iterator for Elements<'a> {
 pub(crate) struct RawColumn<'a> {
     pub(crate) number: ColumnNumber,
     /// The write time of a simple column; of a complex one it means nothing.
-    pub(crate) timestamp: i64,
+    pub(crate) timestamp: WriteTime,
     /// The head without the bits of the number.
     pub(crate) kind: u8,
     /// The base time of the row it lies in.
-    pub(crate) base: i64,
+    pub(crate) base: WriteTime,
     /// The column behind its head and number.
     pub(crate) bytes: &'a [u8],
 }
@@ -203,13 +204,13 @@ impl<'a> RawColumn<'a> {
 /// The columns of a row as they lie.
 #[derive(Debug, Clone)]
 pub(crate) struct RawColumns<'a> {
-    base: i64,
+    base: WriteTime,
     next_number: u32,
     reader: Reader<'a>,
 }
 
 impl<'a> RawColumns<'a> {
-    pub(super) const fn new(base: i64, reader: Reader<'a>) -> Self {
+    pub(super) const fn new(base: WriteTime, reader: Reader<'a>) -> Self {
         Self {
             base,
             next_number: 0,
@@ -247,7 +248,7 @@ impl<'a> RawColumns<'a> {
         let mut timestamp = self.base;
         if head & HEAD_COMPLEX == 0 {
             if head & HEAD_TIME != 0 {
-                timestamp = self.base.wrapping_add(self.reader.signed()?);
+                timestamp = read_time(self.base, &mut self.reader)?;
             }
             skip_cell(head, &mut self.reader)?;
         } else {
@@ -322,10 +323,10 @@ fn skip_cell(head: u8, reader: &mut Reader<'_>) -> Option<()> {
 }
 
 #[inline]
-fn read_cell<'a>(head: u8, base: i64, reader: &mut Reader<'a>) -> Option<CellRef<'a>> {
+fn read_cell<'a>(head: u8, base: WriteTime, reader: &mut Reader<'a>) -> Option<CellRef<'a>> {
     let timestamp = match head & HEAD_TIME {
         0 => base,
-        _ => base.wrapping_add(reader.signed()?),
+        _ => read_time(base, reader)?,
     };
     Some(match (head & HEAD_KIND_MASK) >> HEAD_KIND_SHIFT {
         KIND_LIVE => CellRef::live(timestamp, reader.bytes()?),

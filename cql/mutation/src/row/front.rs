@@ -1,5 +1,7 @@
 //! The front of a row: what comes before its columns.
 
+use cql_types::{Seconds, WriteTime};
+
 use super::cell::{Deletion, Liveness};
 use super::format::{FLAG_CLUSTERING, FLAG_DELETION, FLAG_MARKER, FLAG_MARKER_EXPIRES, FLAG_WIDE};
 use crate::codec::Reader;
@@ -7,7 +9,7 @@ use crate::codec::Reader;
 /// The front of a row, decoded.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Front<'a> {
-    pub(crate) base: i64,
+    pub(crate) base: WriteTime,
     pub(crate) liveness: Option<Liveness>,
     pub(crate) deletion: Option<Deletion>,
     pub(crate) clustering: Option<WrittenClustering<'a>>,
@@ -16,13 +18,13 @@ pub(crate) struct Front<'a> {
 
 #[inline]
 pub(super) fn read_front<'a>(flags: u8, reader: &mut Reader<'a>) -> Option<Front<'a>> {
-    let base = match flags & FLAG_WIDE {
+    let base = WriteTime(match flags & FLAG_WIDE {
         0 => {
             let [a, b, c, d, e, f, g] = reader.array()?;
             i64::from_le_bytes([0, a, b, c, d, e, f, g]) >> 8
         }
         _ => i64::from_le_bytes(reader.array()?),
-    };
+    });
     let mut front = Front {
         base,
         liveness: None,
@@ -53,7 +55,7 @@ pub(super) fn read_front<'a>(flags: u8, reader: &mut Reader<'a>) -> Option<Front
         });
     }
     if flags & FLAG_CLUSTERING != 0 {
-        let timestamp = base.wrapping_add(reader.signed()?);
+        let timestamp = read_time(base, reader)?;
         front.clustering = Some(WrittenClustering {
             timestamp,
             bytes: reader.bytes()?,
@@ -63,27 +65,31 @@ pub(super) fn read_front<'a>(flags: u8, reader: &mut Reader<'a>) -> Option<Front
     Some(front)
 }
 
-pub(super) fn read_deletion(base: i64, reader: &mut Reader<'_>) -> Option<Deletion> {
-    let timestamp = base.wrapping_add(reader.signed()?);
+/// A write time stored as its difference to the base of the row.
+#[inline]
+pub(super) fn read_time(base: WriteTime, reader: &mut Reader<'_>) -> Option<WriteTime> {
+    Some(WriteTime(base.0.wrapping_add(reader.signed()?)))
+}
+
+pub(super) fn read_deletion(base: WriteTime, reader: &mut Reader<'_>) -> Option<Deletion> {
+    let timestamp = read_time(base, reader)?;
     Some(Deletion {
         timestamp,
         deleted_at: read_second(timestamp, reader)?,
     })
 }
 
-pub(super) fn read_expiry(timestamp: i64, reader: &mut Reader<'_>) -> Option<(u32, i64)> {
+pub(super) fn read_expiry(timestamp: WriteTime, reader: &mut Reader<'_>) -> Option<(u32, Seconds)> {
     let ttl = u32::try_from(reader.varint()?).ok()?;
     let second = read_second(timestamp, reader)?;
-    (ttl != 0).then(|| (ttl, second.wrapping_add(i64::from(ttl))))
+    (ttl != 0).then(|| (ttl, Seconds(second.0.wrapping_add(i64::from(ttl)))))
 }
 
 /// A second stored as its difference to the second of a write time.
-pub(super) fn read_second(timestamp: i64, reader: &mut Reader<'_>) -> Option<i64> {
-    Some(
-        timestamp
-            .div_euclid(1_000_000)
-            .wrapping_add(reader.signed()?),
-    )
+pub(super) fn read_second(timestamp: WriteTime, reader: &mut Reader<'_>) -> Option<Seconds> {
+    Some(Seconds(
+        timestamp.seconds().0.wrapping_add(reader.signed()?),
+    ))
 }
 
 /// The serialized clustering key as the client wrote it, kept only where the key encoding cannot give it back.
@@ -92,7 +98,7 @@ pub(super) fn read_second(timestamp: i64, reader: &mut Reader<'_>) -> Option<i64
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct WrittenClustering<'a> {
     /// The largest write time of what was written with it.
-    pub timestamp: i64,
+    pub timestamp: WriteTime,
     /// The bytes, in the form the writer chose.
     pub bytes: &'a [u8],
 }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use cql_schema::ColumnNumber;
+use cql_types::{Seconds, WriteTime};
 
 use super::cell::{Deletion, Liveness};
 use super::check::check;
@@ -86,7 +87,7 @@ impl<'a> RowRef<'a> {
     pub fn cells(self) -> Cells<'a> {
         match self.front() {
             Some(front) => Cells::new(front.base, front.columns),
-            None => Cells::new(0, Reader::new(&[])),
+            None => Cells::new(WriteTime(0), Reader::new(&[])),
         }
     }
 
@@ -95,7 +96,7 @@ impl<'a> RowRef<'a> {
     pub(crate) fn raw_columns(self) -> RawColumns<'a> {
         match self.front() {
             Some(front) => front.raw_columns(),
-            None => RawColumns::new(0, Reader::new(&[])),
+            None => RawColumns::new(WriteTime(0), Reader::new(&[])),
         }
     }
 
@@ -118,27 +119,27 @@ impl<'a> RowRef<'a> {
 
     /// Whether a read at second `now` sees the row: by its marker, or by any live cell.
     #[must_use]
-    pub fn is_live(self, now: i64) -> bool {
+    pub fn is_live(self, now: Seconds) -> bool {
         self.liveness().is_some_and(|marker| marker.is_live(now))
             || self.cells().any(|(_, column)| column.is_live(now))
     }
 
     /// The largest write time of anything in the row; `None` if there is nothing.
     #[must_use]
-    pub fn max_timestamp(self) -> Option<i64> {
-        self.fold_timestamps(i64::max)
+    pub fn max_timestamp(self) -> Option<WriteTime> {
+        self.fold_timestamps(Ord::max)
     }
 
     /// The smallest write time of anything in the row; `None` if there is nothing.
     #[must_use]
-    pub fn min_timestamp(self) -> Option<i64> {
-        self.fold_timestamps(i64::min)
+    pub fn min_timestamp(self) -> Option<WriteTime> {
+        self.fold_timestamps(Ord::min)
     }
 
-    fn fold_timestamps(self, pick: fn(i64, i64) -> i64) -> Option<i64> {
+    fn fold_timestamps(self, pick: fn(WriteTime, WriteTime) -> WriteTime) -> Option<WriteTime> {
         let front = self.front()?;
         let mut found = None;
-        let mut add = |time: i64| found = Some(found.map_or(time, |other| pick(other, time)));
+        let mut add = |time: WriteTime| found = Some(found.map_or(time, |other| pick(other, time)));
         if let Some(marker) = front.liveness {
             add(marker.timestamp);
         }

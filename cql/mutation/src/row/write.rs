@@ -1,7 +1,7 @@
 //! Writing a row in one pass.
 
 use cql_schema::ColumnNumber;
-use cql_types::length_u32;
+use cql_types::{Seconds, WriteTime, length_u32};
 
 use super::cell::{CellRef, CellValue, Deletion, Liveness};
 use super::columns::RawColumn;
@@ -39,14 +39,14 @@ impl Header<'_> {
         self
     }
 
-    fn base(&self) -> Option<i64> {
+    fn base(&self) -> Option<WriteTime> {
         let marker = self.liveness.map(|marker| marker.timestamp);
         marker.or(self.deletion.map(|deletion| deletion.timestamp))
     }
 
-    fn write(&self, base: i64, out: &mut Vec<u8>) {
-        let low = base.to_le_bytes();
-        let wide = (base << 8) >> 8 != base;
+    fn write(&self, base: WriteTime, out: &mut Vec<u8>) {
+        let low = base.0.to_le_bytes();
+        let wide = (base.0 << 8) >> 8 != base.0;
         let mut flags = if wide { FLAG_WIDE } else { 0 };
         if let Some(marker) = self.liveness {
             flags |= FLAG_MARKER;
@@ -78,7 +78,7 @@ impl Header<'_> {
             }
         }
         if let Some(written) = self.clustering {
-            put_signed(out, written.timestamp.wrapping_sub(base));
+            put_time(out, base, written.timestamp);
             put_bytes(out, written.bytes);
         }
     }
@@ -91,7 +91,7 @@ impl Header<'_> {
 pub(crate) struct RowWriter<'a> {
     header: Header<'a>,
     /// Known as soon as the header is written.
-    base: Option<i64>,
+    base: Option<WriteTime>,
     next_number: u32,
     /// The complex column being written: where its body length is.
     open: Option<usize>,
@@ -109,7 +109,11 @@ impl<'a> RowWriter<'a> {
     }
 
     /// Begins a row and writes its header, for a caller that knows the first thing that follows.
-    pub(crate) fn begin(header: Header<'_>, first: i64, out: &mut Vec<u8>) -> RowWriter<'static> {
+    pub(crate) fn begin(
+        header: Header<'_>,
+        first: WriteTime,
+        out: &mut Vec<u8>,
+    ) -> RowWriter<'static> {
         let base = header.base().unwrap_or(first);
         header.write(base, out);
         RowWriter {
@@ -126,14 +130,14 @@ impl<'a> RowWriter<'a> {
     }
 
     #[inline]
-    fn base(&mut self, first: i64, out: &mut Vec<u8>) -> i64 {
+    fn base(&mut self, first: WriteTime, out: &mut Vec<u8>) -> WriteTime {
         match self.base {
             Some(base) => base,
             None => self.write_header(first, out),
         }
     }
 
-    fn write_header(&mut self, first: i64, out: &mut Vec<u8>) -> i64 {
+    fn write_header(&mut self, first: WriteTime, out: &mut Vec<u8>) -> WriteTime {
         let base = self.header.base().unwrap_or(first);
         self.header.write(base, out);
         self.base = Some(base);
@@ -169,7 +173,12 @@ impl<'a> RowWriter<'a> {
     ///
     /// `first` is the write time of the first thing in it.
     #[inline]
-    pub(crate) fn raw(&mut self, column: &RawColumn<'_>, first: i64, out: &mut Vec<u8>) -> Copied {
+    pub(crate) fn raw(
+        &mut self,
+        column: &RawColumn<'_>,
+        first: WriteTime,
+        out: &mut Vec<u8>,
+    ) -> Copied {
         if self.base(first, out) != column.base {
             return Copied::No;
         }
@@ -192,7 +201,7 @@ impl<'a> RowWriter<'a> {
     }
 
     /// The base time, if what was given so far decides it.
-    pub(crate) fn known_base(&self) -> Option<i64> {
+    pub(crate) fn known_base(&self) -> Option<WriteTime> {
         self.base.or(self.header.base())
     }
 
@@ -203,7 +212,7 @@ impl<'a> RowWriter<'a> {
         &mut self,
         number: ColumnNumber,
         deletion: Option<Deletion>,
-        first: i64,
+        first: WriteTime,
         out: &mut Vec<u8>,
     ) {
         let base = self.base(deletion.map_or(first, |deletion| deletion.timestamp), out);
@@ -251,7 +260,7 @@ impl<'a> RowWriter<'a> {
             let alone = self
                 .header
                 .clustering
-                .map_or(0, |written| written.timestamp);
+                .map_or(WriteTime(0), |written| written.timestamp);
             self.write_header(alone, out);
         }
     }
@@ -278,7 +287,7 @@ pub(crate) enum Copied {
 }
 
 #[inline]
-fn cell_head(base: i64, cell: &CellRef<'_>) -> u8 {
+fn cell_head(base: WriteTime, cell: &CellRef<'_>) -> u8 {
     let kind = match cell.value {
         CellValue::Live(_) if cell.ttl == 0 => KIND_LIVE,
         CellValue::Live(_) => KIND_EXPIRING,
@@ -291,9 +300,9 @@ fn cell_head(base: i64, cell: &CellRef<'_>) -> u8 {
 
 /// The cell after its head (and, of an element, its path).
 #[inline]
-fn put_cell(out: &mut Vec<u8>, base: i64, cell: &CellRef<'_>) {
+fn put_cell(out: &mut Vec<u8>, base: WriteTime, cell: &CellRef<'_>) {
     if cell.timestamp != base {
-        put_signed(out, cell.timestamp.wrapping_sub(base));
+        put_time(out, base, cell.timestamp);
     }
     match cell.value {
         CellValue::Live(value) => {
@@ -308,17 +317,26 @@ fn put_cell(out: &mut Vec<u8>, base: i64, cell: &CellRef<'_>) {
     }
 }
 
-fn put_deletion(out: &mut Vec<u8>, base: i64, deletion: Deletion) {
-    put_signed(out, deletion.timestamp.wrapping_sub(base));
+#[inline]
+fn put_time(out: &mut Vec<u8>, base: WriteTime, time: WriteTime) {
+    put_signed(out, time.0.wrapping_sub(base.0));
+}
+
+fn put_deletion(out: &mut Vec<u8>, base: WriteTime, deletion: Deletion) {
+    put_time(out, base, deletion.timestamp);
     put_second(out, deletion.timestamp, deletion.deleted_at);
 }
 
 /// Time to live, then expiry as the difference to write time plus time to live.
-fn put_expiry(out: &mut Vec<u8>, timestamp: i64, ttl: u32, expires_at: i64) {
+fn put_expiry(out: &mut Vec<u8>, timestamp: WriteTime, ttl: u32, expires_at: Seconds) {
     put_varint(out, u64::from(ttl));
-    put_second(out, timestamp, expires_at.wrapping_sub(i64::from(ttl)));
+    put_second(
+        out,
+        timestamp,
+        Seconds(expires_at.0.wrapping_sub(i64::from(ttl))),
+    );
 }
 
-fn put_second(out: &mut Vec<u8>, timestamp: i64, second: i64) {
-    put_signed(out, second.wrapping_sub(timestamp.div_euclid(1_000_000)));
+fn put_second(out: &mut Vec<u8>, timestamp: WriteTime, second: Seconds) {
+    put_signed(out, second.0.wrapping_sub(timestamp.seconds().0));
 }

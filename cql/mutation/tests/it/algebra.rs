@@ -4,7 +4,7 @@ use cql_mutation::{
     Deletion, Mutation, PurgePolicy, Purged, RangeTombstone, RangeTombstoneRuns, RangeTombstones,
     Row, RowBuf, RowBuilder, RowRef, Shadowed, purge, shadow,
 };
-use cql_types::Partitioner;
+use cql_types::{Partitioner, Seconds, WriteTime};
 use proptest::prelude::*;
 
 use crate::generate::{deletion, range, row, update, writes};
@@ -30,18 +30,21 @@ pub(crate) fn purged(row: &RowBuf, policy: &PurgePolicy) -> RowBuf {
 fn seen(row: &RowBuf, now: i64) -> Vec<String> {
     let row = Row::from(row.as_ref());
     let mut words = Vec::new();
-    if row.liveness.is_some_and(|marker| marker.is_live(now)) {
+    if row
+        .liveness
+        .is_some_and(|marker| marker.is_live(Seconds(now)))
+    {
         words.push("marker".to_string());
     }
     for (number, column) in &row.columns {
         match column {
-            cql_mutation::Column::Simple(cell) if cell.as_ref().is_live(now) => {
+            cql_mutation::Column::Simple(cell) if cell.as_ref().is_live(Seconds(now)) => {
                 words.push(format!("{number}={cell}"));
             }
             cql_mutation::Column::Simple(_) => {}
             cql_mutation::Column::Complex { elements, .. } => {
                 for (path, cell) in elements {
-                    if cell.as_ref().is_live(now) {
+                    if cell.as_ref().is_live(Seconds(now)) {
                         words.push(format!("{number}[{path:?}]={cell}"));
                     }
                 }
@@ -132,7 +135,7 @@ proptest! {
     fn purging_hides_nothing_and_shows_nothing(
         row in row(), gc_before in 0..8_i64, floor in 0..8_i64, now in 0..8_i64, later in 0..4_i64,
     ) {
-        let policy = PurgePolicy { gc_before, floor, now };
+        let policy = PurgePolicy { gc_before: Seconds(gc_before), floor: WriteTime(floor), now: Seconds(now) };
         let rest = purged(&row, &policy);
         prop_assert_eq!(seen(&row, now + later), seen(&rest, now + later));
         prop_assert_eq!(purged(&rest, &policy), rest);
@@ -143,8 +146,8 @@ proptest! {
         row in row(), other in row(), gc_before in 0..8_i64, floor in 0..8_i64, now in 0..8_i64,
     ) {
         // Only things from the floor on can arrive.
-        let other = shadowed(&other, Deletion { timestamp: floor - 1, deleted_at: 0 });
-        let policy = PurgePolicy { gc_before, floor, now };
+        let other = shadowed(&other, Deletion { timestamp: WriteTime(floor - 1), deleted_at: Seconds(0) });
+        let policy = PurgePolicy { gc_before: Seconds(gc_before), floor: WriteTime(floor), now: Seconds(now) };
         let rest = purged(&row, &policy);
         prop_assert_eq!(seen(&row.merged(&other), now), seen(&rest.merged(&other), now));
         // And purging before or after merging with it leaves the same to see.

@@ -8,7 +8,7 @@ use cql_mutation::{
     field_path,
 };
 use cql_schema::ColumnNumber;
-use cql_types::{CqlType, UdtType, parse_scalar, to_literal};
+use cql_types::{CqlType, Seconds, UdtType, WriteTime, parse_scalar, to_literal};
 use rstest::rstest;
 
 const COLUMN: ColumnNumber = ColumnNumber(3);
@@ -57,7 +57,7 @@ fn value_at(row: &RowBuf, ty: &CqlType, now: i64) -> Option<String> {
         return None;
     };
     let mut value = Vec::new();
-    assemble_collection(ty, &column, now, &mut value).then(|| to_literal(ty, &value))
+    assemble_collection(ty, &column, Seconds(now), &mut value).then(|| to_literal(ty, &value))
 }
 
 #[rstest]
@@ -72,7 +72,7 @@ fn elements_in_any_order(
 ) {
     let mut row = RowBuilder::new();
     for (path, value) in &elements {
-        row.element(COLUMN, path, CellRef::live(1, value));
+        row.element(COLUMN, path, CellRef::live(WriteTime(1), value));
     }
     assert_eq!(value_at(&row.finish(), &ty, 0).as_deref(), Some(literal));
 }
@@ -84,12 +84,20 @@ fn a_collection_without_live_elements_is_null() {
     row.collection_deletion(
         COLUMN,
         Deletion {
-            timestamp: 1,
-            deleted_at: 0,
+            timestamp: WriteTime(1),
+            deleted_at: Seconds(0),
         },
     )
-    .element(COLUMN, &int(1), CellRef::expiring(2, 5, 10, b""))
-    .element(COLUMN, &int(2), CellRef::tombstone(2, 0));
+    .element(
+        COLUMN,
+        &int(1),
+        CellRef::expiring(WriteTime(2), 5, Seconds(10), b""),
+    )
+    .element(
+        COLUMN,
+        &int(2),
+        CellRef::tombstone(WriteTime(2), Seconds(0)),
+    );
     let row = row.finish();
     assert_eq!(value_at(&row, &ty, 9).as_deref(), Some("{1}"));
     assert_eq!(value_at(&row, &ty, 10), None);
@@ -102,8 +110,8 @@ fn change(ty: &CqlType, time: i64, key: &str, value: Option<&str>) -> RowBuf {
     let mut row = RowBuilder::new();
     for (path, value) in element_cells(ty, &key, value.as_deref()) {
         let cell = match &value {
-            Some(value) => CellRef::live(time, value),
-            None => CellRef::tombstone(time, 0),
+            Some(value) => CellRef::live(WriteTime(time), value),
+            None => CellRef::tombstone(WriteTime(time), Seconds(0)),
         };
         row.element(COLUMN, &path, cell);
     }
@@ -135,7 +143,7 @@ fn keys_of_earlier_versions_are_read_as_they_are() {
     let ty = map(CqlType::Decimal, CqlType::Int);
     let key = parse_scalar(&CqlType::Decimal, "1.50").unwrap();
     let mut row = RowBuilder::new();
-    row.element(COLUMN, &key, CellRef::live(1, &int(7)));
+    row.element(COLUMN, &key, CellRef::live(WriteTime(1), &int(7)));
     assert_eq!(
         value_at(&row.finish(), &ty, 0).as_deref(),
         Some("{1.50: 7}")

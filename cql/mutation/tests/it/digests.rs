@@ -6,12 +6,13 @@ use cql_mutation::{
     ReadCommand, ReadResult, RowBuilder,
 };
 use cql_schema::ColumnNumber;
+use cql_types::{Seconds, WriteTime};
 
 use crate::reading::{Copying, Data, read};
 use crate::table::{clustering, partition, table};
 
 fn command() -> ReadCommand {
-    ReadCommand::all_of(&table(), Partitions::Keys(vec![partition(1)]), 0)
+    ReadCommand::all_of(&table(), Partitions::Keys(vec![partition(1)]), Seconds(0))
 }
 
 fn answer(command: &ReadCommand, updates: &[PartitionUpdate], copying: Copying) -> ReadResult {
@@ -22,7 +23,7 @@ fn answer(command: &ReadCommand, updates: &[PartitionUpdate], copying: Copying) 
 /// An UPDATE of one column.
 fn written(ck: i32, column: u16, at: i64, value: &[u8]) -> PartitionUpdate {
     let mut row = RowBuilder::new();
-    row.set(ColumnNumber(column), at, value);
+    row.set(ColumnNumber(column), WriteTime(at), value);
     PartitionUpdate::of_row(clustering(ck), row.finish())
 }
 
@@ -43,7 +44,7 @@ fn answers_with_other_ends_have_other_digests() {
 fn rows_that_exist_for_other_reasons_have_other_digests() {
     let deleted = |column| {
         let mut row = RowBuilder::new();
-        row.tombstone(ColumnNumber(column), 2, 0);
+        row.tombstone(ColumnNumber(column), WriteTime(2), Seconds(0));
         PartitionUpdate::of_row(clustering(1), row.finish())
     };
     let [a, b] = [0, 1].map(|column| {

@@ -6,7 +6,7 @@ use cql_mutation::{
     Deletion, Mutation, PartitionHeader, PartitionUpdate, Partitions, Position, RangeTombstones,
     ReadCommand, ReplicaRows, Row, RowBuf, RowRef,
 };
-use cql_types::Partitioner;
+use cql_types::{Partitioner, Seconds, WriteTime};
 
 use crate::table::{partition, table};
 
@@ -109,7 +109,7 @@ fn decode(kind: &str, bytes: &[u8]) -> (String, Vec<u8>) {
         "rows" => {
             let table = table();
             let keys = Partitions::Keys(vec![partition(1), partition(2)]);
-            let command = ReadCommand::all_of(&table, keys, 0);
+            let command = ReadCommand::all_of(&table, keys, Seconds(0));
             let rows = ReplicaRows::decode(bytes, &command, &table).unwrap();
             if let Some((_, last)) = &rows.complete_to {
                 writeln!(text, "up to partition 0x{}", hex(last.as_bytes())).unwrap();
@@ -165,9 +165,9 @@ fn a_usual_row_costs_19_bytes_beside_its_values() {
     let row = cql_mutation::RowBuilder::new;
     let mut builder = row();
     let at = 1_790_000_000_000_000;
-    builder.liveness(cql_mutation::Liveness::lasting(at));
+    builder.liveness(cql_mutation::Liveness::lasting(WriteTime(at)));
     for column in 0..5 {
-        builder.set(cql_schema::ColumnNumber(column), at, &[7; 34]);
+        builder.set(cql_schema::ColumnNumber(column), WriteTime(at), &[7; 34]);
     }
     assert_eq!(builder.finish().as_bytes().len(), 5 * 34 + 19);
 }

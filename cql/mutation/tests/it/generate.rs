@@ -6,6 +6,7 @@ use cql_mutation::{
     RangeTombstone, RowBuf, RowBuilder,
 };
 use cql_schema::ColumnNumber;
+use cql_types::{Seconds, WriteTime};
 use proptest::prelude::*;
 
 use crate::model::{Kind, ModelCell, Write};
@@ -98,7 +99,7 @@ pub(crate) fn row() -> impl Strategy<Value = RowBuf> {
                 .finish()
                 .as_ref()
                 .max_timestamp()
-                .unwrap_or(0);
+                .unwrap_or(WriteTime(0));
             builder.written_clustering(at, bytes);
         }
         builder.finish()
@@ -107,8 +108,8 @@ pub(crate) fn row() -> impl Strategy<Value = RowBuf> {
 
 pub(crate) fn deletion() -> impl Strategy<Value = Deletion> {
     (time(), second()).prop_map(|(timestamp, deleted_at)| Deletion {
-        timestamp,
-        deleted_at,
+        timestamp: WriteTime(timestamp),
+        deleted_at: Seconds(deleted_at),
     })
 }
 
@@ -125,20 +126,22 @@ fn add_to_row(builder: &mut RowBuilder, write: &Write) {
         Write::Marker {
             at, ttl, expires, ..
         } => {
-            builder.liveness(Liveness::expiring(*at, *ttl, *expires));
+            builder.liveness(Liveness::expiring(WriteTime(*at), *ttl, Seconds(*expires)));
         }
         Write::Cell {
             column, path, cell, ..
         } => {
             let number = ColumnNumber(*column);
             let cell = match &cell.kind {
-                Kind::Live(value) => CellRef::live(cell.at, value),
+                Kind::Live(value) => CellRef::live(WriteTime(cell.at), value),
                 Kind::Expiring {
                     ttl,
                     expires,
                     value,
-                } => CellRef::expiring(cell.at, *ttl, *expires, value),
-                Kind::Deleted { second } => CellRef::tombstone(cell.at, *second),
+                } => CellRef::expiring(WriteTime(cell.at), *ttl, Seconds(*expires), value),
+                Kind::Deleted { second } => {
+                    CellRef::tombstone(WriteTime(cell.at), Seconds(*second))
+                }
             };
             if is_complex(*column) {
                 builder.element(number, path, cell)
@@ -150,15 +153,15 @@ fn add_to_row(builder: &mut RowBuilder, write: &Write) {
             column, at, second, ..
         } => {
             let deletion = Deletion {
-                timestamp: *at,
-                deleted_at: *second,
+                timestamp: WriteTime(*at),
+                deleted_at: Seconds(*second),
             };
             builder.collection_deletion(ColumnNumber(*column), deletion);
         }
         Write::DeleteRow { at, second, .. } => {
             builder.delete_row(Deletion {
-                timestamp: *at,
-                deleted_at: *second,
+                timestamp: WriteTime(*at),
+                deleted_at: Seconds(*second),
             });
         }
         Write::DeleteRange { .. } | Write::DeletePartition { .. } => unreachable!(),
@@ -173,8 +176,8 @@ pub(crate) fn update(writes: &[Write]) -> PartitionUpdate {
         match write {
             Write::DeletePartition { at, second } => {
                 builder.delete_partition(Deletion {
-                    timestamp: *at,
-                    deleted_at: *second,
+                    timestamp: WriteTime(*at),
+                    deleted_at: Seconds(*second),
                 });
             }
             Write::DeleteRange {
@@ -187,8 +190,8 @@ pub(crate) fn update(writes: &[Write]) -> PartitionUpdate {
                     start: clustering(*start),
                     end: clustering(*end),
                     deletion: Deletion {
-                        timestamp: *at,
-                        deleted_at: *second,
+                        timestamp: WriteTime(*at),
+                        deleted_at: Seconds(*second),
                     },
                 });
             }

@@ -5,6 +5,7 @@ use cql_mutation::{
     DecodeError, Mutation, PartitionHeader, Partitions, Position, RangeTombstones, ReadCommand,
     ReadResult, ReplicaRows, Row, RowRef, reconcile,
 };
+use cql_types::Seconds;
 use proptest::prelude::*;
 
 use crate::generate::{row, update, writes};
@@ -16,7 +17,7 @@ fn decode_everything(bytes: &[u8]) {
     if let Ok(row) = RowRef::parse(bytes) {
         let _ = (
             Row::from(row).to_string(),
-            row.is_live(0),
+            row.is_live(Seconds(0)),
             row.max_timestamp(),
         );
         assert!(RowRef::parse(row.to_buf().merged(&row.to_buf()).as_bytes()).is_ok());
@@ -35,7 +36,7 @@ fn decode_everything(bytes: &[u8]) {
     let _ = ReadCommand::decode(bytes);
     let table = table();
     let keys = Partitions::Keys((0..4).map(partition).collect());
-    let command = ReadCommand::all_of(&table, keys, 0);
+    let command = ReadCommand::all_of(&table, keys, Seconds(0));
     if let Ok(rows) = ReplicaRows::decode(bytes, &command, &table) {
         let mut again = Vec::new();
         rows.encode(&mut again);
@@ -67,7 +68,7 @@ proptest! {
         let mutation = Mutation::new(&table(), partition(1), update(&writes));
         let mut encoded = Vec::new();
         mutation.encode(&mut encoded);
-        let command = ReadCommand::all_of(&table(), Partitions::Keys(vec![partition(1)]), 0);
+        let command = ReadCommand::all_of(&table(), Partitions::Keys(vec![partition(1)]), Seconds(0));
         let data = Data::from([(1, vec![mutation.update])]);
         let mut rows = Vec::new();
         read_rows(&command, &table(), &data, Copying::Whole).encode(&mut rows);

@@ -7,6 +7,7 @@ use cql_mutation::{
     merge_window, row_of_head, shadow_part,
 };
 use cql_schema::ColumnNumber;
+use cql_types::{Seconds, WriteTime};
 use proptest::prelude::*;
 
 use crate::algebra::{purged, shadowed};
@@ -57,7 +58,7 @@ fn long() -> impl Strategy<Value = (bool, u32, usize)> {
 
 fn with(row: &RowBuf, (is_element, ttl, bytes): (bool, u32, usize)) -> RowBuf {
     let value = vec![7; bytes];
-    let cell = CellRef::expiring(5, ttl, 9, &value);
+    let cell = CellRef::expiring(WriteTime(5), ttl, Seconds(9), &value);
     let mut long = RowBuilder::new();
     if is_element {
         long.element(ColumnNumber(2), b"b", cell);
@@ -120,7 +121,7 @@ proptest! {
         // A deletion around the row acts on its parts as one of the row.
         let mut outer = RowBuilder::new();
         let around = merge_heads(parts.head().as_ref(), outer.delete_row(deletion).take().as_ref());
-        let policy = PurgePolicy { gc_before, floor, now };
+        let policy = PurgePolicy { gc_before: Seconds(gc_before), floor: WriteTime(floor), now: Seconds(now) };
         let (mut left, mut purged_left) = (Vec::new(), Vec::new());
         for cells in windows(&[parts.parts()]) {
             let cells = RowRef::trusted(&cells).to_buf();
@@ -186,7 +187,7 @@ proptest! {
             if lost >= stored.pieces() {
                 prop_assert_eq!(rest.as_bytes(), &part[..]);
             } else {
-                prop_assert!(!rest.is_live(i64::MIN));
+                prop_assert!(!rest.is_live(Seconds::MIN));
                 prop_assert!(rest.is_empty() || rest.max_timestamp() == RowRef::trusted(&part).max_timestamp());
             }
         }
@@ -206,7 +207,7 @@ fn an_update_leaves_the_other_parts_as_they_are() {
     let map = ColumnNumber(2);
     let element = |path: &[u8], value: &[u8]| {
         let mut row = RowBuilder::new();
-        row.element(map, path, CellRef::live(1, value));
+        row.element(map, path, CellRef::live(WriteTime(1), value));
         row.finish()
     };
     let mut row = large(&element(b"a", &[1; 3000]), 1000);
@@ -233,10 +234,10 @@ fn an_update_leaves_the_other_parts_as_they_are() {
 #[test]
 fn a_long_value_is_never_copied() {
     let mut row = RowBuilder::new();
-    row.liveness(Liveness::lasting(5));
-    row.set(ColumnNumber(1), 5, b"before");
-    row.set(ColumnNumber(2), 5, &[7; 300_000]);
-    row.set(ColumnNumber(3), 5, b"behind");
+    row.liveness(Liveness::lasting(WriteTime(5)));
+    row.set(ColumnNumber(1), WriteTime(5), b"before");
+    row.set(ColumnNumber(2), WriteTime(5), &[7; 300_000]);
+    row.set(ColumnNumber(3), WriteTime(5), b"behind");
     let row = row.finish();
     let mut update = PartitionUpdate::of_row(ClusteringKey::new(b"k"), row.clone());
     let long = update.take_long(100_000).remove(0);
@@ -251,7 +252,7 @@ fn a_long_value_is_never_copied() {
     // Neither does it move when others are read, merged or packed beside it.
     let mut other = RowBuilder::new();
     for column in 0..6 {
-        other.set(ColumnNumber(column), 4, b"older");
+        other.set(ColumnNumber(column), WriteTime(4), b"older");
     }
     let other = large(&other.finish(), 64 << 10);
     let merged = windows(&[other.parts(), parts.parts()]);
@@ -263,7 +264,7 @@ fn a_long_value_is_never_copied() {
     assert!(is_there(packed));
     parts.merge(
         RowBuilder::new()
-            .set(ColumnNumber(0), 9, b"new")
+            .set(ColumnNumber(0), WriteTime(9), b"new")
             .take()
             .as_ref(),
     );

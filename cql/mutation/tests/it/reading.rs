@@ -14,7 +14,7 @@ use cql_mutation::{
     RowSource, Slice, Slices, SortedRows, SourceEnd, Statics,
 };
 use cql_schema::{ColumnNumber, Table};
-use cql_types::PartitionKey;
+use cql_types::{PartitionKey, Seconds, WriteTime};
 use proptest::prelude::*;
 
 use crate::generate::{update, writes};
@@ -220,7 +220,10 @@ fn cells(row: RowRef<'_>) -> Cells {
         let CellValue::Live(value) = cell.value else {
             panic!("a dead cell in an answer")
         };
-        cells.insert((column.0, path.to_vec()), (cell.timestamp, value.to_vec()));
+        cells.insert(
+            (column.0, path.to_vec()),
+            (cell.timestamp.0, value.to_vec()),
+        );
     };
     for (number, column) in row.cells() {
         match column {
@@ -253,7 +256,7 @@ fn answered(result: &ReadResult) -> Visible {
 
 /// What the model expects, as far as an answer can show it: a partition without anything has no row.
 fn all_columns(now: i64) -> ReadCommand {
-    ReadCommand::all_of(&table(), Partitions::Keys(vec![partition(1)]), now)
+    ReadCommand::all_of(&table(), Partitions::Keys(vec![partition(1)]), Seconds(now))
 }
 
 fn sources(writes: &[Write], cuts: &[usize]) -> Vec<PartitionUpdate> {
@@ -389,8 +392,8 @@ proptest! {
 
 fn inserted(ck: i32, a: &[u8]) -> PartitionUpdate {
     let mut row = RowBuilder::new();
-    row.liveness(Liveness::lasting(1))
-        .set(ColumnNumber(0), 1, a);
+    row.liveness(Liveness::lasting(WriteTime(1)))
+        .set(ColumnNumber(0), WriteTime(1), a);
     PartitionUpdate::of_row(clustering(ck), row.finish())
 }
 
@@ -401,7 +404,7 @@ fn count(command: &ReadCommand, data: &Data) -> u64 {
 /// Partition 1 has rows 1, 2, 3 with a = 0x01, 0x02, 0x03 and sa = 0x09, partition 2 has only sa.
 fn some_data() -> Data {
     let mut statics = RowBuilder::new();
-    statics.set(ColumnNumber(4), 1, &[9]);
+    statics.set(ColumnNumber(4), WriteTime(1), &[9]);
     let static_row = statics.finish();
     let only_static = PartitionUpdate {
         static_row: Some(static_row.clone()),
@@ -433,9 +436,9 @@ fn rows_exist_by_columns_that_are_not_wanted_but_not_by_dropped_ones() {
     command.statics = Statics::Skip;
     command.columns = [ColumnNumber(1)].into_iter().collect();
     let mut updated = RowBuilder::new();
-    updated.set(ColumnNumber(0), 1, b"v");
+    updated.set(ColumnNumber(0), WriteTime(1), b"v");
     let mut dropped = RowBuilder::new();
-    dropped.set(ColumnNumber(77), 1, b"v");
+    dropped.set(ColumnNumber(77), WriteTime(1), b"v");
     let data = Data::from([(
         1,
         vec![
@@ -493,8 +496,12 @@ fn limits_count_rows_that_pass_the_filter() {
 #[test]
 fn filters_look_into_collections() {
     let mut row = RowBuilder::new();
-    row.element(ColumnNumber(2), b"k", CellRef::live(1, b"v"))
-        .element(ColumnNumber(3), &7_i32.to_be_bytes(), CellRef::live(1, b""));
+    row.element(ColumnNumber(2), b"k", CellRef::live(WriteTime(1), b"v"))
+        .element(
+            ColumnNumber(3),
+            &7_i32.to_be_bytes(),
+            CellRef::live(WriteTime(1), b""),
+        );
     let data = Data::from([(
         1,
         vec![PartitionUpdate::of_row(clustering(1), row.finish())],
@@ -554,9 +561,9 @@ fn a_row_can_be_offered_without_a_source() {
 #[test]
 fn only_wanted_columns_are_copied() {
     let mut row = RowBuilder::new();
-    row.liveness(Liveness::lasting(1))
-        .set(ColumnNumber(0), 1, b"a")
-        .set(ColumnNumber(1), 1, b"b");
+    row.liveness(Liveness::lasting(WriteTime(1)))
+        .set(ColumnNumber(0), WriteTime(1), b"a")
+        .set(ColumnNumber(1), WriteTime(1), b"b");
     let data = Data::from([(
         1,
         vec![PartitionUpdate::of_row(clustering(1), row.finish())],
@@ -573,12 +580,12 @@ fn only_wanted_columns_are_copied() {
 #[test]
 fn the_clustering_as_written_is_shown_until_it_is_deleted() {
     let mut row = RowBuilder::new();
-    row.liveness(Liveness::expiring(5, 1, 10))
-        .written_clustering(5, b"1.00");
+    row.liveness(Liveness::expiring(WriteTime(5), 1, Seconds(10)))
+        .written_clustering(WriteTime(5), b"1.00");
     let mut newer = RowBuilder::new();
     newer
-        .set(ColumnNumber(0), 7, b"v")
-        .written_clustering(7, b"1.0");
+        .set(ColumnNumber(0), WriteTime(7), b"v")
+        .written_clustering(WriteTime(7), b"1.0");
     let mut data = Data::from([(
         1,
         vec![PartitionUpdate::of_row(clustering(1), row.finish())],

@@ -11,7 +11,7 @@ use cql_mutation::{
     ReadResult, Reconciler, ReplicaRows, RowBuilder, Slice, Slices, Statics, reconcile,
 };
 use cql_schema::{ColumnNumber, Table};
-use cql_types::{PartitionKey, Token};
+use cql_types::{PartitionKey, Seconds, Token, WriteTime};
 use proptest::prelude::*;
 
 use crate::generate::{update, write};
@@ -264,7 +264,7 @@ fn command() -> impl Strategy<Value = ReadCommand> {
     let columns = prop_oneof![Just(0b11_1111_u8), any::<u8>()];
     (limits, rows, columns, 0..6_u8, 0..8_i64).prop_map(|(limits, rows, columns, statics, now)| {
         let (partitions, slices, reverse, number) = rows;
-        let mut command = ReadCommand::all_of(&TABLE, partitions, now);
+        let mut command = ReadCommand::all_of(&TABLE, partitions, Seconds(now));
         (
             command.row_limit,
             command.per_partition_limit,
@@ -368,7 +368,7 @@ proptest! {
             page: command.page,
             order: command.order,
             columns: command.columns.clone(),
-            ..ReadCommand::all_of(&TABLE, command.partitions.clone(), 0)
+            ..ReadCommand::all_of(&TABLE, command.partitions.clone(), Seconds(0))
         };
         for (key, _) in asked(&command, &all).into_iter().filter(|_| reads_all) {
             let pk = i32::from_be_bytes(key.as_bytes().try_into().unwrap());
@@ -393,7 +393,7 @@ proptest! {
 }
 
 fn all_of(partitions: Partitions) -> ReadCommand {
-    ReadCommand::all_of(&TABLE, partitions, 0)
+    ReadCommand::all_of(&TABLE, partitions, Seconds(0))
 }
 
 fn one_partition() -> ReadCommand {
@@ -402,7 +402,7 @@ fn one_partition() -> ReadCommand {
 
 fn written(ck: i32, column: u16, at: i64) -> PartitionUpdate {
     let mut row = RowBuilder::new();
-    row.set(ColumnNumber(column), at, &[1]);
+    row.set(ColumnNumber(column), WriteTime(at), &[1]);
     PartitionUpdate::of_row(clustering(ck), row.finish())
 }
 
@@ -420,8 +420,8 @@ fn range_tombstones_fill_an_answer() {
             start: clustering(2 * ck),
             end: clustering(2 * ck + 1),
             deletion: cql_mutation::Deletion {
-                timestamp: 5,
-                deleted_at: 0,
+                timestamp: WriteTime(5),
+                deleted_at: Seconds(0),
             },
         });
     }
@@ -464,7 +464,7 @@ fn repairs_have_only_what_is_missing() {
     let map = |paths: std::ops::Range<u8>| {
         let mut row = RowBuilder::new();
         for path in paths {
-            let cell = cql_mutation::CellRef::live(1, &[7; 100]);
+            let cell = cql_mutation::CellRef::live(WriteTime(1), &[7; 100]);
             row.element(ColumnNumber(2), &[path], cell);
         }
         PartitionUpdate::of_row(clustering(1), row.finish())
@@ -489,7 +489,7 @@ fn an_answer_to_another_question_is_refused() {
     let mut whole = one_partition();
     whole.partitions = Partitions::Keys(vec![partition(1), partition(2)]);
     let mut statics = RowBuilder::new();
-    statics.set(ColumnNumber(4), 1, &[9]);
+    statics.set(ColumnNumber(4), WriteTime(1), &[9]);
     let with_statics = PartitionUpdate {
         static_row: Some(statics.finish()),
         ..PartitionUpdate::default()

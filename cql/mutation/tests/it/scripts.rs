@@ -32,6 +32,7 @@ use cql_mutation::{
     Slices, Statics, purge, reconcile,
 };
 use cql_schema::ColumnNumber;
+use cql_types::{Seconds, WriteTime};
 use goldenscript::{Command, Context, Runner};
 
 use crate::reading::{Copying, Data, read};
@@ -95,7 +96,7 @@ impl State {
         let mut answers: Vec<ReplicaRows> = replicas.map(|one| ask(one, &command)).collect();
         loop {
             let found = reconcile(&command, &table, &answers);
-            print(&found.result, command.now, printed);
+            print(&found.result, command.now.0, printed);
             for (number, answer) in (1..).zip(&answers) {
                 for mutation in found.merged.missing_in(answer, &table, usize::MAX) {
                     writeln!(printed, "replica {number} lacks").unwrap();
@@ -137,14 +138,14 @@ impl State {
         );
         assert_eq!(one.digest(), many.digest());
         assert_eq!(one.more, many.more);
-        print(&one, command.now, printed);
+        print(&one, command.now.0, printed);
     }
 
     fn purge(&mut self, line: &Line) {
         let policy = PurgePolicy {
-            now: line.option("now").unwrap(),
-            gc_before: line.option("gc_before").unwrap(),
-            floor: line.option("floor").unwrap(),
+            now: Seconds(line.option("now").unwrap()),
+            gc_before: Seconds(line.option("gc_before").unwrap()),
+            floor: WriteTime(line.option("floor").unwrap()),
         };
         let mut merged = self.merged();
         let purged = |row: RowBuf| match purge(row.as_ref(), &policy) {
@@ -253,8 +254,8 @@ impl Line {
 
     fn deletion(&self) -> Deletion {
         Deletion {
-            timestamp: self.timestamp,
-            deleted_at: self.option("at").unwrap_or(0),
+            timestamp: WriteTime(self.timestamp),
+            deleted_at: Seconds(self.option("at").unwrap_or(0)),
         }
     }
 
@@ -263,13 +264,13 @@ impl Line {
         let expires = self.option("expires").unwrap_or(0);
         let mut row = RowBuilder::new();
         if with_marker && self.rows.is_some() {
-            row.liveness(Liveness::expiring(at, ttl, expires));
+            row.liveness(Liveness::expiring(WriteTime(at), ttl, Seconds(expires)));
         }
         for (column, path, value) in &self.cells {
             let number = ColumnNumber(*column);
             let cell = match value {
-                Some(value) => CellRef::expiring(at, ttl, expires, value),
-                None => CellRef::tombstone(at, self.deletion().deleted_at),
+                Some(value) => CellRef::expiring(WriteTime(at), ttl, Seconds(expires), value),
+                None => CellRef::tombstone(WriteTime(at), self.deletion().deleted_at),
             };
             match (is_complex(*column), path.is_empty()) {
                 (true, true) => row.collection_deletion(number, self.deletion()),
@@ -306,7 +307,7 @@ impl Line {
     fn command(&self, table: &cql_schema::Table) -> ReadCommand {
         let partitions = Partitions::Keys(vec![partition(1)]);
         let now = self.option("now").unwrap_or(0);
-        let mut command = ReadCommand::all_of(table, partitions, now);
+        let mut command = ReadCommand::all_of(table, partitions, Seconds(now));
         let limit = |name: &str| self.option(name).map(|limit| limit as u64);
         command.row_limit = limit("limit");
         command.per_partition_limit = limit("per_partition");
@@ -367,14 +368,14 @@ fn print(result: &ReadResult, now: i64, printed: &mut String) {
 
 fn print_cells(row: RowRef<'_>, now: i64, printed: &mut String) {
     let mut print = |column: u16, path: &str, cell: CellRef<'_>| {
-        let value = String::from_utf8_lossy(cell.live_value(now).unwrap()).into_owned();
+        let value = String::from_utf8_lossy(cell.live_value(Seconds(now)).unwrap()).into_owned();
         let value = if column == 3 {
             String::new()
         } else {
             format!("={value}")
         };
         write!(printed, " {}{path}{value}@{}", name(column), cell.timestamp).unwrap();
-        if let Some(left) = cell.ttl_left(now) {
+        if let Some(left) = cell.ttl_left(Seconds(now)) {
             write!(printed, "(ttl {left})").unwrap();
         }
     };

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 
 use cql_mutation::{CellRef, Deletion, Liveness, RowBuilder, RowRef, element_cells, field_path};
-use cql_types::{Bound, CqlType, ListIter, MapIter, TupleIter};
+use cql_types::{Bound, CqlType, ListIter, MapIter, Seconds, TupleIter, WriteTime};
 
 use crate::error::PlanError;
 use crate::expr::{BindContext, BindValues, Term, mix};
@@ -14,9 +14,9 @@ use crate::plan::{Action, Operation, Place};
 
 /// Write time and time to live, which all cells of a statement share.
 pub(crate) struct Stamp {
-    pub(crate) timestamp: i64,
+    pub(crate) timestamp: WriteTime,
     pub(crate) ttl: u32,
-    pub(crate) now: i64,
+    pub(crate) now: Seconds,
 }
 
 impl Stamp {
@@ -24,7 +24,7 @@ impl Stamp {
     pub(crate) fn live<'v>(&self, value: &'v [u8]) -> CellRef<'v> {
         match self.ttl {
             0 => CellRef::live(self.timestamp, value),
-            ttl => CellRef::expiring(self.timestamp, ttl, self.now + i64::from(ttl), value),
+            ttl => CellRef::expiring(self.timestamp, ttl, self.now.after(ttl), value),
         }
     }
 
@@ -45,7 +45,7 @@ impl Stamp {
     /// next statement of a batch.
     pub(crate) fn overwriting(&self) -> Deletion {
         Deletion {
-            timestamp: self.timestamp.saturating_sub(1),
+            timestamp: self.timestamp.previous(),
             ..self.deletion()
         }
     }
@@ -53,7 +53,7 @@ impl Stamp {
     pub(crate) fn liveness(&self) -> Liveness {
         match self.ttl {
             0 => Liveness::lasting(self.timestamp),
-            ttl => Liveness::expiring(self.timestamp, ttl, self.now + i64::from(ttl)),
+            ttl => Liveness::expiring(self.timestamp, ttl, self.now.after(ttl)),
         }
     }
 }

@@ -5,7 +5,7 @@
 use std::collections::BTreeSet;
 
 use cql_mutation::{ColumnRef, RowBuf, RowBuilder, RowRef};
-use cql_types::{Bound, ListIter};
+use cql_types::{Bound, ListIter, Seconds};
 
 use crate::bind::cells::Cells;
 use crate::error::PlanError;
@@ -146,7 +146,7 @@ impl<'r> Current<'r> {
     }
 
     /// The live elements of the list.
-    fn list(&self, operation: &Operation, now: i64) -> List<'_> {
+    fn list(&self, operation: &Operation, now: Seconds) -> List<'_> {
         let row = match self {
             Self::Before(row) => *row,
             Self::Changed(row) => Some(row.as_ref()),

@@ -9,7 +9,7 @@ use cql_mutation::{
     ClusteringKey, Mutation, PartitionUpdate, PartitionUpdateBuilder, RangeTombstone, RowBuf,
     RowBuilder,
 };
-use cql_types::{Bound, ComponentOrder, CqlType, PartitionKey, is_exact, push_element};
+use cql_types::{Bound, ComponentOrder, CqlType, PartitionKey, WriteTime, is_exact, push_element};
 
 use crate::bind::cells::{Cells, PriorCells, Stamp};
 use crate::bind::draft::{Draft, Writes};
@@ -271,14 +271,14 @@ fn timestamp<V: BindValues + ?Sized>(
     term: &Term,
     values: &V,
     ctx: &BindContext,
-) -> Result<i64, PlanError> {
+) -> Result<WriteTime, PlanError> {
     match term.evaluate(values, ctx)? {
         Bound::Unset => Ok(ctx.timestamp),
         Bound::Null => Err(PlanError::invalid("Invalid null value of timestamp")),
         Bound::Value(bytes) => match <[u8; 8]>::try_from(&*bytes).map(i64::from_be_bytes) {
             Ok(i64::MIN) | Err(_) => Err(PlanError::invalid("Invalid timestamp value")
                 .help("give microseconds since the epoch as a bigint")),
-            Ok(timestamp) => Ok(timestamp),
+            Ok(timestamp) => Ok(WriteTime(timestamp)),
         },
     }
 }

@@ -9,7 +9,7 @@ use cql_schema::{
     Properties, PropertyValue,
 };
 use cql_syntax as ast;
-use cql_types::ComponentOrder;
+use cql_types::{ComponentOrder, WriteTime};
 
 use crate::compile::resolve::Scope;
 use crate::error::{PlanError, PlanErrorKind};
@@ -165,7 +165,7 @@ fn alter_table(alter: &ast::AlterTable, scope: &Scope<'_>) -> Result<AlterTable,
             if_exists: *if_exists,
             timestamp: match timestamp {
                 None => None,
-                Some(expr) => Some(whole_number(expr)?),
+                Some(expr) => Some(WriteTime(whole_number(expr)?)),
             },
         },
         ast::AlterTableAction::DropCompactStorage => {

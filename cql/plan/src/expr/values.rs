@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cql_types::Bound;
+use cql_types::{Bound, Seconds, WriteTime};
 
 use crate::error::PlanError;
 
@@ -37,11 +37,11 @@ impl BindValues for [Bound<&[u8]>] {
 #[derive(Debug, Clone, Copy)]
 pub struct BindContext {
     /// The write time in µs when the statement has none of its own: the client's, else the node's.
-    pub timestamp: i64,
+    pub timestamp: WriteTime,
     /// The node's own write time in µs: strictly increasing, never the client's.
     pub node_time: i64,
     /// Now, in seconds since the epoch: for expiry and local deletion times.
-    pub now: i64,
+    pub now: Seconds,
     /// A number that no other request of the node gets soon: for generated ids.
     pub unique: u64,
     /// The number of the statement in its batch, from 0: elements that it adds to a list come behind those of the

@@ -7,7 +7,7 @@ use cql_schema::{
     DataCenter, Delta, Keyspace, KeyspaceKind, Proposer, Replication, Schema, Table, apply,
 };
 use cql_syntax::parse_statement;
-use cql_types::{CqlType, Partitioner, TableId, Uuid};
+use cql_types::{CqlType, Partitioner, TableId, Uuid, WriteTime};
 
 /// Ids that count up.
 #[derive(Default)]
@@ -21,8 +21,8 @@ impl Proposer for Ids {
         self.0 += 1;
         Uuid::from_u128(self.0)
     }
-    fn write_time(&self) -> i64 {
-        1_000_000
+    fn write_time(&self) -> WriteTime {
+        WriteTime(1_000_000)
     }
     fn data_centers(&self) -> Vec<DataCenter> {
         vec![DataCenter {

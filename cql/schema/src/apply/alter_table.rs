@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cql_types::{ComponentOrder, CqlType};
+use cql_types::{ComponentOrder, CqlType, WriteTime};
 
 use super::table::{MAX_COLUMNS, find, read_column, static_without_clustering};
 use super::work::{Work, table_refused};
@@ -173,7 +173,7 @@ fn drop_columns(
     table: &Table,
     names: &[String],
     if_exists: bool,
-    dropped_at: i64,
+    dropped_at: WriteTime,
 ) -> Result<(), SchemaError> {
     for name in names {
         let Some(at) = parts

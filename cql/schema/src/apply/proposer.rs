@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cql_types::{TableId, Uuid};
+use cql_types::{TableId, Uuid, WriteTime};
 
 /// The source of everything in a change that is neither in the statement nor in the schema.
 pub trait Proposer {
@@ -13,7 +13,7 @@ pub trait Proposer {
     fn version(&mut self) -> Uuid;
 
     /// A write time (µs since the epoch) above those of the requests before the change, and below those that come later.
-    fn write_time(&self) -> i64;
+    fn write_time(&self) -> WriteTime;
 
     /// The data centers that have nodes; a `replication_factor` of `NetworkTopologyStrategy` means these.
     fn data_centers(&self) -> Vec<DataCenter>;

@@ -2,7 +2,7 @@
 
 use axum::response::Response;
 use cql_suggest::did_you_mean;
-use cql_types::{HostId, Token};
+use cql_types::{HostId, ShardId, Token};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use serde::Serialize;
@@ -252,7 +252,7 @@ fn tablet_move(services: &Services, arguments: &Arguments) -> Result<TabletMove,
     let place = |host, shard| -> Result<_, ApiError> {
         Ok((
             HostId(arguments.required_as(host)?),
-            arguments.required_as(shard)?,
+            ShardId(arguments.required_as(shard)?),
         ))
     };
     Ok(TabletMove {

@@ -119,8 +119,8 @@ impl Writer<'_> {
     /// Shadows everything that was there, and nothing that is written now.
     fn deletion(&self) -> Deletion {
         Deletion {
-            timestamp: self.at.0 - 1,
-            deleted_at: self.at.0.div_euclid(1_000_000),
+            timestamp: self.at.previous(),
+            deleted_at: self.at.seconds(),
         }
     }
 
@@ -172,7 +172,7 @@ impl Writer<'_> {
 
     /// A row as if it was written now, over what was there.
     fn row(&self, row: &RowBuf, deletion: Option<Deletion>) -> RowBuf {
-        let (row, timestamp) = (row.as_ref(), self.at.0);
+        let (row, timestamp) = (row.as_ref(), self.at);
         let mut new = RowBuilder::new();
         if let Some(marker) = row.liveness() {
             new.liveness(Liveness {
@@ -207,7 +207,7 @@ impl ImagePartition {
     fn is_own(&self) -> bool {
         let rows = self.rows.values().next();
         let first = rows.or(self.static_row.as_ref());
-        first.is_some_and(|row| row.as_ref().min_timestamp() == Some(LONG_AGO.0))
+        first.is_some_and(|row| row.as_ref().min_timestamp() == Some(LONG_AGO))
     }
 
     fn digest(&self) -> u128 {

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use cql_mutation::Mutation;
-use cql_types::{Consistency, HostId};
+use cql_types::{Consistency, HostId, WriteTime};
 use futures_util::FutureExt as _;
 use futures_util::future::{LocalBoxFuture, join_all};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
@@ -74,7 +74,7 @@ impl Coordinator {
     pub(crate) async fn write_groups(
         self: &Rc<Self>,
         groups: Vec<Group>,
-        assigned: Option<i64>,
+        assigned: Option<WriteTime>,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         let writing = groups
@@ -93,7 +93,7 @@ impl Coordinator {
     async fn write_group(
         self: &Rc<Self>,
         group: Group,
-        assigned: Option<i64>,
+        assigned: Option<WriteTime>,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         let Group {
@@ -148,7 +148,7 @@ impl Coordinator {
     pub(super) async fn write_here(
         self: &Rc<Self>,
         mutations: Vec<Mutation>,
-        assigned: Option<i64>,
+        assigned: Option<WriteTime>,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         let parts = by_owner(&self.state(), mutations)?;

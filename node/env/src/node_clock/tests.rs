@@ -23,9 +23,9 @@ fn pass(sim: &SimClock, node: &NodeClock, time: Duration) {
 #[test]
 fn write_times_are_unique_while_time_stands_still() {
     let (_, node) = node();
-    let times = [node.request_time().write, node.request_time().write];
+    let times = [node.request_time().0, node.request_time().0];
     assert_eq!(times, [START, START + 1]);
-    assert_eq!(node.newest_micros(), START + 1);
+    assert_eq!(node.newest_time().0, START + 1);
 }
 
 #[test]
@@ -33,12 +33,12 @@ fn a_small_correction_is_followed_and_time_never_goes_back() {
     let (sim, node) = node();
     sim.jump_wall_micros(7 * SECOND);
     node.follow_wall();
-    assert_eq!(node.request_time().write, START + 7 * SECOND);
+    assert_eq!(node.request_time().0, START + 7 * SECOND);
     sim.jump_wall_micros(-7 * SECOND);
     node.follow_wall();
-    assert_eq!(node.request_time().write, START + 7 * SECOND + 1);
+    assert_eq!(node.request_time().0, START + 7 * SECOND + 1);
     pass(&sim, &node, Duration::from_secs(8));
-    assert_eq!(node.expiry_seconds(), (START + 8 * SECOND) / SECOND);
+    assert_eq!(node.expiry_seconds().0, (START + 8 * SECOND) / SECOND);
     assert_eq!(node.jump(), 0);
 }
 
@@ -49,7 +49,7 @@ fn small_corrections_do_not_add_up_to_a_jump() {
         sim.jump_wall_micros(9 * SECOND);
         node.follow_wall();
     }
-    assert_eq!(node.expiry_seconds(), (START + 9 * SECOND) / SECOND);
+    assert_eq!(node.expiry_seconds().0, (START + 9 * SECOND) / SECOND);
     assert_eq!(node.jump(), 900 * SECOND);
 }
 
@@ -61,13 +61,13 @@ fn a_short_jump_changes_nothing_in_either_direction() {
         pass(&sim, &node, Duration::from_secs(3));
         assert_eq!(node.jump(), jump);
         let now = START + 3 * SECOND;
-        assert_eq!(node.request_time().write, now);
-        assert_eq!(node.expiry_seconds(), now / SECOND);
-        assert_eq!(node.purge_seconds(), (now + jump.min(0)) / SECOND);
+        assert_eq!(node.request_time().0, now);
+        assert_eq!(node.expiry_seconds().0, now / SECOND);
+        assert_eq!(node.purge_seconds().0, (now + jump.min(0)) / SECOND);
         sim.jump_wall_micros(-jump);
         pass(&sim, &node, Duration::from_secs(1));
         assert_eq!(node.jump(), 0);
-        assert_eq!(node.request_time().write, now + SECOND);
+        assert_eq!(node.request_time().0, now + SECOND);
     }
 }
 
@@ -78,13 +78,13 @@ fn a_jump_that_lasts_is_followed() {
         sim.jump_wall_micros(jump);
         node.follow_wall();
         pass(&sim, &node, PATIENCE - Duration::from_secs(1));
-        assert_eq!(node.request_time().write, sim.wall_micros() - jump);
+        assert_eq!(node.request_time().0, sim.wall_micros() - jump);
         pass(&sim, &node, Duration::from_secs(1));
-        assert_eq!(node.request_time().write, sim.wall_micros());
+        assert_eq!(node.request_time().0, sim.wall_micros());
         assert_eq!(node.jump(), 0);
         // The node's own rows never lose against older ones.
-        let own = node.write_time();
-        assert!(own >= sim.wall_micros() && node.write_time() > own);
+        let own = node.write_time().0;
+        assert!(own >= sim.wall_micros() && node.write_time().0 > own);
     }
 }
 
@@ -93,58 +93,55 @@ fn an_operator_confirms_a_jump_at_once() {
     let (sim, node) = node();
     sim.jump_wall_micros(11 * DAY);
     node.trust_wall();
-    assert_eq!(
-        (node.jump(), node.request_time().write),
-        (0, START + 11 * DAY)
-    );
+    assert_eq!((node.jump(), node.request_time().0), (0, START + 11 * DAY));
     let (sim, node) = self::node();
     sim.jump_wall_micros(11 * DAY);
     node.set_patience(Duration::ZERO);
     node.follow_wall();
-    assert_eq!(node.expiry_seconds(), (START + 11 * DAY) / SECOND);
+    assert_eq!(node.expiry_seconds().0, (START + 11 * DAY) / SECOND);
 }
 
 #[test]
 fn a_restart_goes_on_behind_the_newest_write() {
     // The clock was corrected by a little meanwhile.
     let (sim, node) = node();
-    node.resume(START + SECOND);
-    assert_eq!(node.request_time().write, START + SECOND + 1);
+    node.resume(WriteTime(START + SECOND));
+    assert_eq!(node.request_time().0, START + SECOND + 1);
     pass(&sim, &node, Duration::from_secs(2));
-    assert_eq!(node.request_time().write, START + 2 * SECOND);
+    assert_eq!(node.request_time().0, START + 2 * SECOND);
     // The clock has gone back far: it may be wrong.
     let (sim, node) = self::node();
-    node.resume(START + 11 * DAY);
+    node.resume(WriteTime(START + 11 * DAY));
     assert_eq!(node.jump(), -11 * DAY - 1);
     // It may as well have been wrong before: what lives by the wall clock must stay.
-    assert_eq!(node.purge_seconds(), START / SECOND);
-    assert_eq!(node.request_time().write, START + 11 * DAY + 1);
+    assert_eq!(node.purge_seconds().0, START / SECOND);
+    assert_eq!(node.request_time().0, START + 11 * DAY + 1);
     pass(&sim, &node, PATIENCE);
-    assert_eq!(node.request_time().write, sim.wall_micros());
-    assert!(node.write_time() > START + 11 * DAY);
+    assert_eq!(node.request_time().0, sim.wall_micros());
+    assert!(node.write_time().0 > START + 11 * DAY);
 }
 
 #[test]
 fn nothing_is_purged_by_a_clock_that_has_not_proved_stable() {
     let (sim, node) = node();
     let newest = START - 11 * DAY;
-    node.resume(newest);
-    assert_eq!(node.expiry_seconds(), START / SECOND);
-    assert_eq!(node.purge_seconds(), newest / SECOND);
+    node.resume(WriteTime(newest));
+    assert_eq!(node.expiry_seconds().0, START / SECOND);
+    assert_eq!(node.purge_seconds().0, newest / SECOND);
     // The clock had been wrong at the start: nothing was lost by it.
     sim.jump_wall_micros(-11 * DAY);
     node.follow_wall();
     pass(&sim, &node, PATIENCE - Duration::from_secs(1));
-    assert_eq!(node.purge_seconds(), newest / SECOND);
+    assert_eq!(node.purge_seconds().0, newest / SECOND);
     pass(&sim, &node, Duration::from_secs(1));
-    assert_eq!(node.purge_seconds(), sim.wall_micros() / SECOND);
-    assert_eq!(node.expiry_seconds(), sim.wall_micros() / SECOND);
+    assert_eq!(node.purge_seconds().0, sim.wall_micros() / SECOND);
+    assert_eq!(node.expiry_seconds().0, sim.wall_micros() / SECOND);
 }
 
 #[test]
 fn threads_never_get_the_same_time() {
     let node = NodeClock::new(Arc::new(SystemClock::new()));
-    let times = || (0..5_000).map(|_| node.request_time().write).collect();
+    let times = || (0..5_000).map(|_| node.request_time().0).collect();
     let mut all: Vec<i64> = std::thread::scope(|scope| {
         let workers: Vec<_> = (0..4).map(|_| scope.spawn(times)).collect();
         workers

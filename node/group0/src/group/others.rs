@@ -206,7 +206,7 @@ impl Group0 {
         self.queue.push_back(Asked {
             wanted,
             description,
-            at: now.0,
+            at: now,
             asker: Asker::Cluster,
             patience: STEP_TICKS,
         });

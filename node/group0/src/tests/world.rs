@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cql_schema::Change;
-use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
+use cql_types::{HostId, Space, Uuid, WriteTime, timeuuid_micros};
 use node_cluster::{ClusterState, LocalImage, LocalNode};
 use node_env::{Rng, SeededRng};
 use node_raft::Role;
@@ -219,7 +219,7 @@ impl World {
         let asked = Asked {
             wanted: Wanted::Node(VERSIONS),
             description: "describe this node".to_owned(),
-            at: self.clock(id).0,
+            at: self.clock(id),
             asker: Asker::Cluster,
             patience: u64::MAX,
         };
@@ -279,7 +279,7 @@ impl World {
         let asked = Asked {
             wanted,
             description: "a change".to_owned(),
-            at,
+            at: WriteTime(at),
             asker: Asker::Owner,
             patience: seconds * 10,
         };
@@ -314,7 +314,7 @@ impl World {
                 Effect::NeedSpace => {
                     let node = self.nodes.get_mut(&id).unwrap();
                     node.spaces += 1;
-                    node.coming.push((soon, Event::Space(node.spaces)));
+                    node.coming.push((soon, Event::Space(Space(node.spaces))));
                 }
                 Effect::MakeRoom { .. } => {
                     let node = self.nodes.get_mut(&id).unwrap();

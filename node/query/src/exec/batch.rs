@@ -10,6 +10,7 @@ use cql_plan::{BindContext, Writes};
 use cql_protocol::{
     Batch, BatchKind, BatchStatement, ErrorBody, KeptStatements, StatementSource, WriteType,
 };
+use cql_types::WriteTime;
 use tokio::task::yield_now;
 
 use crate::answer::Answer;
@@ -116,7 +117,7 @@ impl Executor {
             writing: self.writing(self.coordinator.state(), reply),
             keyspace: batch.keyspace.map(Arc::from).or(session.keyspace.clone()),
             context: BindContext {
-                timestamp: batch.timestamp.unwrap_or(context.timestamp),
+                timestamp: batch.timestamp.map_or(context.timestamp, WriteTime),
                 ..context
             },
             writes: Writes::default(),

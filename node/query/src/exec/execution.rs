@@ -2,6 +2,7 @@
 
 use cql_plan::BindContext;
 use cql_protocol::{ErrorBody, QueryParameters};
+use cql_types::WriteTime;
 
 use crate::failure;
 use crate::responder::Responder;
@@ -42,7 +43,7 @@ impl<'r> Execution<'r> {
             parameters,
             values,
             context: BindContext {
-                timestamp: parameters.timestamp.unwrap_or(context.timestamp),
+                timestamp: parameters.timestamp.map_or(context.timestamp, WriteTime),
                 ..context
             },
         })

@@ -50,9 +50,9 @@ impl Executor {
     pub(super) fn context(&self) -> BindContext {
         let time = self.coordinator.clock().request_time();
         BindContext {
-            timestamp: time.write,
-            node_time: time.write,
-            now: time.expiry_seconds(),
+            timestamp: time,
+            node_time: time.0,
+            now: time.seconds(),
             unique: self.coordinator.unique(),
             statement: 0,
         }

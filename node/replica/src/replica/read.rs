@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cql_mutation::{ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
 use node_cluster::SpacePlace;
-use node_storage::{ReadAnswer, Space, SpaceRange};
+use node_storage::{ReadAnswer, SpaceRange};
 
 use super::Replica;
 use crate::error::FetchError;
@@ -125,7 +125,7 @@ impl Replica {
 
 fn range(place: &SpacePlace) -> SpaceRange {
     SpaceRange {
-        space: Space(place.space),
+        space: place.space,
         first: place.first,
         last: place.last,
     }

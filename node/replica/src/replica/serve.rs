@@ -7,6 +7,7 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
 
+use cql_types::ShardId;
 use node_env::TaskGroup;
 use node_storage::{LogError, LogPosition};
 use tokio::task::yield_now;
@@ -37,7 +38,7 @@ struct Held {
 /// Who is to be answered. If that does not happen, it is told so.
 struct Asker {
     siblings: Rc<Siblings>,
-    shard: u32,
+    shard: ShardId,
     slot: Option<SlotNumber>,
 }
 

@@ -3,8 +3,9 @@
 use std::collections::BTreeMap;
 
 use cql_mutation::Mutation;
+use cql_types::{Space, WriteTime};
 use node_storage::floor::FloorPin;
-use node_storage::{LogPosition, Space, WriteBatch};
+use node_storage::{LogPosition, WriteBatch};
 
 use super::Replica;
 use crate::error::ApplyError;
@@ -19,7 +20,7 @@ impl Replica {
     pub fn apply(
         &self,
         mutations: Vec<Mutation>,
-        assigned: Option<i64>,
+        assigned: Option<WriteTime>,
     ) -> Result<LogPosition, ApplyError> {
         let view = self.state();
         if !self.holds(&view, &mutations) {
@@ -30,7 +31,7 @@ impl Replica {
             let route = view.route(mutation.table);
             let space = route.and_then(|route| route.space(mutation.token));
             let space = space.ok_or(ApplyError::NoTable(mutation.table))?;
-            placed.push((Space(space), mutation));
+            placed.push((space, mutation));
         }
         drop(view);
         let batch = WriteBatch {
@@ -67,7 +68,7 @@ impl Replica {
     pub async fn write(
         &self,
         mutations: Vec<Mutation>,
-        assigned: Option<i64>,
+        assigned: Option<WriteTime>,
     ) -> Result<LogPosition, ApplyError> {
         self.store.admit(WriteBatch::bytes_of(&mutations)).await?;
         loop {
@@ -94,7 +95,7 @@ impl Replica {
     #[must_use]
     pub fn pin_tombstones(&self, mutations: &[Mutation]) -> Vec<FloorPin> {
         let view = self.state();
-        let mut oldest: BTreeMap<u32, i64> = BTreeMap::new();
+        let mut oldest: BTreeMap<Space, WriteTime> = BTreeMap::new();
         for mutation in mutations {
             let space = view.space(mutation.table, mutation.token);
             if let (Some(space), Some(time)) = (space, mutation.update.min_timestamp()) {
@@ -103,7 +104,7 @@ impl Replica {
             }
         }
         let pins = oldest.into_iter();
-        pins.map(|(space, time)| self.store.pin_floor(Space(space), time))
+        pins.map(|(space, time)| self.store.pin_floor(space, time))
             .collect()
     }
 

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cql_types::ShardId;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::simulation::run;
 use node_env::spawn::SimSpawnOptions;
@@ -67,7 +68,7 @@ impl Node {
         };
         tasks.spawn("answers", answered).unwrap();
         Self {
-            peers: Peers::new(endpoint.clone(), 0),
+            peers: Peers::new(endpoint.clone(), ShardId(0)),
             endpoint,
             env,
             hello,

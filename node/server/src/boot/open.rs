@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use backend::Factory;
-use cql_types::WriteTime;
 use node_cluster::{LocalImage, own_rows, stored_tables, values_of_later_columns};
 use node_env::{Env, TaskGroup};
 use node_replica::{LocalStore, LocalTable};
@@ -41,7 +40,7 @@ pub(super) async fn open(
         env.clock.resume(assigned);
     }
     let image = image.with(&own_rows().doing("describe the node's own tables")?);
-    let now = WriteTime(env.clock.write_time());
+    let now = env.clock.write_time();
     let later = values_of_later_columns(&image, now).doing("read the definitions of tables")?;
     let image = image.with(&later);
     Ok(Opened {

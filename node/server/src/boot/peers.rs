@@ -16,7 +16,7 @@ use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cql_types::{HostId, length_usize};
+use cql_types::{HostId, ShardId, length_usize};
 use futures_util::future::join_all;
 use node_cluster::{ClusterState, LocalNode};
 use node_config::{Config, Host};
@@ -197,7 +197,7 @@ impl Control {
             spawn_until_stopped(tasks, "door for other nodes", receiving)?;
         }
         Ok(Self {
-            peers: Rc::new(Peers::new(endpoint.clone(), 0)),
+            peers: Rc::new(Peers::new(endpoint.clone(), ShardId(0))),
             places,
             heard,
             discovery,

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use cql_types::{HostId, TableId};
+use cql_types::{HostId, ShardId, Space, TableId};
 use node_cluster::ClusterState;
 use node_config::Config;
 use node_coordinator::{
@@ -18,7 +18,7 @@ use node_group0::{Group0Handle, Running};
 use node_query::{Clients, EventHub, Events, RequestCounters, Service};
 use node_replica::{AllPinned, Replica, ShardHandle, ShardInbox, Siblings};
 use node_rpc::{Arrival, Endpoint, Handlers, Peers, echo, verb};
-use node_storage::{Owner, Replayed, Space, Storage};
+use node_storage::{Owner, Replayed, Storage};
 use tokio::sync::mpsc;
 
 use super::error::{BootError, Doing, spawn_until_stopped};
@@ -96,7 +96,7 @@ impl Shard {
 
 /// What reaches a shard from other threads, and what they read of it.
 pub(super) struct Inbox {
-    number: u32,
+    number: ShardId,
     others: ShardInbox,
     arrivals: mpsc::Receiver<Arrival>,
     events: mpsc::Receiver<Events>,
@@ -114,7 +114,7 @@ pub(super) struct Outlets {
 
 pub(super) fn inboxes(shards: u32) -> (Outlets, Vec<Inbox>) {
     let mut outlets = Outlets::default();
-    let inboxes = (0..shards).map(|number| {
+    let inboxes = ShardId::all(shards).map(|number| {
         let (handle, others) = ShardHandle::new();
         let (connections, arrivals) = mpsc::channel(peers::ARRIVALS_MAX);
         let (sender, events) = mpsc::channel(EVENTS_MAX);
@@ -142,14 +142,14 @@ pub(super) async fn replay(
     group0: &Running,
 ) -> Result<Vec<Replayed>, BootError> {
     let state = published.load();
-    let dead: BTreeSet<u32> = group0.dead_spaces().collect();
-    let tables: BTreeMap<u32, TableId> = state
+    let dead: BTreeSet<Space> = group0.dead_spaces().collect();
+    let tables: BTreeMap<Space, TableId> = state
         .spaces
         .iter()
         .flat_map(|(table, places)| places.iter().map(|place| (place.space, *table)))
         .collect();
-    let owner = |space: Space, table, token| match tables.get(&space.0) {
-        None if dead.contains(&space.0) => Owner::Gone,
+    let owner = |space: Space, table, token| match tables.get(&space) {
+        None if dead.contains(&space) => Owner::Gone,
         None => Owner::Unknown,
         Some(other) if *other != table => Owner::Foreign,
         Some(_) => state
@@ -175,7 +175,7 @@ pub(super) async fn replay(
 impl ShardSeed {
     /// The shard's number.
     #[must_use]
-    pub fn number(&self) -> u32 {
+    pub fn number(&self) -> ShardId {
         self.inbox.number
     }
 

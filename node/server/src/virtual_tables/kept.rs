@@ -79,7 +79,7 @@ impl Kept {
 mod tests {
     use std::ops::Bound;
 
-    use cql_types::PartitionKey;
+    use cql_types::{PartitionKey, Seconds};
     use node_env::simulation::run;
     use system_tables::system;
 
@@ -91,7 +91,7 @@ mod tests {
             let read = |start| {
                 let end = Bound::Unbounded;
                 let partitions = Partitions::Range { start, end };
-                ReadCommand::all_of(system::clients::TABLE.schema(), partitions, 0)
+                ReadCommand::all_of(system::clients::TABLE.schema(), partitions, Seconds(0))
             };
             let first = read(Bound::Unbounded);
             let key = PartitionKey::from_components(&[&[127, 0, 0, 1]]).unwrap();

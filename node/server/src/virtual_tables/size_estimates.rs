@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 use cql_schema::KeyspaceKind;
-use cql_types::Token;
-use node_storage::{Estimate, Sample, Space};
+use cql_types::{Space, Token};
+use node_storage::{Estimate, Sample};
 use system_tables::system::size_estimates::{Key, Row, TABLE, insert};
 
 use super::view::{Added, NodeView, Rows};
@@ -34,7 +34,7 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
         }
         for table in keyspace.tables.values() {
             let map = state.tablets.get(table.id);
-            let mut samples: BTreeMap<u32, Sample> = BTreeMap::new();
+            let mut samples: BTreeMap<Space, Sample> = BTreeMap::new();
             let mut start = Token::MIN;
             for tablet in map.into_iter().flat_map(|map| map.tablets()) {
                 let last = tablet.last_token;
@@ -42,9 +42,7 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
                     Some(space) => {
                         let sample = match samples.entry(space) {
                             Entry::Occupied(known) => known.into_mut(),
-                            Entry::Vacant(new) => {
-                                new.insert(storage.sample(Space(space), table_max)?)
-                            }
+                            Entry::Vacant(new) => new.insert(storage.sample(space, table_max)?),
                         };
                         sample.estimate(start.next().unwrap_or(start), last)
                     }

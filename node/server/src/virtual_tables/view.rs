@@ -43,7 +43,7 @@ impl NodeView {
             state: node.published.load(),
             config: node.config.load(),
             stores,
-            now: WriteTime(node.env.clock.request_time().write),
+            now: node.env.clock.request_time(),
             node,
         }
     }
@@ -122,6 +122,7 @@ impl<'c> Rows<'c> {
 mod tests {
     use std::ops::Bound;
 
+    use cql_types::Seconds;
     use system_tables::system;
 
     use super::*;
@@ -133,7 +134,7 @@ mod tests {
             start: Bound::Unbounded,
             end: Bound::Unbounded,
         };
-        let command = ReadCommand::all_of(table, all, 0);
+        let command = ReadCommand::all_of(table, all, Seconds(0));
         let row = || {
             let key = system::config::Key {
                 name: "one".to_owned(),

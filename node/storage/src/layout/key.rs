@@ -2,10 +2,8 @@
 
 use std::ops::Range;
 
-use cql_types::{PartitionKey, Token, encode_partition_key, encode_token};
+use cql_types::{PartitionKey, Space, Token, encode_partition_key, encode_token};
 use smallvec::SmallVec;
-
-use crate::space::Space;
 
 /// What stands after the clustering of everything but parts of large rows.
 pub(crate) const SUB_ROW: u8 = 0;

@@ -1,10 +1,10 @@
 //! Keys of the store's own entries: space 0 and the clean-up index.
 
-use cql_types::{PartitionKey, Token, encode_token};
+use cql_types::{PartitionKey, Seconds, Space, Token, encode_token};
 
 use super::key::{PartitionPrefix, parse_front};
 use crate::log::LogId;
-use crate::space::{Space, SpaceRange};
+use crate::space::SpaceRange;
 
 const NEXT_SPACE: u8 = 1;
 const FLUSHED: u8 = 2;
@@ -94,7 +94,7 @@ impl StoreKey {
 /// An entry of the clean-up index: from second `due` on, look at a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct CleanupKey {
-    pub(crate) due: i64,
+    pub(crate) due: Seconds,
     pub(crate) space: Space,
     pub(crate) token: Token,
     pub(crate) key: PartitionKey,
@@ -105,7 +105,7 @@ impl CleanupKey {
         let rest = key.strip_prefix(&Space::CLEANUP.0.to_be_bytes())?;
         let (due, rest) = rest.split_first_chunk::<8>()?;
         let (space, token, key, _) = parse_front(rest)?;
-        let due = cql_types::decode_token(*due).0;
+        let due = Seconds(cql_types::decode_token(*due).0);
         Some(Self {
             due,
             space,
@@ -115,10 +115,10 @@ impl CleanupKey {
     }
 
     /// All entries due at second `now` or before, the end excluded.
-    pub(crate) fn due_at(now: i64) -> (Vec<u8>, Vec<u8>) {
+    pub(crate) fn due_at(now: Seconds) -> (Vec<u8>, Vec<u8>) {
         let mut end = Space::CLEANUP.0.to_be_bytes().to_vec();
         let start = end.clone();
-        end.extend_from_slice(&encode_token(Token(now.saturating_add(1))));
+        end.extend_from_slice(&encode_token(Token(now.after(1).0)));
         (start, end)
     }
 }
@@ -129,10 +129,10 @@ pub(crate) fn encode_damaged(key: &[u8]) -> Vec<u8> {
 }
 
 /// The key of an index entry for a partition.
-pub(crate) fn encode_cleanup(due: i64, partition: &PartitionPrefix) -> Vec<u8> {
+pub(crate) fn encode_cleanup(due: Seconds, partition: &PartitionPrefix) -> Vec<u8> {
     let mut out = Space::CLEANUP.0.to_be_bytes().to_vec();
     // A signed number that orders by its bytes, as a token does.
-    out.extend_from_slice(&encode_token(Token(due)));
+    out.extend_from_slice(&encode_token(Token(due.0)));
     out.extend_from_slice(partition.as_bytes());
     out
 }
@@ -177,17 +177,20 @@ mod tests {
             token: Token(-3),
             key: PartitionKey::from_bytes(bytes::Bytes::from_static(b"a\0b")).unwrap(),
         };
-        let (start, end) = CleanupKey::due_at(10);
+        let (start, end) = CleanupKey::due_at(Seconds(10));
         for (due, inside) in [(-1, true), (0, true), (10, true), (11, false)] {
             let CleanupKey {
                 space,
                 token,
                 key: partition,
                 ..
-            } = key(due);
-            let bytes = encode_cleanup(due, &PartitionPrefix::new(space, token, &partition));
+            } = key(Seconds(due));
+            let bytes = encode_cleanup(
+                Seconds(due),
+                &PartitionPrefix::new(space, token, &partition),
+            );
             assert_eq!(start <= bytes && bytes < end, inside, "{due}");
-            assert_eq!(CleanupKey::decode(&bytes), Some(key(due)));
+            assert_eq!(CleanupKey::decode(&bytes), Some(key(Seconds(due))));
         }
     }
 }

@@ -1,6 +1,6 @@
 //! The header of a commit-log segment, and its place in the directory. Layout in `docs/storage-format.md`.
 
-use cql_types::length_usize;
+use cql_types::{ShardId, length_usize};
 
 use super::frame::{self, u32_at, u64_at};
 use crate::directory_id::DirectoryId;
@@ -25,17 +25,17 @@ pub struct LogId {
     /// Grows by one with every start of the process.
     pub generation: u32,
     /// The shard, or [`LogId::LOCAL`].
-    pub shard: u32,
+    pub shard: ShardId,
 }
 
 impl LogId {
     /// The shard number of the local store.
-    pub const LOCAL: u32 = u32::MAX;
+    pub const LOCAL: ShardId = ShardId(u32::MAX);
 
     /// The id as one number: generation, then shard.
     #[must_use]
     pub const fn number(self) -> u64 {
-        ((self.generation as u64) << 32) | self.shard as u64
+        ((self.generation as u64) << 32) | self.shard.0 as u64
     }
 
     /// The inverse of [`LogId::number`].
@@ -44,7 +44,7 @@ impl LogId {
         #[expect(clippy::cast_possible_truncation, reason = "the lower half")]
         Self {
             generation: (number >> 32) as u32,
-            shard: number as u32,
+            shard: ShardId(number as u32),
         }
     }
 
@@ -65,7 +65,7 @@ impl LogId {
         let generation = parts.next()?.parse().ok()?;
         let shard = match parts.next()? {
             "local" => Self::LOCAL,
-            number => number.parse().ok()?,
+            number => ShardId(number.parse().ok()?),
         };
         let id = Self { generation, shard };
         let number = parts.next()?.parse().ok()?;
@@ -185,10 +185,10 @@ mod tests {
 
     #[test]
     fn names_come_back() {
-        for shard in [0, 12, 12_345, LogId::LOCAL] {
+        for shard in [0, 12, 12_345, LogId::LOCAL.0] {
             let id = LogId {
                 generation: 7,
-                shard,
+                shard: ShardId(shard),
             };
             assert_eq!(LogId::of_file(&id.file_name(9)), Some(id));
             assert_eq!(LogId::parse(&id.to_string()), Some(id));
@@ -197,7 +197,7 @@ mod tests {
         assert_eq!(
             LogId {
                 generation: 7,
-                shard: 0
+                shard: ShardId(0)
             }
             .file_name(1),
             "0000000007-0000-0000000001.log"

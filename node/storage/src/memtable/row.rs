@@ -81,6 +81,7 @@ impl Row {
 mod tests {
     use cql_mutation::RowBuilder;
     use cql_schema::ColumnNumber;
+    use cql_types::WriteTime;
 
     use super::*;
 
@@ -93,7 +94,7 @@ mod tests {
     fn a_row_is_large_from_its_size_on() {
         let of = |column, bytes: usize| {
             let mut row = RowBuilder::new();
-            row.set(ColumnNumber(column), 1, &vec![7; bytes]);
+            row.set(ColumnNumber(column), WriteTime(1), &vec![7; bytes]);
             row.finish()
         };
         let mut row = Row::new(of(0, 200), 100);

@@ -190,12 +190,13 @@ fn merge_into(
 #[cfg(test)]
 mod tests {
     use cql_mutation::{Liveness, RowBuilder};
+    use cql_types::WriteTime;
 
     use super::*;
 
     fn row(timestamp: i64) -> RowBuf {
         RowBuilder::new()
-            .liveness(Liveness::lasting(timestamp))
+            .liveness(Liveness::lasting(WriteTime(timestamp)))
             .take()
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cql_mutation::{ClusteringKey, PurgePolicy, RowRef};
+use cql_types::{Seconds, Space, WriteTime};
 
 use super::large::is_large;
 use super::partition::{OpenPartition, PartitionStep};
@@ -15,13 +16,12 @@ use crate::layout::value::encode_number;
 use crate::log::LogId;
 use crate::memtable::{Cursor, Memtable, Origin, Partition};
 use crate::purge::rules::SpaceRules;
-use crate::space::Space;
 
 /// A flush under way.
 pub(super) struct Flush {
     memtable: Arc<Memtable>,
     rules: Arc<SpaceRules>,
-    now: i64,
+    now: Seconds,
     sink: Sink,
     stage: Stage,
     purging: Purging,
@@ -88,7 +88,7 @@ impl Flush {
         }
         let assigned = self.memtable.largest_assigned();
         if assigned > context.assigned {
-            let number = encode_number(assigned.cast_unsigned());
+            let number = encode_number(assigned.0.cast_unsigned());
             self.sink.put(&StoreKey::Assigned.encode(), &number)?;
         }
         if let Origin::Log(log) = self.memtable.origin()
@@ -111,9 +111,9 @@ impl Flush {
 
     fn policy(&self, context: &MergeContext, space: Space) -> PurgePolicy {
         let floor = match (self.purging, context.floor_rule) {
-            (Purging::Off, _) => i64::MIN,
+            (Purging::Off, _) => WriteTime::MIN,
             (Purging::Allowed, FloorRule::Respected) => self.memtable.floor_after_flush(space),
-            (Purging::Allowed, FloorRule::Ignored) => i64::MAX,
+            (Purging::Allowed, FloorRule::Ignored) => WriteTime::MAX,
         };
         self.rules.policy(space, self.now, floor)
     }

@@ -22,6 +22,7 @@ use cql_mutation::{
     PurgePolicy, Purged, RowBuf, RowBuilder, RowPart, RowRef, Shadowed, merge_heads, merge_window,
     row_of_head, shadow, shadow_part,
 };
+use cql_types::Space;
 
 use super::sink::Sink;
 use crate::error::StorageError;
@@ -29,7 +30,6 @@ use crate::layout::cut::CutScan;
 use crate::layout::key::{PartitionPrefix, STATIC_ROW};
 use crate::layout::parts::{StoredParts, long_value};
 use crate::memtable::{Partition, Row};
-use crate::space::Space;
 
 /// A row without anything.
 const NOTHING: RowRef<'static> = RowRef::trusted(&[]);

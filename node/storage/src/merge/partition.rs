@@ -11,7 +11,7 @@ use cql_mutation::{
     ClusteringKey, Deletion, PartitionHeader, PurgePolicy, Purged, RangeChunks, RangeTombstones,
     RowBuf, RowRef, merge,
 };
-use cql_types::PartitionKey;
+use cql_types::{PartitionKey, Seconds};
 
 use super::Allowance;
 use super::large::{LargeRows, PartChange, is_large};
@@ -405,7 +405,7 @@ impl OpenPartition {
     }
 
     /// From which second on the tombstones of this partition may be purged; `None` if it has none.
-    pub(super) fn cleanup_due(&self, gc_grace_s: Option<u32>) -> Option<i64> {
+    pub(super) fn cleanup_due(&self, gc_grace_s: Option<u32>) -> Option<Seconds> {
         cleanup_due(self.deletion, &self.tombstones, gc_grace_s)
     }
 }
@@ -423,7 +423,7 @@ pub(super) fn cleanup_due(
     deletion: Option<Deletion>,
     tombstones: &RangeTombstones,
     gc_grace_s: Option<u32>,
-) -> Option<i64> {
+) -> Option<Seconds> {
     let ranges = tombstones.iter().map(|range| range.deletion.deleted_at);
     let first = deletion
         .map(|deletion| deletion.deleted_at)
@@ -431,7 +431,7 @@ pub(super) fn cleanup_due(
         .chain(ranges)
         .min()?;
     // While nobody has said how long they are to stay, it is tried ever more seldom, and nothing goes.
-    Some(first.saturating_add(i64::from(gc_grace_s.unwrap_or(0))))
+    Some(first.after(gc_grace_s.unwrap_or(0)))
 }
 
 /// Two versions of a row that lie in one piece.

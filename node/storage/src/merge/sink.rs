@@ -12,6 +12,7 @@ use std::sync::Arc;
 use backend::Engine;
 use bytes::Bytes;
 use cql_mutation::{Deletion, PurgePolicy, Purged, RowBuf, RowRef, Shadowed, merge, purge, shadow};
+use cql_types::{Space, WriteTime};
 
 use super::MergeContext;
 use crate::error::StorageError;
@@ -19,7 +20,6 @@ use crate::layout::VALUE_MAX;
 use crate::layout::cut::{Reader, Writer};
 use crate::layout::store_keys::encode_damaged;
 use crate::layout::value::encode_number;
-use crate::space::Space;
 use crate::stats::NodeCounters;
 
 /// The output of one merge, and its state of the engine.
@@ -32,7 +32,7 @@ pub(super) struct Sink {
     /// What lies behind all partitions in key order: values, or nothing to delete an entry.
     last: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     /// For each space the largest write time of anything that was purged.
-    purged: BTreeMap<Space, i64>,
+    purged: BTreeMap<Space, WriteTime>,
     pub(super) tally: Tally,
     scratch: Vec<u8>,
 }
@@ -252,13 +252,13 @@ impl Sink {
     }
 
     /// Notes that a tombstone of this write time was purged.
-    pub(super) fn purged(&mut self, space: Space, time: i64) {
-        let newest = self.purged.entry(space).or_insert(i64::MIN);
+    pub(super) fn purged(&mut self, space: Space, time: WriteTime) {
+        let newest = self.purged.entry(space).or_insert(WriteTime::MIN);
         *newest = time.max(*newest);
     }
 
     /// Whether writes older than what was purged have arrived since: then nothing may be purged this time.
-    pub(super) fn purged_too_much(&self, floor_of: impl Fn(Space) -> i64) -> bool {
+    pub(super) fn purged_too_much(&self, floor_of: impl Fn(Space) -> WriteTime) -> bool {
         self.purged
             .iter()
             .any(|(space, newest)| floor_of(*space) <= *newest)

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicI64, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::space::Space;
+use cql_types::{Space, WriteTime};
 
 /// All pins of a node.
 #[derive(Debug, Default)]
@@ -51,11 +51,11 @@ impl Floors {
         self.all_pinned.load(Ordering::Acquire) > 0
     }
 
-    /// Pins a space at `time` (µs): tombstones that are not older stay until the pin is dropped.
+    /// Pins a space at `time`: tombstones that are not older stay until the pin is dropped.
     #[must_use]
-    pub fn pin(self: &Arc<Self>, space: Space, time: i64) -> FloorPin {
+    pub fn pin(self: &Arc<Self>, space: Space, time: WriteTime) -> FloorPin {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
-        let time = Arc::new(AtomicI64::new(time));
+        let time = Arc::new(AtomicI64::new(time.0));
         self.lock().insert((space, id), Arc::clone(&time));
         FloorPin {
             floors: Arc::clone(self),
@@ -65,24 +65,24 @@ impl Floors {
         }
     }
 
-    /// The smallest pinned time of the space; the largest i64 if nobody pins it.
+    /// The smallest pinned time of the space; [`WriteTime::MAX`] if nobody pins it.
     #[must_use]
-    pub fn floor(&self, space: Space) -> i64 {
+    pub fn floor(&self, space: Space) -> WriteTime {
         self.floor_without(space, None)
     }
 
     /// As [`Floors::floor`], leaving out one pin.
-    pub(crate) fn floor_without(&self, space: Space, except: Option<u64>) -> i64 {
+    pub(crate) fn floor_without(&self, space: Space, except: Option<u64>) -> WriteTime {
         if self.are_all_pinned() {
-            return i64::MIN;
+            return WriteTime::MIN;
         }
         let pins = self.lock();
         let of_space = pins.range((space, 0)..=(space, u64::MAX));
         let others = of_space.filter(|((_, id), _)| Some(*id) != except);
         others
-            .map(|(_, time)| time.load(Ordering::Acquire))
+            .map(|(_, time)| WriteTime(time.load(Ordering::Acquire)))
             .min()
-            .unwrap_or(i64::MAX)
+            .unwrap_or(WriteTime::MAX)
     }
 
     /// Whether anything of the space waits for a flush, or may.
@@ -111,7 +111,7 @@ pub struct FloorPin {
 
 impl FloorPin {
     /// Lowers the pin; it never rises.
-    pub fn lower(&self, time: i64) {
+    pub fn lower(&self, WriteTime(time): WriteTime) {
         // One writer at a time, so this needs no read-modify-write.
         if time < self.time.load(Ordering::Relaxed) {
             self.time.store(time, Ordering::Release);
@@ -120,8 +120,8 @@ impl FloorPin {
 
     /// The pinned time.
     #[must_use]
-    pub fn time(&self) -> i64 {
-        self.time.load(Ordering::Acquire)
+    pub fn time(&self) -> WriteTime {
+        WriteTime(self.time.load(Ordering::Acquire))
     }
 
     pub(crate) fn id(&self) -> u64 {
@@ -154,23 +154,29 @@ mod tests {
     #[test]
     fn a_floor_is_the_smallest_pin() {
         let floors = Arc::new(Floors::default());
-        let (one, two) = (floors.pin(Space(5), 100), floors.pin(Space(5), 50));
-        let _other = floors.pin(Space(6), 1);
-        assert_eq!(floors.floor(Space(5)), 50);
-        assert_eq!(floors.floor_without(Space(5), Some(two.id())), 100);
-        one.lower(20);
-        one.lower(30);
-        assert_eq!(floors.floor(Space(5)), 20);
+        let (one, two) = (
+            floors.pin(Space(5), WriteTime(100)),
+            floors.pin(Space(5), WriteTime(50)),
+        );
+        let _other = floors.pin(Space(6), WriteTime(1));
+        assert_eq!(floors.floor(Space(5)), WriteTime(50));
+        assert_eq!(
+            floors.floor_without(Space(5), Some(two.id())),
+            WriteTime(100)
+        );
+        one.lower(WriteTime(20));
+        one.lower(WriteTime(30));
+        assert_eq!(floors.floor(Space(5)), WriteTime(20));
         let early = Arc::new(Floors::before_replay());
-        assert_eq!(early.floor(Space(5)), i64::MIN);
+        assert_eq!(early.floor(Space(5)), WriteTime::MIN);
         assert!(early.is_pinned(Space(5)));
         let all = early.pin_all();
         early.replayed();
-        assert_eq!(early.floor(Space(5)), i64::MIN);
+        assert_eq!(early.floor(Space(5)), WriteTime::MIN);
         drop(all);
-        assert_eq!(early.floor(Space(5)), i64::MAX);
+        assert_eq!(early.floor(Space(5)), WriteTime::MAX);
         drop((one, two));
-        assert_eq!(floors.floor(Space(5)), i64::MAX);
+        assert_eq!(floors.floor(Space(5)), WriteTime::MAX);
         assert!(!floors.is_pinned(Space(5)) && floors.is_pinned(Space(6)));
     }
 }

@@ -17,6 +17,7 @@ use backend::{Gc, GcHooks, GcRun};
 use cql_mutation::{
     Deletion, PartitionHeader, PurgePolicy, Purged, RowBuf, RowRef, Shadowed, purge, shadow,
 };
+use cql_types::{Seconds, Space};
 use node_env::NodeClock;
 
 use crate::layout::cut::CUT;
@@ -24,7 +25,6 @@ use crate::layout::key::{Kind, parse_place, prefix_len};
 use crate::layout::value::CUT_LIST;
 use crate::purge::floor::Floors;
 use crate::purge::rules::{SpaceRules, Spaces};
-use crate::space::Space;
 use crate::stats::NodeCounters;
 
 /// Hooks for the engine. They keep everything until the storage that owns them is set up.
@@ -66,7 +66,7 @@ impl GcHooks for GcRules {
 struct Run {
     parts: GcParts,
     rules: Arc<SpaceRules>,
-    now: i64,
+    now: Seconds,
     policies: BTreeMap<Space, PurgePolicy>,
     /// The last partition with a deletion that stands: the front of its keys, and the deletion.
     deleted: Option<(Vec<u8>, Deletion)>,

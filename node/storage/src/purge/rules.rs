@@ -6,13 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cql_mutation::PurgePolicy;
-use cql_types::Token;
+use cql_types::{Seconds, Space, Token, WriteTime};
 
 use crate::layout::key::{Place, place_start};
-use crate::space::{Space, SpaceRange};
+use crate::space::SpaceRange;
 
 /// A read that began this many seconds ago still sees what had not expired then.
-const OLDEST_READ_S: i64 = 60;
+const OLDEST_READ_S: u32 = 60;
 
 /// The options of a space's table that purging depends on.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ pub(crate) struct SpaceRules {
     dead: BTreeMap<Space, Vec<(Token, Token)>>,
     grace: BTreeMap<Space, Grace>,
     /// The second at which this run of the process began.
-    began: i64,
+    began: Seconds,
 }
 
 /// For how long the tombstones of a space are kept.
@@ -45,7 +45,7 @@ const OF_LOCAL_TABLES: Grace = Grace {
 };
 
 /// By so much the clock of another node, which stamped a deletion, may be ahead.
-const SKEW_S: i64 = 60;
+const SKEW_S: u32 = 60;
 
 impl SpaceRules {
     pub(crate) fn is_dead(&self, space: Space, token: Token) -> bool {
@@ -77,25 +77,24 @@ impl SpaceRules {
 
     /// Whether a deletion cannot have been purged by anybody until second `now`. Nobody knows what grace its table had
     /// in earlier runs of the process, so an older one may always have been.
-    pub(crate) fn is_standing(&self, space: Space, deleted_at: i64, now: i64) -> bool {
+    pub(crate) fn is_standing(&self, space: Space, deleted_at: Seconds, now: Seconds) -> bool {
         self.grace(space).is_some_and(|grace| {
-            deleted_at > self.began.saturating_add(SKEW_S)
-                && deleted_at > now.saturating_sub(i64::from(grace.shortest_s))
+            deleted_at > self.began.after(SKEW_S) && deleted_at > now.before(grace.shortest_s)
         })
     }
 
     /// What may be purged in a space at second `now`, with this replay floor. Nothing, if nobody said what its table wants.
-    pub(crate) fn policy(&self, space: Space, now: i64, floor: i64) -> PurgePolicy {
+    pub(crate) fn policy(&self, space: Space, now: Seconds, floor: WriteTime) -> PurgePolicy {
         let gc_before = match self.gc_grace_s(space) {
             // Nobody else needs to see the tombstone, not even within its own second.
-            Some(0) => now.saturating_add(1),
-            Some(grace) => now.saturating_sub(i64::from(grace)),
-            None => i64::MIN,
+            Some(0) => now.after(1),
+            Some(grace) => now.before(grace),
+            None => Seconds::MIN,
         };
         PurgePolicy {
             gc_before,
             floor,
-            now: now.saturating_sub(OLDEST_READ_S),
+            now: now.before(OLDEST_READ_S),
         }
     }
 }
@@ -108,7 +107,7 @@ pub(crate) struct Spaces {
 
 impl Spaces {
     /// Nothing is known of any space; this run of the process began at a second.
-    pub(crate) fn new(began: i64) -> Self {
+    pub(crate) fn new(began: Seconds) -> Self {
         let rules = SpaceRules {
             began,
             ..SpaceRules::default()
@@ -180,7 +179,7 @@ mod tests {
 
     #[test]
     fn ranges_die_and_are_forgotten() {
-        let spaces = Spaces::new(0);
+        let spaces = Spaces::new(Seconds(0));
         let part = SpaceRange {
             space: Space(7),
             first: Token(-5),
@@ -197,35 +196,56 @@ mod tests {
 
     #[test]
     fn nothing_is_purged_from_a_space_nobody_described() {
-        let spaces = Spaces::new(0);
+        let spaces = Spaces::new(Seconds(0));
         spaces.set_options([(Space(1_024), SpaceOptions { gc_grace_s: 10 })]);
         let rules = spaces.rules();
         assert_eq!(
-            rules.policy(Space(1_025), 100, i64::MAX).gc_before,
-            i64::MIN
+            rules
+                .policy(Space(1_025), Seconds(100), WriteTime::MAX)
+                .gc_before,
+            Seconds::MIN
         );
-        assert_eq!(rules.policy(Space(1_024), 100, 5).gc_before, 90);
-        assert!(!rules.policy(Space(1_024), 100, 5).may_forget(5, 0));
+        assert_eq!(
+            rules
+                .policy(Space(1_024), Seconds(100), WriteTime(5))
+                .gc_before,
+            Seconds(90)
+        );
+        assert!(
+            !rules
+                .policy(Space(1_024), Seconds(100), WriteTime(5))
+                .may_forget(WriteTime(5), Seconds(0))
+        );
     }
 
     #[test]
     fn tombstones_of_local_tables_have_no_grace() {
-        let rules = Spaces::new(0).rules();
+        let rules = Spaces::new(Seconds(0)).rules();
         assert_eq!(rules.gc_grace_s(Space(20)), Some(0));
-        assert!(rules.policy(Space(20), 100, i64::MAX).may_forget(5, 100));
+        assert!(
+            rules
+                .policy(Space(20), Seconds(100), WriteTime::MAX)
+                .may_forget(WriteTime(5), Seconds(100))
+        );
     }
 
     #[test]
     fn a_deletion_stands_while_no_grace_of_this_run_has_passed() {
         let grace = |gc_grace_s| [(Space(1024), SpaceOptions { gc_grace_s })];
-        let spaces = Spaces::new(1_000);
+        let spaces = Spaces::new(Seconds(1_000));
         let stands = |deleted_at, now| spaces.rules().is_standing(Space(1024), deleted_at, now);
-        assert!(!stands(2_000, 2_001), "nobody knows the table");
+        assert!(
+            !stands(Seconds(2_000), Seconds(2_001)),
+            "nobody knows the table"
+        );
         spaces.set_options(grace(500));
-        assert!(stands(2_000, 2_499) && !stands(2_000, 2_500));
-        assert!(!stands(1_050, 1_060), "an earlier run may have purged it");
+        assert!(stands(Seconds(2_000), Seconds(2_499)) && !stands(Seconds(2_000), Seconds(2_500)));
+        assert!(
+            !stands(Seconds(1_050), Seconds(1_060)),
+            "an earlier run may have purged it"
+        );
         spaces.set_options(grace(100));
         spaces.set_options(grace(10_000));
-        assert!(stands(2_000, 2_099) && !stands(2_000, 2_100));
+        assert!(stands(Seconds(2_000), Seconds(2_099)) && !stands(Seconds(2_000), Seconds(2_100)));
     }
 }

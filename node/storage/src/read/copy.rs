@@ -5,14 +5,14 @@ use cql_mutation::{
     RowCopies, Slice,
 };
 use cql_schema::Table;
-use cql_types::{PartitionKey, Token, length_usize};
+use cql_types::{PartitionKey, Space, Token, length_usize};
 
 use super::{space_of, wanted_ranges};
 use crate::error::StorageError;
 use crate::layout::key::{PartitionPrefix, Place};
 use crate::log::LogPosition;
 use crate::memtable::{Memtable, Partition, Row};
-use crate::space::{Space, SpaceRange};
+use crate::space::SpaceRange;
 
 /// The most rows that one turn copies.
 const ROWS_MAX: usize = 8192;
@@ -342,7 +342,7 @@ mod tests {
 
     use cql_mutation::{Liveness, PART_BYTES, PageLimit, PartitionUpdate, RowBuilder};
     use cql_schema::ColumnNumber;
-    use cql_types::{ComponentOrder, CqlType};
+    use cql_types::{ComponentOrder, CqlType, Seconds, WriteTime};
 
     use super::*;
     use crate::memtable::Origin;
@@ -364,8 +364,11 @@ mod tests {
         let space = Space(1025);
         for pk in 0..3_000_i32 {
             let mut row = RowBuilder::new();
-            row.liveness(Liveness::lasting(1))
-                .set(ColumnNumber(0), 1, &[7; 4]);
+            row.liveness(Liveness::lasting(WriteTime(1))).set(
+                ColumnNumber(0),
+                WriteTime(1),
+                &[7; 4],
+            );
             let key = PartitionKey::from_components(&[&pk.to_be_bytes()]).unwrap();
             let update = PartitionUpdate::of_row(ClusteringKey::default(), row.take());
             memtable.apply(space, table.token(&key), key, update, LogPosition::NONE);
@@ -374,7 +377,7 @@ mod tests {
             start: Bound::Unbounded,
             end: Bound::Unbounded,
         };
-        let mut command = ReadCommand::all_of(&table, all, 0);
+        let mut command = ReadCommand::all_of(&table, all, Seconds(0));
         command.page = PageLimit {
             bytes: PAGE as u64,
             ..PageLimit::NONE
@@ -407,7 +410,7 @@ mod tests {
             let mut memtable = Memtable::new(floors, PART_BYTES, Origin::Import);
             for ck in 0..10_000_u32 {
                 let mut row = RowBuilder::new();
-                let row = row.liveness(Liveness::lasting(1)).take();
+                let row = row.liveness(Liveness::lasting(WriteTime(1))).take();
                 let update = PartitionUpdate::of_row(ClusteringKey::new(&ck.to_be_bytes()), row);
                 memtable.apply(
                     space,
@@ -419,7 +422,7 @@ mod tests {
             }
             memtable
         });
-        let command = ReadCommand::all_of(&table, Partitions::Keys(vec![key]), 0);
+        let command = ReadCommand::all_of(&table, Partitions::Keys(vec![key]), Seconds(0));
         let places = [SpaceRange::whole(space)];
         let memtables: Vec<&Memtable> = memtables.iter().collect();
         // However many turns a page has had.

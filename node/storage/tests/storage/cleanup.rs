@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backend::{Direction, Goal};
+use cql_types::Space;
 use node_env::TaskGroup;
 use node_env::simulation::run;
-use node_storage::{Space, SpaceRange, WriteBatch};
+use node_storage::{SpaceRange, WriteBatch};
 
 use crate::model::{Batch, Col, Write};
 use crate::world::{Life, SPACE, World, write_batch};
@@ -23,7 +24,7 @@ const LARGE: i32 = 40_000;
 async fn apply(life: &Life, time: i64, writes: Vec<(i32, Write)>) {
     let batch = Batch { time, writes };
     let store = &life.shards[0];
-    let bytes = write_batch(&life.table, &batch, life.env.clock.expiry_seconds());
+    let bytes = write_batch(&life.table, &batch, life.env.clock.expiry_seconds().0);
     store.admit(bytes.encoded_len()).await.unwrap();
     store.apply(bytes).unwrap();
 }
@@ -260,7 +261,7 @@ fn an_idle_node_with_deletions_in_local_tables_writes_nothing() {
                 writes: vec![(pk, Write::DeletePartition)],
             };
             let deleted_at = life.env.clock.expiry_seconds();
-            for (_, mutation) in write_batch(&life.table, &batch, deleted_at).mutations {
+            for (_, mutation) in write_batch(&life.table, &batch, deleted_at.0).mutations {
                 let batch = WriteBatch::of(local, mutation);
                 life.local.admit(batch.encoded_len()).await.unwrap();
                 life.local.apply(batch).unwrap();

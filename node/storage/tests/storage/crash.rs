@@ -234,7 +234,7 @@ impl Story {
         let (batch, shard) = self.batch(life);
         let store = &life.shards[shard];
         let deleted_at = life.env.clock.expiry_seconds();
-        let bytes = write_batch(&life.table, &batch, deleted_at);
+        let bytes = write_batch(&life.table, &batch, deleted_at.0);
         let admitted =
             tokio::time::timeout(Duration::from_millis(100), store.admit(bytes.encoded_len()))
                 .await;

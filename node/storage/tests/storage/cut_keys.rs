@@ -8,7 +8,7 @@ use cql_mutation::{
     ClusteringKey, Deletion, Mutation, Order, PartitionUpdate, PartitionUpdateBuilder, Partitions,
     RangeTombstone, ReadCommand, RowBuilder, Slice, Slices,
 };
-use cql_types::{BoundKind, PartitionKey};
+use cql_types::{BoundKind, PartitionKey, Seconds, WriteTime};
 use node_env::simulation::run;
 use node_storage::WriteBatch;
 
@@ -34,7 +34,7 @@ fn key() -> PartitionKey {
 
 fn insert(ck: i32) -> PartitionUpdate {
     let mut row = RowBuilder::new();
-    row.set(number(Col::V), 5, &vec![b'v'; VALUE_BYTES]);
+    row.set(number(Col::V), WriteTime(5), &vec![b'v'; VALUE_BYTES]);
     PartitionUpdate::of_row(ClusteringKey::new(&clustering(ck)), row.finish())
 }
 
@@ -69,7 +69,7 @@ async fn rows(life: &Life, order: Order, slices: Slices) -> Vec<i32> {
     let command = ReadCommand {
         order,
         slices,
-        ..ReadCommand::all_of(&life.table, Partitions::Keys(vec![key()]), 0)
+        ..ReadCommand::all_of(&life.table, Partitions::Keys(vec![key()]), Seconds(0))
     };
     let answer = life.read(0, &command).await.unwrap();
     let types = life.table.clustering_types();
@@ -120,8 +120,8 @@ fn they_lie_in_pieces_that_are_rewritten_one_by_one() {
         check(&life, &(0..ROWS).collect::<Vec<_>>()).await;
 
         let deletion = Deletion {
-            timestamp: 9,
-            deleted_at: 0,
+            timestamp: WriteTime(9),
+            deleted_at: Seconds(0),
         };
         let mut range = PartitionUpdateBuilder::new();
         range.delete_range(RangeTombstone {

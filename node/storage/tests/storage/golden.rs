@@ -12,11 +12,11 @@ use cql_mutation::{
     ClusteringKey, Deletion, Liveness, Mutation, PartitionUpdateBuilder, Partitions, ReadCommand,
     RowBuilder,
 };
-use cql_types::{PartitionKey, Token};
+use cql_types::{PartitionKey, Seconds, Space, Token, WriteTime};
 use node_env::Files;
 use node_env::files::{Access, read_all};
 use node_env::simulation::run;
-use node_storage::{Space, SpaceRange, WriteBatch};
+use node_storage::{SpaceRange, WriteBatch};
 
 use crate::model::{Batch, Col, Write};
 use crate::world::{Life, SPACE, World, clustering, write_batch};
@@ -286,11 +286,13 @@ fn keys_above_32_kib_share_an_entry() {
         };
         let update = |ck: i32| {
             let mut update = PartitionUpdateBuilder::new();
-            let row = RowBuilder::new().liveness(Liveness::lasting(5)).take();
+            let row = RowBuilder::new()
+                .liveness(Liveness::lasting(WriteTime(5)))
+                .take();
             update.row(ClusteringKey::new(&clustering(ck)), row);
             update.static_row(
                 RowBuilder::new()
-                    .set(cql_schema::ColumnNumber(0), 5, b"s")
+                    .set(cql_schema::ColumnNumber(0), WriteTime(5), b"s")
                     .take(),
             );
             update.finish()
@@ -321,7 +323,7 @@ fn keys_above_32_kib_share_an_entry() {
                 "the header and the rows"
             );
         }
-        let read = |partitions| ReadCommand::all_of(&life.table, partitions, 0);
+        let read = |partitions| ReadCommand::all_of(&life.table, partitions, Seconds(0));
         let one = life
             .read(0, &read(Partitions::Keys(vec![long(b'a'), long(b'b')])))
             .await
@@ -341,8 +343,8 @@ fn keys_above_32_kib_share_an_entry() {
         );
         let mut delete = PartitionUpdateBuilder::new();
         delete.delete_partition(Deletion {
-            timestamp: 9,
-            deleted_at: 0,
+            timestamp: WriteTime(9),
+            deleted_at: Seconds(0),
         });
         apply(long(b'a'), delete.finish());
         life.shards[0].flush().await.unwrap();

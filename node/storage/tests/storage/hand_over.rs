@@ -1,9 +1,9 @@
 //! A shard reads what another one has accepted: it is there before the flush, meanwhile and afterwards.
 
 use cql_mutation::{Partitions, ReadCommand};
-use cql_types::Token;
+use cql_types::{Seconds, Space, Token};
 use node_env::simulation::run;
-use node_storage::{LogPosition, ShardStore, Space, SpaceRange};
+use node_storage::{LogPosition, ShardStore, SpaceRange};
 
 use crate::model::{Batch, Col, Write};
 use crate::rules::both;
@@ -23,7 +23,7 @@ fn insert(time: i64, ck: i32) -> Batch {
 /// How many rows of the partition another shard than its first owner finds. None of them depends on its log.
 async fn found_by_another(life: &Life) -> usize {
     let owner = life.owner(PK);
-    let command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(PK)]), 0);
+    let command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(PK)]), Seconds(0));
     let places = life.places(owner);
     let answer = life.shards[1 - owner].read(&life.table, &command, &places);
     let answer = answer.await.unwrap();

@@ -17,7 +17,7 @@ use cql_mutation::{
     RowRef,
 };
 use cql_schema::{ColumnNumber, Table};
-use cql_types::{BoundKind, ComponentOrder, CqlType};
+use cql_types::{BoundKind, ComponentOrder, CqlType, Seconds, WriteTime};
 use node_env::Rng;
 use node_env::simulation::run;
 use node_storage::{PART_BYTES, ReadAnswer, StorageError, WriteBatch};
@@ -57,7 +57,11 @@ fn world(seed: u64, part_bytes: usize) -> World {
 fn elements(time: i64, column: ColumnNumber, elements: &[(i32, &[u8])]) -> PartitionUpdate {
     let mut row = RowBuilder::new();
     for (key, value) in elements {
-        row.element(column, &key.to_be_bytes(), CellRef::live(time, value));
+        row.element(
+            column,
+            &key.to_be_bytes(),
+            CellRef::live(WriteTime(time), value),
+        );
     }
     let mut update = PartitionUpdateBuilder::new();
     if column == FIXED {
@@ -70,7 +74,7 @@ fn elements(time: i64, column: ColumnNumber, elements: &[(i32, &[u8])]) -> Parti
 
 fn deletion(life: &Life, time: i64) -> Deletion {
     Deletion {
-        timestamp: time,
+        timestamp: WriteTime(time),
         deleted_at: life.env.clock.expiry_seconds(),
     }
 }
@@ -92,7 +96,7 @@ async fn flush(life: &Life) {
 }
 
 async fn read(life: &Life, columns: Option<ColumnSet>) -> Result<ReadAnswer, StorageError> {
-    let mut command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), 0);
+    let mut command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), Seconds(0));
     command.columns = columns.unwrap_or(command.columns);
     life.read(0, &command).await
 }
@@ -114,7 +118,7 @@ fn seen(answer: &ReadAnswer, column: ColumnNumber) -> BTreeMap<i32, Vec<u8>> {
         .flatten()
         .map(|(path, cell)| {
             let key = i32::from_be_bytes(path.try_into().unwrap());
-            (key, cell.live_value(0).unwrap().to_vec())
+            (key, cell.live_value(Seconds(0)).unwrap().to_vec())
         })
         .collect()
 }
@@ -222,10 +226,14 @@ fn a_row_that_has_become_small_is_whole_again() {
         let mut row = RowBuilder::new();
         let older = deletion(&life, 4);
         row.collection_deletion(MAP, older);
-        row.element(MAP, &1_i32.to_be_bytes(), CellRef::live(5, b"x"));
+        row.element(MAP, &1_i32.to_be_bytes(), CellRef::live(WriteTime(5), b"x"));
         let mut fixed = RowBuilder::new();
         fixed.collection_deletion(FIXED, older);
-        fixed.element(FIXED, &1_i32.to_be_bytes(), CellRef::live(5, b"x"));
+        fixed.element(
+            FIXED,
+            &1_i32.to_be_bytes(),
+            CellRef::live(WriteTime(5), b"x"),
+        );
         let mut update = PartitionUpdateBuilder::new();
         update
             .row(ClusteringKey::new(&clustering(1)), row.take())
@@ -330,7 +338,8 @@ fn a_row_that_outgrows_its_page_is_not_put_together() {
         let value = vec![1; 100_000];
         let all: Vec<(i32, &[u8])> = (0..50).map(|key| (key, &value[..])).collect();
         for column in [FIXED, MAP] {
-            let mut command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), 0);
+            let mut command =
+                ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), Seconds(0));
             command.page.row_bytes = 1 << 20;
             import(&life, elements(1, column, &all)).await;
             let error = life.read(0, &command).await.unwrap_err();
@@ -353,7 +362,8 @@ fn a_row_that_no_page_can_hold_is_read_by_its_elements() {
                 import(&life, elements(1, column, &[(key, &value)])).await;
             }
         }
-        let mut command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), 0);
+        let mut command =
+            ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), Seconds(0));
         command.page.row_bytes = 64 << 20;
         let error = life.read(0, &command).await.unwrap_err();
         assert!(matches!(error, StorageError::RowOutgrowsPage), "{error}");
@@ -376,8 +386,12 @@ fn a_cell_that_the_engine_refuses_is_set_aside_and_holds_up_nobody() {
         let life = world.boot(1).await.unwrap();
         // Values lie in pieces, but the key of an element does not. No log takes this one, but one of an older version may.
         let mut row = RowBuilder::new();
-        row.element(MAP, &2_i32.to_be_bytes(), CellRef::live(1, b"small"));
-        row.element(MAP, &vec![1; 256 << 20], CellRef::live(1, b""));
+        row.element(
+            MAP,
+            &2_i32.to_be_bytes(),
+            CellRef::live(WriteTime(1), b"small"),
+        );
+        row.element(MAP, &vec![1; 256 << 20], CellRef::live(WriteTime(1), b""));
         let row = PartitionUpdate::of_row(ClusteringKey::new(&clustering(1)), row.finish());
         import(&life, row).await;
         assert_eq!(life.storage.counters().damaged.get(), 1);
@@ -438,7 +452,11 @@ fn a_value_of_megabytes_lies_in_pieces_that_come_and_go_with_it() {
             let mut row = RowBuilder::new();
             let older = deletion(&life, time + 1);
             row.collection_deletion(column, older);
-            row.element(column, &1_i32.to_be_bytes(), CellRef::live(time + 2, b"x"));
+            row.element(
+                column,
+                &1_i32.to_be_bytes(),
+                CellRef::live(WriteTime(time + 2), b"x"),
+            );
             let mut update = PartitionUpdateBuilder::new();
             if column == FIXED {
                 update.static_row(row.take())
@@ -487,7 +505,7 @@ fn the_pieces_of_an_expired_value_go_with_a_compaction() {
         let now = life.env.clock.expiry_seconds();
         let mut row = RowBuilder::new();
         let value = vec![1; 2 << 20];
-        let cell = CellRef::expiring(now * 1_000_000, 10, now + 10, &value);
+        let cell = CellRef::expiring(WriteTime(now.0 * 1_000_000), 10, now.after(10), &value);
         row.element(MAP, &1_i32.to_be_bytes(), cell);
         let row = PartitionUpdate::of_row(ClusteringKey::new(&clustering(1)), row.finish());
         import(&life, row).await;
@@ -612,7 +630,7 @@ fn elements_that_change_at_random_are_those_of_the_model() {
                     row.collection_deletion(
                         column,
                         Deletion {
-                            timestamp: time - 1,
+                            timestamp: WriteTime(time - 1),
                             ..now
                         },
                     );
@@ -623,8 +641,8 @@ fn elements_that_change_at_random_are_those_of_the_model() {
                 for key in keys {
                     let value = (!rng.one_in(3)).then(|| vec![key as u8; rng.below(60) as usize]);
                     let cell = match &value {
-                        Some(value) => CellRef::live(time, value),
-                        None => CellRef::tombstone(time, now.deleted_at),
+                        Some(value) => CellRef::live(WriteTime(time), value),
+                        None => CellRef::tombstone(WriteTime(time), now.deleted_at),
                     };
                     row.element(column, &key.to_be_bytes(), cell);
                     model.elements.insert(key, (time, value));

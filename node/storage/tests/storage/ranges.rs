@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use backend_memory::Operation;
 use cql_mutation::{Order, PageLimit, Partitions, ReadCommand, Slice, Slices, Statics};
+use cql_types::Seconds;
 use node_env::simulation::run;
 
 use crate::model::{Batch, Write};
@@ -56,7 +57,7 @@ fn row(life: &Life, ck: i32) -> ReadCommand {
 }
 
 fn partition(life: &Life) -> ReadCommand {
-    ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), 0)
+    ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), Seconds(0))
 }
 
 #[test]

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use cql_mutation::{Order, PageLimit, Partitions, ReadCommand, Slice, Slices, Statics};
-use cql_types::{BoundKind, Token};
+use cql_types::{BoundKind, Seconds, Token};
 use node_env::simulation::run;
 use node_env::{Rng, SeededRng};
 use node_storage::{LogPosition, StorageError};
@@ -137,7 +137,7 @@ fn slices_both_ways_in_pages_of_every_size() {
                     page,
                     row_limit: limit,
                     statics: Statics::Fetch,
-                    ..ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(pk)]), 0)
+                    ..ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(pk)]), Seconds(0))
                 };
                 let mut expected = expected_rows(&batches, pk, order, |ck| {
                     (low..high).contains(&ck) || ck == single
@@ -185,7 +185,11 @@ fn whole_tables_by_token_in_pages() {
                                 ..PageLimit::NONE
                             },
                             statics: Statics::Fetch,
-                            ..ReadCommand::all_of(&life.table, Partitions::Range { start, end }, 0)
+                            ..ReadCommand::all_of(
+                                &life.table,
+                                Partitions::Range { start, end },
+                                Seconds(0),
+                            )
                         };
                         let keys = keys.iter().copied().filter(|pk| inside(*pk));
                         let expected: Vec<_> = keys
@@ -207,7 +211,7 @@ fn whole_tables_by_token_in_pages() {
                             start: Bound::Unbounded,
                             end: Bound::Unbounded,
                         },
-                        0,
+                        Seconds(0),
                     )
                 };
                 let live: Vec<_> = keys
@@ -240,7 +244,7 @@ fn many_keys_at_once_come_in_the_order_asked() {
             ..ReadCommand::all_of(
                 &life.table,
                 Partitions::Keys(keys.iter().map(|pk| key(*pk)).collect()),
-                0,
+                Seconds(0),
             )
         };
         let expected: Vec<_> = keys
@@ -259,7 +263,7 @@ fn many_keys_at_once_come_in_the_order_asked() {
             ..ReadCommand::all_of(
                 &life.table,
                 Partitions::Keys(keys.iter().map(|pk| key(*pk)).collect()),
-                0,
+                Seconds(0),
             )
         };
         let answer = life.shards[0]
@@ -399,7 +403,7 @@ fn a_token_of_another_shard_is_refused() {
         let mut world = World::new(6);
         let life = world.boot(2).await.unwrap();
         let pk = (0..).find(|pk| life.owner(*pk) == 1).unwrap();
-        let command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(pk)]), 0);
+        let command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(pk)]), Seconds(0));
         assert!(matches!(
             life.read(0, &command).await,
             Err(StorageError::NotHere { .. })
@@ -435,7 +439,7 @@ fn a_write_after_a_read_has_begun_is_not_in_its_page() {
         }
         life.shards[0].flush().await.unwrap();
         life.shards[0].apply(batch(2, 150, 200)).unwrap();
-        let command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), 0);
+        let command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), Seconds(0));
         let mut read = Box::pin(life.read(0, &command));
         // One poll takes the copies and the snapshot, and merges the first rows.
         let polled = std::future::poll_fn(|context| {

@@ -3,6 +3,7 @@
 use cql_mutation::{
     CellRef, ClusteringKey, Mutation, PartitionUpdateBuilder, Partitions, ReadCommand, RowBuilder,
 };
+use cql_types::{Seconds, ShardId, WriteTime};
 use node_env::simulation::run;
 use node_storage::{
     BrokenRules, FloorRule, Owner, Slots, SpaceOptions, SpaceRange, Storage, WriteBatch,
@@ -25,7 +26,7 @@ async fn apply(life: &Life, batch: &Batch) {
         .apply(write_batch(
             &life.table,
             batch,
-            life.env.clock.expiry_seconds(),
+            life.env.clock.expiry_seconds().0,
         ))
         .unwrap();
     store.durable(position).await.unwrap();
@@ -140,7 +141,7 @@ fn a_flush_of_what_has_expired_ends_while_older_writes_wait() {
         let mut row = RowBuilder::new();
         row.cell(
             number(Col::V),
-            CellRef::expiring(10, 10, now - 3_600, b"expired"),
+            CellRef::expiring(WriteTime(10), 10, now.before(3_600), b"expired"),
         );
         let mut update = PartitionUpdateBuilder::new();
         update.row(ClusteringKey::new(&clustering(1)), row.take());
@@ -289,10 +290,13 @@ fn nothing_is_purged_before_the_old_logs_were_read() {
         let storage = Storage::open(&env, world.options(1), &factory).unwrap();
         storage.set_space_options([(SPACE, SpaceOptions { gc_grace_s: 0 })]);
         storage.engine().compact(backend::Goal::Everything).unwrap();
-        let (mut replayed, _) = storage.replay(&|_, _, _| Owner::Shard(0)).await.unwrap();
-        let store = storage.open_shard(0, replayed.remove(0));
+        let (mut replayed, _) = storage
+            .replay(&|_, _, _| Owner::Shard(ShardId(0)))
+            .await
+            .unwrap();
+        let store = storage.open_shard(ShardId(0), replayed.remove(0));
         let keys = Partitions::Keys(vec![key(1)]);
-        let command = ReadCommand::all_of(&world.table, keys, 0);
+        let command = ReadCommand::all_of(&world.table, keys, Seconds(0));
         let places = [SpaceRange::whole(SPACE)];
         let answer = store.read(&world.table, &command, &places).await.unwrap();
         assert_eq!(answer.result.row_count(), 0);

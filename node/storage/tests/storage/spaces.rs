@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use backend::Direction;
 use backend_memory::MemoryFactory;
-use cql_types::Token;
+use cql_types::{ShardId, Space, Token, WriteTime};
 use node_env::simulation::run;
 use node_env::{Deadline, TaskGroup};
-use node_storage::{Owner, Space, SpaceOptions, SpaceRange, Storage, WriteBatch, WriteError};
+use node_storage::{Owner, SpaceOptions, SpaceRange, Storage, WriteBatch, WriteError};
 
 use crate::model::{Batch, Col, Write};
 use crate::world::{Life, SPACE, World, token, write_batch};
@@ -30,7 +30,7 @@ fn insert(pk: i32, ck: i32, time: i64) -> Batch {
 async fn apply(life: &Life, batch: &Batch) {
     let pk = batch.writes[0].0;
     let store = &life.shards[life.owner(pk)];
-    let bytes = write_batch(&life.table, batch, life.env.clock.expiry_seconds());
+    let bytes = write_batch(&life.table, batch, life.env.clock.expiry_seconds().0);
     store.admit(bytes.encoded_len()).await.unwrap();
     let position = store.apply(bytes).unwrap();
     store.durable(position).await.unwrap();
@@ -151,11 +151,14 @@ fn a_dead_space_is_known_as_long_as_a_log_names_it() {
         let tasks = TaskGroup::new("storage");
         let (local, _) = storage.open_local().await.unwrap();
         tasks.spawn("local", local.run()).unwrap();
-        let (mut replayed, report) = storage.replay(&|_, _, _| Owner::Shard(0)).await.unwrap();
+        let (mut replayed, report) = storage
+            .replay(&|_, _, _| Owner::Shard(ShardId(0)))
+            .await
+            .unwrap();
         assert_eq!((report.skipped, report.mutations), (1, 1));
         storage.clean_up().await.unwrap();
         assert!(storage.is_dead(dropped, Token(0)), "the log is still there");
-        let shard = storage.open_shard(0, replayed.remove(0));
+        let shard = storage.open_shard(ShardId(0), replayed.remove(0));
         tasks.spawn("shard", shard.run()).unwrap();
         shard.flush().await.unwrap();
         settle().await;
@@ -402,7 +405,7 @@ fn the_owner_may_say_that_a_table_is_gone() {
         assert_eq!((report.skipped, report.mutations), (1, 0));
         assert_eq!(
             storage.largest_assigned(),
-            Some(77),
+            Some(WriteTime(77)),
             "the clock must start above it all the same"
         );
     });
@@ -423,7 +426,7 @@ fn everything_closes_in_order() {
         world.machine.crash(node_env::files::Crash::Process);
         let life = world.boot(1).await.unwrap();
         assert_eq!(life.report.frames, 0, "everything was flushed");
-        assert_eq!(life.storage.largest_assigned(), Some(5));
+        assert_eq!(life.storage.largest_assigned(), Some(WriteTime(5)));
         assert_eq!(life.partition(1).await.unwrap().0.rows.len(), 1);
     });
 }

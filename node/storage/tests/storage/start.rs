@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use backend_memory::{Fault, MemoryFactory};
+use cql_types::ShardId;
 use node_env::Deadline;
 use node_env::files::Crash;
 use node_env::simulation::run;
@@ -45,7 +46,7 @@ fn a_first_start_syncs_little_and_takes_nothing_of_the_disk() {
         let (replayed, _) = storage.replay(&|_, _, _| Owner::Gone).await.unwrap();
         let shards: Vec<_> = (0..)
             .zip(replayed)
-            .map(|(number, replayed)| storage.open_shard(number, replayed))
+            .map(|(number, replayed)| storage.open_shard(ShardId(number), replayed))
             .collect();
         tokio::time::sleep(Duration::from_secs(1)).await;
         let files = &world.machine.files;

@@ -13,15 +13,15 @@ use cql_mutation::{
 };
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{
-    BoundKind, ComponentOrder, CqlType, PartitionKey, Partitioner, Token, bound_bytes,
-    encode_clustering, encode_clustering_prefix,
+    BoundKind, ComponentOrder, CqlType, PartitionKey, Partitioner, Seconds, ShardId, Space, Token,
+    WriteTime, bound_bytes, encode_clustering, encode_clustering_prefix,
 };
 use node_env::files::Crash;
 use node_env::spawn::SimSpawnOptions;
 use node_env::{Env, Rng, SeededRng, SimMachine, TaskGroup};
 use node_storage::{
     BrokenRules, LogOptions, LogPosition, Owner, PART_BYTES, ReadAnswer, ReplayReport, ShardStore,
-    Space, SpaceOptions, SpaceRange, Storage, StorageError, StorageOptions, SyncMode, WriteBatch,
+    SpaceOptions, SpaceRange, Storage, StorageError, StorageOptions, SyncMode, WriteBatch,
 };
 
 use crate::model::{Batch, Col, Seen, Write};
@@ -124,13 +124,13 @@ impl World {
             if space == SPACE && of != table {
                 Owner::Foreign
             } else {
-                Owner::Shard(shard_of(token, shards))
+                Owner::Shard(ShardId(shard_of(token, shards)))
             }
         };
         let (replayed, report) = storage.replay(&owner).await?;
         let mut stores = Vec::new();
         for (number, replayed) in (0..).zip(replayed) {
-            let store = storage.open_shard(number, replayed);
+            let store = storage.open_shard(ShardId(number), replayed);
             tasks.spawn(format!("shard {number}"), store.run()).unwrap();
             // Many tests write without asking for room first; where the disk is down already, there is none.
             drop(store.admit(1).await);
@@ -193,7 +193,7 @@ impl Life {
 
     /// A whole partition.
     pub(crate) async fn partition(&self, pk: i32) -> Result<(Seen, ReadAnswer), StorageError> {
-        let command = ReadCommand::all_of(&self.table, Partitions::Keys(vec![key(pk)]), 0);
+        let command = ReadCommand::all_of(&self.table, Partitions::Keys(vec![key(pk)]), Seconds(0));
         let answer = self.read(self.owner(pk), &command).await?;
         let mut all = seen(&answer.result);
         Ok((all.remove(&pk).unwrap_or_default(), answer))
@@ -206,7 +206,7 @@ impl Life {
         order: Order,
         page: PageLimit,
     ) -> Result<(Seen, LogPosition), StorageError> {
-        let all = ReadCommand::all_of(&self.table, Partitions::Keys(vec![key(pk)]), 0);
+        let all = ReadCommand::all_of(&self.table, Partitions::Keys(vec![key(pk)]), Seconds(0));
         let mut command = ReadCommand { order, page, ..all };
         let (mut whole, mut depends_on) = (Seen::default(), LogPosition::NONE);
         loop {
@@ -233,7 +233,7 @@ impl Life {
                 start: Unbounded,
                 end: Unbounded,
             };
-            let command = ReadCommand::all_of(&self.table, range, 0);
+            let command = ReadCommand::all_of(&self.table, range, Seconds(0));
             let answer = self.read(shard, &command).await?;
             assert_eq!(answer.result.more, None);
             all.extend(seen(&answer.result));
@@ -302,8 +302,8 @@ pub(crate) fn bound(ck: i32, kind: BoundKind) -> ClusteringKey {
 pub(crate) fn write_batch(table: &Table, batch: &Batch, deleted_at: i64) -> WriteBatch {
     let time = batch.time;
     let deletion = Deletion {
-        timestamp: time,
-        deleted_at,
+        timestamp: WriteTime(time),
+        deleted_at: Seconds(deleted_at),
     };
     let mut mutations: Vec<(Space, Mutation)> = Vec::new();
     for (pk, write) in &batch.writes {
@@ -312,7 +312,7 @@ pub(crate) fn write_batch(table: &Table, batch: &Batch, deleted_at: i64) -> Writ
     }
     WriteBatch {
         mutations,
-        assigned: Some(time),
+        assigned: Some(WriteTime(time)),
     }
 }
 
@@ -322,20 +322,23 @@ fn update(write: &Write, time: i64, deletion: Deletion) -> PartitionUpdate {
     match write {
         Write::Insert { ck, cells } | Write::Update { ck, cells } => {
             if matches!(write, Write::Insert { .. }) {
-                row.liveness(Liveness::lasting(time));
+                row.liveness(Liveness::lasting(WriteTime(time)));
             }
             for (col, value) in cells {
                 match value {
-                    Some(text) => row.cell(number(*col), CellRef::live(time, text.as_bytes())),
-                    None => row.tombstone(number(*col), time, deletion.deleted_at),
+                    Some(text) => row.cell(
+                        number(*col),
+                        CellRef::live(WriteTime(time), text.as_bytes()),
+                    ),
+                    None => row.tombstone(number(*col), WriteTime(time), deletion.deleted_at),
                 };
             }
             update.row(ClusteringKey::new(&clustering(*ck)), row.take());
         }
         Write::Static { value } => {
             match value {
-                Some(text) => row.set(S, time, text.as_bytes()),
-                None => row.tombstone(S, time, deletion.deleted_at),
+                Some(text) => row.set(S, WriteTime(time), text.as_bytes()),
+                None => row.tombstone(S, WriteTime(time), deletion.deleted_at),
             };
             update.static_row(row.take());
         }
@@ -363,7 +366,7 @@ pub(crate) fn seen(result: &ReadResult) -> BTreeMap<i32, Seen> {
         let (_, column) = row.cells().find(|(found, _)| *found == number)?;
         match column {
             cql_mutation::ColumnRef::Simple(cell) => {
-                let value = cell.live_value(0)?;
+                let value = cell.live_value(Seconds(0))?;
                 Some(String::from_utf8(value.to_vec()).unwrap())
             }
             cql_mutation::ColumnRef::Complex(_) => None,

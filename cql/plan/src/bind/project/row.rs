@@ -229,7 +229,9 @@ impl Row<Source> for View<'_, '_> {
                     assemble_collection(ty, &complex, now, &mut value).then_some(Cow::Owned(value))
                 }
             },
-            Source::WriteTime(slot) => self.fact(*slot, |cell| Some(cell.timestamp.to_be_bytes())),
+            Source::WriteTime(slot) => {
+                self.fact(*slot, |cell| Some(cell.timestamp.0.to_be_bytes()))
+            }
             Source::Ttl(slot) => self.fact(*slot, |cell| {
                 Some(i32::try_from(cell.ttl_left(now)?).ok()?.to_be_bytes())
             }),

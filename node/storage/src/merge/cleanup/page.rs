@@ -3,13 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use backend::Direction;
-use cql_types::{PartitionKey, Token};
+use cql_types::{PartitionKey, Seconds, Space, Token};
 
 use crate::error::StorageError;
 use crate::layout::cut::Reader;
 use crate::layout::key::PartitionPrefix;
 use crate::layout::store_keys::CleanupKey;
-use crate::space::Space;
 
 /// Bytes of index entries that are read at once.
 const PAGE_BYTES: usize = 1 << 20;
@@ -41,7 +40,7 @@ impl Page {
     pub(super) fn read(
         reader: &Reader,
         from: Option<Vec<u8>>,
-        now: i64,
+        now: Seconds,
     ) -> Result<Self, StorageError> {
         let (start, end) = CleanupKey::due_at(now);
         let mut scan = reader.scan(from.unwrap_or(start), end, Direction::Forward)?;

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use backend::Direction;
+use cql_types::{Seconds, Space, WriteTime};
 
 use super::page::Due;
 use super::visit::{Visit, Visited};
@@ -15,17 +16,17 @@ use crate::merge::partition::cleanup_due;
 use crate::merge::sink::Sink;
 use crate::merge::{Allowance, FloorRule, MergeContext, Step};
 use crate::purge::rules::{SpaceRules, key_bounds};
-use crate::space::{Space, SpaceRange};
+use crate::space::SpaceRange;
 
 /// Dead spaces that one slice forgets.
 const SPACES_MAX: usize = 1024;
 
 /// Tombstones that should be gone and have to stay are looked at again after so many seconds, and then after twice as
 /// long each time: the replay floor rises with the next flush, but it may also wait for somebody who knows the table.
-const RETRY_S: i64 = 60;
+const RETRY_S: u32 = 60;
 
 /// After so many seconds partitions with damaged blocks are tried again.
-const RETRY_DAMAGED_S: i64 = 24 * 60 * 60;
+const RETRY_DAMAGED_S: u32 = 24 * 60 * 60;
 
 /// Partitions get at least so much of a slice, however many are due.
 const SHARE_MIN: Allowance = Allowance {
@@ -36,7 +37,7 @@ const SHARE_MIN: Allowance = Allowance {
 /// A slice under way.
 pub(super) struct Slice {
     rules: Arc<SpaceRules>,
-    pub(super) now: i64,
+    pub(super) now: Seconds,
     pub(super) sink: Sink,
     left: Allowance,
     /// The allowance of each partition.
@@ -152,7 +153,7 @@ impl Slice {
                 let (space, token, key) = (due.space, due.token, &due.key);
                 tracing::error!(%space, ?token, ?key, error = %error, "tombstones of a partition stay, since it cannot be read whole");
                 context.counters.damaged.add(1);
-                self.put_off(due, Some(self.now + RETRY_DAMAGED_S));
+                self.put_off(due, Some(self.now.after(RETRY_DAMAGED_S)));
             }
             Err(error) => return Err(error),
         }
@@ -181,14 +182,16 @@ impl Slice {
             Visited::Wholly => {
                 let floor = match context.floor_rule {
                     FloorRule::Respected => context.floors.floor(due.space),
-                    FloorRule::Ignored => i64::MAX,
+                    FloorRule::Ignored => WriteTime::MAX,
                 };
                 let policy = self.rules.policy(due.space, self.now, floor);
                 let (deletion, tombstones) = visit.purge(due, &policy, &mut self.sink)?;
                 let grace = self.rules.gc_grace_s(due.space);
                 let next = cleanup_due(deletion, &tombstones, grace);
-                Next::At(next.map(|time| match self.now.saturating_sub(time) {
-                    late if late >= 0 => self.now.saturating_add(late.max(RETRY_S)),
+                Next::At(next.map(|time| match self.now.0.saturating_sub(time.0) {
+                    late if late >= 0 => {
+                        Seconds(self.now.0.saturating_add(late)).max(self.now.after(RETRY_S))
+                    }
                     _ => time,
                 }))
             }
@@ -196,7 +199,7 @@ impl Slice {
     }
 
     /// The partition is done with until that second, or for good.
-    fn put_off(&mut self, due: Due, next: Option<i64>) {
+    fn put_off(&mut self, due: Due, next: Option<Seconds>) {
         for entry in due.entries {
             self.sink.delete_index(entry);
         }
@@ -239,5 +242,5 @@ enum Next {
     /// Another visit, in another slice.
     Again(Walk),
     /// It is due again at a second, or not at all.
-    At(Option<i64>),
+    At(Option<Seconds>),
 }

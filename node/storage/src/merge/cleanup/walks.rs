@@ -6,11 +6,10 @@
 
 use std::collections::BTreeMap;
 
-use cql_types::{PartitionKey, Token};
+use cql_types::{PartitionKey, Space, Token, WriteTime};
 
 use crate::layout::key::PartitionPrefix;
 use crate::memtable::Memtable;
-use crate::space::Space;
 
 /// Walks that are remembered; in a partition beyond them the next visit begins at the first row again.
 const WALKS_MAX: usize = 256;
@@ -24,7 +23,7 @@ pub(super) struct Walk {
     /// Every row before this key was looked at.
     pub(super) position: Vec<u8>,
     /// The write time of the newest tombstone that the partition had when the walk began.
-    pub(super) newest: i64,
+    pub(super) newest: WriteTime,
     /// Something that may be older came in since.
     pub(super) disturbed: bool,
 }
