@@ -6,7 +6,7 @@ use cql_mutation::{CellRef, ClusteringKey, ColumnRef, Deletion, RowBuilder, RowR
 use cql_schema::{Column, ColumnNumber, Table};
 use cql_types::{CqlType, PartitionKey, Seconds, ValueError};
 
-use crate::change::Moment;
+use crate::change::CellTimes;
 use crate::error::{TableError, TableFailure, full_name};
 use crate::keys::{KeyReader, KeyWriter, describe};
 use crate::value::{FromCql, ToCql, serialized};
@@ -51,14 +51,14 @@ pub(crate) enum Absent {
 pub struct CellWriter<'a> {
     table: &'a Table,
     row: RowBuilder,
-    moment: Moment,
+    moment: CellTimes,
     absent: Absent,
     scratch: Vec<u8>,
     error: Option<TableError>,
 }
 
 impl<'a> CellWriter<'a> {
-    pub(crate) fn new(table: &'a Table, moment: Moment, absent: Absent) -> Self {
+    pub(crate) fn new(table: &'a Table, moment: CellTimes, absent: Absent) -> Self {
         Self {
             table,
             row: RowBuilder::new(),

@@ -41,13 +41,13 @@ impl From<WriteTime> for Stamp {
 
 /// A stamp as the cells of one table need it.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Moment {
+pub(crate) struct CellTimes {
     timestamp: WriteTime,
     second: Seconds,
     ttl_s: u32,
 }
 
-impl Moment {
+impl CellTimes {
     pub(crate) fn new(table: &cql_schema::Table, stamp: Stamp) -> Self {
         let timestamp = stamp.at;
         let ttl_s = stamp.ttl_s.unwrap_or(table.options.default_time_to_live);

@@ -5,7 +5,7 @@ use std::ops::RangeBounds;
 use cql_mutation::{Mutation, PartitionUpdateBuilder, RangeTombstone, RowBuilder, Slice};
 
 use crate::cells::{Absent, CellWriter, RowCells, StaticCells};
-use crate::change::{Change, Moment, Stamp};
+use crate::change::{CellTimes, Change, Stamp};
 use crate::error::TableError;
 use crate::home::Home;
 use crate::keys::{
@@ -150,20 +150,24 @@ impl<H: Home> Table<H> {
         &self,
         key: &impl KeyColumns,
         stamp: Stamp,
-        write: impl FnOnce(Moment, &mut PartitionUpdateBuilder) -> Result<(), TableError>,
+        write: impl FnOnce(CellTimes, &mut PartitionUpdateBuilder) -> Result<(), TableError>,
     ) -> Change<H> {
         let schema = self.schema();
         let mutation = || {
             let key = partition_key(schema, key)?;
             let mut update = PartitionUpdateBuilder::new();
-            write(Moment::new(schema, stamp), &mut update)?;
+            write(CellTimes::new(schema, stamp), &mut update)?;
             Ok(Mutation::new(schema, key, update.finish()))
         };
         Change::of(mutation())
     }
 }
 
-fn delete_slice(Slice { start, end }: Slice, moment: Moment, update: &mut PartitionUpdateBuilder) {
+fn delete_slice(
+    Slice { start, end }: Slice,
+    moment: CellTimes,
+    update: &mut PartitionUpdateBuilder,
+) {
     if start < end {
         update.delete_range(RangeTombstone {
             start,

@@ -51,6 +51,10 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
             "system-tables/build.rs",
         ],
     ),
+    (
+        "AgreedRows",
+        &["system-tables/", "node/local/", "node/group0/"],
+    ),
     ("rand::rng", &[]),
     ("thread_rng", &[]),
     ("Uuid::new_v4", &[]),

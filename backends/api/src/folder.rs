@@ -64,7 +64,7 @@ impl Folder {
     ///
     /// # Errors
     /// [`Error::Format`] with the first such thing, [`Error::Io`].
-    pub fn refuse_strangers(&self, is_ours: impl Fn(&OsStr) -> bool) -> Result<(), Error> {
+    pub fn refuse_foreign_files(&self, is_ours: impl Fn(&OsStr) -> bool) -> Result<(), Error> {
         let reading = |error| Error::io("read the database folder", error);
         for entry in fs::read_dir(&self.path).map_err(reading)? {
             let name = entry.map_err(reading)?.file_name();

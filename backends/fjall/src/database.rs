@@ -47,7 +47,7 @@ impl Opener {
         let path = folder.path().join(DATABASE);
         let is_there = path.try_exists();
         if !is_there.map_err(|error| Error::io("look for the database", error))? {
-            folder.refuse_strangers(|name| name == UNFINISHED)?;
+            folder.refuse_foreign_files(|name| name == UNFINISHED)?;
             self.make(folder)?;
         }
         let (database, keyspace) = self

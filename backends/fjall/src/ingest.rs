@@ -132,7 +132,7 @@ impl Ingest for FjallIngest {
 impl Drop for FjallIngest {
     fn drop(&mut self) {
         if self.writer.take().is_some() {
-            self.shared.litter();
+            self.shared.note_orphan_files();
         }
         self.shared.end_ingest();
     }

@@ -33,7 +33,7 @@ pub(crate) struct Shared {
     /// An install has failed: what is on disk may be ahead of what is in memory.
     suspicious: AtomicBool,
     /// Half an ingest lies in the folder, and goes when the files are opened.
-    littered: AtomicBool,
+    has_orphan_files: AtomicBool,
     /// Why the last write failed, if it did.
     trouble: Mutex<Option<String>>,
     pub(crate) ingests: AtomicU64,
@@ -53,7 +53,7 @@ impl Shared {
             opener,
             ingesting: AtomicBool::default(),
             suspicious: AtomicBool::default(),
-            littered: AtomicBool::default(),
+            has_orphan_files: AtomicBool::default(),
             trouble: Mutex::default(),
             ingests: AtomicU64::default(),
             compactions: AtomicU64::default(),
@@ -94,7 +94,7 @@ impl Shared {
             Err(_) => true,
         };
         let needed = poisoned || self.suspicious.load(Ordering::Acquire);
-        if !needed && !self.littered.load(Ordering::Acquire) {
+        if !needed && !self.has_orphan_files.load(Ordering::Acquire) {
             return Ok(());
         }
         let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
@@ -117,7 +117,7 @@ impl Shared {
             Ok(opened) => {
                 *state = State::Open(opened);
                 self.suspicious.store(false, Ordering::Release);
-                self.littered.store(false, Ordering::Release);
+                self.has_orphan_files.store(false, Ordering::Release);
                 Ok(())
             }
             Err(error) => {
@@ -148,8 +148,8 @@ impl Shared {
     }
 
     /// After an ingest that left files behind.
-    pub(crate) fn litter(&self) {
-        self.littered.store(true, Ordering::Release);
+    pub(crate) fn note_orphan_files(&self) {
+        self.has_orphan_files.store(true, Ordering::Release);
     }
 
     /// Remembers for [`Shared::health`] how a write went; mistakes of the caller are no trouble.

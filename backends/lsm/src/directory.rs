@@ -29,7 +29,7 @@ impl Directory {
         let is_database = path.join(CURRENT_FILE).try_exists();
         if !is_database.map_err(|error| Error::io("read the database folder", error))? {
             // What a creation that was cut short leaves: a first manifest and temporary files beside it.
-            folder.refuse_strangers(|name| {
+            folder.refuse_foreign_files(|name| {
                 name == TABLES_FOLDER
                     || name == "v0"
                     || name.as_encoded_bytes().starts_with(b".tmp")

@@ -124,7 +124,7 @@ impl Ingest for LsmIngest {
 impl Drop for LsmIngest {
     fn drop(&mut self) {
         if self.writer.take().is_some() {
-            self.shared.litter();
+            self.shared.note_orphan_files();
         }
         self.shared.end_ingest(&self.open);
     }

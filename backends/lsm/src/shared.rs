@@ -43,7 +43,7 @@ pub(crate) struct Shared {
     /// An install failed; the manifest on disk may be ahead of the tree.
     suspicious: AtomicBool,
     /// Files of something that failed or was aborted may lie around.
-    littered: AtomicBool,
+    has_orphan_files: AtomicBool,
     /// Everything is being rewritten, which may take long.
     pub(crate) rewriting: AtomicBool,
     trouble: Mutex<Option<String>>,
@@ -74,7 +74,7 @@ impl Shared {
             shape,
             faults,
             suspicious: AtomicBool::new(false),
-            littered: AtomicBool::new(false),
+            has_orphan_files: AtomicBool::new(false),
             rewriting: AtomicBool::new(false),
             trouble: Mutex::default(),
             ingests: AtomicU64::new(0),
@@ -103,7 +103,7 @@ impl Shared {
             let done = versions.maintenance(&open.directory.path, EVERY_OLD_VERSION);
             drop(versions);
             if done.is_err() {
-                self.littered.store(true, Ordering::Release);
+                self.has_orphan_files.store(true, Ordering::Release);
             }
         }
         self.drop_retired();
@@ -179,12 +179,12 @@ impl Shared {
     /// After an error of the tree: the manifest is to be checked and the folder to be cleaned.
     pub(crate) fn failed(&self) {
         self.suspicious.store(true, Ordering::Release);
-        self.littered.store(true, Ordering::Release);
+        self.has_orphan_files.store(true, Ordering::Release);
     }
 
     /// After an ingest that left files behind.
-    pub(crate) fn litter(&self) {
-        self.littered.store(true, Ordering::Release);
+    pub(crate) fn note_orphan_files(&self) {
+        self.has_orphan_files.store(true, Ordering::Release);
     }
 
     /// Puts the manifest back if a failed install left it ahead. Nothing may be installed meanwhile.
@@ -220,7 +220,7 @@ impl Shared {
     fn clean(&self, open: &Open, ingesting: bool) {
         if ingesting
             || self.suspicious.load(Ordering::Acquire)
-            || !self.littered.load(Ordering::Acquire)
+            || !self.has_orphan_files.load(Ordering::Acquire)
         {
             return;
         }
@@ -241,7 +241,7 @@ impl Shared {
         let removed = dead
             .map(|(_, path)| std::fs::remove_file(path))
             .all(|removed| removed.is_ok());
-        self.littered.store(!removed, Ordering::Release);
+        self.has_orphan_files.store(!removed, Ordering::Release);
     }
 
     /// Opens the tree anew after one of its files was replaced by `replace`. False if an ingest is alive or an older view is

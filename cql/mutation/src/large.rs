@@ -37,7 +37,7 @@ pub use head::{head_of, merge_heads, purge, row_of_head, shadow};
 pub(crate) use long::{long_value, take_long};
 pub use pieces::LongValue;
 pub use place::{CellPlace, cell_place};
-pub use row::{LargeRow, Parts};
+pub use row::{LargeRow, RowParts};
 pub use split::CellPacker;
 pub(crate) use split::{CellWriter, cells};
 pub use window::{RowPart, merge_window};

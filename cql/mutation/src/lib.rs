@@ -51,8 +51,9 @@ pub use collection::{assemble_collection, assemble_facts, element_cells, field_p
 pub use digest::digest_128;
 pub use header::{PARTITION_HEADER_FORMAT, PartitionHeader, RangeChunks};
 pub use large::{
-    CellPacker, CellPlace, LargeRow, LongValue, PART_BYTES, PARTS_OF_A_WHOLE_ROW, Parts, RowPart,
-    cell_place, head_of, merge_heads, merge_window, purge, row_of_head, shadow, shadow_part,
+    CellPacker, CellPlace, LargeRow, LongValue, PART_BYTES, PARTS_OF_A_WHOLE_ROW, RowPart,
+    RowParts, cell_place, head_of, merge_heads, merge_window, purge, row_of_head, shadow,
+    shadow_part,
 };
 pub use merge::{Shadowed, merge};
 pub use mutation::{MUTATION_FORMAT, Mutation, MutationHeader, MutationsByPartition};

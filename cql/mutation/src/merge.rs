@@ -194,7 +194,7 @@ impl Sink<'_, '_> {
         if !column.is_complex() {
             self.cell(column);
         } else if self.bound.0.is_none() && self.writer.known_base() == Some(column.base) {
-            self.writer.raw(column, column.base, self.out);
+            self.writer.raw(column, self.out);
         } else {
             self.complex(column.number, column.complex(), None);
         }

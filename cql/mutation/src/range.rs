@@ -194,6 +194,7 @@ impl RangeTombstones {
         let before = joined.and_then(|last| self.deletion_before(last));
         match self.edges.last_mut() {
             Some(last) if last.at.as_bytes() == start => {
+                // Neighbours with one deletion are joined, or equal effect would not be equal content.
                 if before == Some(deletion) {
                     *last = end;
                     return;
@@ -254,6 +255,7 @@ fn maximum(before: Option<Deletion>, one: Vec<Edge>, other: Vec<Edge>) -> Vec<Ed
             of_one = edge.deletion;
             at = Some(edge.at);
         }
+        // No `else`: at a shared position both sides change before the maximum is taken.
         if order.is_ge()
             && let Some(edge) = other.next()
         {
@@ -261,6 +263,7 @@ fn maximum(before: Option<Deletion>, one: Vec<Edge>, other: Vec<Edge>) -> Vec<Ed
             at = Some(edge.at);
         }
         let deletion = of_one.max(of_other);
+        // An edge that a larger deletion covers changes nothing, and is left out.
         if deletion != largest
             && let Some(at) = at
         {

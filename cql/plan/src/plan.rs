@@ -18,4 +18,4 @@ pub(crate) use restrictions::{
     ClusteringRestriction, FilterTerm, FilterTest, PrefixPart, RangeBound, RangeOp, Restrictions,
     TOKEN_NAME, TokenBound, TokenTerm,
 };
-pub(crate) use write::{Action, Index, Operation, Place, Target};
+pub(crate) use write::{Action, Index, ListEnd, Operation, Target};

@@ -284,7 +284,7 @@ pub(crate) fn split(bytes: &[u8]) -> Option<(i32, &[u8])> {
 }
 
 /// The base-100 digits of a decimal that is not zero.
-pub(crate) struct Parts {
+pub(crate) struct DecimalDigits {
     pub(crate) negative: bool,
     /// value = ± 0.d0d1d2… × 100^exponent
     pub(crate) exponent: i64,
@@ -296,7 +296,7 @@ enum Digits {
     Many(Vec<u8>),
 }
 
-impl Parts {
+impl DecimalDigits {
     /// Takes a serialized decimal apart; `None` if it is zero (or malformed, which counts as zero).
     pub(crate) fn of(bytes: &[u8]) -> Option<Self> {
         let (scale, unscaled) = split(bytes)?;
@@ -384,7 +384,7 @@ pub(crate) fn compare(a: &[u8], b: &[u8]) -> Ordering {
     if varint::to_i128(unscaled_a).is_none() || varint::to_i128(unscaled_b).is_none() {
         return compare_multiplied(scale_a, unscaled_a, scale_b, unscaled_b);
     }
-    match (Parts::of(a), Parts::of(b)) {
+    match (DecimalDigits::of(a), DecimalDigits::of(b)) {
         (None, None) => Ordering::Equal,
         (Some(a), None) => negative_first(a.negative),
         (None, Some(b)) => negative_first(b.negative).reverse(),
@@ -694,7 +694,7 @@ mod tests {
         #[test]
         fn parts_and_back(unscaled in prop::collection::vec(any::<u8>(), 1..24), scale: i32) {
             let bytes = [&scale.to_be_bytes()[..], &unscaled].concat();
-            if let Some(parts) = Parts::of(&bytes) {
+            if let Some(parts) = DecimalDigits::of(&bytes) {
                 let (scale, unscaled) = from_parts(parts.negative, parts.exponent, parts.digits()).unwrap();
                 let mut again = Vec::new();
                 write(scale, &unscaled, &mut again);

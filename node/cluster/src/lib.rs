@@ -28,6 +28,6 @@ pub use own::{agreed_tables, columns_in_image, own_rows, stored_tables, values_o
 pub use placement::{Seat, place};
 pub use reload::{Reloaded, reload};
 pub use rows::{ColumnPart, rows_of_delta, rows_of_keyspace};
-pub use state::{ClusterState, LocalNode, SpacePlace};
+pub use state::{ClusterState, LocalNode, SpaceAssignment};
 pub use tablet::{Tablet, TabletMap, TabletMapError, TabletReplica, Tablets};
 pub use topology::{ClusterNode, NodeAddresses, Topology, topology_key};

@@ -22,7 +22,7 @@ use system_tables::{TableError, catalog, system, system_schema};
 
 use crate::image::LocalImage;
 use crate::own::shard_tables;
-use crate::state::{ClusterState, LocalNode, SpacePlace};
+use crate::state::{ClusterState, LocalNode, SpaceAssignment};
 use crate::tablet::{Tablet, TabletMap, TabletReplica};
 use crate::topology::{ClusterNode, NodeAddresses, Topology, topology_key};
 
@@ -97,7 +97,7 @@ pub fn load(image: Arc<LocalImage>, local: Arc<LocalNode>) -> Result<ClusterStat
         let partitioner = table.schema().partitioner;
         let map = TabletMap::of_shards(partitioner, local.host_id, local.shards);
         tablets.push((table.id(), map));
-        spaces.insert(table.id(), Arc::from([SpacePlace::whole(space)]));
+        spaces.insert(table.id(), Arc::from([SpaceAssignment::whole(space)]));
     }
     Ok(ClusterState {
         version: 1,
@@ -432,7 +432,7 @@ pub(crate) fn load_tablets(image: &LocalImage, table: &Table) -> Result<TabletMa
 pub(crate) fn load_spaces(
     image: &LocalImage,
     table: &Table,
-) -> Result<Arc<[SpacePlace]>, LoadError> {
+) -> Result<Arc<[SpaceAssignment]>, LoadError> {
     let key = system::messina_spaces::Key {
         table_id: table.id.0,
     };
@@ -441,7 +441,7 @@ pub(crate) fn load_spaces(
         if row.state != SpaceState::Live {
             continue;
         }
-        places.push(SpacePlace {
+        places.push(SpaceAssignment {
             first: Token(row.first_token),
             last: Token(row.last_token),
             space: u32::try_from(row.space).map(Space).map_err(|_| {

@@ -39,7 +39,7 @@ pub struct LocalNode {
 
 /// A range of tokens, both ends included, and the number of the space that holds its data.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct SpacePlace {
+pub struct SpaceAssignment {
     /// The first token.
     pub first: Token,
     /// The last token.
@@ -48,7 +48,7 @@ pub struct SpacePlace {
     pub space: Space,
 }
 
-impl SpacePlace {
+impl SpaceAssignment {
     /// All tokens.
     #[must_use]
     pub const fn whole(space: Space) -> Self {
@@ -74,7 +74,7 @@ pub struct ClusterState {
     /// Which shard owns which tokens, of each table that is kept in shards: those of users, and some of the node's own.
     pub tablets: Tablets,
     /// Which spaces hold the data of these tables on this node, by token.
-    pub spaces: BTreeMap<TableId, Arc<[SpacePlace]>>,
+    pub spaces: BTreeMap<TableId, Arc<[SpaceAssignment]>>,
     /// The content of the local and agreed tables.
     pub image: Arc<LocalImage>,
 }
@@ -89,7 +89,7 @@ impl ClusterState {
 
     /// The spaces of a table on this node.
     #[must_use]
-    pub fn places(&self, table: TableId) -> Option<&Arc<[SpacePlace]>> {
+    pub fn places(&self, table: TableId) -> Option<&Arc<[SpaceAssignment]>> {
         self.spaces.get(&table)
     }
 

@@ -11,7 +11,7 @@ use crate::cli::{self, Flags, Parsed};
 use crate::config::Config;
 use crate::memory::Machine;
 use crate::options::{Given, OptionSpec, Options, TABLE, spec};
-use crate::place::Place;
+use crate::place::RackDc;
 use crate::problem::{ConfigError, Problem, Source};
 use crate::spelling;
 use crate::unserved::{self, Verdict};
@@ -99,7 +99,7 @@ pub fn load(sources: Sources<'_>) -> Result<Loaded, ConfigError> {
         Snitch::Simple => {}
         Snitch::GossipingPropertyFile => {
             folders.extend(cassandra);
-            merge.place(Place::read(sources.read_file, &folders));
+            merge.place(RackDc::read(sources.read_file, &folders));
         }
     }
     merge.check_engine(sources.engines);
@@ -197,7 +197,7 @@ impl Merge {
     }
 
     /// Takes data center and rack from a file of their own.
-    fn place(&mut self, place: Result<Place, String>) {
+    fn place(&mut self, place: Result<RackDc, String>) {
         let place = match place {
             Ok(place) => place,
             Err(cure) => {

@@ -241,14 +241,14 @@ options! {
         range_request_timeout_in_ms: u64 = 10_000, Yes, in 1..=LONGEST_MS;
         /// How long the coordinator waits for a write.
         write_request_timeout_in_ms: u64 = 2_000, Yes, in 1..=LONGEST_MS;
-        /// How long the coordinator waits for a write of counters.
-        counter_write_request_timeout_in_ms: u64 = 5_000, Yes, in 1..=LONGEST_MS;
-        /// How long the coordinator tries a conditional write against others.
-        cas_contention_timeout_in_ms: u64 = 1_000, Yes, in 1..=LONGEST_MS;
+        /// How long the coordinator waits for a write of counters. No effect yet.
+        counter_write_request_timeout_in_ms: u64 = 5_000, AtStart, in 1..=LONGEST_MS;
+        /// How long the coordinator tries a conditional write against others. No effect yet.
+        cas_contention_timeout_in_ms: u64 = 1_000, AtStart, in 1..=LONGEST_MS;
         /// How long the coordinator waits for a truncation.
         truncate_request_timeout_in_ms: u64 = 60_000, Yes, in 1..=LONGEST_MS;
-        /// How long the coordinator waits for anything else.
-        request_timeout_in_ms: u64 = 10_000, Yes, in 1..=LONGEST_MS;
+        /// How long the coordinator waits for anything else. No effect yet.
+        request_timeout_in_ms: u64 = 10_000, AtStart, in 1..=LONGEST_MS;
         /// How long a schema change waits for the agreed log.
         group0_raft_op_timeout_in_ms: u64 = 60_000, Yes, in 1..=LONGEST_MS;
         /// A larger batch gets a warning.

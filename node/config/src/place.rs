@@ -11,7 +11,7 @@ const FILE: &str = "cassandra-rackdc.properties";
 
 /// What the file says.
 #[derive(Debug)]
-pub(crate) struct Place {
+pub(crate) struct RackDc {
     /// The file's path.
     pub(crate) path: String,
     pub(crate) dc: Property,
@@ -20,7 +20,7 @@ pub(crate) struct Place {
     pub(crate) others: Vec<Property>,
 }
 
-impl Place {
+impl RackDc {
     /// Reads the file in the first of these folders that has it. An error says what to do.
     pub(crate) fn read(
         read_file: &dyn Fn(&Path) -> io::Result<String>,

@@ -11,8 +11,8 @@
 //!
 //! Each seam has one conformance suite that all its implementations pass. [`Env`] bundles them for a node,
 //! [`SimMachine`] for a simulated one. Timers are tokio's: with a paused runtime they are virtual.
-//! Beside the seams: what every crate of a node needs to own its work ([`TaskGroup`], [`Gate`], [`Deadline`]), to
-//! share its picture of the world ([`Published`], [`Watermark`]), to tell operators what it does ([`metrics`](mod@metrics)),
+//! Beside the seams: what every crate of a node needs to own its work ([`TaskGroup`], [`Deadline`]), to
+//! share its picture of the world ([`Published`]), to tell operators what it does ([`metrics`](mod@metrics)),
 //! to be disturbed on purpose ([`Injections`]) and to end the node when a promise cannot be kept ([`FailStop`]).
 //! Nothing here is global: many nodes live in one process when simulated.
 
@@ -22,7 +22,6 @@ mod context;
 mod deadline;
 mod fail_stop;
 pub mod files;
-mod gate;
 mod hosts;
 pub mod injection;
 pub mod metrics;
@@ -39,11 +38,10 @@ pub use context::{Env, SimMachine};
 pub use deadline::{Deadline, DeadlinePassed};
 pub use fail_stop::FailStop;
 pub use files::{File, FileError, FileErrorKind, Files, RealFiles, SimFiles, SyncPoint};
-pub use gate::{Gate, GateClosed, GatePass};
 pub use hosts::{Hosts, SimHosts, SystemHosts};
 pub use injection::{Injected, Injections, Point};
 pub use metrics::{Counter, Metric};
 pub use node_clock::NodeClock;
-pub use published::{Published, Reader, Setting, Watermark};
+pub use published::{Published, Reader, Setting};
 pub use spawn::{Loop, LoopHandle, Phase, Spawn, Turn, Urgency, Waker, offload};
 pub use tasks::{GroupClosed, TaskGroup, TaskPanic};

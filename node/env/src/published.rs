@@ -4,7 +4,6 @@
 //!   Published<T>  one writer side, any thread        publish(new)  → version + 1, subscribers wake
 //!   Reader<T>     one per shard, keeps its own Arc   load()        → one atomic load while nothing changed
 //!   Setting<T>    the same for small values          get()         → a copy
-//!   Watermark     a number that only grows           reached(n)    → waits
 //! ```
 
 use std::cell::RefCell;
@@ -198,54 +197,6 @@ impl<T> From<&Published<T>> for Setting<T> {
     }
 }
 
-/// A number that only grows, such as a durable log position; a clone is the same number.
-#[derive(Clone, Default)]
-pub struct Watermark {
-    shared: Arc<WatermarkShared>,
-}
-
-#[derive(Default)]
-struct WatermarkShared {
-    at: AtomicU64,
-    grown: Notify,
-}
-
-impl fmt::Debug for Watermark {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_tuple("Watermark").field(&self.load()).finish()
-    }
-}
-
-impl Watermark {
-    /// Where it stands.
-    #[must_use]
-    pub fn load(&self) -> u64 {
-        self.shared.at.load(Ordering::Acquire)
-    }
-
-    /// Raises it and wakes all who wait; lower numbers change nothing.
-    pub fn raise(&self, to: u64) {
-        if self.shared.at.fetch_max(to, Ordering::AcqRel) < to {
-            self.shared.grown.notify_waiters();
-        }
-    }
-
-    /// Waits until it stands at `wanted` or above; returns where it stands.
-    ///
-    /// # Cancel safety
-    /// Safe.
-    pub async fn reached(&self, wanted: u64) -> u64 {
-        loop {
-            let grown = self.shared.grown.notified();
-            let at = self.load();
-            if at >= wanted {
-                return at;
-            }
-            grown.await;
-        }
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -307,27 +258,6 @@ mod tests {
             for value in 1..=2_000 {
                 place.publish((value, value));
             }
-        });
-    }
-
-    #[test]
-    fn a_watermark_only_grows() {
-        run(async {
-            let mark = Watermark::default();
-            let group = TaskGroup::new("test");
-            let raiser = mark.clone();
-            group
-                .spawn("raiser", async move {
-                    for at in [3, 1, 7] {
-                        raiser.raise(at);
-                        tokio::task::yield_now().await;
-                    }
-                })
-                .unwrap();
-            assert_eq!(mark.reached(2).await, 3);
-            assert_eq!(mark.reached(4).await, 7);
-            mark.raise(1);
-            assert_eq!(mark.load(), 7);
         });
     }
 }

@@ -57,12 +57,12 @@ struct Shared {
 #[derive(Default)]
 struct State {
     next: u64,
-    running: BTreeMap<u64, Running>,
+    running: BTreeMap<u64, RunningTask>,
     closed: bool,
     panicked: Option<TaskPanic>,
 }
 
-struct Running {
+struct RunningTask {
     name: String,
     abort: Option<AbortHandle>,
 }
@@ -116,7 +116,7 @@ impl TaskGroup {
             let number = state.next;
             state.running.insert(
                 number,
-                Running {
+                RunningTask {
                     name: name.into(),
                     abort: None,
                 },

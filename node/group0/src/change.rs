@@ -14,7 +14,7 @@ use crate::versions::Versions;
 /// A change that somebody wants.
 #[derive(Debug)]
 pub(crate) struct Asked {
-    pub(crate) wanted: Wanted,
+    pub(crate) wanted: ChangeKind,
     pub(crate) description: String,
     /// A write time between those of the requests before it and those that come later.
     pub(crate) at: WriteTime,
@@ -34,7 +34,7 @@ pub(crate) enum Asker {
 
 /// The kinds of changes.
 #[derive(Debug, Clone)]
-pub(crate) enum Wanted {
+pub(crate) enum ChangeKind {
     /// Of the schema.
     Schema(Box<Change>),
     /// All rows of a table go.
@@ -70,7 +70,7 @@ pub struct TabletMove {
 
 /// What a change has brought.
 #[derive(Debug, Clone, Default)]
-pub struct Agreed {
+pub struct ChangeOutcome {
     /// What was done to the schema; `None` if there was nothing to change.
     pub done: Option<SchemaChange>,
     /// What the client that asked is told besides.

@@ -33,7 +33,7 @@ pub struct Discovery {
 
 /// What is to be done.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Found {
+pub enum DiscoveryOutcome {
     /// This node belongs to a cluster.
     Member(HostId),
     /// There is none: found it.
@@ -116,14 +116,14 @@ impl Discovery {
 
     /// What is to be done, once that is known. There is no way back from it.
     #[must_use]
-    pub fn decide(&mut self) -> Option<Found> {
+    pub fn decide(&mut self) -> Option<DiscoveryOutcome> {
         if let Some(member) = self.member {
-            return Some(Found::Member(member));
+            return Some(DiscoveryOutcome::Member(member));
         }
         let mut others = self.known.values();
         let is_first = others.all(|host| host.is_some_and(|host| host > self.own.1));
         self.is_founder = is_first;
-        is_first.then_some(Found::Nobody)
+        is_first.then_some(DiscoveryOutcome::Nobody)
     }
 
     /// Where those are who have answered.
@@ -164,14 +164,14 @@ mod tests {
     /// Nodes that start together; each knows some of the others, and those who have founded or joined say so.
     struct World {
         nodes: Vec<Discovery>,
-        clusters: Vec<Option<Found>>,
+        clusters: Vec<Option<DiscoveryOutcome>>,
     }
 
     impl World {
         fn ask(&mut self, from: usize, to: usize) {
             let (_, question) = self.nodes[from].questions();
             // Who founds a cluster belongs to it before the others can see it.
-            let is_member = matches!(self.clusters[to], Some(Found::Member(_)));
+            let is_member = matches!(self.clusters[to], Some(DiscoveryOutcome::Member(_)));
             let answer = self.nodes[to].answer(address(from), &question, is_member);
             let answered = self.nodes[from].answered(address(to), &answer.unwrap());
             answered.unwrap();
@@ -216,7 +216,7 @@ mod tests {
                 }
             }
             let founders = world.clusters.iter();
-            let founders = founders.filter(|found| **found == Some(Found::Nobody));
+            let founders = founders.filter(|found| **found == Some(DiscoveryOutcome::Nobody));
             assert_eq!(founders.count(), 1, "seed {seed}");
         }
     }
@@ -234,17 +234,20 @@ mod tests {
         world.ask(0, 1);
         assert_eq!(world.nodes[0].decide(), None, "the other founds it");
         world.ask(1, 0);
-        assert_eq!(world.nodes[1].decide(), Some(Found::Nobody));
-        world.clusters[1] = Some(Found::Nobody);
+        assert_eq!(world.nodes[1].decide(), Some(DiscoveryOutcome::Nobody));
+        world.clusters[1] = Some(DiscoveryOutcome::Nobody);
         world.nodes[0].ask_again();
         world.ask(0, 1);
-        assert_eq!(world.nodes[0].decide(), Some(Found::Member(hosts[1])));
+        assert_eq!(
+            world.nodes[0].decide(),
+            Some(DiscoveryOutcome::Member(hosts[1]))
+        );
     }
 
     #[test]
     fn alone_means_at_once() {
         let mut alone = Discovery::new(address(0), HostId::default(), [address(0)]);
-        assert_eq!(alone.decide(), Some(Found::Nobody));
+        assert_eq!(alone.decide(), Some(DiscoveryOutcome::Nobody));
         assert!(
             Discovery::new(address(0), HostId::default(), [])
                 .answered(address(1), b"x")

@@ -1,11 +1,11 @@
 //! The agreed log of this node: events in, effects out. Nothing here waits, reads a clock or touches a disk.
 //!
 //! ```text
-//! a node alone    Ask ─► MakeRoom ─► Room ─► Keep(entry and effects) ─► Kept ─► Publish, Tell, Answer, Bury
+//! a node alone    Ask ─► MakeRoom ─► Room ─► Keep(entry and effects) ─► Kept ─► Publish, Tell, Answer, Discard
 //!
 //! one of several  Ask ─► Send ─► Received ─► MakeRoom ─► Room ─► Send(command), to the leader
 //!                 Received(entries) ─► Keep(entries) ─► Kept ─► Send
-//!                 Received(they are agreed on) ─► Keep(effects) ─► Kept ─► Publish, Tell, Answer, Bury
+//!                 Received(they are agreed on) ─► Keep(effects) ─► Kept ─► Publish, Tell, Answer, Discard
 //! ```
 //!
 //! # Invariants
@@ -37,10 +37,10 @@ use cql_schema::SchemaChange;
 use cql_types::{HostId, Space, TableId, Uuid, WriteTime};
 use node_cluster::{ClusterState, schema_events};
 use node_env::SeededRng;
+use node_local::LocalFrame;
 use node_raft::{Driver, GroupId, GroupState, LogEntry, Members, Payload, Snapshot};
-use node_replica::LocalFrame;
 
-use crate::change::{Agreed, Asked, Group0Error};
+use crate::change::{Asked, ChangeOutcome, Group0Error};
 use crate::ids::StateClock;
 use crate::kept_log::KeptLog;
 use crate::machine::{Applied, DeadSpace, forget_rows};
@@ -48,7 +48,7 @@ use crate::message::{Body, Message};
 use crate::operation::Operation;
 use crate::options::BrokenRule;
 use crate::peers::Peers;
-use crate::pull::{Place, Pulling, Served};
+use crate::pull::{Pulling, Served, SnapshotPoint};
 use crate::raft_rows::{Broken, add_write, applied_rows, entry_bytes, member_rows, snapshot_rows};
 use crate::versions::Versions;
 
@@ -66,7 +66,7 @@ pub(crate) enum Event {
     /// The frame is durable.
     Kept,
     /// A dead space was given up.
-    Buried(DeadSpace),
+    Discarded(DeadSpace),
     /// A tenth of a second has passed. A node alone needs none.
     Tick,
     /// Messages of other nodes came: all that there are, because one frame takes all that they bring.
@@ -90,9 +90,9 @@ pub(crate) enum Effect {
     /// Tell clients everything that a change has changed.
     Tell(Vec<SchemaChange>),
     /// Answer whoever asked.
-    Answer(Result<Agreed, Group0Error>),
-    /// Give up a space, whenever there is time: `Buried`.
-    Bury(DeadSpace),
+    Answer(Result<ChangeOutcome, Group0Error>),
+    /// Give up a space, whenever there is time: `Discarded`.
+    Discard(DeadSpace),
     /// Send a message, at once or never. It may get lost, and others may come before it.
     Send { to: HostId, message: Bytes },
     /// The node must end: it cannot do what was agreed, or must not take part any more.
@@ -106,7 +106,7 @@ pub(crate) struct Next {
     /// The id of the newest state.
     pub(crate) newest: Option<Uuid>,
     /// What is answered, if somebody has asked.
-    pub(crate) agreed: Option<Agreed>,
+    pub(crate) agreed: Option<ChangeOutcome>,
     /// Where the agreed tables are in the log, if another node has given them.
     pub(crate) given: Option<Snapshot>,
 }
@@ -154,7 +154,7 @@ pub(crate) struct Absent {
 struct Installing {
     /// What is left to write.
     pieces: VecDeque<Mutation>,
-    place: Place,
+    place: SnapshotPoint,
     /// Whether the disk says that the tables are half there.
     is_marked: bool,
 }
@@ -312,7 +312,7 @@ impl Group0 {
             }
             Event::Room => self.room_came(now)?,
             Event::Refused { why } => self.refused(why),
-            Event::Buried(dead) => {
+            Event::Discarded(dead) => {
                 let rows = forget_rows(dead, self.clock.next(now));
                 self.begun.write(rows)?;
             }
@@ -507,7 +507,7 @@ impl Group0 {
         if let Some(agreed) = agreed {
             self.effects.push(Effect::Answer(Ok(agreed)));
         }
-        let dead = applied.dead.into_iter().map(Effect::Bury);
+        let dead = applied.dead.into_iter().map(Effect::Discard);
         self.effects.extend(dead);
         given
     }

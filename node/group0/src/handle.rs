@@ -7,7 +7,7 @@ use cql_types::{HostId, TableId};
 use node_env::{Deadline, Published};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::change::{Agreed, Group0Error, TabletMove, Wanted};
+use crate::change::{ChangeKind, ChangeOutcome, Group0Error, TabletMove};
 use crate::history;
 use crate::options::ChangeTimeouts;
 
@@ -17,13 +17,13 @@ const QUEUE_MAX: usize = 256;
 /// What is asked of the control task.
 #[derive(Debug)]
 pub(crate) struct Request {
-    pub(crate) wanted: Wanted,
+    pub(crate) wanted: ChangeKind,
     pub(crate) description: String,
     /// Until then it may wait for room.
     pub(crate) deadline: Deadline,
     /// Told when it is taken up. If nobody listens any more, it must not be.
     pub(crate) begun: oneshot::Sender<()>,
-    pub(crate) reply: oneshot::Sender<Result<Agreed, Group0Error>>,
+    pub(crate) reply: oneshot::Sender<Result<ChangeOutcome, Group0Error>>,
 }
 
 /// Asks for agreed changes; clones ask the same control task.
@@ -75,8 +75,8 @@ impl Group0Handle {
         &self,
         change: Change,
         description: &str,
-    ) -> Result<Agreed, Group0Error> {
-        let wanted = Wanted::Schema(Box::new(change));
+    ) -> Result<ChangeOutcome, Group0Error> {
+        let wanted = ChangeKind::Schema(Box::new(change));
         let timeout = self.timeouts.load().change;
         self.ask(wanted, description, timeout).await
     }
@@ -88,9 +88,13 @@ impl Group0Handle {
     ///
     /// # Cancel safety
     /// As [`Group0Handle::change_schema`].
-    pub async fn truncate(&self, table: TableId, description: &str) -> Result<Agreed, Group0Error> {
+    pub async fn truncate(
+        &self,
+        table: TableId,
+        description: &str,
+    ) -> Result<ChangeOutcome, Group0Error> {
         let timeout = self.timeouts.load().truncate;
-        self.ask(Wanted::Truncate(table), description, timeout)
+        self.ask(ChangeKind::Truncate(table), description, timeout)
             .await
     }
 
@@ -105,9 +109,9 @@ impl Group0Handle {
         &self,
         wanted: TabletMove,
         description: &str,
-    ) -> Result<Agreed, Group0Error> {
+    ) -> Result<ChangeOutcome, Group0Error> {
         let timeout = self.timeouts.load().change;
-        self.ask(Wanted::MoveTablet(wanted), description, timeout)
+        self.ask(ChangeKind::MoveTablet(wanted), description, timeout)
             .await
     }
 
@@ -119,7 +123,7 @@ impl Group0Handle {
     /// # Cancel safety
     /// Safe.
     pub async fn read_barrier(&self, timeout: Duration) -> Result<(), Group0Error> {
-        let passed = self.ask(Wanted::Barrier, "read barrier", timeout).await;
+        let passed = self.ask(ChangeKind::Barrier, "read barrier", timeout).await;
         passed.map(drop)
     }
 
@@ -131,16 +135,16 @@ impl Group0Handle {
     /// # Cancel safety
     /// Safe; another node may lead or not.
     pub async fn step_down(&self, timeout: Duration) -> Result<(), Group0Error> {
-        let done = self.ask(Wanted::StepDown, "step down", timeout).await;
+        let done = self.ask(ChangeKind::StepDown, "step down", timeout).await;
         done.map(drop)
     }
 
     async fn ask(
         &self,
-        wanted: Wanted,
+        wanted: ChangeKind,
         description: &str,
         timeout: Duration,
-    ) -> Result<Agreed, Group0Error> {
+    ) -> Result<ChangeOutcome, Group0Error> {
         let deadline = Deadline::after(timeout);
         let (begun, mut has_begun) = oneshot::channel();
         let (reply, answer) = oneshot::channel();

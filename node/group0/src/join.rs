@@ -15,7 +15,7 @@ use node_cluster::{ClusterNode, ClusterState, LocalNode, NodeAddresses, Topology
 use node_raft::{MemberId, MemberStep, Members};
 use serde::{Deserialize, Serialize};
 use system_tables::types::{NodeRequest, NodeState};
-use system_tables::{Change as Rows, Group0, TableError, Timestamp, system};
+use system_tables::{Change, Group0, TableError, Timestamp, system};
 
 use crate::raft_rows::member_of;
 use crate::versions::Versions;
@@ -279,7 +279,7 @@ pub(crate) fn request_rows(
     request: &JoinRequest,
     id: Uuid,
     at: WriteTime,
-) -> Result<Rows<Group0>, TableError> {
+) -> Result<Change<Group0>, TableError> {
     let millis = at.0.div_euclid(1_000);
     let row = system::topology::Row {
         host_id: host.0,
@@ -327,9 +327,9 @@ pub(crate) fn request_rows(
 }
 
 /// The rows of a step; none if it was found in another state than this one, and does not fit any more.
-pub(crate) fn step_rows(topology: &Topology, step: &TopologyStep, at: WriteTime) -> Rows<Group0> {
+pub(crate) fn step_rows(topology: &Topology, step: &TopologyStep, at: WriteTime) -> Change<Group0> {
     let key = topology_key();
-    let mut rows = Rows::new();
+    let mut rows = Change::new();
     let (host, before, state, error) = match step {
         TopologyStep::Admit(host) => (host, NodeState::None, NodeState::Bootstrapping, None),
         TopologyStep::Refuse(host, why) => {

@@ -14,13 +14,13 @@
 //! a node alone has no way out but its end: nothing that could depend on a change is answered before it is decided.
 //!
 //! # What the owner does
-//! 1. [`start`] with [`Parts`]. It returns when the first state is published. [`OtherNodes`] are the way to the rest of the
+//! 1. [`start`] with [`Group0Deps`]. It returns when the first state is published. [`OtherNodes`] are the way to the rest of the
 //!    cluster: messages go and come one by one, each with the host id at the other end, which the connection must have made
 //!    sure of. They may get lost, come twice, late and in any order; one is 16 MiB long at most, mostly far less than 1 MiB.
 //!    Where a node is, [`Topology`](node_cluster::Topology) of the newest state says; answers to one that is not in it yet go
 //!    back the way that its questions came.
-//! 2. On a node that has seeds and belongs to no cluster, [`Running::join`] before anything that depends on agreed tables.
-//! 3. [`Running::run`], for as long as the node lives. Messages are taken while it works, and while `join` does.
+//! 2. On a node that has seeds and belongs to no cluster, [`Group0Task::join`] before anything that depends on agreed tables.
+//! 3. [`Group0Task::run`], for as long as the node lives. Messages are taken while it works, and while `join` does.
 //! 4. Before a planned stop, [`Group0Handle::step_down`].
 //!
 //! A node alone sends nothing, needs no time to pass, and has one sync for a change.
@@ -56,10 +56,10 @@ mod scripts;
 #[cfg(test)]
 mod tests;
 
-pub use change::{Agreed, Group0Error, TabletMove};
-pub use discovery::{Discovery, Found};
+pub use change::{ChangeOutcome, Group0Error, TabletMove};
+pub use discovery::{Discovery, DiscoveryOutcome};
 pub use handle::Group0Handle;
 pub use options::{BrokenRule, ChangeTimeouts, Group0Options, LogLength};
 pub use start::{StartError, belongs_to_cluster, new_host_id, start};
-pub use task::{OtherNodes, Outbox, Parts, Running, SchemaListener};
+pub use task::{Group0Deps, Group0Task, OtherNodes, Outbox, SchemaListener};
 pub use versions::Versions;

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use cql_types::{HostId, Space, TableId, Token, Uuid, WriteTime};
 use node_cluster::{ClusterState, LoadError, LocalImage, Reloaded, SCHEMA_VERSION_KEY, reload};
-use node_replica::LocalFrame;
+use node_local::LocalFrame;
 use system_tables::types::SpaceState;
 use system_tables::{
     AgreedRows, Change, Local, TableError, Timestamp, catalog, system, system_schema,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cql_types::{HostId, Partitioner, Uuid, WriteTime};
 use node_cluster::{ClusterState, LocalImage, LocalNode, topology_key};
 use system_tables::types::{BootstrapState, NodeState};
-use system_tables::{Change as Rows, Group0, Local, TableError, system};
+use system_tables::{Change, Group0, Local, TableError, system};
 
 use crate::history;
 use crate::tablets::int;
@@ -18,7 +18,7 @@ pub(crate) fn local_rows(
     versions: &Versions,
     bootstrapped: BootstrapState,
     at: WriteTime,
-) -> Result<Rows<Local>, TableError> {
+) -> Result<Change<Local>, TableError> {
     let key = system::local::Key {
         key: "local".to_owned(),
     };
@@ -54,11 +54,11 @@ pub(crate) fn topology_rows(
     state: &ClusterState,
     versions: &Versions,
     at: WriteTime,
-) -> Result<Rows<Group0>, TableError> {
+) -> Result<Change<Group0>, TableError> {
     let local = &state.local;
     let is_first = state.topology.nodes.is_empty();
     if !is_first && !state.topology.is_normal(local.host_id) {
-        return Ok(Rows::new());
+        return Ok(Change::new());
     }
     let key = topology_key();
     let features: BTreeSet<String> = versions
@@ -92,7 +92,7 @@ pub(crate) fn topology_rows(
     let is_known = |(_, rows): &(_, Vec<system::topology::Row>)| rows.contains(&row);
     // What is known already is said again if the history needs a command.
     if kept.as_ref().is_some_and(is_known) && !history::is_far_too_long(&state.image)? {
-        return Ok(Rows::new());
+        return Ok(Change::new());
     }
     let mut rows = system::topology::upsert(&key, &row, at);
     if is_first {

@@ -2,10 +2,10 @@
 
 use bytes::Bytes;
 use cql_types::{TableId, Uuid};
+use node_local::LocalFrame;
 use node_raft::Ticket;
-use node_replica::LocalFrame;
 
-use crate::change::{Agreed, Asked};
+use crate::change::{Asked, ChangeOutcome};
 use crate::machine::Applied;
 
 /// A change under way, and when it must be answered.
@@ -58,7 +58,7 @@ pub(crate) struct Prepared {
     pub(crate) frame: LocalFrame,
     pub(crate) rows_before: usize,
     pub(crate) applied: Applied,
-    pub(crate) agreed: Agreed,
+    pub(crate) agreed: ChangeOutcome,
     /// How many numbers of spaces it takes.
     pub(crate) spaces: usize,
     /// The room that was asked for.
@@ -71,7 +71,7 @@ pub(crate) struct Submitted {
     pub(crate) command: Bytes,
     pub(crate) before: Option<Uuid>,
     pub(crate) after: Uuid,
-    pub(crate) agreed: Agreed,
+    pub(crate) agreed: ChangeOutcome,
     /// The tick of the last time.
     pub(crate) at: u64,
 }

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use cql_types::{Uuid, WriteTime};
 use node_cluster::{LocalImage, LocalNode, topology_key};
 use system_tables::types::NodeState;
-use system_tables::{Change as Rows, Local, TableError, system};
+use system_tables::{Change, Local, TableError, system};
 
 /// The changes that bring these tables up to what the cluster agrees on in `image`.
 ///
@@ -16,7 +16,7 @@ pub(crate) fn peer_rows(
     image: &LocalImage,
     local: &LocalNode,
     at: WriteTime,
-) -> Result<Rows<Local>, TableError> {
+) -> Result<Change<Local>, TableError> {
     let own = system::local::Key {
         key: "local".to_owned(),
     };
@@ -27,7 +27,7 @@ pub(crate) fn peer_rows(
         .filter(|node| node.host_id != local.host_id.0 && node.node_state == NodeState::Normal);
     let mut wanted: BTreeMap<IpAddr, system::topology::Row> = BTreeMap::new();
     wanted.extend(others.filter_map(|node| Some((node.broadcast_address?, node))));
-    let mut rows = Rows::new();
+    let mut rows = Change::new();
     let port = i32::from(local.storage_port);
     let mut known = BTreeMap::new();
     for (key, row) in system::peers::scan(image)? {

@@ -7,9 +7,9 @@ use cql_schema::{DataCenter, Delta, Diff, Proposer, apply};
 use cql_types::{Space, TableId, Uuid, WriteTime, timeuuid_from};
 use node_cluster::{ClusterState, rows_of_delta};
 use node_env::{Rng, SeededRng};
-use system_tables::{Change as Rows, Group0, system};
+use system_tables::{Change, Group0, system};
 
-use crate::change::{Agreed, Asked, Group0Error, Wanted};
+use crate::change::{Asked, ChangeKind, ChangeOutcome, Group0Error};
 use crate::command::SpaceChange;
 use crate::ids::write_time;
 use crate::join::{Standing, request_rows, standing, step_rows};
@@ -21,7 +21,7 @@ use crate::tablets::{check_replication, move_tablet, new_tablets, spread_tablets
 #[derive(Debug)]
 pub(crate) enum Proposal {
     /// There is nothing to change.
-    Nothing(Agreed),
+    Nothing(ChangeOutcome),
     /// It makes a table, or empties one, and there is no number left for the new space.
     NeedsSpace,
     /// A command.
@@ -31,10 +31,10 @@ pub(crate) enum Proposal {
 /// The content of a command.
 #[derive(Debug, Default)]
 pub(crate) struct Draft {
-    pub(crate) rows: Rows<Group0>,
+    pub(crate) rows: Change<Group0>,
     pub(crate) spaces: Vec<SpaceChange>,
     /// What is told when it is applied.
-    pub(crate) agreed: Agreed,
+    pub(crate) agreed: ChangeOutcome,
 }
 
 /// Gives ids to new objects.
@@ -90,7 +90,7 @@ pub(crate) fn propose(
     rng: &mut SeededRng,
 ) -> Result<Proposal, Group0Error> {
     let draft = match &asked.wanted {
-        Wanted::Schema(change) => {
+        ChangeKind::Schema(change) => {
             let mut ids = Ids {
                 state,
                 asked_at: asked.at,
@@ -100,8 +100,8 @@ pub(crate) fn propose(
             let delta = apply(change, &state.schema, &mut ids).map_err(Group0Error::Schema)?;
             return schema_change(delta, state, state_id, spaces);
         }
-        Wanted::Truncate(table) => match (state.places(*table), spaces.first()) {
-            (None, _) => return Ok(Proposal::Nothing(Agreed::default())),
+        ChangeKind::Truncate(table) => match (state.places(*table), spaces.first()) {
+            (None, _) => return Ok(Proposal::Nothing(ChangeOutcome::default())),
             (Some(_), None) => return Ok(Proposal::NeedsSpace),
             (Some(_), Some(space)) => Draft {
                 rows: emptied_rows(state, *table, state_id),
@@ -112,21 +112,21 @@ pub(crate) fn propose(
                 ..Draft::default()
             },
         },
-        Wanted::Node(versions) => Draft {
+        ChangeKind::Node(versions) => Draft {
             rows: topology_rows(state, versions, write_time(state_id))?,
             ..Draft::default()
         },
-        Wanted::SpreadTablets => Draft {
+        ChangeKind::SpreadTablets => Draft {
             rows: spread_tablets(state, frame_max, write_time(state_id)),
             ..Draft::default()
         },
-        Wanted::MoveTablet(wanted) => Draft {
+        ChangeKind::MoveTablet(wanted) => Draft {
             rows: move_tablet(state, wanted, write_time(state_id))?,
             ..Draft::default()
         },
         // Whoever asks has seen by now what is agreed on.
-        Wanted::Barrier | Wanted::StepDown => Draft::default(),
-        Wanted::Join(host, request) => {
+        ChangeKind::Barrier | ChangeKind::StepDown => Draft::default(),
+        ChangeKind::Join(host, request) => {
             let at = write_time(state_id);
             match standing(request, *host, state, at) {
                 Standing::New => Draft {
@@ -137,13 +137,13 @@ pub(crate) fn propose(
                 Standing::Asked | Standing::Admitted | Standing::Refused(_) => Draft::default(),
             }
         }
-        Wanted::Step(step) => Draft {
+        ChangeKind::Step(step) => Draft {
             rows: step_rows(&state.topology, step, write_time(state_id)),
             ..Draft::default()
         },
     };
     if draft.rows.is_empty() && draft.spaces.is_empty() {
-        Ok(Proposal::Nothing(Agreed::default()))
+        Ok(Proposal::Nothing(ChangeOutcome::default()))
     } else {
         Ok(Proposal::Change(draft))
     }
@@ -155,7 +155,7 @@ fn schema_change(
     state_id: Uuid,
     spaces: &[Space],
 ) -> Result<Proposal, Group0Error> {
-    let agreed = Agreed {
+    let agreed = ChangeOutcome {
         done: delta.done.clone(),
         warnings: delta.warnings.clone(),
     };
@@ -208,9 +208,9 @@ fn gives_up(state: &ClusterState, table: TableId) -> SpaceChange {
 
 /// What tells a node that is given the tables, and not the command, that one was emptied meanwhile. A node alone sees every
 /// command.
-fn emptied_rows(state: &ClusterState, table: TableId, state_id: Uuid) -> Rows<Group0> {
+fn emptied_rows(state: &ClusterState, table: TableId, state_id: Uuid) -> Change<Group0> {
     if state.topology.present().nth(1).is_none() {
-        return Rows::new();
+        return Change::new();
     }
     let key = system::tablets::Key { table_id: table.0 };
     system::tablets::set_truncated_by(&key, state_id, write_time(state_id))

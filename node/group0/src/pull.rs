@@ -25,7 +25,7 @@ const PART: PageLimit = PageLimit {
 
 /// Where tables are in the agreed log, and what belongs to them.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Place {
+pub(crate) struct SnapshotPoint {
     /// The last entry that they have, and the members then.
     pub(crate) snapshot: Snapshot,
     pub(crate) schema_version: Uuid,
@@ -92,7 +92,7 @@ impl Pulling {
     ///
     /// # Errors
     /// The answer makes no sense: another node must be asked.
-    pub(crate) fn take(&mut self, part: &Part, now: u64) -> Result<Option<Place>, String> {
+    pub(crate) fn take(&mut self, part: &Part, now: u64) -> Result<Option<SnapshotPoint>, String> {
         if (part.pull, part.question) != (self.question.pull, self.question.question) {
             return Ok(None);
         }
@@ -116,12 +116,12 @@ impl Pulling {
         Ok(None)
     }
 
-    fn place(&self, part: &Part) -> Result<Place, String> {
+    fn place(&self, part: &Part) -> Result<SnapshotPoint, String> {
         if self.rows.digest() != part.digest {
             return Err("the rows are not those that it has".to_owned());
         }
         let members = Members::decode(part.members.to_vec().into());
-        Ok(Place {
+        Ok(SnapshotPoint {
             snapshot: Snapshot {
                 index: part.index,
                 term: part.term,
@@ -138,7 +138,7 @@ impl Pulling {
 #[derive(Debug)]
 pub(crate) struct Served {
     pub(crate) pull: u64,
-    pub(crate) place: Place,
+    pub(crate) place: SnapshotPoint,
     pub(crate) tables: LocalImage,
     /// The tick of the last question.
     pub(crate) asked: u64,
@@ -153,7 +153,7 @@ impl Served {
         let table = agreed_tables().find(|table| table.id() == command.table)?;
         let mut rows = Vec::new();
         self.tables.read(&command, table.schema()).encode(&mut rows);
-        let Place {
+        let SnapshotPoint {
             snapshot,
             schema_version,
             digest,

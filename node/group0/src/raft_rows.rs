@@ -14,10 +14,10 @@ use bytes::Bytes;
 use cql_mutation::{Partitions, ReadCommand, Slices};
 use cql_types::{HostId, Seconds, Uuid, WriteTime};
 use node_cluster::LocalImage;
+use node_local::LocalFrame;
 use node_raft::{
     GroupId, GroupState, HardState, LogEntry, MemberId, Members, Payload, Snapshot, Write,
 };
-use node_replica::LocalFrame;
 use system_tables::types::Disposition;
 use system_tables::{Change, Local, TableError, system};
 

@@ -18,11 +18,11 @@ use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime, timeuui
 use goldenscript::{Context, Runner};
 use node_cluster::{ClusterState, LocalImage, LocalNode, TabletReplica, load};
 use node_env::SeededRng;
-use node_replica::LocalFrame;
+use node_local::LocalFrame;
 use rstest::rstest;
 use system_tables::{AgreedRows, catalog, system};
 
-use crate::change::{Asked, Asker, TabletMove, Wanted};
+use crate::change::{Asked, Asker, ChangeKind, TabletMove};
 use crate::command::{Command as AgreedCommand, SpaceChange};
 use crate::group::{Effect, Event, Group0};
 use crate::machine::DeadSpace;
@@ -98,7 +98,7 @@ enum Command {
     Room,
     Refuse(String),
     Kept,
-    Buried(String, u32),
+    Discarded(String, u32),
     /// Tables and their places.
     State,
 }
@@ -185,7 +185,7 @@ impl Machine {
         self.group0.as_mut().unwrap().step(event, now)
     }
 
-    fn ask(&mut self, wanted: Wanted, description: &str) -> Event {
+    fn ask(&mut self, wanted: ChangeKind, description: &str) -> Event {
         Event::Ask(Asked {
             wanted,
             description: description.to_owned(),
@@ -254,8 +254,8 @@ impl Machine {
                     writeln!(out, "answer: {error}").unwrap();
                     None
                 }
-                Effect::Bury(DeadSpace { space, .. }) => {
-                    writeln!(out, "bury {space}").unwrap();
+                Effect::Discard(DeadSpace { space, .. }) => {
+                    writeln!(out, "discard {space}").unwrap();
                     None
                 }
                 Effect::Send { to, .. } => panic!("a node alone speaks to {to}"),
@@ -410,7 +410,7 @@ impl Runner for Machine {
                 );
                 let mut out = self.tell(effects, through);
                 if through {
-                    let wanted = Wanted::Node(VERSIONS);
+                    let wanted = ChangeKind::Node(VERSIONS);
                     let asked = self.ask(wanted, "describe this node");
                     let effects = self.step(asked);
                     out += &self.tell(effects, true);
@@ -442,11 +442,11 @@ impl Runner for Machine {
             Command::Room => Event::Room,
             Command::Refuse(why) => Event::Refused { why: why.clone() },
             Command::Kept => self.kept(),
-            Command::Buried(table, space) => Event::Buried(DeadSpace {
+            Command::Discarded(table, space) => Event::Discarded(DeadSpace {
                 table: self.table(table),
                 space: Space(*space),
             }),
-            Command::SpreadTablets => self.ask(Wanted::SpreadTablets, "spread"),
+            Command::SpreadTablets => self.ask(ChangeKind::SpreadTablets, "spread"),
             Command::MoveTablet {
                 table,
                 token,
@@ -465,13 +465,13 @@ impl Runner for Machine {
                     from: place(from_host, from),
                     to: place(to_host, to),
                 };
-                self.ask(Wanted::MoveTablet(wanted), "move a tablet")
+                self.ask(ChangeKind::MoveTablet(wanted), "move a tablet")
             }
             Command::Truncate(table) => {
-                let wanted = Wanted::Truncate(self.table(table));
+                let wanted = ChangeKind::Truncate(self.table(table));
                 self.ask(wanted, "TRUNCATE")
             }
-            schema => self.ask(Wanted::Schema(Box::new(change(schema))), "a change"),
+            schema => self.ask(ChangeKind::Schema(Box::new(change(schema))), "a change"),
         };
         let effects = self.step(event);
         Ok(self.tell(effects, through))

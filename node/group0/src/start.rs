@@ -10,12 +10,12 @@ use std::sync::Arc;
 use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
 use node_cluster::{LoadError, LocalImage, LocalNode, load};
 use node_env::{Deadline, Rng, SeededRng};
+use node_local::{LocalFrame, LocalStore, LocalStoreError};
 use node_raft::{Driver, GroupId, GroupState, MemberId, Members, Settings};
-use node_replica::{LocalFrame, LocalStore, LocalStoreError};
 use system_tables::TableError;
 use system_tables::types::BootstrapState;
 
-use crate::change::{Group0Error, Wanted};
+use crate::change::{ChangeKind, Group0Error};
 use crate::group::{Absent, Begin, Effect, Group0, Next};
 use crate::handle::Group0Handle;
 use crate::history;
@@ -29,7 +29,7 @@ use crate::peers::Peers;
 use crate::raft_rows::{
     Broken, Hosts, KeptGroup, entry_bytes, member_of, member_rows, snapshot_rows,
 };
-use crate::task::{Chore, Hands, POINTS, Parts, Running};
+use crate::task::{Chore, Group0Deps, Group0Task, Hands, POINTS};
 use crate::versions::Versions;
 
 /// Why the agreed log cannot be started.
@@ -75,7 +75,7 @@ pub fn new_host_id(rng: &mut SeededRng) -> HostId {
 /// Starts the agreed log and publishes the first state.
 ///
 /// A node that has [seeds](crate::OtherNodes::seeds) and belongs to no cluster has no agreed tables yet: call
-/// [`Running::join`] next.
+/// [`Group0Task::join`] next.
 ///
 /// # Errors
 /// The local tables are damaged or cannot be written.
@@ -83,10 +83,10 @@ pub fn new_host_id(rng: &mut SeededRng) -> HostId {
 /// # Cancel safety
 /// Not safe: start the node again.
 pub async fn start(
-    parts: Parts,
+    parts: Group0Deps,
     versions: &Versions,
     options: Group0Options,
-) -> Result<(Running, Group0Handle), StartError> {
+) -> Result<(Group0Task, Group0Handle), StartError> {
     parts.env.injections.register(POINTS);
     let now = parts.env.clock.write_time();
     let frame_max = parts.store.frame_max();
@@ -119,7 +119,7 @@ pub async fn start(
         hands.store.make_room(frame.bytes()).await?;
     }
     let timeouts = handle.timeouts().clone();
-    let mut running = Running::new(group0, hands, parts.others, requests, timeouts, *versions);
+    let mut running = Group0Task::new(group0, hands, parts.others, requests, timeouts, *versions);
     running.carry_out(effects).await;
     if let Some(why) = running.ended() {
         return Err(StartError { why });
@@ -132,7 +132,7 @@ pub async fn start(
     let deadline = Deadline::after(options.timeouts.change);
     let describe = "describe this node".to_owned();
     running
-        .change(Wanted::Node(*versions), describe, deadline)
+        .change(ChangeKind::Node(*versions), describe, deadline)
         .await?;
     for table in running.lost_ends() {
         tracing::error!(
@@ -142,7 +142,7 @@ pub async fn start(
         let describe = "empty a table that was given up".to_owned();
         let deadline = Deadline::after(options.timeouts.change);
         running
-            .change(Wanted::Truncate(table), describe, deadline)
+            .change(ChangeKind::Truncate(table), describe, deadline)
             .await?;
     }
     Ok((running, handle))

@@ -5,7 +5,7 @@ use cql_schema::{Diff, Keyspace, SchemaError, Table};
 use cql_types::WriteTime;
 use node_cluster::{ClusterState, Seat, Tablet, TabletMap, TabletReplica, place};
 use system_tables::types::{NodeState, TabletReplica as ReplicaRow};
-use system_tables::{Change as Rows, Group0, catalog, system};
+use system_tables::{Change, Group0, catalog, system};
 
 use crate::change::{Group0Error, TabletMove};
 use crate::command::COMMAND_MAX;
@@ -79,7 +79,7 @@ pub(crate) fn int(number: impl TryInto<i32> + Copy + std::fmt::Display) -> i32 {
 }
 
 /// The rows of a table's tablets.
-pub(crate) fn tablet_rows(table: &Table, map: &TabletMap, at: WriteTime) -> Rows<Group0> {
+pub(crate) fn tablet_rows(table: &Table, map: &TabletMap, at: WriteTime) -> Change<Group0> {
     let key = system::tablets::Key {
         table_id: table.id.0,
     };
@@ -99,7 +99,7 @@ fn replica_rows(
     tablet: &Tablet,
     replicas: &[TabletReplica],
     at: WriteTime,
-) -> Rows<Group0> {
+) -> Change<Group0> {
     let place = system::tablets::Clustering {
         last_token: tablet.last_token.0,
     };
@@ -116,10 +116,10 @@ pub(crate) fn spread_tablets(
     state: &ClusterState,
     frame_max: usize,
     at: WriteTime,
-) -> Rows<Group0> {
+) -> Change<Group0> {
     let (host, shards) = (state.local.host_id, state.local.shards);
     let mut bytes_left = frame_max.min(2 * COMMAND_MAX);
-    let mut rows = Rows::new();
+    let mut rows = Change::new();
     for (id, map) in state.tablets.iter() {
         // The tablets of the node's own tables are even at every start, and nobody agrees on them.
         let (Some(table), Some(spread)) = (state.schema.table_by_id(id), map.spread(host, shards))
@@ -144,7 +144,7 @@ pub(crate) fn move_tablet(
     state: &ClusterState,
     wanted: &TabletMove,
     at: WriteTime,
-) -> Result<Rows<Group0>, Group0Error> {
+) -> Result<Change<Group0>, Group0Error> {
     let refused = |why: String| Err(Group0Error::NoMove { why });
     let TabletMove {
         table,
@@ -187,7 +187,7 @@ pub(crate) fn move_tablet(
         return refused(format!("the tablet is on shard {} already", to.shard));
     }
     let key = system::tablets::Key { table_id: table.0 };
-    let mut rows = Rows::new();
+    let mut rows = Change::new();
     for other in map.tablets() {
         // Shards that this start does not have go from the map with it: the next one would spread the table anew.
         let mut replicas: Vec<TabletReplica> = other.replicas.iter().map(kept).collect();

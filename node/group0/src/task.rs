@@ -13,15 +13,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_schema::SchemaChange;
 use cql_types::{HostId, Space, TableId};
-use node_cluster::{ClusterState, LocalImage, LocalNode, SpacePlace};
+use node_cluster::{ClusterState, LocalImage, LocalNode, SpaceAssignment};
 use node_env::{Deadline, Env, Point, Published};
-use node_replica::{
-    LocalFrame, LocalStore, LocalStoreError, Spaces, StorageWriteError as WriteError,
+use node_local::{
+    LocalFrame, LocalStore, LocalStoreError, SpaceAllocator, StorageWriteError as WriteError,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Interval, MissedTickBehavior};
 
-use crate::change::{Agreed, Asked, Asker, Group0Error, Wanted};
+use crate::change::{Asked, Asker, ChangeKind, ChangeOutcome, Group0Error};
 use crate::group::{Effect, Event, Group0};
 use crate::handle::Request;
 use crate::machine::DeadSpace;
@@ -32,7 +32,7 @@ use crate::versions::Versions;
 const SYNC_MAX: Duration = Duration::from_secs(120);
 
 /// After a dead space could not be given up.
-const BURY_AGAIN: Duration = Duration::from_secs(10);
+const DISCARD_AGAIN: Duration = Duration::from_secs(10);
 
 /// The length of a tick of the agreed log.
 const TICK: Duration = Duration::from_millis(100);
@@ -90,13 +90,13 @@ impl fmt::Debug for OtherNodes {
 }
 
 /// What the agreed log needs of its node.
-pub struct Parts {
+pub struct Group0Deps {
     /// The node's own tables, in the store.
     pub store: LocalStore,
     /// Their content, and what the program shows besides.
     pub image: LocalImage,
     /// Makes and kills spaces.
-    pub spaces: Spaces,
+    pub spaces: SpaceAllocator,
     /// Clock, chance, and what ends the node when it cannot do what was agreed.
     pub env: Env,
     /// The node.
@@ -112,7 +112,7 @@ pub struct Parts {
 /// What effects are carried out with.
 pub(crate) struct Hands {
     pub(crate) store: LocalStore,
-    pub(crate) spaces: Spaces,
+    pub(crate) spaces: SpaceAllocator,
     pub(crate) env: Env,
     pub(crate) published: Arc<Published<ClusterState>>,
     /// The node that leads; nil while none is known.
@@ -129,7 +129,7 @@ type Coming = Pin<Box<dyn Future<Output = Event>>>;
 #[derive(Debug)]
 enum Waiter {
     /// Somebody on this node.
-    Asker(oneshot::Sender<Result<Agreed, Group0Error>>),
+    Asker(oneshot::Sender<Result<ChangeOutcome, Group0Error>>),
     /// Nobody: the node says what it is now.
     Introduction,
     /// Nobody: tablets are spread over the shards of this start. The state before had this version.
@@ -145,7 +145,7 @@ pub(crate) enum Chore {
 }
 
 /// The agreed log and the queue that it serves.
-pub struct Running {
+pub struct Group0Task {
     group0: Group0,
     hands: Hands,
     others: OtherNodes,
@@ -156,14 +156,14 @@ pub struct Running {
     waiter: Option<(Waiter, Deadline)>,
     space: Option<Coming>,
     room: Option<Coming>,
-    burial: Option<Coming>,
+    discarding: Option<Coming>,
     beat: Interval,
     /// Whether messages can come.
     is_connected: bool,
     chore: Chore,
 }
 
-impl Running {
+impl Group0Task {
     pub(crate) fn new(
         group0: Group0,
         hands: Hands,
@@ -185,7 +185,7 @@ impl Running {
             waiter: None,
             space: None,
             room: None,
-            burial: None,
+            discarding: None,
             beat,
             is_connected: true,
             chore: Chore::Nothing,
@@ -243,7 +243,7 @@ impl Running {
         }
         let deadline = Deadline::after(patience);
         let describe = "catch up after a start".to_owned();
-        if let Err(error) = self.change(Wanted::Barrier, describe, deadline).await {
+        if let Err(error) = self.change(ChangeKind::Barrier, describe, deadline).await {
             tracing::warn!(%error, "this node may not know yet what the others have agreed on while it was away");
         }
     }
@@ -260,10 +260,10 @@ impl Running {
     /// Makes a change, and returns when it is made.
     pub(crate) async fn change(
         &mut self,
-        wanted: Wanted,
+        wanted: ChangeKind,
         description: String,
         deadline: Deadline,
-    ) -> Result<Agreed, Group0Error> {
+    ) -> Result<ChangeOutcome, Group0Error> {
         let (reply, mut answer) = oneshot::channel();
         self.ask(wanted, description, Waiter::Asker(reply), deadline)
             .await;
@@ -286,7 +286,7 @@ impl Running {
 
     async fn ask(
         &mut self,
-        wanted: Wanted,
+        wanted: ChangeKind,
         description: String,
         waiter: Waiter,
         deadline: Deadline,
@@ -307,14 +307,14 @@ impl Running {
     ///
     /// Before the node `serves` it takes no requests and gives up no space: old logs may still name one.
     async fn work(&mut self, serves: bool) -> bool {
-        if serves && self.burial.is_none() {
+        if serves && self.discarding.is_none() {
             let next = self.hands.dead.pop_front();
-            self.burial = next.map(|dead| bury(self.hands.spaces.clone(), dead));
+            self.discarding = next.map(|dead| discard(self.hands.spaces.clone(), dead));
         }
         let is_free = serves && self.waiter.is_none();
         let event = tokio::select! {
             biased;
-            event = coming(&mut self.burial) => event,
+            event = coming(&mut self.discarding) => event,
             event = coming(&mut self.space) => event,
             event = coming(&mut self.room) => event,
             first = self.others.inbox.recv(), if self.is_connected => match first {
@@ -374,13 +374,13 @@ impl Running {
         let deadline = Deadline::after(self.timeouts.load().change);
         let (wanted, describe, waiter) = match self.chore {
             Chore::Introduce => {
-                let wanted = Wanted::Node(self.versions);
+                let wanted = ChangeKind::Node(self.versions);
                 (wanted, "describe this node", Waiter::Introduction)
             }
             Chore::SpreadTablets => {
                 let waiter = Waiter::Spreading(self.hands.published.version());
                 let describe = "spread tablets over the shards of this start";
-                (Wanted::SpreadTablets, describe, waiter)
+                (ChangeKind::SpreadTablets, describe, waiter)
             }
             Chore::Nothing => return,
         };
@@ -388,7 +388,7 @@ impl Running {
             .await;
     }
 
-    fn answer(&mut self, answer: Result<Agreed, Group0Error>) {
+    fn answer(&mut self, answer: Result<ChangeOutcome, Group0Error>) {
         let Some((waiter, _)) = self.waiter.take() else {
             unreachable!("nobody has asked for what is answered")
         };
@@ -452,7 +452,7 @@ impl Running {
                 }
                 Effect::Tell(changes) => (self.hands.listener)(&changes),
                 Effect::Answer(result) => self.answer(result),
-                Effect::Bury(dead) => self.hands.dead.push_back(dead),
+                Effect::Discard(dead) => self.hands.dead.push_back(dead),
                 Effect::Send { to, message } => (self.others.outbox)(to, message),
                 Effect::End { why } => return self.end(why),
             }
@@ -478,7 +478,7 @@ impl Running {
     /// would vanish.
     pub(crate) fn lost_ends(&self) -> Vec<TableId> {
         let state = self.hands.published.load();
-        let is_dead = |place: &SpacePlace| self.hands.spaces.is_dead(place.space);
+        let is_dead = |place: &SpaceAssignment| self.hands.spaces.is_dead(place.space);
         let tables = state.spaces.iter();
         let lost = tables.filter(|(_, places)| places.iter().any(is_dead));
         lost.map(|(table, _)| *table).collect()
@@ -506,7 +506,7 @@ async fn coming(slot: &mut Option<Coming>) -> Event {
     event
 }
 
-async fn new_space(spaces: Spaces, deadline: Deadline) -> Event {
+async fn new_space(spaces: SpaceAllocator, deadline: Deadline) -> Event {
     match deadline.run(spaces.create()).await {
         Ok(Ok(space)) => Event::Space(space),
         Ok(Err(error)) => Event::Refused {
@@ -564,13 +564,13 @@ impl Hands {
 }
 
 /// Gives up a dead space, however often it takes.
-fn bury(spaces: Spaces, dead: DeadSpace) -> Coming {
+fn discard(spaces: SpaceAllocator, dead: DeadSpace) -> Coming {
     Box::pin(async move {
         while let Err(error) = spaces.kill(dead.space).await {
             tracing::warn!(space = dead.space.0, %error, "a dead space could not be given up; it is tried again");
-            tokio::time::sleep(BURY_AGAIN).await;
+            tokio::time::sleep(DISCARD_AGAIN).await;
         }
-        Event::Buried(dead)
+        Event::Discarded(dead)
     })
 }
 

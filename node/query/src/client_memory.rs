@@ -25,7 +25,7 @@ pub(crate) struct ClientMemory {
 
 /// What is kept for one client; given back when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Kept {
+pub(crate) struct ClientReservation {
     all: ClientMemory,
     bytes: usize,
 }
@@ -37,13 +37,13 @@ impl ClientMemory {
         Self { bytes, limit }
     }
 
-    pub(crate) fn join(&self) -> Kept {
+    pub(crate) fn join(&self) -> ClientReservation {
         let all = self.clone();
-        Kept { all, bytes: 0 }
+        ClientReservation { all, bytes: 0 }
     }
 }
 
-impl Kept {
+impl ClientReservation {
     /// Notes how many requests are under way, and how many bytes of answers wait.
     pub(crate) fn note(&mut self, requests: usize, answers: usize) {
         let bytes = requests * REQUEST + answers;
@@ -70,7 +70,7 @@ impl Kept {
     }
 }
 
-impl Drop for Kept {
+impl Drop for ClientReservation {
     fn drop(&mut self) {
         self.note(0, 0);
     }
@@ -83,7 +83,7 @@ mod tests {
     #[test]
     fn little_is_kept_for_each_of_many_that_fall_behind() {
         let all = ClientMemory::new(3 * MOST);
-        let mut kept: Vec<Kept> = (0..3).map(|_| all.join()).collect();
+        let mut kept: Vec<ClientReservation> = (0..3).map(|_| all.join()).collect();
         for one in &mut kept {
             assert!(one.takes_requests(511, 0) && !one.takes_requests(512, 0));
             assert!(one.takes_answers(MOST / 2 - 1) && !one.takes_answers(MOST / 2));

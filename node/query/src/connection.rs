@@ -32,7 +32,7 @@ use tokio::task::yield_now;
 use tokio_util::sync::CancellationToken;
 
 use crate::answer::Answer;
-use crate::client_memory::Kept;
+use crate::client_memory::ClientReservation;
 use crate::connected::Connected;
 use crate::events::Events;
 use crate::exec::{Outcome, Reply, takes_long};
@@ -91,7 +91,7 @@ struct Connection<'s, S> {
     events: Option<mpsc::Receiver<Events>>,
     closing: Option<Ended>,
     turn: Rc<Turn>,
-    kept: Kept,
+    kept: ClientReservation,
     client: Connected,
 }
 

@@ -37,14 +37,14 @@ pub(crate) struct Holding {
 
 /// A shard of a node.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Place {
+pub(crate) struct ShardAddress {
     pub(crate) host: HostId,
     pub(crate) shard: ShardId,
     /// How many shards the node has.
     pub(crate) shards: u32,
 }
 
-impl Place {
+impl ShardAddress {
     fn owns(self, map: &TabletMap, token: Token) -> bool {
         map.shard_on(self.host, self.shards, token) == Some(self.shard)
     }
@@ -84,7 +84,7 @@ impl Holding {
     }
 
     /// Notes which tablets come to this shard with a new state.
-    pub(crate) fn see(&mut self, tablets: &Tablets, place: Place) {
+    pub(crate) fn see(&mut self, tablets: &Tablets, place: ShardAddress) {
         let before = std::mem::replace(&mut self.seen, tablets.clone());
         self.awaited
             .retain(|table, _| tablets.get(*table).is_some());
@@ -112,7 +112,7 @@ impl Holding {
     }
 
     /// The ranges that are on their way, and the spaces that they are in.
-    pub(crate) fn coming(&self, state: &ClusterState, place: Place) -> Vec<SpaceRange> {
+    pub(crate) fn coming(&self, state: &ClusterState, place: ShardAddress) -> Vec<SpaceRange> {
         let mut coming = Vec::new();
         for (table, held) in &self.awaited {
             let (Some(map), Some(places)) = (self.seen.get(*table), state.places(*table)) else {
@@ -136,7 +136,7 @@ impl Holding {
     }
 
     /// Whether this shard, which owns a token, has taken it over.
-    pub(crate) fn holds(&self, table: TableId, token: Token, place: Place) -> bool {
+    pub(crate) fn holds(&self, table: TableId, token: Token, place: ShardAddress) -> bool {
         match self.awaited.get(&table) {
             None => true,
             Some(held) => held.as_ref().is_some_and(|held| place.owns(held, token)),
@@ -144,7 +144,12 @@ impl Holding {
     }
 
     /// The same of all partitions of a read.
-    pub(crate) fn holds_all(&self, table: &Table, partitions: &Partitions, place: Place) -> bool {
+    pub(crate) fn holds_all(
+        &self,
+        table: &Table,
+        partitions: &Partitions,
+        place: ShardAddress,
+    ) -> bool {
         match partitions {
             Partitions::Keys(keys) => {
                 let mut tokens = keys.iter().map(|key| table.token(key));

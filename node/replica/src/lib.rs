@@ -15,16 +15,13 @@
 
 mod error;
 mod holding;
-mod local_store;
 mod replica;
 mod request;
 mod shards;
 mod siblings;
-mod spaces;
 mod view;
 
 pub use error::{ApplyError, FetchError, NoAnswer};
-pub use local_store::{LocalFrame, LocalStore, LocalStoreError, LocalTable};
 pub use node_storage::floor::{AllPinned, FloorPin};
 pub use node_storage::{
     LogError, LogPosition, StorageError, WriteBatch, WriteError as StorageWriteError,
@@ -33,5 +30,4 @@ pub use replica::Replica;
 pub use request::{Read, ReplicaAnswer, ReplicaRequest, Write};
 pub use shards::{AnswerQueue, HandedOver, RequestQueue, ShardHandle, ShardInbox, ShardSizes};
 pub use siblings::{Answer, Letter, Mailbox, Siblings, Ticket};
-pub use spaces::Spaces;
 pub use view::{Route, ShardView};

@@ -15,7 +15,7 @@ use node_env::Reader;
 use node_storage::ShardStore;
 use tokio::sync::Notify;
 
-use crate::holding::{Holding, Place};
+use crate::holding::{Holding, ShardAddress};
 use crate::shards::ShardSizes;
 use crate::view::ShardView;
 
@@ -74,8 +74,8 @@ impl Replica {
         Rc::clone(&view)
     }
 
-    fn place(&self, state: &ClusterState) -> Place {
-        Place {
+    fn place(&self, state: &ClusterState) -> ShardAddress {
+        ShardAddress {
             host: state.local.host_id,
             shard: self.shard,
             shards: state.local.shards,

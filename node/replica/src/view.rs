@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_types::{HostId, ShardId, Space, TableId, Token};
-use node_cluster::{ClusterState, SpacePlace, TabletMap};
+use node_cluster::{ClusterState, SpaceAssignment, TabletMap};
 
 /// A state of the cluster, and the ways to its tables.
 pub struct ShardView {
@@ -28,7 +28,7 @@ pub struct Route {
     owners: Vec<Option<ShardId>>,
     /// Whether other nodes keep any of them, too.
     is_shared: bool,
-    places: Arc<[SpacePlace]>,
+    places: Arc<[SpaceAssignment]>,
 }
 
 impl Route {
@@ -62,14 +62,14 @@ impl Route {
 
     /// The spaces of the table on this node.
     #[must_use]
-    pub fn places(&self) -> &[SpacePlace] {
+    pub fn places(&self) -> &[SpaceAssignment] {
         &self.places
     }
 
     /// The number of the space that holds a token.
     #[must_use]
     pub fn space(&self, token: Token) -> Option<Space> {
-        let holds = |place: &&SpacePlace| place.first <= token && token <= place.last;
+        let holds = |place: &&SpaceAssignment| place.first <= token && token <= place.last;
         self.places.iter().find(holds).map(|place| place.space)
     }
 }

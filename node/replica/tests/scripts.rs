@@ -1,4 +1,4 @@
-//! Runs `testscripts/`: what a node keeps for itself and for its shards, on a simulated disk that fills up, fails and dies.
+//! Runs `testscripts/`: the replicas of a node, on a simulated disk that fills up and loses power.
 
 #![expect(
     clippy::unwrap_used,
@@ -6,9 +6,7 @@
     reason = "a failed assertion is the point of a test"
 )]
 
-use std::collections::BTreeMap;
 use std::error::Error;
-use std::fmt::Write as _;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,27 +18,23 @@ use cql_mutation::{
 use cql_schema::{Keyspace, KeyspaceKind, Replication, Schema, Table};
 use cql_types::{CqlType, HostId, PartitionKey, Seconds, ShardId, Space, Token, Uuid, WriteTime};
 use goldenscript::{Context, Runner};
-use node_cluster::{ClusterState, LocalImage, LocalNode, SpacePlace, TabletMap, stored_tables};
-use node_env::files::{Crash, Fault, SyncFault};
+use node_cluster::{ClusterState, LocalNode, SpaceAssignment, TabletMap};
+use node_env::files::Crash;
 use node_env::spawn::SimSpawnOptions;
 use node_env::{Published, SimMachine, TaskGroup};
-use node_replica::{LocalFrame, LocalStore, LocalStoreError, LocalTable, Replica, Spaces};
-use node_storage::{LogOptions, Owner, SYNC_LOG_FRAMES, Storage, StorageOptions};
-use rstest::rstest;
-use system_tables::system;
+use node_replica::Replica;
+use node_storage::{LogOptions, Owner, SpaceRange, Storage, StorageOptions};
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 
-#[rstest]
-#[case::own_tables("own_tables")]
-#[case::shards("shards")]
-fn script(#[case] name: &str) {
+#[test]
+fn shards() {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/testscripts");
     let mut builder = Builder::new_current_thread();
     builder.enable_time().start_paused(true);
     let runtime = builder.build_local(LocalOptions::default()).unwrap();
     let machine = runtime.block_on(async { Machine::new() });
     let mut run = Run { machine, runtime };
-    goldenscript::run(&mut run, format!("{folder}/{name}")).unwrap();
+    goldenscript::run(&mut run, format!("{folder}/shards")).unwrap();
 }
 
 #[derive(goldenscript::Command)]
@@ -55,18 +49,6 @@ enum Command {
     /// The disk takes nothing more, or does again.
     Fill,
     Free,
-    /// The next sync of a log fails.
-    FailSync,
-
-    /// Adds a row of the node's own to the next frame.
-    Set(String, String),
-    /// Adds a row that is too long for any frame.
-    SetLong(String),
-    /// Writes the frame.
-    Keep,
-    /// The node's own rows, as the store has them.
-    Own,
-
     /// Makes the number of a space, and gives one up.
     Space,
     Kill(u32),
@@ -92,8 +74,6 @@ struct Machine {
 
 struct Node {
     storage: Storage,
-    store: LocalStore,
-    frame: LocalFrame,
     shards: Vec<Replica>,
     _tasks: TaskGroup,
 }
@@ -141,11 +121,6 @@ impl Machine {
         let tasks = TaskGroup::new("storage");
         let (local, _) = storage.open_local().await.unwrap();
         tasks.spawn("local", local.run()).unwrap();
-        let tables = stored_tables().map(|(space, table)| LocalTable {
-            table: Arc::clone(table.schema()),
-            space,
-        });
-        let (store, image) = LocalStore::load(local, tables.collect()).await.unwrap();
         let space = self.published.load().space(self.table.id, Token(0));
         let state = state(&self.table, shards, space.map(|space| space.0));
         let owner = |_, table, token| state.owner(table, token).map_or(Owner::Gone, Owner::Shard);
@@ -163,8 +138,6 @@ impl Machine {
         self.published.publish(state);
         self.node = Some(Node {
             storage,
-            store,
-            frame: LocalFrame::on(&image),
             shards: replicas,
             _tasks: tasks,
         });
@@ -197,22 +170,15 @@ impl Machine {
                 // Room is looked for twice a second.
                 tokio::time::sleep(Duration::from_secs(1)).await;
             }
-            Command::FailSync => {
-                files.inject(Fault::Sync(Some(SYNC_LOG_FRAMES), SyncFault::Fail), 0);
-            }
-            Command::Set(name, value) => node.set(name, value),
-            Command::SetLong(name) => node.set(name, &"x".repeat(20 << 10)),
-            Command::Keep => return node.keep().await,
-            Command::Own => return node.own().await,
             Command::Space => {
-                let made = Spaces::new(node.storage.clone()).create().await;
+                let made = node.storage.new_space().await;
                 return made.map_or_else(
                     |error| format!("error: {error}"),
                     |space| space.0.to_string(),
                 );
             }
             Command::Kill(space) => {
-                return outcome(Spaces::new(node.storage.clone()).kill(Space(*space)).await);
+                return outcome(node.storage.kill(SpaceRange::whole(Space(*space))).await);
             }
             Command::Table(space) => {
                 let shards = u32::try_from(node.shards.len()).unwrap();
@@ -244,61 +210,13 @@ impl Machine {
     }
 }
 
-impl Node {
-    fn set(&mut self, name: &str, value: &str) {
-        let key = system::scylla_local::Key {
-            key: name.to_owned(),
-        };
-        let at = WriteTime(i64::try_from(self.frame.mutations().len()).unwrap() + 1);
-        let row = system::scylla_local::set_value(&key, value, at);
-        self.frame.write(row).unwrap();
-    }
-
-    async fn keep(&mut self) -> String {
-        let admitted = self.store.make_room(self.frame.bytes()).await;
-        let written = match admitted {
-            Ok(()) => self.store.write(&self.frame).await,
-            refused => refused,
-        };
-        match written {
-            Ok(()) => {
-                self.frame = LocalFrame::on(self.frame.image());
-                "kept".to_owned()
-            }
-            Err(error @ LocalStoreError::Refused(_)) => format!("nothing has changed: {error}"),
-            Err(error) => format!("nobody knows: {error}"),
-        }
-    }
-
-    async fn own(&self) -> String {
-        let table = system::scylla_local::TABLE.schema();
-        let everything = Partitions::Range {
-            start: std::ops::Bound::Unbounded,
-            end: std::ops::Bound::Unbounded,
-        };
-        let mut image = LocalImage::default();
-        let command = ReadCommand::all_of(table, everything, Seconds(0));
-        self.store.read_into(&mut image, command).await.unwrap();
-        let rows = system::scylla_local::scan(&image).unwrap();
-        let rows: BTreeMap<_, _> = rows
-            .into_iter()
-            .map(|(key, row)| (key.key, row.value))
-            .collect();
-        let mut out = format!("{} rows", rows.len());
-        for (name, value) in rows {
-            write!(out, "\n{name} = {value}").unwrap();
-        }
-        out
-    }
-}
-
 /// A state with the table in this space, dealt to so many shards.
 fn state(table: &Arc<Table>, shards: u32, space: Option<u32>) -> ClusterState {
     let replication = [("class", "SimpleStrategy"), ("replication_factor", "1")];
     let replication = Replication::from_map(replication).unwrap();
     let keyspace = Keyspace::new("k", KeyspaceKind::User, replication);
     let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
-    let place = |space| SpacePlace {
+    let place = |space| SpaceAssignment {
         first: Token::MIN,
         last: Token::MAX,
         space,

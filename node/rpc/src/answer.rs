@@ -82,7 +82,7 @@ impl Endpoint {
 }
 
 /// A request under way: who wants the answer, and the answer unless it was broken off.
-type Running = LocalBoxFuture<'static, (Option<Ticket>, Option<Answer>)>;
+type PendingAnswer = LocalBoxFuture<'static, (Option<Ticket>, Option<Answer>)>;
 
 struct Conversation<'e> {
     endpoint: &'e Endpoint,
@@ -90,7 +90,7 @@ struct Conversation<'e> {
     peer: Rc<Hello>,
     line: Line,
     answering: Answering,
-    running: FuturesUnordered<Running>,
+    running: FuturesUnordered<PendingAnswer>,
     /// Breaks off requests that change nothing.
     idle: BTreeMap<Ticket, AbortHandle>,
 }

@@ -24,11 +24,11 @@ use std::sync::atomic::AtomicBool;
 
 use backend::Factory;
 use node_env::{Env, Published, TaskGroup};
-use node_group0::Running;
+use node_group0::Group0Task;
 use node_query::Clients;
 
 pub use error::BootError;
-pub(crate) use error::{Doing, spawn_until_stopped};
+pub(crate) use error::{BootContext, spawn_until_stopped};
 pub use identity::{PROGRAM, Program, VERSIONS};
 pub use options::{Identity, NodeOptions};
 pub use peers::Wire;
@@ -41,7 +41,7 @@ pub struct Control {
     /// What all threads share.
     pub shared: NodeShared,
     /// The agreed log; run it.
-    pub running: Running,
+    pub running: Group0Task,
     /// Upkeep of the local store runs here.
     pub tasks: Rc<TaskGroup>,
 }

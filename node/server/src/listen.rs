@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
-use crate::boot::{BootError, Doing as _};
+use crate::boot::{BootContext as _, BootError};
 
 /// After the operating system had no socket to give.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);

@@ -9,7 +9,7 @@ use node_api::{Limits, Services, metrics_router, router, serve};
 use node_env::{Env, LoopHandle};
 use tokio_util::sync::CancellationToken;
 
-use crate::boot::{BootError, Doing as _};
+use crate::boot::{BootContext as _, BootError};
 
 /// Serves where there are listeners, until `closing` is cancelled.
 pub(crate) fn serve_operators(

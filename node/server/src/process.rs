@@ -12,7 +12,7 @@ use node_config::{Config, ConfigError, Loaded, Machine, Sources, load, usable_me
 use node_env::Env;
 use node_env::spawn::{RealSpawnOptions, local_runtime};
 
-use crate::boot::{BootError, Doing as _};
+use crate::boot::{BootContext as _, BootError};
 use crate::log::{Log, log_level};
 use crate::run::run;
 

@@ -19,7 +19,7 @@ use node_storage::{ShardStore, StorageError};
 use tokio_util::sync::CancellationToken;
 
 use crate::boot::{
-    BootError, Control, Doing as _, NodeShared, PROGRAM, Wire, boot, spawn_until_stopped,
+    BootContext as _, BootError, Control, NodeShared, PROGRAM, Wire, boot, spawn_until_stopped,
 };
 use crate::hosts::look_up_hosts;
 use crate::listen::{accept, bind, listen};

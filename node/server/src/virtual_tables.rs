@@ -16,7 +16,7 @@
 mod clients;
 mod cluster_status;
 mod config;
-mod kept;
+mod page_cache;
 mod protocol_servers;
 mod raft_state;
 mod runtime_info;
@@ -37,7 +37,7 @@ use system_tables::{Table, Virtual, system, system_virtual_schema};
 use tokio::sync::Semaphore;
 
 use crate::boot::NodeShared;
-use kept::{Kept, Made};
+use page_cache::{Made, PageCache};
 use view::{Added, NodeView, NotAdded, Rows};
 
 /// Adds the rows that a table has at this moment.
@@ -73,7 +73,7 @@ pub(crate) struct NodeTables {
     node: Arc<NodeShared>,
     /// One read at a time makes rows: the threads that do it have other work, too.
     turns: Arc<Semaphore>,
-    kept: Arc<Kept>,
+    kept: Arc<PageCache>,
 }
 
 impl NodeTables {

@@ -190,13 +190,13 @@ fn owner(files: &dyn Files, directory: &Path, logs: &Path) -> Result<Owner, Stor
             }
         }
         (None, found) => {
-            if let Some(found) = stranger(files, directory, logs)? {
+            if let Some(found) = foreign_entry(files, directory, logs)? {
                 return Err(StorageError::Foreign {
                     directory: directory.to_owned(),
                     found,
                 });
             }
-            match (stranger(files, logs, logs)?, found) {
+            match (foreign_entry(files, logs, logs)?, found) {
                 (None, _) => Ok(Owner::Nobody),
                 (Some(_), Some(_)) => Err(other_log()),
                 (Some(found), None) => Err(StorageError::Foreign {
@@ -225,7 +225,7 @@ fn refuse_inside(files: &dyn Files, directory: &Path, other: &Path) -> Result<()
 }
 
 /// The first thing in a directory without data that no first start leaves there when it is cut short.
-fn stranger(
+fn foreign_entry(
     files: &dyn Files,
     folder: &Path,
     logs: &Path,
@@ -235,7 +235,7 @@ fn stranger(
         Err(error) if error.kind == FileErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error.into()),
     };
-    let is_stranger = |name: &str| {
+    let is_foreign = |name: &str| {
         let ours =
             [LOCK_FILE, FORMAT_FILE, NEW_FORMAT_FILE].contains(&name) || folder.join(name) == logs;
         // An empty file system has the second; hidden files belong to tools that look after folders.
@@ -243,7 +243,7 @@ fn stranger(
     };
     let mut names = entries.into_iter().map(|entry| entry.name);
     Ok(names
-        .find(|name| is_stranger(name))
+        .find(|name| is_foreign(name))
         .map(|name| folder.join(name)))
 }
 

@@ -44,7 +44,7 @@ use crate::layout::VALUE_MAX;
 
 pub(crate) use provision::SegmentMaker;
 pub(crate) use segment::LogId;
-pub(crate) use state::{SharedLog, WakeLog};
+pub(crate) use state::SharedLog;
 pub(crate) use waiters::Waiters;
 pub(crate) use writer::LogLoop;
 

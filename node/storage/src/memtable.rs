@@ -25,7 +25,7 @@ use cql_types::{PartitionKey, Space, Token, WriteTime};
 pub(crate) use partition::Partition;
 pub(crate) use row::{Row, large_row_bytes};
 
-use crate::layout::key::Place;
+use crate::layout::key::SpaceToken;
 use crate::log::{LogId, LogPosition};
 use crate::purge::floor::{FloorPin, Floors};
 use crate::space::SpaceRange;
@@ -36,7 +36,7 @@ const SLOT_BYTES: usize = 24;
 /// The rows that one shard accepted since the last seal.
 #[derive(Debug)]
 pub(crate) struct Memtable {
-    partitions: BTreeMap<Place, Slot>,
+    partitions: BTreeMap<SpaceToken, Slot>,
     bytes: usize,
     /// The highest position in it.
     last: LogPosition,
@@ -131,7 +131,7 @@ impl Memtable {
             }
         }
         self.last = self.last.max(position);
-        let slot = self.partitions.entry(Place::new(space, token));
+        let slot = self.partitions.entry(SpaceToken::new(space, token));
         let partition = match slot {
             std::collections::btree_map::Entry::Vacant(vacant) => {
                 self.bytes += SLOT_BYTES + Partition::base_bytes(&key);
@@ -169,7 +169,7 @@ impl Memtable {
         token: Token,
         key: &PartitionKey,
     ) -> Option<&Partition> {
-        let slot = self.partitions.get(&Place::new(space, token))?;
+        let slot = self.partitions.get(&SpaceToken::new(space, token))?;
         slot.as_slice()
             .iter()
             .find(|partition| partition.key() == key)
@@ -178,9 +178,9 @@ impl Memtable {
     /// Partitions from `start` up to but not including `end`, in the order of their keys in the engine.
     pub(crate) fn range(
         &self,
-        start: Place,
-        end: Place,
-    ) -> impl DoubleEndedIterator<Item = (Place, &Partition)> {
+        start: SpaceToken,
+        end: SpaceToken,
+    ) -> impl DoubleEndedIterator<Item = (SpaceToken, &Partition)> {
         let range = if start < end {
             Some(self.partitions.range(start..end))
         } else {
@@ -191,7 +191,7 @@ impl Memtable {
     }
 
     /// The partition after `from` (a place and a number within it), and how to ask for the one after it.
-    pub(crate) fn next_from(&self, from: Cursor) -> Option<(Cursor, Place, &Partition)> {
+    pub(crate) fn next_from(&self, from: Cursor) -> Option<(Cursor, SpaceToken, &Partition)> {
         for (place, slot) in self.partitions.range(from.place..) {
             let index = if *place == from.place { from.index } else { 0 };
             if let Some(partition) = slot.as_slice().get(index) {
@@ -216,8 +216,8 @@ impl Memtable {
     pub(crate) fn has_some_of(&self, ranges: &[SpaceRange]) -> bool {
         ranges.iter().any(|range| {
             let (first, last) = (
-                Place::new(range.space, range.first),
-                Place::new(range.space, range.last),
+                SpaceToken::new(range.space, range.first),
+                SpaceToken::new(range.space, range.last),
             );
             first <= last && self.partitions.range(first..=last).next().is_some()
         })
@@ -290,13 +290,13 @@ impl Memtable {
 /// A place in a walk over all partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Cursor {
-    place: Place,
+    place: SpaceToken,
     index: usize,
 }
 
 impl Cursor {
     pub(crate) const START: Self = Self {
-        place: Place::new(Space::STORE, Token::MIN),
+        place: SpaceToken::new(Space::STORE, Token::MIN),
         index: 0,
     };
 }

@@ -44,7 +44,7 @@ use crate::error::StorageError;
 use crate::layout::store_keys::StoreKey;
 use crate::log::{LogPosition, SharedLog};
 use crate::purge::floor::Floors;
-use crate::purge::rules::Spaces;
+use crate::purge::rules::PurgeRules;
 use crate::stats::NodeCounters;
 
 /// How many older rows, and bytes of them, may still be looked at.
@@ -92,7 +92,7 @@ pub(crate) struct MergeContext {
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) backlog: Arc<Backlog>,
     pub(crate) floors: Arc<Floors>,
-    pub(crate) spaces: Arc<Spaces>,
+    pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) counters: Arc<NodeCounters>,
     /// Compaction is due after every ingest.

@@ -27,7 +27,7 @@ use crate::merge::{CleanupNotes, LocalLog, MergeContext, Merger, MergerLoop, Sto
 use crate::options::StorageOptions;
 use crate::purge::floor::{FloorPin, Floors};
 use crate::purge::hooks::{GcParts, GcRules};
-use crate::purge::rules::{Spaces, key_bounds};
+use crate::purge::rules::{PurgeRules, key_bounds};
 use crate::space::SpaceRange;
 use crate::stats::NodeCounters;
 
@@ -41,7 +41,7 @@ pub(crate) struct Node {
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) backlog: Arc<Backlog>,
     pub(crate) floors: Arc<Floors>,
-    pub(crate) spaces: Arc<Spaces>,
+    pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) merger: Merger,
     pub(crate) merger_loop: LoopHandle,
@@ -111,7 +111,7 @@ impl Node {
         let began = env.clock.expiry_seconds().max(found.assigned.seconds());
         let (floors, spaces) = (
             Arc::new(Floors::before_replay()),
-            Arc::new(Spaces::new(began)),
+            Arc::new(PurgeRules::new(began)),
         );
         let counters = Arc::new(NodeCounters::default());
         for range in &found.dead {

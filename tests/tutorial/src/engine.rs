@@ -32,7 +32,7 @@ impl Factory for NotebookFactory {
         hooks: Arc<dyn GcHooks>,
     ) -> Result<Arc<dyn Engine>, Error> {
         let folder = Folder::open(&options.directory)?;
-        folder.refuse_strangers(|name| name == "map")?;
+        folder.refuse_foreign_files(|name| name == "map")?;
         let map = read_map(&folder).map_err(|error| Error::io("read the notebook", error))?;
         let page = Page {
             map: Arc::new(map),

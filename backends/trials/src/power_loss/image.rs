@@ -10,7 +10,7 @@ use std::sync::Arc;
 use backend::Factory;
 use tempfile::TempDir;
 
-use super::recorder::{Content, FileId, Moment, Node, Target};
+use super::recorder::{Content, CrashPoint, FileId, Node, Target};
 use super::workload::{self, Step};
 
 /// A disk writes sectors whole.
@@ -34,7 +34,7 @@ pub(super) enum Believed {
 }
 
 /// What a sync is about, in words that do not depend on numbers: `folder data/engine`, `file data/engine/tables/#`.
-pub(super) fn kind(recording: &[Moment], moment: &Moment) -> Option<String> {
+pub(super) fn kind(recording: &[CrashPoint], moment: &CrashPoint) -> Option<String> {
     let root = root(recording)?;
     let (word, node) = match moment.target {
         Target::Nothing => return None,
@@ -66,7 +66,7 @@ struct Durable {
 }
 
 impl Durable {
-    fn sync(&mut self, moment: &Moment, root: &Path) {
+    fn sync(&mut self, moment: &CrashPoint, root: &Path) {
         match moment.target {
             Target::File(id) => {
                 self.files
@@ -81,7 +81,7 @@ impl Durable {
 }
 
 /// What lies in a folder at a moment, wherever the folder itself lies by then.
-fn entries(moment: &Moment, root: &Path, folder: FileId) -> BTreeMap<OsString, Node> {
+fn entries(moment: &CrashPoint, root: &Path, folder: FileId) -> BTreeMap<OsString, Node> {
     let mut names = moment.names.iter();
     let path = match folder {
         FileId::ROOT => Some(root),
@@ -114,7 +114,7 @@ impl Chance {
 /// An engine, what was recorded of it, and how many folders it has opened since.
 pub(super) struct Trial<'a> {
     pub(super) factory: &'a dyn Factory,
-    pub(super) recording: &'a [Moment],
+    pub(super) recording: &'a [CrashPoint],
     pub(super) opened: u32,
 }
 
@@ -194,7 +194,7 @@ fn image_folder() -> io::Result<TempDir> {
 }
 
 /// The recorded folder: the parent of everything.
-fn root(recording: &[Moment]) -> Option<PathBuf> {
+fn root(recording: &[CrashPoint]) -> Option<PathBuf> {
     let last = recording.last()?;
     let shallowest = last
         .names
@@ -206,7 +206,7 @@ fn root(recording: &[Moment]) -> Option<PathBuf> {
 /// Makes one image.
 struct Builder<'a> {
     durable: &'a Durable,
-    moment: &'a Moment,
+    moment: &'a CrashPoint,
     root: &'a Path,
     /// Decides about what was not synced; without it, all of that is lost.
     chance: Option<Chance>,

@@ -72,7 +72,7 @@ impl Content {
 }
 
 /// The folder as the child sees it just before a sync.
-pub(super) struct Moment {
+pub(super) struct CrashPoint {
     pub(super) names: BTreeMap<PathBuf, Node>,
     pub(super) contents: BTreeMap<FileId, Arc<Content>>,
     pub(super) target: Target,
@@ -119,14 +119,14 @@ impl Follower {
         Ok(())
     }
 
-    fn moment(&self, target: Target, acknowledged: usize) -> io::Result<Moment> {
+    fn moment(&self, target: Target, acknowledged: usize) -> io::Result<CrashPoint> {
         let mut contents = BTreeMap::new();
         for (path, node) in &self.names {
             if let Node::File(id) = node {
                 contents.insert(*id, Arc::new(Content::read(path)?));
             }
         }
-        Ok(Moment {
+        Ok(CrashPoint {
             names: self.names.clone(),
             contents,
             target,
@@ -162,7 +162,7 @@ enum Stop {
 }
 
 /// Runs the child to its end and returns a moment for each sync, and one for the end.
-pub(super) fn record(root: &Path) -> Result<Vec<Moment>, Unavailable> {
+pub(super) fn record(root: &Path) -> Result<Vec<CrashPoint>, Unavailable> {
     let root = root
         .canonicalize()
         .map_err(|error| Unavailable(format!("no folder: {error}")))?;
@@ -190,7 +190,7 @@ pub(super) fn record(root: &Path) -> Result<Vec<Moment>, Unavailable> {
         .map_err(|error| Unavailable(format!("tracing failed: {error}")))
 }
 
-fn follow(child: u32, follower: &mut Follower) -> io::Result<Vec<Moment>> {
+fn follow(child: u32, follower: &mut Follower) -> io::Result<Vec<CrashPoint>> {
     let first = libc::pid_t::try_from(child).map_err(io::Error::other)?;
     let mut moments = Vec::new();
     let mut acknowledged = 0;

@@ -16,12 +16,12 @@ use crate::row::{Header, RowBuf, RowRef};
 
 /// The parts of one version of a large row, by the places where they begin.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Parts(BTreeMap<CellPlace, Bytes>);
+pub struct RowParts(BTreeMap<CellPlace, Bytes>);
 
 /// About what an entry of the map takes beside its bytes.
 const SLOT_BYTES: usize = size_of::<CellPlace>() + size_of::<Bytes>() + 32;
 
-impl Parts {
+impl RowParts {
     /// The cells of a row.
     #[must_use]
     pub fn of(row: RowRef<'_>, part_bytes: usize) -> Self {
@@ -185,7 +185,7 @@ fn interleave(
 pub struct LargeRow {
     head: RowBuf,
     /// Shared with readers, for whom it stays as it is.
-    parts: Arc<Parts>,
+    parts: Arc<RowParts>,
     /// Bytes of all parts.
     bytes: usize,
     part_bytes: usize,
@@ -195,7 +195,7 @@ impl LargeRow {
     /// Divides a row into parts of about `part_bytes`.
     #[must_use]
     pub fn new(row: RowRef<'_>, part_bytes: usize) -> Self {
-        let mut parts = Parts::default();
+        let mut parts = RowParts::default();
         let (_, bytes) = parts.merge(row, part_bytes);
         Self {
             head: head_of(row),
@@ -221,7 +221,7 @@ impl LargeRow {
         self.change(|parts, part_bytes| parts.put(&place, cell, &nothing, part_bytes));
     }
 
-    fn change(&mut self, change: impl FnOnce(&mut Parts, usize) -> (usize, usize)) {
+    fn change(&mut self, change: impl FnOnce(&mut RowParts, usize) -> (usize, usize)) {
         let (before, after) = change(Arc::make_mut(&mut self.parts), self.part_bytes);
         self.bytes = self.bytes + after - before;
     }
@@ -234,7 +234,7 @@ impl LargeRow {
 
     /// The parts, as they are now.
     #[must_use]
-    pub const fn parts(&self) -> &Arc<Parts> {
+    pub const fn parts(&self) -> &Arc<RowParts> {
         &self.parts
     }
 

@@ -66,16 +66,16 @@ impl Current<'_> {
     }
 
     /// Where a row lies relative to the slices.
-    pub(super) fn place(&self, key: &[u8], order: Order) -> Place {
+    pub(super) fn place(&self, key: &[u8], order: Order) -> SlicePosition {
         match order {
             Order::Forward => {
                 let at = self
                     .slices
                     .partition_point(|slice| slice.end.as_bytes() <= key);
                 match self.slices.get(at) {
-                    None => Place::Behind,
-                    Some(slice) if slice.start.as_bytes() <= key => Place::Inside,
-                    Some(slice) => Place::Before(slice.start.clone()),
+                    None => SlicePosition::Behind,
+                    Some(slice) if slice.start.as_bytes() <= key => SlicePosition::Inside,
+                    Some(slice) => SlicePosition::Before(slice.start.clone()),
                 }
             }
             Order::Reverse => {
@@ -83,9 +83,9 @@ impl Current<'_> {
                     .slices
                     .partition_point(|slice| slice.start.as_bytes() <= key);
                 match at.checked_sub(1).and_then(|at| self.slices.get(at)) {
-                    None => Place::Behind,
-                    Some(slice) if key < slice.end.as_bytes() => Place::Inside,
-                    Some(slice) => Place::Before(slice.end.clone()),
+                    None => SlicePosition::Behind,
+                    Some(slice) if key < slice.end.as_bytes() => SlicePosition::Inside,
+                    Some(slice) => SlicePosition::Before(slice.end.clone()),
                 }
             }
         }
@@ -93,7 +93,7 @@ impl Current<'_> {
 }
 
 /// Where the next row lies relative to the slices of the read.
-pub(super) enum Place {
+pub(super) enum SlicePosition {
     Inside,
     /// Before the next slice, which begins here in reading order.
     Before(ClusteringKey),

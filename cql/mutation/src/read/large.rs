@@ -8,7 +8,8 @@ use cql_types::{WriteTime, length_usize};
 use super::emit::{Seen, View, without_value};
 use crate::clustering::ClusteringKey;
 use crate::large::{
-    CellPlace, CellWriter, Deletions, PART_BYTES, Parts, RowPart, cell_place, cells, merge_window,
+    CellPlace, CellWriter, Deletions, PART_BYTES, RowPart, RowParts, cell_place, cells,
+    merge_window,
 };
 use crate::row::{Header, RowBuf, RowRef};
 
@@ -24,7 +25,7 @@ pub(super) struct LargeRead {
     head: RowBuf,
     deletions: Deletions,
     /// Versions that are whole rows.
-    whole: Vec<Parts>,
+    whole: Vec<RowParts>,
     /// Where wanted columns lie, in order; the last one may end nowhere.
     wanted: VecDeque<(CellPlace, Option<CellPlace>)>,
     /// Where the next window begins.
@@ -83,7 +84,7 @@ impl LargeRead {
 
     /// Adds a version that is a whole row.
     pub(super) fn add_whole(&mut self, row: RowRef<'_>) {
-        self.whole.push(Parts::of(row, PART_BYTES));
+        self.whole.push(RowParts::of(row, PART_BYTES));
     }
 
     /// Takes the next window out of `parts`, which are asked for with the key of the row and the place where it begins.

@@ -25,7 +25,7 @@ use std::sync::Arc;
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token, length_u32};
 
-use super::current::{Current, Place, slices_behind};
+use super::current::{Current, SlicePosition, slices_behind};
 use super::emit::{Seen, View, write_visible};
 use super::first::{First, Head, first_source};
 use super::large::{LargeRead, LargeStep};
@@ -34,11 +34,11 @@ use super::{ColumnSet, Position, ReadCommand, ReadResult, ReadStats, RowSource, 
 use crate::clustering::{ClusteringKey, Slice};
 use crate::codec::put_bytes;
 use crate::header::RangeChunks;
-use crate::large::{PART_BYTES, Parts, RowPart, head_of, merge_heads};
+use crate::large::{PART_BYTES, RowPart, RowParts, head_of, merge_heads};
 use crate::merge::merge;
 use crate::range::RangeTombstoneRuns;
 use crate::row::{Deletion, RowBuf, RowRef};
-use keep::Kept;
+use keep::RetainedRows;
 
 /// Room for a row of usual size, so that reading one grows nothing.
 const RESULT_BYTES: usize = 512;
@@ -61,7 +61,7 @@ pub struct PartitionHead {
     /// The static row, or its head if it is large.
     pub static_row: Option<RowBuf>,
     /// The parts of a large static row, one list for each version: for [`Reconciler::read_static`].
-    pub static_parts: Vec<Arc<Parts>>,
+    pub static_parts: Vec<Arc<RowParts>>,
     /// The range tombstones that are at hand.
     pub tombstones: RangeTombstoneRuns,
     /// Whether sources have more of them, to be looked up row by row.
@@ -78,7 +78,7 @@ impl PartitionHead {
             let old = old.as_ref().map_or(NOTHING, RowBuf::as_ref);
             for whole in [old, row].into_iter().filter(|row| !row.is_head()) {
                 self.static_parts
-                    .push(Arc::new(Parts::of(whole, PART_BYTES)));
+                    .push(Arc::new(RowParts::of(whole, PART_BYTES)));
             }
             self.static_row = Some(merge_heads(old, row));
         } else {
@@ -160,7 +160,7 @@ pub struct Reconciler<'c> {
     merged: Vec<u8>,
     spare: Vec<u8>,
     /// What is kept for [`Reconciler::finish_rows`]; most reads keep nothing.
-    kept: Option<Box<Kept>>,
+    kept: Option<Box<RetainedRows>>,
 }
 
 impl<'c> Reconciler<'c> {
@@ -375,12 +375,12 @@ impl<'c> Reconciler<'c> {
             let key = sources.get(first.index).and_then(RowSource::current);
             let place = match (&self.current, key) {
                 (Some(current), Some((key, _))) => current.place(key, self.command.order),
-                _ => Place::Behind,
+                _ => SlicePosition::Behind,
             };
             match place {
-                Place::Inside => {}
-                Place::Behind => return Ok(self.close_partition()),
-                Place::Before(target) => {
+                SlicePosition::Inside => {}
+                SlicePosition::Behind => return Ok(self.close_partition()),
+                SlicePosition::Before(target) => {
                     for source in sources.iter_mut() {
                         source.seek(&target, self.command.order)?;
                     }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use super::Order;
 use super::current::slices_up_to;
 use crate::clustering::{ClusteringKey, Slice};
-use crate::large::{Parts, RowPart};
+use crate::large::{RowPart, RowParts};
 use crate::range::RangeTombstones;
 use crate::row::{Deletion, RowRef};
 
@@ -220,7 +220,7 @@ pub struct RowCopies {
     /// Where each key and each row ends.
     ends: Vec<(usize, usize)>,
     /// The parts of large rows, ascending by the number of the row, whose head is among the others.
-    parts: Vec<(usize, Arc<Parts>)>,
+    parts: Vec<(usize, Arc<RowParts>)>,
 }
 
 impl RowCopies {
@@ -243,7 +243,7 @@ impl RowCopies {
     }
 
     /// Adds a large row behind the others: its head is copied, its parts are shared.
-    pub fn push_large(&mut self, key: &[u8], head: RowRef<'_>, parts: &Arc<Parts>) {
+    pub fn push_large(&mut self, key: &[u8], head: RowRef<'_>, parts: &Arc<RowParts>) {
         self.parts.push((self.ends.len(), Arc::clone(parts)));
         self.push(key, head);
     }

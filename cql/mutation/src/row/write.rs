@@ -169,34 +169,22 @@ impl<'a> RowWriter<'a> {
         put_cell(out, base, cell);
     }
 
-    /// Appends a column as it lies in another row. `number` must be larger than those before.
-    ///
-    /// `first` is the write time of the first thing in it.
+    /// Appends a column as it lies in another row with the same base. Its number must be larger than those before.
     #[inline]
-    pub(crate) fn raw(
-        &mut self,
-        column: &RawColumn<'_>,
-        first: WriteTime,
-        out: &mut Vec<u8>,
-    ) -> Copied {
-        if self.base(first, out) != column.base {
-            return Copied::No;
-        }
+    pub(crate) fn raw(&mut self, column: &RawColumn<'_>, out: &mut Vec<u8>) {
+        let base = self.base(column.base, out);
+        debug_assert_eq!(base, column.base, "times would change with their base");
         self.put_head(column.number, column.kind, out);
         out.extend_from_slice(column.bytes);
-        Copied::Yes
     }
 
     /// Appends a simple column of another row: its bytes if both rows count times from the same base.
     #[inline]
     pub(crate) fn copy(&mut self, column: &RawColumn<'_>, out: &mut Vec<u8>) {
-        match self.raw(column, column.timestamp, out) {
-            Copied::Yes => {}
-            Copied::No => {
-                if let Some(cell) = column.cell() {
-                    self.cell(column.number, &cell, out);
-                }
-            }
+        if self.base(column.timestamp, out) == column.base {
+            self.raw(column, out);
+        } else if let Some(cell) = column.cell() {
+            self.cell(column.number, &cell, out);
         }
     }
 
@@ -277,13 +265,6 @@ impl<'a> RowWriter<'a> {
             }
         }
     }
-}
-
-/// Whether a column could be copied: the rows must have the same base time.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Copied {
-    Yes,
-    No,
 }
 
 #[inline]

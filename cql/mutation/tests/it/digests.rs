@@ -59,7 +59,7 @@ fn rows_that_exist_for_other_reasons_have_other_digests() {
     let [one, other] = [&a, &b].map(|updates| answer(&command, updates, Copying::Whole));
     assert_eq!((one.row_count(), other.row_count()), (1, 1));
     assert_ne!(one.digest(), other.digest());
-    let in_parts = answer(&command, &a, Copying::Parts(1));
+    let in_parts = answer(&command, &a, Copying::RowParts(1));
     assert_eq!(in_parts.digest(), one.digest());
     let together = answer(&command, &[a, b].concat(), Copying::Whole);
     assert_eq!(together.row_count(), 0);

@@ -3,8 +3,8 @@
 use bytes::Bytes;
 use cql_mutation::{
     CellPacker, CellPlace, CellRef, ClusteringKey, LargeRow, Liveness, LongCell, LongValue,
-    PartitionUpdate, Parts, PurgePolicy, RowBuf, RowBuilder, RowPart, RowRef, head_of, merge_heads,
-    merge_window, row_of_head, shadow_part,
+    PartitionUpdate, PurgePolicy, RowBuf, RowBuilder, RowPart, RowParts, RowRef, head_of,
+    merge_heads, merge_window, row_of_head, shadow_part,
 };
 use cql_schema::ColumnNumber;
 use cql_types::{Seconds, WriteTime};
@@ -18,7 +18,7 @@ fn empty() -> RowBuf {
 }
 
 /// All cells of some versions, window by window.
-fn windows(versions: &[&Parts]) -> Vec<Bytes> {
+fn windows(versions: &[&RowParts]) -> Vec<Bytes> {
     let mut at = CellPlace::default();
     let mut found = Vec::new();
     loop {

@@ -31,7 +31,7 @@ pub(crate) enum Copying {
     /// Each source is cut after so many rows.
     Cut(usize),
     /// About half of the rows, static ones too, come as large ones, in parts of so many bytes.
-    Parts(usize),
+    RowParts(usize),
     /// The range tombstones are known to the sources only.
     Ranges,
 }
@@ -75,7 +75,7 @@ pub(crate) fn read_partitions<'c, 'd>(
         for update in updates {
             let static_row = update.static_row.as_ref().map(|row| row.as_ref());
             match (copying, static_row) {
-                (Copying::Parts(bytes), Some(row)) if row.as_bytes().len() % 2 == 0 => {
+                (Copying::RowParts(bytes), Some(row)) if row.as_bytes().len() % 2 == 0 => {
                     let row = LargeRow::new(row, bytes);
                     head.add(update.deletion, Some(row.head().as_ref()));
                     match &stored {
@@ -182,7 +182,7 @@ fn source(
     let mut copies = RowCopies::default();
     for (key, row) in rows {
         match copying {
-            Copying::Parts(bytes) if row.as_bytes().len() % 2 == 0 => {
+            Copying::RowParts(bytes) if row.as_bytes().len() % 2 == 0 => {
                 let large = LargeRow::new(row.as_ref(), bytes);
                 copies.push_large(key.as_bytes(), large.head().as_ref(), large.parts());
             }
@@ -291,7 +291,7 @@ proptest! {
         for columns in [u64::MAX, columns] {
             command.columns = (0..6).filter(|column| columns & 1 << column != 0).map(ColumnNumber).collect();
             let whole = read(&command, &table, &data, Copying::Whole);
-            let parts = read(&command, &table, &data, Copying::Parts(part_bytes));
+            let parts = read(&command, &table, &data, Copying::RowParts(part_bytes));
             prop_assert_eq!(parts.iter().collect::<Vec<_>>(), whole.iter().collect::<Vec<_>>());
             prop_assert_eq!(parts.digest(), whole.digest());
         }
@@ -332,7 +332,7 @@ proptest! {
         let whole = read(&command, &table, &data, Copying::Whole);
         prop_assert_eq!(&whole.more, &None);
         command.page = PageLimit { rows, bytes, tombstones, visits, ..PageLimit::NONE };
-        for copying in [Copying::Whole, Copying::Cut(cut), Copying::Parts(cut * 15), Copying::Ranges] {
+        for copying in [Copying::Whole, Copying::Cut(cut), Copying::RowParts(cut * 15), Copying::Ranges] {
             let pages = read_all(&command, &table, &data, copying);
             let rows = |result: &ReadResult| -> Vec<_> {
                 result.iter().map(|row| {

@@ -307,7 +307,7 @@ fn copying() -> impl Strategy<Value = Copying> {
     prop_oneof![
         3 => Just(Copying::Whole),
         1 => (1..3_usize).prop_map(Copying::Cut),
-        1 => (1..60_usize).prop_map(Copying::Parts),
+        1 => (1..60_usize).prop_map(Copying::RowParts),
         1 => Just(Copying::Ranges),
     ]
 }

@@ -10,16 +10,16 @@ use cql_types::{Bound, CqlType, ListIter, MapIter, Seconds, TupleIter, WriteTime
 
 use crate::error::PlanError;
 use crate::expr::{BindContext, BindValues, Term, mix};
-use crate::plan::{Action, Operation, Place};
+use crate::plan::{Action, ListEnd, Operation};
 
 /// Write time and time to live, which all cells of a statement share.
-pub(crate) struct Stamp {
+pub(crate) struct CellStamp {
     pub(crate) timestamp: WriteTime,
     pub(crate) ttl: u32,
     pub(crate) now: Seconds,
 }
 
-impl Stamp {
+impl CellStamp {
     /// A live cell.
     pub(crate) fn live<'v>(&self, value: &'v [u8]) -> CellRef<'v> {
         match self.ttl {
@@ -68,7 +68,7 @@ pub(crate) struct PriorCells<'r> {
 
 /// Makes the cells of one statement.
 pub(crate) struct Cells<'s> {
-    pub(crate) stamp: &'s Stamp,
+    pub(crate) stamp: &'s CellStamp,
     pub(crate) ctx: &'s BindContext,
     /// The cells that were read of the partition.
     pub(crate) found: &'s PriorCells<'s>,
@@ -78,7 +78,11 @@ pub(crate) struct Cells<'s> {
 }
 
 impl<'s> Cells<'s> {
-    pub(crate) fn new(stamp: &'s Stamp, ctx: &'s BindContext, found: &'s PriorCells<'s>) -> Self {
+    pub(crate) fn new(
+        stamp: &'s CellStamp,
+        ctx: &'s BindContext,
+        found: &'s PriorCells<'s>,
+    ) -> Self {
         Self {
             stamp,
             ctx,
@@ -104,14 +108,14 @@ impl<'s> Cells<'s> {
     /// The path of a new list element: times count up behind the middle and down before it, and so do the numbers of the
     /// statement in its batch and of the element in the statement; then comes chance, against another node at the same
     /// microsecond.
-    fn list_path(&self, place: Place, serial: u16) -> [u8; 16] {
+    fn list_path(&self, place: ListEnd, serial: u16) -> [u8; 16] {
         const MIDDLE: u64 = 1 << 63;
         // A clock before 1970 tells no order.
         let time = u64::try_from(self.ctx.node_time).unwrap_or(0) % MIDDLE;
         let order = (u32::from(self.ctx.statement) << 16) | u32::from(serial);
         let (position, order) = match place {
-            Place::Back => (MIDDLE + time, order),
-            Place::Front => (MIDDLE - 1 - time, u32::MAX - order),
+            ListEnd::Back => (MIDDLE + time, order),
+            ListEnd::Front => (MIDDLE - 1 - time, u32::MAX - order),
         };
         let chance = mix(self.ctx.unique) >> 32;
         let tail = (u64::from(order) << 32) | chance;
@@ -156,7 +160,7 @@ impl Operation {
                 }
                 Bound::Value(bytes) if self.ty.is_multi_cell() => {
                     row.collection_deletion(self.number, cells.stamp.overwriting());
-                    self.add_elements(&bytes, Place::Back, cells, row)
+                    self.add_elements(&bytes, ListEnd::Back, cells, row)
                 }
                 Bound::Value(bytes) => {
                     row.cell(self.number, cells.stamp.live(&bytes));
@@ -233,7 +237,7 @@ impl Operation {
     fn add_elements(
         &self,
         bytes: &[u8],
-        place: Place,
+        place: ListEnd,
         cells: &mut Cells<'_>,
         row: &mut RowBuilder,
     ) -> Result<(), PlanError> {
@@ -244,9 +248,9 @@ impl Operation {
                 let serials = first..cells.serial;
                 for (element, serial) in ListIter::trusted(bytes).flatten().zip(serials.clone()) {
                     let serial = match place {
-                        Place::Back => serial,
+                        ListEnd::Back => serial,
                         // Numbers count down towards the front.
-                        Place::Front => serials.end - 1 - (serial - serials.start),
+                        ListEnd::Front => serials.end - 1 - (serial - serials.start),
                     };
                     let path = cells.list_path(place, serial);
                     row.element(self.number, &path, cells.stamp.live(element));

@@ -275,13 +275,13 @@ fn comparison<V: BindValues + ?Sized>(
     Ok(Comparison { column, predicate })
 }
 
-fn operator(op: ast::Comparison) -> Operator {
+fn operator(op: ast::ComparisonOperator) -> Operator {
     match op {
-        ast::Comparison::Equal => Operator::Eq,
-        ast::Comparison::NotEqual => Operator::NotEq,
-        ast::Comparison::Less => Operator::Lt,
-        ast::Comparison::LessOrEqual => Operator::LtEq,
-        ast::Comparison::Greater => Operator::Gt,
-        ast::Comparison::GreaterOrEqual => Operator::GtEq,
+        ast::ComparisonOperator::Equal => Operator::Eq,
+        ast::ComparisonOperator::NotEqual => Operator::NotEq,
+        ast::ComparisonOperator::Less => Operator::Lt,
+        ast::ComparisonOperator::LessOrEqual => Operator::LtEq,
+        ast::ComparisonOperator::Greater => Operator::Gt,
+        ast::ComparisonOperator::GreaterOrEqual => Operator::GtEq,
     }
 }

@@ -11,7 +11,7 @@ use cql_mutation::{
 };
 use cql_types::{Bound, ComponentOrder, CqlType, PartitionKey, WriteTime, is_exact, push_element};
 
-use crate::bind::cells::{Cells, PriorCells, Stamp};
+use crate::bind::cells::{CellStamp, Cells, PriorCells};
 use crate::bind::draft::{Draft, Writes};
 use crate::bind::keys::{partition_key, partition_keys, with_key};
 use crate::bind::slices::full_key;
@@ -127,7 +127,7 @@ impl WritePlan {
         &self,
         values: &V,
         ctx: &BindContext,
-    ) -> Result<Stamp, PlanError> {
+    ) -> Result<CellStamp, PlanError> {
         let timestamp = match &self.timestamp {
             None => ctx.timestamp,
             Some(term) => timestamp(term, values, ctx)?,
@@ -141,7 +141,7 @@ impl WritePlan {
                 Bound::Value(bytes) => time_to_live(&bytes)?,
             },
         };
-        Ok(Stamp {
+        Ok(CellStamp {
             timestamp,
             ttl,
             now: ctx.now,
@@ -218,7 +218,7 @@ impl WritePlan {
         &self,
         clustering: &[&[u8]],
         values: &V,
-        stamp: &Stamp,
+        stamp: &CellStamp,
         cells: &mut Cells<'_>,
     ) -> Result<Option<(ClusteringKey, RowBuf)>, PlanError> {
         let types = self.table.clustering_types();

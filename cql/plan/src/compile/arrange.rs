@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cql_schema::Table;
-use cql_syntax::{Comparison, Span};
+use cql_syntax::{ComparisonOperator, Span};
 
 use crate::compile::relation::Filtering;
 use crate::error::PlanError;
@@ -126,7 +126,7 @@ impl<'a> Arranger<'a> {
                 let column = columns.get(position)?.clone();
                 let test = match test {
                     ClusteringTest::Choice(Choice::One(term)) => {
-                        FilterTest::Compare(Comparison::Equal, term)
+                        FilterTest::Compare(ComparisonOperator::Equal, term)
                     }
                     ClusteringTest::Choice(choice) => FilterTest::In(choice),
                     ClusteringTest::Range(op, term) => FilterTest::Compare(op.comparison(), term),

@@ -9,7 +9,7 @@ use cql_types::CqlType;
 use crate::compile::resolve::column;
 use crate::error::PlanError;
 use crate::expr::{Receiver, Term, Variables};
-use crate::plan::{Action, Index, Place};
+use crate::plan::{Action, Index, ListEnd};
 
 /// The column as what a term is assigned to.
 pub(crate) fn receiver(column: &Column) -> Receiver<'_> {
@@ -50,7 +50,7 @@ pub(crate) fn assignment_action(
                 return Err(not_multi_cell(column, "+").at(name.span));
             }
             let place = match (op, &column.ty) {
-                (AssignmentOp::Prepend, CqlType::List { .. }) => Place::Front,
+                (AssignmentOp::Prepend, CqlType::List { .. }) => ListEnd::Front,
                 (AssignmentOp::Prepend, _) => {
                     return Err(PlanError::invalid(format!(
                         "Invalid operation: {} is no list, so that nothing can be put before it",
@@ -59,7 +59,9 @@ pub(crate) fn assignment_action(
                     .at(name.span)
                     .help(format!("write {0} = {0} + ...", column.name)));
                 }
-                (AssignmentOp::Set | AssignmentOp::Add | AssignmentOp::Subtract, _) => Place::Back,
+                (AssignmentOp::Set | AssignmentOp::Add | AssignmentOp::Subtract, _) => {
+                    ListEnd::Back
+                }
             };
             let term = Term::compile(value, receiver(column), variables)?;
             Ok(Action::Add(term, place))

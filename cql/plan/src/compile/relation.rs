@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use cql_schema::{Column, ColumnKind, Table};
-use cql_syntax::{Comparison, Expr, ExprKind, InValues, Left, Marker, Name, Relation, Span, Test};
+use cql_syntax::{
+    ComparisonOperator, Expr, ExprKind, InValues, Left, Marker, Name, Relation, Span, Test,
+};
 use cql_types::CqlType;
 
 use crate::compile::arrange::{Arranger, ClusteringTest, TupleTest};
@@ -127,8 +129,13 @@ impl Compiler<'_, '_> {
             Test::Between(low, high) => {
                 let low = Term::compile(low, to, self.variables)?;
                 let high = Term::compile(high, to, self.variables)?;
-                self.compared(column.clone(), Comparison::GreaterOrEqual, low, span)?;
-                self.compared(column, Comparison::LessOrEqual, high, span)
+                self.compared(
+                    column.clone(),
+                    ComparisonOperator::GreaterOrEqual,
+                    low,
+                    span,
+                )?;
+                self.compared(column, ComparisonOperator::LessOrEqual, high, span)
             }
             Test::In(list) => {
                 let choice = self.choice(list, &column)?;
@@ -189,7 +196,7 @@ impl Compiler<'_, '_> {
     fn compared(
         &mut self,
         column: Column,
-        op: Comparison,
+        op: ComparisonOperator,
         term: Term,
         span: Span,
     ) -> Result<(), PlanError> {
@@ -202,7 +209,7 @@ impl Compiler<'_, '_> {
             ))
             .at(span));
         }
-        if op == Comparison::NotEqual {
+        if op == ComparisonOperator::NotEqual {
             return Err(PlanError::invalid(format!(
                 "Unsupported \"!=\" relation: {} != ...",
                 column.name
@@ -279,7 +286,7 @@ impl Compiler<'_, '_> {
             return Err(PlanError::unsupported("this operator on a map entry", span)
                 .kind(PlanErrorKind::Syntax));
         };
-        if op.node != Comparison::Equal {
+        if op.node != ComparisonOperator::Equal {
             return Err(PlanError::unsupported("this operator on a map entry", span));
         }
         let key = compile_part(key, &part_name("key", &column), key_ty, self.variables)?;
@@ -376,7 +383,7 @@ impl Compiler<'_, '_> {
             Test::Compare(op, expr) => {
                 let tuple = self.tuple_term(expr, &columns)?;
                 match (op.node, RangeOp::of(op.node)) {
-                    (Comparison::Equal, _) => TupleTest::Choice(TupleChoice::One(tuple)),
+                    (ComparisonOperator::Equal, _) => TupleTest::Choice(TupleChoice::One(tuple)),
                     (_, Some(op)) => TupleTest::Range(op, tuple),
                     (_, None) => {
                         return Err(PlanError::invalid(format!(

@@ -1,7 +1,7 @@
 //! `token(...)` in a WHERE clause.
 
 use cql_schema::{Column, Table};
-use cql_syntax::{Comparison, Expr, ExprKind, Name, Relation, Test};
+use cql_syntax::{ComparisonOperator, Expr, ExprKind, Name, Relation, Test};
 use cql_types::CqlType;
 
 use crate::error::{PlanError, PlanErrorKind};
@@ -36,8 +36,8 @@ impl TokenBound {
             );
         };
         let op = match op.node {
-            Comparison::Equal => None,
-            Comparison::NotEqual => {
+            ComparisonOperator::Equal => None,
+            ComparisonOperator::NotEqual => {
                 return Err(
                     PlanError::invalid("Unsupported \"!=\" relation on token()").at(relation.span)
                 );

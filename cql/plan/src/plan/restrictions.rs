@@ -1,7 +1,7 @@
 //! The WHERE clause: which relations name the partition, which the rows in it, and which must be filtered.
 
 use cql_schema::{Column, ColumnKind, Table};
-use cql_syntax::{Comparison, Span};
+use cql_syntax::{ComparisonOperator, Span};
 
 use crate::expr::Term;
 use crate::plan::choice::{Choice, TupleChoice, TupleTerm};
@@ -79,7 +79,7 @@ impl FilterTerm {
 #[derive(Debug)]
 pub(crate) enum FilterTest {
     /// A comparison.
-    Compare(Comparison, Term),
+    Compare(ComparisonOperator, Term),
     /// `IN`.
     In(Choice),
     /// `CONTAINS`: an element or a value.
@@ -164,13 +164,13 @@ pub(crate) enum RangeOp {
 
 impl RangeOp {
     /// The range that an operator makes; `None` for `=` and `!=`.
-    pub(crate) fn of(op: Comparison) -> Option<Self> {
+    pub(crate) fn of(op: ComparisonOperator) -> Option<Self> {
         match op {
-            Comparison::Equal | Comparison::NotEqual => None,
-            Comparison::Less => Some(Self::Less),
-            Comparison::LessOrEqual => Some(Self::LessOrEqual),
-            Comparison::Greater => Some(Self::Greater),
-            Comparison::GreaterOrEqual => Some(Self::GreaterOrEqual),
+            ComparisonOperator::Equal | ComparisonOperator::NotEqual => None,
+            ComparisonOperator::Less => Some(Self::Less),
+            ComparisonOperator::LessOrEqual => Some(Self::LessOrEqual),
+            ComparisonOperator::Greater => Some(Self::Greater),
+            ComparisonOperator::GreaterOrEqual => Some(Self::GreaterOrEqual),
         }
     }
 
@@ -180,12 +180,12 @@ impl RangeOp {
     }
 
     /// The operator as it is written.
-    pub(crate) fn comparison(self) -> Comparison {
+    pub(crate) fn comparison(self) -> ComparisonOperator {
         match self {
-            Self::Less => Comparison::Less,
-            Self::LessOrEqual => Comparison::LessOrEqual,
-            Self::Greater => Comparison::Greater,
-            Self::GreaterOrEqual => Comparison::GreaterOrEqual,
+            Self::Less => ComparisonOperator::Less,
+            Self::LessOrEqual => ComparisonOperator::LessOrEqual,
+            Self::Greater => ComparisonOperator::Greater,
+            Self::GreaterOrEqual => ComparisonOperator::GreaterOrEqual,
         }
     }
 

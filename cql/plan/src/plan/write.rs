@@ -83,7 +83,7 @@ pub(crate) enum Action {
     /// `= term`; null deletes.
     Set(Term),
     /// `+= term`, and prepending: adds elements.
-    Add(Term, Place),
+    Add(Term, ListEnd),
     /// `-= term`: removes elements of a set, or keys of a map.
     Remove(Term),
     /// `[key] = term`: sets or deletes the value of a map's key.
@@ -104,7 +104,7 @@ pub(crate) enum Action {
 
 /// Where elements are added to a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum ListEnd {
     Back,
     Front,
 }

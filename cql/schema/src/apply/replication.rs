@@ -87,12 +87,12 @@ fn network_topology(
             // A data center that lost its last node may still be named, to take it out.
             || set_before.is_some_and(|per_dc| per_dc.contains_key(name.as_str()))
     };
-    if let Some(stranger) = map.keys().find(|name| !is_known(name)) {
+    if let Some(unknown) = map.keys().find(|name| !is_known(name)) {
         let names: Vec<&str> = data_centers.iter().map(|dc| &*dc.name).collect();
         return Err(property
-            .config(format!("there is no data center '{stranger}'"))
+            .config(format!("there is no data center '{unknown}'"))
             .help(format!("there is {}", names.join(", ")))
-            .at(stranger));
+            .at(unknown));
     }
     if default.is_none() && map.is_empty() && set_before.is_none() {
         default = Some(match before {

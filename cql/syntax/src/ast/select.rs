@@ -114,7 +114,7 @@ pub enum Left {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Test {
     /// `= v`, `< v` and the like.
-    Compare(Spanned<Comparison>, Expr),
+    Compare(Spanned<ComparisonOperator>, Expr),
     /// `IN ...`
     In(InValues),
     /// `NOT IN ...`
@@ -149,7 +149,7 @@ pub enum InValues {
 /// The operators of [`Test::Compare`].
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 #[expect(missing_docs, reason = "each variant is named after its operator")]
-pub enum Comparison {
+pub enum ComparisonOperator {
     Equal,
     NotEqual,
     Less,
@@ -158,7 +158,7 @@ pub enum Comparison {
     GreaterOrEqual,
 }
 
-impl Comparison {
+impl ComparisonOperator {
     /// Its sign.
     #[must_use]
     pub const fn symbol(self) -> &'static str {

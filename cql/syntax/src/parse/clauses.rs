@@ -9,7 +9,7 @@ use super::tokens::{
 };
 use crate::Spanned;
 use crate::ast::{
-    Comparison, Expr, InValues, Left, Relation, Test, Using, UsingKind, UsingParameter,
+    ComparisonOperator, Expr, InValues, Left, Relation, Test, Using, UsingKind, UsingParameter,
 };
 use crate::keyword::Keyword;
 use crate::token::{Symbol, TokenKind};
@@ -88,12 +88,12 @@ fn tested<'a>(start: Tokens<'a>, rest: Tokens<'a>, left: Left) -> Parsed<'a, Rel
 fn test(input: Tokens<'_>) -> Parsed<'_, Test> {
     let token = input.first();
     let comparison = match token.kind {
-        TokenKind::Symbol(Symbol::Equal) => Some(Comparison::Equal),
-        TokenKind::Symbol(Symbol::NotEqual) => Some(Comparison::NotEqual),
-        TokenKind::Symbol(Symbol::Less) => Some(Comparison::Less),
-        TokenKind::Symbol(Symbol::LessOrEqual) => Some(Comparison::LessOrEqual),
-        TokenKind::Symbol(Symbol::Greater) => Some(Comparison::Greater),
-        TokenKind::Symbol(Symbol::GreaterOrEqual) => Some(Comparison::GreaterOrEqual),
+        TokenKind::Symbol(Symbol::Equal) => Some(ComparisonOperator::Equal),
+        TokenKind::Symbol(Symbol::NotEqual) => Some(ComparisonOperator::NotEqual),
+        TokenKind::Symbol(Symbol::Less) => Some(ComparisonOperator::Less),
+        TokenKind::Symbol(Symbol::LessOrEqual) => Some(ComparisonOperator::LessOrEqual),
+        TokenKind::Symbol(Symbol::Greater) => Some(ComparisonOperator::Greater),
+        TokenKind::Symbol(Symbol::GreaterOrEqual) => Some(ComparisonOperator::GreaterOrEqual),
         _ => None,
     };
     if let Some(comparison) = comparison {

@@ -9,7 +9,7 @@ use super::marks::{
 };
 use crate::collections::{ListIter, MapIter, TupleIter, VectorIter};
 use crate::compare::{canonical_f32, canonical_f64};
-use crate::decimal::Parts;
+use crate::decimal::DecimalDigits;
 use crate::error::ValueError;
 use crate::id::{timeuuid_order, uuid_order};
 use crate::partition_key::{KeyError, MAX_KEY_BYTES};
@@ -88,6 +88,7 @@ pub fn encode_value(ty: &CqlType, value: &[u8], out: &mut Vec<u8>) -> Result<(),
 /// Turns the component that begins at `start` round: the payload bit by bit, the mark of an empty value.
 fn invert_component(out: &mut [u8], start: usize) {
     if let Some([mark, payload @ ..]) = out.get_mut(start..) {
+        // It has no payload to invert, so its mark must move it behind all other values.
         if *mark == NEXT_EMPTY {
             *mark = NEXT_EMPTY_DESC;
         }
@@ -128,11 +129,13 @@ fn payload(ty: &CqlType, value: &[u8], out: &mut Vec<u8>) -> Result<(), ValueErr
         CqlType::BigInt | CqlType::Counter => {
             integer::push(i64::from_be_bytes(fixed(ty, value)?), out);
         }
+        // Dates are serialized unsigned and times of day are not negative: their bytes sort as they are.
         CqlType::Date => out.extend(fixed::<4>(ty, value)?),
         CqlType::Time => out.extend(fixed::<8>(ty, value)?),
         CqlType::Boolean => out.push(u8::from(fixed::<1>(ty, value)? != [0])),
         CqlType::Float => {
             let bits = canonical_f32(f32::from_be_bytes(fixed(ty, value)?)).to_bits();
+            // IEEE 754 has sign and magnitude: negative numbers sort backwards until all bits are inverted.
             let flip = if bits >> 31 == 0 { 1 << 31 } else { u32::MAX };
             out.extend((bits ^ flip).to_be_bytes());
         }
@@ -196,6 +199,7 @@ fn push_fields<'t>(
             end = out.len();
         }
     }
+    // Trailing nulls equal missing fields, so a key stays the same when its type gains a field.
     out.truncate(end);
     out.push(TERMINATOR);
     Ok(())
@@ -213,6 +217,7 @@ fn fixed<const N: usize>(ty: &CqlType, value: &[u8]) -> Result<[u8; N], ValueErr
 fn signed<const N: usize>(ty: &CqlType, value: &[u8]) -> Result<[u8; N], ValueError> {
     let mut bytes = fixed(ty, value)?;
     if let [first, ..] = &mut bytes[..] {
+        // Puts negative numbers before the others.
         *first ^= 0x80;
     }
     Ok(bytes)
@@ -237,6 +242,7 @@ pub(super) fn escape(bytes: &[u8], out: &mut Vec<u8>) {
         if after.is_empty() {
             return;
         }
+        // A run of zeros is escaped once, so it grows by one byte whatever its length.
         let zeros = after.iter().take_while(|byte| **byte == 0).count();
         (_, rest) = after.split_at(zeros);
         out.resize(out.len() + zeros - 1, ZERO_MORE);
@@ -264,6 +270,7 @@ fn push_varint(value: &[u8], out: &mut Vec<u8>) {
     out.push(sign);
     let start = out.len();
     vint::push_unsigned((digits.bytes.len() - LONG_VARINT) as u64, out);
+    // Of two negative numbers the longer one is the smaller.
     if digits.negative
         && let Some(len) = out.get_mut(start..)
     {
@@ -279,10 +286,12 @@ fn push_decimal(value: &[u8], out: &mut Vec<u8>) -> Result<(), ValueError> {
             "expected 0 or at least 5 bytes",
         ));
     }
-    let Some(parts) = Parts::of(value) else {
+    let Some(parts) = DecimalDigits::of(value) else {
+        // Zero, at any scale, lies between the two signs.
         out.push(0x80);
         return Ok(());
     };
+    // A larger exponent makes a negative number smaller.
     let exponent = if parts.negative {
         -parts.exponent
     } else {
@@ -308,7 +317,7 @@ fn push_decimal(value: &[u8], out: &mut Vec<u8>) -> Result<(), ValueError> {
 }
 
 /// Base-100 digits above 0x80. Of a negative number the first is rounded down, so that the rest add to it.
-fn push_digits(parts: &Parts, out: &mut Vec<u8>) {
+fn push_digits(parts: &DecimalDigits, out: &mut Vec<u8>) {
     let digits = parts.digits();
     if !parts.negative {
         out.extend(digits.iter().map(|digit| 0x80 + digit));

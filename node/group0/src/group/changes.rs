@@ -10,7 +10,7 @@ use node_raft::{Done, MemberId, RaftError, Role, Ticket, Wait};
 use system_tables::AgreedRows;
 
 use super::{Effect, Group0, Next};
-use crate::change::{Agreed, Asked, Asker, Group0Error, Wanted};
+use crate::change::{Asked, Asker, ChangeKind, ChangeOutcome, Group0Error};
 use crate::command::{COMMAND_MAX, Command};
 use crate::history;
 use crate::ids::state_id;
@@ -47,7 +47,7 @@ impl Group0 {
         if self.absent.is_some() {
             let why = "this node has not joined its cluster yet".to_owned();
             self.answer(asked.asker, Err(Group0Error::Refused { why }));
-        } else if matches!(asked.wanted, Wanted::StepDown) {
+        } else if matches!(asked.wanted, ChangeKind::StepDown) {
             self.step_down(asked, until);
         } else if self.driver.decides_alone(self.group) {
             self.prepare_change(asked, until, now);
@@ -66,7 +66,7 @@ impl Group0 {
         });
     }
 
-    fn answer(&mut self, asker: Asker, answer: Result<Agreed, Group0Error>) {
+    fn answer(&mut self, asker: Asker, answer: Result<ChangeOutcome, Group0Error>) {
         match (asker, answer) {
             (Asker::Owner, answer) => self.effects.push(Effect::Answer(answer)),
             (Asker::Cluster, Ok(_)) => {}
@@ -114,7 +114,7 @@ impl Group0 {
 
     /// Makes the command of a change from the newest state.
     fn prepare_change(&mut self, asked: Asked, until: u64, now: WriteTime) {
-        if let Wanted::Truncate(table) = asked.wanted
+        if let ChangeKind::Truncate(table) = asked.wanted
             && let Some(host) = self
                 .holders(table)
                 .intersection(&self.silent(DEAD_TICKS))
@@ -323,10 +323,10 @@ impl Group0 {
     }
 
     /// A command is applied: if it is that of the change under way, that is done. Returns what is answered.
-    pub(super) fn decided(&mut self, state: Uuid, index: u64) -> Option<Agreed> {
+    pub(super) fn decided(&mut self, state: Uuid, index: u64) -> Option<ChangeOutcome> {
         let (asked, submitted, until) =
             self.take_submitted(|submitted| submitted.after == state)?;
-        if let Wanted::Truncate(table) = asked.wanted {
+        if let ChangeKind::Truncate(table) = asked.wanted {
             self.wait(asked, until, Stage::Holders { table, index });
             return None;
         }
@@ -360,7 +360,7 @@ impl Group0 {
             return false;
         }
         if let Some(operation) = self.operation.take() {
-            self.answer(operation.asked.asker, Ok(Agreed::default()));
+            self.answer(operation.asked.asker, Ok(ChangeOutcome::default()));
         }
         true
     }
@@ -474,7 +474,7 @@ impl Group0 {
             // It leads at this moment, so it is not refused.
             drop(self.driver.transfer(self.group, successor));
         } else if let Some(operation) = self.operation.take() {
-            self.answer(operation.asked.asker, Ok(Agreed::default()));
+            self.answer(operation.asked.asker, Ok(ChangeOutcome::default()));
         }
     }
 }

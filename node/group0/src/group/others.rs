@@ -8,7 +8,7 @@ use node_raft::{GroupId, MembersChange, Role};
 
 use super::Group0;
 use super::changes::time;
-use crate::change::{Asked, Asker, Wanted};
+use crate::change::{Asked, Asker, ChangeKind};
 use crate::command::Command;
 use crate::ids::write_time;
 use crate::join::{Facts, JoinRequest, Standing, Step, next, standing};
@@ -189,12 +189,11 @@ impl Group0 {
             Standing::Admitted => self.send(host, Body::Admitted),
             Standing::Refused(why) => self.send(host, Body::Refused(Refused { why })),
             Standing::New => {
-                let is_it =
-                    |asked: &Asked| matches!(asked.wanted, Wanted::Join(known, _) if known == host);
+                let is_it = |asked: &Asked| matches!(asked.wanted, ChangeKind::Join(known, _) if known == host);
                 let under_way = self.operation.iter().map(|operation| &operation.asked);
                 let is_known = under_way.chain(&self.queue).any(is_it);
                 if !is_known && self.queue.len() < QUEUE_MAX {
-                    let wanted = Wanted::Join(host, Box::new(request));
+                    let wanted = ChangeKind::Join(host, Box::new(request));
                     self.want(wanted, format!("node {host} asks to join"), now);
                 }
             }
@@ -202,7 +201,7 @@ impl Group0 {
     }
 
     /// The cluster itself wants something.
-    fn want(&mut self, wanted: Wanted, description: String, now: WriteTime) {
+    fn want(&mut self, wanted: ChangeKind, description: String, now: WriteTime) {
         self.queue.push_back(Asked {
             wanted,
             description,
@@ -214,7 +213,7 @@ impl Group0 {
 
     /// Takes the next step of the cluster, if this member leads and no other step is under way.
     fn lead(&mut self, now: WriteTime) {
-        let is_step = |asked: &Asked| matches!(asked.wanted, Wanted::Step(_));
+        let is_step = |asked: &Asked| matches!(asked.wanted, ChangeKind::Step(_));
         let under_way = self.operation.iter().map(|operation| &operation.asked);
         if self.absent.is_some() || under_way.chain(&self.queue).any(is_step) {
             return;
@@ -238,7 +237,7 @@ impl Group0 {
             None => {}
             Some(Step::Topology(step)) => {
                 let description = format!("{step:?}");
-                self.want(Wanted::Step(step), description, now);
+                self.want(ChangeKind::Step(step), description, now);
             }
             Some(Step::Members(steps)) => {
                 let change = MembersChange {

@@ -19,7 +19,7 @@ use crate::marks::{group_rows, mark_rows, unmark_rows};
 use crate::message::{Body, Part, Pull};
 use crate::options::BrokenRule;
 use crate::peer_rows::peer_rows;
-use crate::pull::{Place, Pulling, Served};
+use crate::pull::{Pulling, Served, SnapshotPoint};
 use crate::raft_rows::{
     Broken, applied_rows, hard_state_rows, member_of, member_rows, snapshot_rows,
 };
@@ -112,7 +112,7 @@ impl Group0 {
             let tables = self.state.image.agreed();
             let served = Served {
                 pull: pull.pull,
-                place: Place {
+                place: SnapshotPoint {
                     snapshot,
                     schema_version: self.state.schema.version(),
                     digest: tables.digest(),
@@ -154,7 +154,7 @@ impl Group0 {
         }
     }
 
-    fn begin_install(&mut self, place: Place, rows: &LocalImage, now: WriteTime) {
+    fn begin_install(&mut self, place: SnapshotPoint, rows: &LocalImage, now: WriteTime) {
         if self.absent.is_none() && self.applied >= place.snapshot.index {
             // More was applied meanwhile.
             return self.driver.snapshot_applied(self.group, &place.snapshot);
@@ -215,7 +215,7 @@ impl Group0 {
 
     /// Makes a state of tables that are here whole; `None` if a number is missing for a space of this node.
     fn adopt(&mut self, installing: &Installing, at: WriteTime) -> Result<Option<Next>, Broken> {
-        let Place {
+        let SnapshotPoint {
             snapshot,
             schema_version,
             digest,

@@ -6,7 +6,7 @@ use node_env::Rng;
 use node_env::chance::shuffle;
 
 use super::world::{Fate, World};
-use crate::change::Wanted;
+use crate::change::ChangeKind;
 use crate::options::BrokenRule;
 use crate::scripts::{create_keyspace, create_table, drop_table};
 
@@ -116,8 +116,8 @@ impl Fire {
             }
             71..74 => world.sync_time = world.rng.between(1, 40),
             74..76 => world.refusals = world.rng.below(5),
-            76..79 => drop(world.ask(at, Wanted::StepDown, 2)),
-            79..82 => drop(world.ask(at, Wanted::Barrier, seconds)),
+            76..79 => drop(world.ask(at, ChangeKind::StepDown, 2)),
+            79..82 => drop(world.ask(at, ChangeKind::Barrier, seconds)),
             _ => {}
         }
     }

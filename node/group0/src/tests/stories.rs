@@ -8,7 +8,7 @@ use rstest::rstest;
 use system_tables::system;
 
 use super::world::{Disk, World, host};
-use crate::change::Wanted;
+use crate::change::ChangeKind;
 use crate::history;
 use crate::raft_rows::member_of;
 use crate::scripts::{create_keyspace, create_table, drop_table};
@@ -167,10 +167,10 @@ impl Runner for Story {
             }
             Command::Barrier(node, patience) => {
                 let patience = patience.unwrap_or(60);
-                world.ask(*node, Wanted::Barrier, patience).unwrap();
+                world.ask(*node, ChangeKind::Barrier, patience).unwrap();
             }
             Command::StepDown(node) => {
-                world.ask(*node, Wanted::StepDown, 60).unwrap();
+                world.ask(*node, ChangeKind::StepDown, 60).unwrap();
             }
             Command::Save(node) => self.saved = Some(world.nodes[node].disk.clone()),
             Command::Restore(node) => {
@@ -190,7 +190,7 @@ impl Runner for Story {
                 let (keyspace, name) = name.split_once('.').unwrap();
                 let state = world.nodes[node].state.as_ref().unwrap();
                 let table = state.schema.table(keyspace, name).unwrap().id;
-                world.ask(*node, Wanted::Truncate(table), 60).unwrap();
+                world.ask(*node, ChangeKind::Truncate(table), 60).unwrap();
             }
         }
         Ok(std::mem::take(&mut world.told).join("\n"))

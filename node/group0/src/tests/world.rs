@@ -12,10 +12,10 @@ use cql_schema::Change;
 use cql_types::{HostId, Space, Uuid, WriteTime, timeuuid_micros};
 use node_cluster::{ClusterState, LocalImage, LocalNode};
 use node_env::{Rng, SeededRng};
+use node_local::LocalFrame;
 use node_raft::Role;
-use node_replica::LocalFrame;
 
-use crate::change::{Asked, Asker, Group0Error, Wanted};
+use crate::change::{Asked, Asker, ChangeKind, Group0Error};
 use crate::group::{Effect, Event, Group0};
 use crate::history;
 use crate::marks::{kept_group, missing};
@@ -217,7 +217,7 @@ impl World {
     /// A node alone says what it is at every start. With the first one it founds the cluster.
     fn introduce(&mut self, id: u64) {
         let asked = Asked {
-            wanted: Wanted::Node(VERSIONS),
+            wanted: ChangeKind::Node(VERSIONS),
             description: "describe this node".to_owned(),
             at: self.clock(id),
             asker: Asker::Cluster,
@@ -266,7 +266,7 @@ impl World {
     }
 
     /// Asks a node for a change, if it is up and free; returns its place in the list of fates.
-    pub(super) fn ask(&mut self, id: u64, wanted: Wanted, seconds: u64) -> Option<usize> {
+    pub(super) fn ask(&mut self, id: u64, wanted: ChangeKind, seconds: u64) -> Option<usize> {
         let at = self.clock(id).0;
         let now = self.now;
         let node = self.nodes.get_mut(&id).unwrap();
@@ -288,7 +288,7 @@ impl World {
     }
 
     pub(super) fn change(&mut self, id: u64, change: Change, seconds: u64) -> Option<usize> {
-        self.ask(id, Wanted::Schema(Box::new(change)), seconds)
+        self.ask(id, ChangeKind::Schema(Box::new(change)), seconds)
     }
 
     fn step_node(&mut self, id: u64, event: Event) {
@@ -336,9 +336,9 @@ impl World {
                     }
                 }
                 Effect::Answer(answer) => self.answered(id, answer.map(drop)),
-                Effect::Bury(dead) => {
+                Effect::Discard(dead) => {
                     let node = self.nodes.get_mut(&id).unwrap();
-                    node.coming.push((soon, Event::Buried(dead)));
+                    node.coming.push((soon, Event::Discarded(dead)));
                 }
                 Effect::Send { to, message } => self.send(id, number(to), &message),
                 Effect::End { why } => {

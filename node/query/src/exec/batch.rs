@@ -16,7 +16,7 @@ use tokio::task::yield_now;
 use crate::answer::Answer;
 use crate::exec::executor::Executor;
 use crate::exec::outcome::Outcome;
-use crate::exec::write::{StatementDraft, Writing};
+use crate::exec::write::{StatementDraft, WriteExecution};
 use crate::exec::written::WriteReply;
 use crate::failure;
 use crate::responder::Responder;
@@ -30,7 +30,7 @@ const STATEMENTS_PER_TURN: usize = 128;
 
 /// The statements of one batch, as far as they are bound.
 struct Binding {
-    writing: Writing,
+    writing: WriteExecution,
     keyspace: Option<Arc<str>>,
     context: BindContext,
     writes: Writes,

@@ -96,8 +96,8 @@ impl Executor {
     }
 
     /// The writes of a request that runs in this state of the cluster.
-    pub(super) fn writing(&self, state: Rc<ShardView>, reply: WriteReply) -> Writing {
-        Writing {
+    pub(super) fn writing(&self, state: Rc<ShardView>, reply: WriteReply) -> WriteExecution {
+        WriteExecution {
             coordinator: Rc::clone(&self.coordinator),
             state,
             limits: self.limits.get(),
@@ -107,14 +107,14 @@ impl Executor {
 }
 
 /// Carries out the writes of one request.
-pub(super) struct Writing {
+pub(super) struct WriteExecution {
     coordinator: Rc<Coordinator>,
     pub(super) state: Rc<ShardView>,
     limits: QueryLimits,
     reply: WriteReply,
 }
 
-impl Writing {
+impl WriteExecution {
     /// Writes everything, after the reads if there are any.
     pub(super) fn run(
         self,

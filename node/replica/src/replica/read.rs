@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cql_mutation::{ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
-use node_cluster::SpacePlace;
+use node_cluster::SpaceAssignment;
 use node_storage::{ReadAnswer, SpaceRange};
 
 use super::Replica;
@@ -123,7 +123,7 @@ impl Replica {
     }
 }
 
-fn range(place: &SpacePlace) -> SpaceRange {
+fn range(place: &SpaceAssignment) -> SpaceRange {
     SpaceRange {
         space: place.space,
         first: place.first,

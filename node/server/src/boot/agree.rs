@@ -6,12 +6,14 @@ use std::time::Duration;
 use cql_protocol::Event;
 use node_cluster::{ClusterState, LocalNode};
 use node_env::{Env, Published};
-use node_group0::{Group0Handle, Group0Options, OtherNodes, Parts, Running, SchemaListener};
+use node_group0::{
+    Group0Deps, Group0Handle, Group0Options, Group0Task, OtherNodes, SchemaListener,
+};
+use node_local::SpaceAllocator;
 use node_query::Events;
-use node_replica::Spaces;
 use tokio::sync::mpsc;
 
-use super::error::{BootError, Doing};
+use super::error::{BootContext, BootError};
 use super::identity::VERSIONS;
 use super::open::Opened;
 
@@ -20,7 +22,7 @@ const AWAY_PATIENCE: Duration = Duration::from_secs(3);
 
 /// The agreed log, and what it has agreed on.
 pub(super) struct AgreedLog {
-    pub(super) running: Running,
+    pub(super) running: Group0Task,
     pub(super) handle: Group0Handle,
     pub(super) published: Arc<Published<ClusterState>>,
 }
@@ -34,10 +36,10 @@ pub(super) async fn agree(
     shards: Vec<mpsc::Sender<Events>>,
 ) -> Result<AgreedLog, BootError> {
     let is_new = !others.seeds.is_empty();
-    let parts = Parts {
+    let parts = Group0Deps {
         store: opened.store,
         image: opened.image,
-        spaces: Spaces::new(opened.storage),
+        spaces: SpaceAllocator::new(opened.storage),
         env: env.clone(),
         local: Arc::clone(&published.load().local),
         published: Arc::clone(&published),

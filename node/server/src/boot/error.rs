@@ -22,11 +22,11 @@ impl fmt::Display for BootError {
 impl std::error::Error for BootError {}
 
 /// Names the step that failed.
-pub(crate) trait Doing<T> {
+pub(crate) trait BootContext<T> {
     fn doing(self, what: &'static str) -> Result<T, BootError>;
 }
 
-impl<T, E: fmt::Display> Doing<T> for Result<T, E> {
+impl<T, E: fmt::Display> BootContext<T> for Result<T, E> {
     fn doing(self, doing: &'static str) -> Result<T, BootError> {
         self.map_err(|error| BootError {
             doing,

@@ -7,7 +7,7 @@ use node_cluster::{KeptNode, LocalImage, LocalNode};
 use node_env::Env;
 use node_group0::Versions;
 
-use super::error::{BootError, Doing};
+use super::error::{BootContext, BootError};
 use super::options::{Identity, NodeOptions};
 
 /// The program, as `system.versions` shows it.

@@ -5,10 +5,10 @@ use std::sync::Arc;
 use backend::Factory;
 use node_cluster::{LocalImage, own_rows, stored_tables, values_of_later_columns};
 use node_env::{Env, TaskGroup};
-use node_replica::{LocalStore, LocalTable};
+use node_local::{LocalStore, LocalTable};
 use node_storage::{Storage, StorageOptions};
 
-use super::error::{BootError, Doing, spawn_until_stopped};
+use super::error::{BootContext, BootError, spawn_until_stopped};
 
 /// What a node knows before it agrees with others.
 pub(super) struct Opened {

@@ -21,7 +21,7 @@ use futures_util::future::join_all;
 use node_cluster::{ClusterState, LocalNode};
 use node_config::{Config, Host};
 use node_env::{Deadline, Env, Published, Rng as _, TaskGroup};
-use node_group0::{Discovery, Found, OtherNodes, Outbox};
+use node_group0::{Discovery, DiscoveryOutcome, OtherNodes, Outbox};
 use node_query::Events;
 use node_rpc::{
     Arrival, Endpoint, Handlers, Hello, Listener, Network, Peer, Peers, Reply, Threads, echo, verb,
@@ -215,12 +215,12 @@ impl Control {
             join_all(silent.iter().map(|address| self.ask(*address, &question))).await;
             let found = self.discovery.borrow_mut().decide();
             match found {
-                Some(Found::Member(member)) => {
+                Some(DiscoveryOutcome::Member(member)) => {
                     let mut said = self.places.said.borrow_mut();
                     said.extend(self.discovery.borrow().places());
                     return Some(member);
                 }
-                Some(Found::Nobody) => return None,
+                Some(DiscoveryOutcome::Nobody) => return None,
                 None => {}
             }
             let (silent, _) = self.discovery.borrow().questions();

@@ -14,14 +14,14 @@ use node_coordinator::{
     Coordinator, CoordinatorOptions, CoordinatorParts, LargeAnswers, Nodes, VirtualTables,
 };
 use node_env::{Env, Published, Setting, TaskGroup};
-use node_group0::{Group0Handle, Running};
+use node_group0::{Group0Handle, Group0Task};
 use node_query::{Clients, EventHub, Events, RequestCounters, Service};
 use node_replica::{AllPinned, Replica, ShardHandle, ShardInbox, Siblings};
 use node_rpc::{Arrival, Endpoint, Handlers, Peers, echo, verb};
 use node_storage::{Owner, Replayed, Storage};
 use tokio::sync::mpsc;
 
-use super::error::{BootError, Doing, spawn_until_stopped};
+use super::error::{BootContext, BootError, spawn_until_stopped};
 use super::peers;
 
 /// Schema changes, with all their events, that may wait for one shard.
@@ -139,7 +139,7 @@ pub(super) fn inboxes(shards: u32) -> (Outlets, Vec<Inbox>) {
 pub(super) async fn replay(
     storage: &Storage,
     published: &Published<ClusterState>,
-    group0: &Running,
+    group0: &Group0Task,
 ) -> Result<Vec<Replayed>, BootError> {
     let state = published.load();
     let dead: BTreeSet<Space> = group0.dead_spaces().collect();

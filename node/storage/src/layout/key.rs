@@ -61,9 +61,9 @@ pub(crate) const FRONT: usize = 12;
 
 /// Space and token as one number that orders like their bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Place(u128);
+pub(crate) struct SpaceToken(u128);
 
-impl Place {
+impl SpaceToken {
     pub(crate) const fn new(space: Space, token: Token) -> Self {
         Self(((space.0 as u128) << 64) | token.unsigned() as u128)
     }
@@ -209,7 +209,7 @@ impl PartitionPrefix {
 }
 
 /// The first key of a place.
-pub(crate) fn place_start(place: Place) -> Vec<u8> {
+pub(crate) fn place_start(place: SpaceToken) -> Vec<u8> {
     let mut out = Vec::with_capacity(FRONT);
     // A place past the last space starts after every key.
     let space = u32::try_from(place.0 >> 64).unwrap_or(u32::MAX);

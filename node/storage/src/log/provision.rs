@@ -8,7 +8,7 @@ use std::time::Duration;
 use node_env::{Env, FileError, FileErrorKind, Loop, LoopHandle, Phase, Turn, Urgency, Waker};
 
 use super::segment::SegmentHeader;
-use super::state::{Growth, Segment, SharedLog, path};
+use super::state::{Segment, SharedLog, path};
 use super::{LogPlace, SYNC_LOG_DIRECTORY, SYNC_LOG_SEGMENT};
 
 /// After the operating system refused a segment.
@@ -168,7 +168,7 @@ impl SharedLog {
 
     /// Makes segments in reserve, on the thread of the log: a write has failed, and what it wrote needs another place.
     pub(super) fn make_reserve(&self) -> Result<(), FileError> {
-        self.lock().growth = Growth::Yes;
+        self.lock().wants_spares = true;
         self.provision()
     }
 

@@ -240,7 +240,7 @@ pub(crate) struct LogReader {
     bytes: Vec<u8>,
     offset: usize,
     next: u64,
-    state: Reading,
+    has_ended: bool,
     /// The highest sequence that the engine or some frame calls durable.
     durable: u64,
     /// Where frames begin that were written when the same sequence was durable, from the last that begin at or before
@@ -276,12 +276,6 @@ struct Written {
     offset: usize,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Reading {
-    Yes,
-    Ended,
-}
-
 /// A frame that checked, without its borrow.
 #[derive(Clone, Copy, Debug)]
 struct Peeked {
@@ -313,7 +307,7 @@ impl LogReader {
             bytes: Vec::new(),
             offset: 0,
             next: known.flushed + 1,
-            state: Reading::Yes,
+            has_ended: false,
             durable: known.durable,
             writes: VecDeque::new(),
             ends: Vec::new(),
@@ -405,7 +399,7 @@ impl LogReader {
     /// [`ReplayError::Hole`], [`ReplayError::Short`], [`ReplayError::Damaged`], [`ReplayError::File`].
     pub(crate) fn next(&mut self) -> Result<Option<Frame<'_>>, ReplayError> {
         loop {
-            if self.state == Reading::Ended {
+            if self.has_ended {
                 return Ok(None);
             }
             let Some(peeked) = self.peek() else {
@@ -578,7 +572,7 @@ impl LogReader {
 
     /// No segment goes on: either this is where the log ended, or files are damaged or missing.
     fn end(&mut self) -> Result<(), ReplayError> {
-        self.state = Reading::Ended;
+        self.has_ended = true;
         self.bytes = Vec::new();
         for Headless { file, path, header } in &self.headless {
             // A segment has its length before the next one is made. If a later one went on, nothing is missing.

@@ -49,7 +49,7 @@ impl Run {
 
 /// Frames on their way to the disk.
 #[derive(Debug, Default)]
-pub(super) struct Batch {
+pub(super) struct SyncGroup {
     pub(super) bytes: Vec<u8>,
     pub(super) runs: Vec<Run>,
     /// The last sequence in it.
@@ -60,7 +60,7 @@ pub(super) struct Batch {
 /// An empty batch keeps the memory of the one before unless that was larger than usual.
 const KEPT_BYTES: usize = 4 << 20;
 
-impl Batch {
+impl SyncGroup {
     pub(super) fn clear(&mut self) {
         self.bytes.clear();
         if self.bytes.capacity() > KEPT_BYTES {
@@ -88,7 +88,7 @@ struct Used {
 
 #[derive(Debug)]
 pub(super) struct State {
-    pending: Batch,
+    pending: SyncGroup,
     next_sequence: u64,
     /// `None` until the first frame asks for room: a log that nobody writes takes nothing of the disk.
     current: Option<Open>,
@@ -99,27 +99,14 @@ pub(super) struct State {
     pub(super) next_number: u64,
     /// The largest frame that found no room since segments were made last; 0 for none.
     asked: usize,
-    pub(super) growth: Growth,
+    /// Not before the first segment is half full: in a log that is hardly used it lasts for long.
+    pub(super) wants_spares: bool,
     pub(super) rng: SeededRng,
     /// Set while the operating system refuses space.
     pub(super) refused: Option<FileError>,
     failure: Option<FileError>,
-    gathering: Gathering,
-}
-
-/// Whether the log thread will look at pending frames without being woken: in periodic mode it comes back by itself.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Gathering {
-    Yes,
-    No,
-}
-
-/// Whether the log is used so much that it wants segments in reserve.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Growth {
-    /// Its first segment is half empty, and may last for long.
-    No,
-    Yes,
+    /// Whether the log thread will look at pending frames without being woken, as it does in periodic mode.
+    is_gathering: bool,
 }
 
 /// One log, shared between its shard, its thread and the one that makes segments.
@@ -156,11 +143,11 @@ impl SharedLog {
             options,
             counters,
             state: Mutex::new(State {
-                pending: Batch::default(),
+                pending: SyncGroup::default(),
                 next_sequence: 1,
                 next_number: FIRST_NUMBER,
                 asked: 0,
-                growth: Growth::No,
+                wants_spares: false,
                 current: None,
                 spares: VecDeque::new(),
                 used: VecDeque::new(),
@@ -168,7 +155,7 @@ impl SharedLog {
                 rng,
                 refused: None,
                 failure: None,
-                gathering: Gathering::No,
+                is_gathering: false,
             }),
             durable: AtomicU64::new(0),
             moved: Notify::new(),
@@ -198,7 +185,7 @@ impl SharedLog {
         most: usize,
         apart: Vec<Apart>,
         write: impl FnOnce(&mut Vec<u8>),
-    ) -> Result<(LogPosition, WakeLog), LogError> {
+    ) -> Result<(LogPosition, bool), LogError> {
         let size = self.check_size(most)?;
         let state = &mut *self.lock();
         if let Some(cause) = &state.failure {
@@ -208,10 +195,12 @@ impl SharedLog {
         }
         if !state.current_fits(size) {
             let opened = state.next_segment(size);
+            // Before the error is returned: a refusal needs a new segment even more than a success does.
             self.maker.wake();
             opened?;
             self.grew.notify_one();
         }
+        // Nothing fails from here on. Replay takes a gap in the sequences for damage.
         let sequence = state.next_sequence;
         state.next_sequence += 1;
         let was_empty = state.pending.bytes.is_empty();
@@ -226,14 +215,14 @@ impl SharedLog {
                 "a frame is longer than its place"
             );
         });
-        let wake = match state.gathering {
-            Gathering::No => was_empty,
-            Gathering::Yes => is_long || state.pending.bytes.len() > PERIODIC_BYTES,
+        let must_wake = if state.is_gathering {
+            // It comes back by itself, but pending frames hold memory until then.
+            is_long || state.pending.bytes.len() > PERIODIC_BYTES
+        } else {
+            // The first pending frame has woken it for all that follow.
+            was_empty
         };
-        Ok((
-            LogPosition(sequence),
-            if wake { WakeLog::Yes } else { WakeLog::No },
-        ))
+        Ok((LogPosition(sequence), must_wake))
     }
 
     /// Whether a body of this many bytes would be accepted now.
@@ -331,15 +320,14 @@ impl SharedLog {
     }
 
     /// Takes what is pending; `into` is empty and lends its memory to the next batch.
-    pub(super) fn take(&self, into: &mut Batch) {
+    pub(super) fn take(&self, into: &mut SyncGroup) {
         let state = &mut *self.lock();
         std::mem::swap(&mut state.pending, into);
-        state.gathering = match self.options.sync {
-            super::SyncMode::Periodic(_) if !into.bytes.is_empty() => Gathering::Yes,
-            super::SyncMode::Periodic(_) | super::SyncMode::Batch => Gathering::No,
-        };
-        if state.growth == Growth::No && state.current.as_ref().is_some_and(Open::is_half_full) {
-            state.growth = Growth::Yes;
+        // After a round without frames the log thread sleeps until it is woken, in either mode.
+        state.is_gathering =
+            matches!(self.options.sync, super::SyncMode::Periodic(_)) && !into.bytes.is_empty();
+        if !state.wants_spares && state.current.as_ref().is_some_and(Open::is_half_full) {
+            state.wants_spares = true;
             self.maker.wake();
         }
     }
@@ -352,6 +340,7 @@ impl SharedLog {
     /// Ends the log: nothing more is accepted, and what was not durable may be or not be there after a restart.
     pub(crate) fn fail(&self, cause: FileError) {
         tracing::error!(log = %self.place.id, error = %cause, "the commit log has failed: it takes no more writes");
+        // The first failure is the cause; later ones follow from it.
         self.lock().failure.get_or_insert(cause);
         self.moved.notify_one();
         self.space_changed.notify_waiters();
@@ -359,7 +348,11 @@ impl SharedLog {
 
     /// Gives the frames of `batch` from the failed run on, and all that are pending, another place, in segments that
     /// nothing was written to yet. The failed segment takes no more frames.
-    pub(super) fn relocate(&self, batch: &mut Batch, failed_run: usize) -> Result<(), LogError> {
+    pub(super) fn relocate(
+        &self,
+        batch: &mut SyncGroup,
+        failed_run: usize,
+    ) -> Result<(), LogError> {
         let state = &mut *self.lock();
         let mut older = std::mem::take(batch);
         let newer = std::mem::take(&mut state.pending);
@@ -377,6 +370,7 @@ impl SharedLog {
             .chain(state.current.as_ref().map(|open| &open.segment))
             .chain(&state.spares);
         for segment in planned {
+            // Several runs may name one segment, and replay needs the numbers to ascend.
             if segment.number > failed
                 && untouched
                     .back()
@@ -388,12 +382,13 @@ impl SharedLog {
         let Some(first_moved) = frame::u64_at(moves, 16) else {
             unreachable!("a run has no frame")
         };
+        // Segments behind the failed one were only planned for; no byte has reached them.
         state.used.retain(|used| used.segment.number < failed);
         state.used.push_back(Used {
             segment: failed_segment,
             last: first_moved - 1,
         });
-        state.pending = Batch {
+        state.pending = SyncGroup {
             bytes: stays.to_vec(),
             runs: std::mem::take(&mut older.runs),
             last: older.last,
@@ -417,13 +412,6 @@ impl SharedLog {
 
 /// In periodic mode the log thread is woken early when this much waits.
 const PERIODIC_BYTES: usize = 256 << 10;
-
-/// Whether the log thread must be woken.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum WakeLog {
-    Yes,
-    No,
-}
 
 fn fits(segment: &Segment, size: usize) -> bool {
     HEADER as u64 + size as u64 <= segment.length
@@ -468,6 +456,7 @@ impl State {
         if self.asked > 0 && !self.has_room(self.asked) {
             let is_first = self.current.is_none() && self.spares.is_empty();
             let short = options.first_segment_bytes;
+            // Segments are filled with zeros first, so a short one answers the first write sooner.
             let short_is_enough = HEADER as u64 + self.asked as u64 <= short;
             return Some(if is_first && short_is_enough {
                 short
@@ -476,7 +465,7 @@ impl State {
             });
         }
         self.asked = 0;
-        let wants_spare = self.growth == Growth::Yes && self.spares.len() < options.spares;
+        let wants_spare = self.wants_spares && self.spares.len() < options.spares;
         wants_spare.then_some(options.segment_bytes)
     }
 
@@ -498,10 +487,11 @@ impl State {
         let mut opened = self.spares.drain(..=at).collect::<Vec<_>>();
         if let Some(segment) = opened.pop() {
             if self.current.is_some() {
-                self.growth = Growth::Yes;
+                self.wants_spares = true;
             }
             self.open(segment, last);
         }
+        // Skipped spares stay until they are released in order: replay takes a missing number for damage.
         self.used
             .extend(opened.into_iter().map(|segment| Used { segment, last }));
         Ok(())
@@ -528,6 +518,7 @@ impl State {
         };
         current.offset += new.len();
         match self.pending.runs.last_mut() {
+            // A run is one system call.
             Some(run) if run.goes_on_with(&new) => run.end = new.end,
             Some(_) | None => self.pending.runs.push(new),
         }

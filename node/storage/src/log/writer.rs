@@ -6,7 +6,7 @@ use std::time::Duration;
 use node_env::{FileError, Loop, NodeClock, Phase, Turn};
 
 use super::frame;
-use super::state::{Batch, Run, Segment, SharedLog};
+use super::state::{Run, Segment, SharedLog, SyncGroup};
 use super::{SYNC_LOG_FRAMES, SyncMode};
 
 /// In periodic mode frames gather this long before they are written.
@@ -16,7 +16,7 @@ const GATHER: Duration = Duration::from_millis(10);
 pub(crate) struct LogLoop {
     log: Arc<SharedLog>,
     clock: Arc<NodeClock>,
-    batch: Batch,
+    batch: SyncGroup,
     /// Segments with frames that were written and not synced.
     dirty: Vec<Arc<Segment>>,
     /// The last sequence that was written.
@@ -24,14 +24,7 @@ pub(crate) struct LogLoop {
     /// Where the next frame goes, until it is noted there that the last one is durable.
     end: Option<(Arc<Segment>, u64)>,
     last_sync: Duration,
-    stopped: Stopped,
-}
-
-/// Whether the log has failed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Stopped {
-    No,
-    Yes,
+    has_failed: bool,
 }
 
 impl LogLoop {
@@ -40,12 +33,12 @@ impl LogLoop {
         Self {
             log,
             clock,
-            batch: Batch::default(),
+            batch: SyncGroup::default(),
             dirty: Vec::new(),
             written: 0,
             end: None,
             last_sync,
-            stopped: Stopped::No,
+            has_failed: false,
         }
     }
 
@@ -170,13 +163,13 @@ impl LogLoop {
 
 impl Loop for LogLoop {
     fn turn(&mut self, phase: Phase) -> Turn {
-        match self.stopped {
-            Stopped::Yes => Turn::Idle,
-            Stopped::No => self.work(phase).unwrap_or_else(|cause| {
-                self.stopped = Stopped::Yes;
-                self.log.fail(cause);
-                Turn::Idle
-            }),
+        if self.has_failed {
+            return Turn::Idle;
         }
+        self.work(phase).unwrap_or_else(|cause| {
+            self.has_failed = true;
+            self.log.fail(cause);
+            Turn::Idle
+        })
     }
 }

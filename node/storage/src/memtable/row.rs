@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cql_mutation::{LargeRow, PARTS_OF_A_WHOLE_ROW, Parts, RowBuf, RowRef};
+use cql_mutation::{LargeRow, PARTS_OF_A_WHOLE_ROW, RowBuf, RowParts, RowRef};
 
 /// A row of more bytes than this is a large one.
 pub(crate) const fn large_row_bytes(part_bytes: usize) -> usize {
@@ -61,7 +61,7 @@ impl Row {
     }
 
     /// The parts of a large row.
-    pub(crate) fn parts(&self) -> Option<&Arc<Parts>> {
+    pub(crate) fn parts(&self) -> Option<&Arc<RowParts>> {
         match self {
             Self::Whole(_) => None,
             Self::Large(large) => Some(large.parts()),

@@ -10,7 +10,7 @@ use super::partition::{OpenPartition, PartitionStep};
 use super::sink::{RowChange, Sink};
 use super::{Allowance, FloorRule, MergeContext, MergeJob, Step};
 use crate::error::StorageError;
-use crate::layout::key::{PartitionPrefix, Place};
+use crate::layout::key::{PartitionPrefix, SpaceToken};
 use crate::layout::store_keys::{StoreKey, encode_cleanup};
 use crate::layout::value::encode_number;
 use crate::log::LogId;
@@ -165,7 +165,7 @@ impl Flush {
     fn rows_of(
         &mut self,
         context: &MergeContext,
-        place: Place,
+        place: SpaceToken,
         partition: &Partition,
         policy: &PurgePolicy,
         turn: &mut Allowance,

@@ -18,8 +18,8 @@ use std::sync::Arc;
 use backend::Direction;
 use bytes::Bytes;
 use cql_mutation::{
-    CellPacker, CellPlace, ClusteringKey, Deletion, LongValue, PARTS_OF_A_WHOLE_ROW, Parts,
-    PurgePolicy, Purged, RowBuf, RowBuilder, RowPart, RowRef, Shadowed, merge_heads, merge_window,
+    CellPacker, CellPlace, ClusteringKey, Deletion, LongValue, PARTS_OF_A_WHOLE_ROW, PurgePolicy,
+    Purged, RowBuf, RowBuilder, RowPart, RowParts, RowRef, Shadowed, merge_heads, merge_window,
     row_of_head, shadow, shadow_part,
 };
 use cql_types::Space;
@@ -128,7 +128,7 @@ impl LargeRows {
         };
         let mut windows = Windows {
             stored: StoredParts::new(&sink.reader, &self.prefix, clustering),
-            older: Parts::of(old, self.part_bytes),
+            older: RowParts::of(old, self.part_bytes),
             newer: self.parts_of(newer),
             deletions: waiting.deletions.clone(),
             at: Some(CellPlace::default()),
@@ -148,10 +148,10 @@ impl LargeRows {
         Ok(head)
     }
 
-    fn parts_of(&self, row: &Row) -> Arc<Parts> {
+    fn parts_of(&self, row: &Row) -> Arc<RowParts> {
         match row.parts() {
             Some(parts) => Arc::clone(parts),
-            None => Arc::new(Parts::of(row.as_ref(), self.part_bytes)),
+            None => Arc::new(RowParts::of(row.as_ref(), self.part_bytes)),
         }
     }
 
@@ -212,12 +212,12 @@ impl LargeRows {
             unreachable!("row {:?} has left its sealed memtable", waiting.clustering);
         };
         let older = match waiting.older_static {
-            Some(row) => Parts::of(row.as_ref(), self.part_bytes),
+            Some(row) => RowParts::of(row.as_ref(), self.part_bytes),
             None => {
                 // Of a head this is nothing: its cells are stored in parts.
                 let older = sink.older(&self.prefix.row(clustering))?;
                 let older = older.as_ref().map_or(NOTHING, |row| RowRef::trusted(row));
-                Parts::of(older, self.part_bytes)
+                RowParts::of(older, self.part_bytes)
             }
         };
         Ok(OpenRow::Merged(Box::new(MergedParts {
@@ -246,8 +246,8 @@ enum OpenRow {
 /// All versions of a row, side by side.
 struct Windows {
     stored: StoredParts,
-    older: Parts,
-    newer: Arc<Parts>,
+    older: RowParts,
+    newer: Arc<RowParts>,
     deletions: RowBuf,
     /// Where the next window begins; `None` behind the last.
     at: Option<CellPlace>,

@@ -19,7 +19,7 @@ use super::shadow::{ShadowWalk, remaining, shadow_entry};
 use super::sink::{RowChange, Sink};
 use crate::error::StorageError;
 use crate::layout::cut::Reader;
-use crate::layout::key::{PartitionPrefix, Place, STATIC_ROW};
+use crate::layout::key::{PartitionPrefix, STATIC_ROW, SpaceToken};
 use crate::layout::value::CHUNK_BYTES;
 use crate::memtable::{Partition, Row};
 
@@ -139,7 +139,7 @@ pub(crate) fn decode_header(bytes: &Bytes) -> Result<PartitionHeader<'_>, Storag
 
 /// A partition with more than small rows, being flushed.
 pub(super) struct OpenPartition {
-    pub(super) place: Place,
+    pub(super) place: SpaceToken,
     pub(super) key: PartitionKey,
     pub(super) prefix: PartitionPrefix,
     /// Of the whole partition, merged with the older one.
@@ -167,7 +167,7 @@ pub(super) enum PartitionStep {
 impl OpenPartition {
     /// For a partition with nothing but rows, of which those up to `after` are written.
     pub(super) fn of_rows(
-        place: Place,
+        place: SpaceToken,
         partition: &Partition,
         after: Option<ClusteringKey>,
         part_bytes: usize,
@@ -191,7 +191,7 @@ impl OpenPartition {
 
     /// Writes header and chunks.
     pub(super) fn open(
-        place: Place,
+        place: SpaceToken,
         partition: &Partition,
         part_bytes: usize,
         policy: &PurgePolicy,
@@ -281,7 +281,7 @@ impl OpenPartition {
         for (clustering, row) in partition.rows_after(after.as_ref()) {
             let key = self.prefix.row(clustering);
             let reached = self.shadow_until(Some(&key), &mut turn, sink, shadowing)?;
-            is_over = reached == Reached::No || turn.is_spent();
+            is_over = reached == Reached::EndOfTurn || turn.is_spent();
             if is_over {
                 break;
             }
@@ -291,13 +291,15 @@ impl OpenPartition {
             last = Some(clustering);
         }
         self.after = last.cloned().or(after);
-        if is_over || self.parts(partition, policy, &mut turn, sink, shadowing)? == Reached::No {
+        if is_over
+            || self.parts(partition, policy, &mut turn, sink, shadowing)? == Reached::EndOfTurn
+        {
             return Ok(PartitionStep::More);
         }
         // Nothing new is behind here, so that the walk can go on alone.
         match self.shadow_until(None, &mut turn, sink, shadowing)? {
-            Reached::No => Ok(PartitionStep::More),
-            Reached::Yes => Ok(PartitionStep::Done {
+            Reached::EndOfTurn => Ok(PartitionStep::More),
+            Reached::Goal => Ok(PartitionStep::Done {
                 cut_short: self.cut_short,
             }),
         }
@@ -345,12 +347,12 @@ impl OpenPartition {
                 None => self.large.next_part(partition, policy, sink)?,
             };
             let Some(change) = next else {
-                return Ok(Reached::Yes);
+                return Ok(Reached::Goal);
             };
             let reached = self.shadow_until(Some(&change.key), turn, sink, shadowing)?;
-            if reached == Reached::No || turn.is_spent() {
+            if reached == Reached::EndOfTurn || turn.is_spent() {
                 self.part = Some(change);
-                return Ok(Reached::No);
+                return Ok(Reached::EndOfTurn);
             }
             let PartChange { key, older, newer } = change;
             turn.spend(newer.as_ref().or(older.as_ref()).map_or(0, Bytes::len));
@@ -369,7 +371,7 @@ impl OpenPartition {
         loop {
             let entry = match self.walk.peek(&sink.reader) {
                 Ok(Some(entry)) => entry,
-                Ok(None) => return Ok(Reached::Yes),
+                Ok(None) => return Ok(Reached::Goal),
                 Err(error) if error.is_damage() => {
                     // The tombstones stay, so what cannot be read does not come back.
                     sink.damaged(&self.prefix.rows().0, None, &error);
@@ -382,13 +384,13 @@ impl OpenPartition {
                 if key == Some(found.as_ref()) {
                     self.walk.take();
                 }
-                return Ok(Reached::Yes);
+                return Ok(Reached::Goal);
             }
             if shadowing.is_spent() {
                 return Ok(self.leave_the_rest());
             }
             if turn.is_spent() {
-                return Ok(Reached::No);
+                return Ok(Reached::EndOfTurn);
             }
             turn.spend(value.len());
             shadowing.spend(value.len());
@@ -401,7 +403,7 @@ impl OpenPartition {
     fn leave_the_rest(&mut self) -> Reached {
         self.walk.stop();
         self.cut_short = true;
-        Reached::Yes
+        Reached::Goal
     }
 
     /// From which second on the tombstones of this partition may be purged; `None` if it has none.
@@ -410,12 +412,11 @@ impl OpenPartition {
     }
 }
 
-/// Whether a walk came to where it should.
+/// Where a walk stopped.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Reached {
-    Yes,
-    /// The turn is over first.
-    No,
+    Goal,
+    EndOfTurn,
 }
 
 /// From which second on the first of some deletions may be purged.

@@ -41,14 +41,7 @@ impl Done {
 struct Queue {
     jobs: VecDeque<(Job, Done)>,
     /// Set when the loop has ended: nobody would do the jobs.
-    closed: Closed,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-enum Closed {
-    Yes,
-    #[default]
-    No,
+    is_closed: bool,
 }
 
 /// The way to the merger; cheap to clone.
@@ -84,7 +77,7 @@ impl Merger {
         };
         {
             let mut queue = lock(&self.queue);
-            if queue.closed == Closed::Yes {
+            if queue.is_closed {
                 return Err(StorageError::Stopped);
             }
             queue.jobs.push_back((job, done));
@@ -190,7 +183,7 @@ impl Drop for MergerLoop {
     fn drop(&mut self) {
         let jobs = {
             let mut queue = lock(&self.queue);
-            queue.closed = Closed::Yes;
+            queue.is_closed = true;
             std::mem::take(&mut queue.jobs)
         };
         for (_, done) in jobs {

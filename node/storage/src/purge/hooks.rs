@@ -24,7 +24,7 @@ use crate::layout::cut::CUT;
 use crate::layout::key::{Kind, parse_place, prefix_len};
 use crate::layout::value::CUT_LIST;
 use crate::purge::floor::Floors;
-use crate::purge::rules::{SpaceRules, Spaces};
+use crate::purge::rules::{PurgeRules, SpaceRules};
 use crate::stats::NodeCounters;
 
 /// Hooks for the engine. They keep everything until the storage that owns them is set up.
@@ -35,7 +35,7 @@ pub(crate) struct GcRules {
 
 #[derive(Clone)]
 pub(crate) struct GcParts {
-    pub(crate) spaces: Arc<Spaces>,
+    pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) floors: Arc<Floors>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) counters: Arc<NodeCounters>,

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use cql_mutation::PurgePolicy;
 use cql_types::{Seconds, Space, Token, WriteTime};
 
-use crate::layout::key::{Place, place_start};
+use crate::layout::key::{SpaceToken, place_start};
 use crate::space::SpaceRange;
 
 /// A read that began this many seconds ago still sees what had not expired then.
@@ -101,11 +101,11 @@ impl SpaceRules {
 
 /// The rules of a node, and their changes.
 #[derive(Debug)]
-pub(crate) struct Spaces {
+pub(crate) struct PurgeRules {
     rules: Mutex<Arc<SpaceRules>>,
 }
 
-impl Spaces {
+impl PurgeRules {
     /// Nothing is known of any space; this run of the process began at a second.
     pub(crate) fn new(began: Seconds) -> Self {
         let rules = SpaceRules {
@@ -164,11 +164,11 @@ impl Spaces {
 /// The keys of the engine that lie in a range: the first, and the first after it.
 pub(crate) fn key_bounds(range: SpaceRange) -> (Vec<u8>, Vec<u8>) {
     let end = match range.last.next() {
-        Some(next) => Place::new(range.space, next),
-        None => Place::after(range.space),
+        Some(next) => SpaceToken::new(range.space, next),
+        None => SpaceToken::after(range.space),
     };
     (
-        place_start(Place::new(range.space, range.first)),
+        place_start(SpaceToken::new(range.space, range.first)),
         place_start(end),
     )
 }
@@ -179,7 +179,7 @@ mod tests {
 
     #[test]
     fn ranges_die_and_are_forgotten() {
-        let spaces = Spaces::new(Seconds(0));
+        let spaces = PurgeRules::new(Seconds(0));
         let part = SpaceRange {
             space: Space(7),
             first: Token(-5),
@@ -196,7 +196,7 @@ mod tests {
 
     #[test]
     fn nothing_is_purged_from_a_space_nobody_described() {
-        let spaces = Spaces::new(Seconds(0));
+        let spaces = PurgeRules::new(Seconds(0));
         spaces.set_options([(Space(1_024), SpaceOptions { gc_grace_s: 10 })]);
         let rules = spaces.rules();
         assert_eq!(
@@ -220,7 +220,7 @@ mod tests {
 
     #[test]
     fn tombstones_of_local_tables_have_no_grace() {
-        let rules = Spaces::new(Seconds(0)).rules();
+        let rules = PurgeRules::new(Seconds(0)).rules();
         assert_eq!(rules.gc_grace_s(Space(20)), Some(0));
         assert!(
             rules
@@ -232,7 +232,7 @@ mod tests {
     #[test]
     fn a_deletion_stands_while_no_grace_of_this_run_has_passed() {
         let grace = |gc_grace_s| [(Space(1024), SpaceOptions { gc_grace_s })];
-        let spaces = Spaces::new(Seconds(1_000));
+        let spaces = PurgeRules::new(Seconds(1_000));
         let stands = |deleted_at, now| spaces.rules().is_standing(Space(1024), deleted_at, now);
         assert!(
             !stands(Seconds(2_000), Seconds(2_001)),

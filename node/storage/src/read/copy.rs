@@ -9,7 +9,7 @@ use cql_types::{PartitionKey, Space, Token, length_usize};
 
 use super::{space_of, wanted_ranges};
 use crate::error::StorageError;
-use crate::layout::key::{PartitionPrefix, Place};
+use crate::layout::key::{PartitionPrefix, SpaceToken};
 use crate::log::LogPosition;
 use crate::memtable::{Memtable, Partition, Row};
 use crate::space::SpaceRange;
@@ -174,15 +174,15 @@ impl Copier<'_> {
         let mut partitions = Vec::new();
         for range in ranges {
             let end = match range.last.next() {
-                Some(next) => Place::new(range.space, next),
-                None => Place::after(range.space),
+                Some(next) => SpaceToken::new(range.space, next),
+                None => SpaceToken::after(range.space),
             };
             let mut walks: Vec<_> = self
                 .memtables
                 .iter()
                 .map(|memtable| {
                     memtable
-                        .range(Place::new(range.space, range.first), end)
+                        .range(SpaceToken::new(range.space, range.first), end)
                         .peekable()
                 })
                 .collect();

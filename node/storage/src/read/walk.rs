@@ -18,7 +18,7 @@ use super::source::{Cursor, EngineRows, Source};
 use crate::error::StorageError;
 use crate::layout::cut::Reader;
 use crate::layout::key::{
-    PartitionPrefix, Place, STATIC_ROW, parse_front, place_start, prefix_len,
+    PartitionPrefix, STATIC_ROW, SpaceToken, parse_front, place_start, prefix_len,
 };
 use crate::layout::parts::StoredParts;
 
@@ -116,10 +116,10 @@ impl<'c> Walk<'c> {
         };
         let mut ranges = VecDeque::new();
         for range in copied.ranges {
-            let start = place_start(Place::new(range.space, range.first));
+            let start = place_start(SpaceToken::new(range.space, range.first));
             let end = place_start(match range.last.next() {
-                Some(next) => Place::new(range.space, next),
-                None => Place::after(range.space),
+                Some(next) => SpaceToken::new(range.space, next),
+                None => SpaceToken::after(range.space),
             });
             match &end_at {
                 Some(cut) if start < *cut && *cut <= end => {

@@ -14,7 +14,7 @@ use crate::batch::WriteBatch;
 use crate::budget::{Admission, Budget};
 use crate::error::{StorageError, WriteError};
 use crate::layout::cut::Reader;
-use crate::log::{LogError, LogPosition, SharedLog, SyncMode, Waiters, WakeLog};
+use crate::log::{LogError, LogPosition, SharedLog, SyncMode, Waiters};
 use crate::memtable::{Memtable, large_row_bytes};
 use crate::node::{Node, ReplayGroup};
 use crate::read::{self, CopyBudget, Walk, WalkEnd, WalkTurn};
@@ -78,7 +78,7 @@ impl Shard {
             }
         };
         let mut long = long.into_iter();
-        if wake == WakeLog::Yes {
+        if wake {
             self.log_waker.wake();
         }
         let is_full = {

@@ -14,7 +14,7 @@ use crate::clustering::{ClusteringKey, Slice};
 use crate::header::RangeChunks;
 use crate::large::{CellPlace, RowPart, row_of_head};
 use crate::range::{RangeTombstoneRuns, RangeTombstones};
-use crate::read::current::{Place, slices_up_to};
+use crate::read::current::{SlicePosition, slices_up_to};
 use crate::read::first::{Head, first_source};
 use crate::read::{
     FirstRanges, Order, PageLimit, PartitionHead, PartitionRows, Position, ReadCommand, ReadResult,
@@ -28,7 +28,7 @@ const PARTITION_BYTES: usize = size_of::<PartitionRows>() + 32;
 
 /// What is kept of the partitions that were read.
 #[derive(Debug, Default)]
-pub(super) struct Kept {
+pub(super) struct RetainedRows {
     partitions: Vec<PartitionRows>,
     /// Of everything that is kept.
     bytes: usize,
@@ -49,7 +49,7 @@ struct KeptPartition {
     ranges_end: Option<ClusteringKey>,
 }
 
-impl Kept {
+impl RetainedRows {
     /// Whether a page has no room for another partition.
     pub(super) fn is_full(&self, page: &PageLimit) -> bool {
         self.bytes >= length_usize(page.bytes)
@@ -234,10 +234,9 @@ impl<'c> Reconciler<'c> {
         match (end, order) {
             (Some(end), Order::Forward) => first > *end,
             (Some(end), Order::Reverse) => first < *end,
-            (None, _) => self
-                .current
-                .as_ref()
-                .is_none_or(|current| matches!(current.place(&first, order), Place::Behind)),
+            (None, _) => self.current.as_ref().is_none_or(|current| {
+                matches!(current.place(&first, order), SlicePosition::Behind)
+            }),
         }
     }
 

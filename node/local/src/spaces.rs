@@ -9,17 +9,17 @@ use node_storage::{SpaceOptions, SpaceRange, Storage, StorageError};
 
 /// Makes and kills spaces.
 #[derive(Clone)]
-pub struct Spaces {
+pub struct SpaceAllocator {
     storage: Storage,
 }
 
-impl fmt::Debug for Spaces {
+impl fmt::Debug for SpaceAllocator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Spaces").finish_non_exhaustive()
     }
 }
 
-impl Spaces {
+impl SpaceAllocator {
     /// The spaces of a node's storage.
     #[must_use]
     pub fn new(storage: Storage) -> Self {

@@ -57,9 +57,9 @@ impl Made {
 
 /// Where they are between two pages.
 #[derive(Default)]
-pub(super) struct Kept(Mutex<Option<Made>>);
+pub(super) struct PageCache(Mutex<Option<Made>>);
 
-impl Kept {
+impl PageCache {
     /// Takes out the rows for a page, if they are there.
     pub(super) fn take(&self, command: &ReadCommand) -> Option<Made> {
         let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -108,7 +108,7 @@ mod tests {
             let mut other = next.clone();
             other.partitions = read(Bound::Included(token)).partitions;
 
-            let kept = Kept::default();
+            let kept = PageCache::default();
             let made = |bytes| Made::new(&first, (LocalImage::default(), bytes));
             kept.put(made(BYTES_MAX + 1));
             assert!(kept.take(&next).is_none(), "too many");

@@ -1,0 +1,16 @@
+//! What a node stores outside of its shards: its own tables, the agreed ones, and the numbers of spaces.
+//!
+//! ```text
+//! group 0 ─► LocalFrame ─► LocalStore ─► the local log, synced
+//!        └─► SpaceAllocator ─► the engine: a space is durable before a state names it
+//! ```
+//!
+//! A node has one [`LocalStore`], writing takes it by `&mut`, and the task of group 0 owns it.
+//! So code that writes agreed rows past the log does not compile.
+
+mod spaces;
+mod store;
+
+pub use node_storage::{LogError, WriteError as StorageWriteError};
+pub use spaces::SpaceAllocator;
+pub use store::{LocalFrame, LocalStore, LocalStoreError, LocalTable};
