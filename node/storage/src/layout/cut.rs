@@ -1,4 +1,4 @@
-//! Keys above 32 KiB: the engine refuses keys of 64 KiB, so long ones are cut and share a list of entries.
+//! Keys of 32 KiB and more: the engine refuses keys of 64 KiB, so long ones are cut and share a list of entries.
 //!
 //! ```text
 //! first 32,768 bytes of the keys                  piece 0: entries by the rest of their keys
@@ -24,8 +24,9 @@ use crate::log::frame::u32_at;
 /// The longest key that the engine sees.
 pub(crate) const CUT: usize = 32_768;
 
+/// A key of exactly that length is in a list, too: the key of a large row's first part begins those of the others.
 fn is_cut(key: &[u8]) -> bool {
-    key.len() > CUT
+    key.len() >= CUT
 }
 
 /// A piece of a cut list is at most this long, unless one entry is longer.
@@ -105,7 +106,16 @@ impl Reader {
     }
 
     fn piece(&self, cut: &[u8], piece: u32) -> Result<Option<Bytes>, StorageError> {
-        Ok(self.snapshot.get(&piece_key(cut, piece))?)
+        Ok(match self.snapshot.get(&piece_key(cut, piece))? {
+            // Older versions stored the entry whose key is exactly `cut` by itself.
+            Some(value) if piece == 0 && value.first() != Some(&CUT_LIST) => {
+                let mut list = vec![CUT_LIST, 1, 0, 0, 0];
+                put_bytes(&[], &mut list);
+                put_bytes(&value, &mut list);
+                Some(list.into())
+            }
+            found => found,
+        })
     }
 
     /// The last piece that begins at or before an entry, or the first one; `None` if there is no list.
@@ -362,5 +372,35 @@ impl Writer {
             self.ingest.delete(&piece_key(&open.cut, left))?;
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use backend::{Factory as _, KeepAll, OpenOptions};
+    use backend_memory::{MemoryDisk, MemoryFactory};
+
+    use super::*;
+
+    #[test]
+    fn an_entry_that_an_older_version_stored_at_the_cut_joins_the_list() {
+        let factory = MemoryFactory::new(MemoryDisk::new());
+        let engine = factory
+            .open(&OpenOptions::new("/engine"), Arc::new(KeepAll))
+            .unwrap();
+        let (exact, longer) = (vec![7; CUT], vec![7; CUT + 1]);
+        let mut ingest = engine.ingest().unwrap();
+        ingest.put(&exact, b"old").unwrap();
+        ingest.finish().unwrap();
+        let value = |key| Reader::new(&*engine).get(key).unwrap();
+        assert_eq!((value(&exact), value(&longer)), (Some("old".into()), None));
+
+        let mut writer = Writer::new(engine.ingest().unwrap(), Reader::new(&*engine));
+        writer.put(&longer, b"new").unwrap();
+        writer.finish().unwrap();
+        assert_eq!(
+            (value(&exact), value(&longer)),
+            (Some("old".into()), Some("new".into()))
+        );
     }
 }

@@ -1,6 +1,7 @@
 //! Partitions whose keys are above 32 KiB: all their entries share one key in the engine, and lie there in pieces.
 
 use std::ops::Bound;
+use std::time::Duration;
 
 use backend::Direction;
 use bytes::Bytes;
@@ -190,5 +191,39 @@ fn large_rows_lie_there_in_parts() {
             life.shards[0].flush().await.unwrap();
         }
         check(&life, &[0, 1, 2]).await;
+    });
+}
+
+/// Each kind of key of a large row ends exactly at the cut for one of these lengths.
+#[test]
+fn large_rows_are_stored_under_keys_of_every_length_around_the_cut() {
+    run(async {
+        let mut world = World::new(1);
+        world.part_bytes = 200;
+        let life = boot(&mut world).await;
+        for length in 32_725..32_760 {
+            let key = PartitionKey::from_bytes(Bytes::from(vec![b'k'; length])).unwrap();
+            for (time, columns) in [(1, &[Col::V][..]), (2, &[Col::W]), (3, &[Col::V, Col::W])] {
+                let mut row = RowBuilder::new();
+                for column in columns {
+                    row.set(number(*column), WriteTime(time), &[b'v'; 1_000]);
+                }
+                let update =
+                    PartitionUpdate::of_row(ClusteringKey::new(&clustering(1)), row.finish());
+                let batch = WriteBatch::of(SPACE, Mutation::new(&life.table, key.clone(), update));
+                life.shards[0].admit(40_000).await.unwrap();
+                life.shards[0].apply(batch).unwrap();
+                let flush = tokio::time::timeout(Duration::from_secs(60), life.shards[0].flush());
+                flush.await.unwrap().unwrap();
+            }
+            let command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key]), Seconds(0));
+            let answer = life.read(0, &command).await.unwrap();
+            let row = answer.result.iter().next().unwrap().row.unwrap();
+            assert_eq!(
+                (row.cells().count(), row.min_timestamp()),
+                (2, Some(WriteTime(3))),
+                "{length}"
+            );
+        }
     });
 }
