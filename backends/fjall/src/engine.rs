@@ -41,7 +41,9 @@ impl FjallEngine {
 
     /// Rewrites everything on the caller's thread.
     fn rewrite(&self) -> Result<Progress, Error> {
-        let keyspace = self.shared.map()?.keyspace.clone();
+        // Held to the end, so that no other thread reopens the database meanwhile.
+        let map = self.shared.map()?;
+        let keyspace = &map.keyspace;
         if keyspace.table_count() == 0 {
             return Ok(Progress::Idle);
         }
@@ -50,6 +52,8 @@ impl FjallEngine {
             self.shared.suspect();
             return Err(translate("compact", error));
         }
+        // fjall keeps the replaced tables until an ingest and another compaction have followed, or it is reopened.
+        self.shared.note_orphan_files();
         let written_bytes = keyspace.disk_space();
         self.shared.compactions.fetch_add(1, Ordering::Relaxed);
         self.shared
@@ -102,6 +106,7 @@ impl Engine for FjallEngine {
             Goal::Due => self.shared.map().map(|_| Progress::Idle),
             Goal::Everything => {
                 let done = self.shared.mend().and_then(|()| self.rewrite());
+                let done = done.and_then(|progress| self.shared.mend().map(|()| progress));
                 self.shared.note(&done);
                 done
             }

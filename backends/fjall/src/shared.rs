@@ -32,7 +32,7 @@ pub(crate) struct Shared {
     ingesting: AtomicBool,
     /// An install has failed: what is on disk may be ahead of what is in memory.
     suspicious: AtomicBool,
-    /// Half an ingest lies in the folder, and goes when the files are opened.
+    /// Half an ingest or replaced tables lie in the folder, and go when the files are opened.
     has_orphan_files: AtomicBool,
     /// Why the last write failed, if it did.
     trouble: Mutex<Option<String>>,
@@ -147,7 +147,7 @@ impl Shared {
         self.suspicious.store(true, Ordering::Release);
     }
 
-    /// After an ingest that left files behind.
+    /// After an ingest or a compaction that left files behind.
     pub(crate) fn note_orphan_files(&self) {
         self.has_orphan_files.store(true, Ordering::Release);
     }

@@ -138,3 +138,26 @@ fn a_creation_that_was_cut_short_begins_again() {
         .expect("opened");
     put(&*engine, 0..3).expect("put");
 }
+
+#[test]
+fn compactions_of_everything_leave_no_copies() {
+    fn files(folder: &Path) -> usize {
+        let paths = fs::read_dir(folder)
+            .expect("a folder")
+            .map(|entry| entry.expect("an entry").path());
+        paths
+            .map(|path| if path.is_dir() { files(&path) } else { 1 })
+            .sum()
+    }
+    let folder = TempDir::new().expect("a folder");
+    let options = OpenOptions::new(folder.path().join("database"));
+    let engine = FjallFactory
+        .open(&options, Arc::new(KeepAll))
+        .expect("opened");
+    put(&*engine, 0..100).expect("written");
+    let [first, .., last] = [(); 4].map(|()| {
+        engine.compact(Goal::Everything).expect("compacted");
+        files(folder.path())
+    });
+    assert_eq!(first, last);
+}

@@ -58,7 +58,7 @@ pub use large::{
 pub use merge::{Shadowed, merge};
 pub use mutation::{MUTATION_FORMAT, Mutation, MutationHeader, MutationsByPartition};
 pub use owned::{Cell, Column, Row, Value};
-pub use purge::{PurgePolicy, Purged};
+pub use purge::{PurgePolicy, Purged, purge_dropped};
 pub use range::{
     RANGE_CHUNK_FORMAT, RangeTombstone, RangeTombstoneRef, RangeTombstoneRuns, RangeTombstones,
 };

@@ -5,6 +5,7 @@
 //! Expiry is judged by the policy's `now`, so this is the one place beside reading that knows a
 //! time; it runs at flush and compaction, whose result is never replayed.
 
+use cql_schema::ColumnNumber;
 use cql_types::{Seconds, WriteTime};
 
 use crate::row::{
@@ -115,6 +116,39 @@ pub(crate) fn purge_whole(row: RowRef<'_>, policy: &PurgePolicy) -> Purged {
     if is_plain(row, policy) {
         return Purged::Unchanged;
     }
+    rewrite(row, policy, |_, _| false)
+}
+
+/// Removes the values of dropped columns: `dropped` has each with the write time up to which its values are void.
+///
+/// The head of a large row has no values, and stays as it is.
+#[must_use]
+pub fn purge_dropped(row: RowRef<'_>, dropped: &[(ColumnNumber, WriteTime)]) -> Purged {
+    let until = |number| {
+        dropped
+            .iter()
+            .find(|(one, _)| *one == number)
+            .map(|(_, until)| *until)
+    };
+    if dropped.is_empty()
+        || row.is_head()
+        || row
+            .raw_columns()
+            .all(|column| until(column.number).is_none())
+    {
+        return Purged::Unchanged;
+    }
+    rewrite(row, &PurgePolicy::NOTHING, |number, time| {
+        Some(time) <= until(number)
+    })
+}
+
+/// The row without what the policy allows to go, and without cells that are void.
+fn rewrite(
+    row: RowRef<'_>,
+    policy: &PurgePolicy,
+    is_void: impl Fn(ColumnNumber, WriteTime) -> bool,
+) -> Purged {
     let mut out = Vec::with_capacity(row.as_bytes().len());
     let mut writer = RowWriter::new(Header {
         liveness: row.liveness().and_then(|marker| policy.marker(marker)),
@@ -122,18 +156,25 @@ pub(crate) fn purge_whole(row: RowRef<'_>, policy: &PurgePolicy) -> Purged {
         clustering: row.written_clustering(),
     });
     for (number, column) in row.cells() {
+        let kept = |cell| {
+            policy
+                .cell(cell)
+                .filter(|cell| !is_void(number, cell.timestamp))
+        };
         match column {
             ColumnRef::Simple(cell) => {
-                if let Some(cell) = policy.cell(cell) {
+                if let Some(cell) = kept(cell) {
                     writer.cell(number, &cell, &mut out);
                 }
             }
             ColumnRef::Complex(complex) => {
-                if let Some(deletion) = policy.deletion(complex.deletion) {
+                if let Some(deletion) = policy.deletion(complex.deletion)
+                    && !is_void(number, deletion.timestamp)
+                {
                     writer.open_complex(number, Some(deletion), deletion.timestamp, &mut out);
                 }
                 for (path, cell) in complex.elements() {
-                    let Some(cell) = policy.cell(cell) else {
+                    let Some(cell) = kept(cell) else {
                         continue;
                     };
                     if !writer.is_open() {

@@ -54,15 +54,23 @@ impl SpaceAllocator {
         self.storage.is_dead(space, Token::MIN)
     }
 
-    /// Tells storage how long the tombstones of some tables are kept.
+    /// Tells storage how long the tombstones of some tables are kept, and which columns they have dropped.
     pub fn configure(&self, state: &ClusterState, tables: &BTreeSet<TableId>) {
         let tables = tables.iter().filter_map(|id| {
             let table = state.schema.table_by_id(*id)?;
-            Some((state.places(*id)?, table.options.gc_grace_seconds))
+            Some((state.places(*id)?, table))
         });
-        let options = tables.flat_map(|(places, gc_grace_s)| {
+        let options = tables.flat_map(|(places, table)| {
+            let dropped = table
+                .dropped
+                .iter()
+                .map(|column| (column.number, column.dropped_at));
+            let options = SpaceOptions {
+                gc_grace_s: table.options.gc_grace_seconds,
+                dropped: dropped.collect(),
+            };
             let spaces = places.iter().map(|place| place.space);
-            spaces.map(move |space| (space, SpaceOptions { gc_grace_s }))
+            spaces.map(move |space| (space, options.clone()))
         });
         self.storage.set_space_options(options);
     }

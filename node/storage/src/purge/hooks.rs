@@ -15,7 +15,8 @@ use std::sync::{Arc, OnceLock};
 
 use backend::{Gc, GcHooks, GcRun};
 use cql_mutation::{
-    Deletion, PartitionHeader, PurgePolicy, Purged, RowBuf, RowRef, Shadowed, purge, shadow,
+    Deletion, PartitionHeader, PurgePolicy, Purged, RowBuf, RowRef, Shadowed, purge, purge_dropped,
+    shadow,
 };
 use cql_types::{Seconds, Space};
 use node_env::NodeClock;
@@ -82,6 +83,22 @@ impl Run {
         *policy
     }
 
+    fn purge(&mut self, space: Space, kind: Kind, row: RowRef<'_>) -> Purged {
+        let policy = self.policy(space);
+        if kind == Kind::Part {
+            // It may be a piece of a long value, which says column 0 whatever column it belongs to.
+            return purge(row, &policy);
+        }
+        match purge_dropped(row, self.rules.dropped_columns(space)) {
+            Purged::Unchanged => purge(row, &policy),
+            Purged::Nothing => Purged::Nothing,
+            Purged::Changed(rest) => match purge(rest.as_ref(), &policy) {
+                Purged::Unchanged => Purged::Changed(rest),
+                less => less,
+            },
+        }
+    }
+
     fn header(&mut self, space: Space, prefix: &[u8], value: &[u8]) -> Gc {
         // A damaged one is for those who read it.
         let Ok(header) = PartitionHeader::decode(value) else {
@@ -94,7 +111,7 @@ impl Run {
         let Some(row) = header.static_row else {
             return Gc::Keep;
         };
-        let left = match purge(row, &self.policy(space)) {
+        let left = match self.purge(space, Kind::Header, row) {
             Purged::Unchanged => return Gc::Keep,
             Purged::Changed(row) => Some(row),
             Purged::Nothing => None,
@@ -112,7 +129,7 @@ impl Run {
         Gc::Replace(bytes)
     }
 
-    fn row(&mut self, space: Space, key: &[u8], row: RowRef<'_>) -> Gc {
+    fn row(&mut self, space: Space, kind: Kind, key: &[u8], row: RowRef<'_>) -> Gc {
         let deletion = match &self.deleted {
             Some((prefix, deletion)) if key.starts_with(prefix) => Some(*deletion),
             Some(_) | None => None,
@@ -126,10 +143,7 @@ impl Run {
             Some(Shadowed::Untouched) | None => None,
         };
         match (
-            purge(
-                rest.as_ref().map_or(row, RowBuf::as_ref),
-                &self.policy(space),
-            ),
+            self.purge(space, kind, rest.as_ref().map_or(row, RowBuf::as_ref)),
             rest,
         ) {
             (Purged::Unchanged, None) => Gc::Keep,
@@ -170,7 +184,9 @@ impl GcRun for Run {
         let kind = split.and_then(|(_, rest)| Kind::from_byte(*rest.first()?));
         match (split, kind) {
             (Some((prefix, _)), Some(Kind::Header)) => self.header(space, prefix, value),
-            (Some(_), Some(Kind::Row | Kind::Part)) => self.row(space, key, RowRef::trusted(value)),
+            (Some(_), Some(kind @ (Kind::Row | Kind::Part))) => {
+                self.row(space, kind, key, RowRef::trusted(value))
+            }
             (_, Some(Kind::Chunk) | None) | (None, _) => Gc::Keep,
         }
     }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cql_mutation::PurgePolicy;
+use cql_schema::ColumnNumber;
 use cql_types::{Seconds, Space, Token, WriteTime};
 
 use crate::layout::key::{SpaceToken, place_start};
@@ -15,10 +16,23 @@ use crate::space::SpaceRange;
 const OLDEST_READ_S: u32 = 60;
 
 /// The options of a space's table that purging depends on.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SpaceOptions {
     /// Seconds for which tombstones are kept.
     pub gc_grace_s: u32,
+    /// Dropped columns, each with the write time up to which its values are void.
+    pub dropped: Vec<(ColumnNumber, WriteTime)>,
+}
+
+impl SpaceOptions {
+    /// For a table that never dropped a column.
+    #[must_use]
+    pub const fn with_grace(gc_grace_s: u32) -> Self {
+        Self {
+            gc_grace_s,
+            dropped: Vec::new(),
+        }
+    }
 }
 
 /// Rules for all spaces at one moment.
@@ -26,6 +40,7 @@ pub struct SpaceOptions {
 pub(crate) struct SpaceRules {
     dead: BTreeMap<Space, Vec<(Token, Token)>>,
     grace: BTreeMap<Space, Grace>,
+    dropped: BTreeMap<Space, Vec<(ColumnNumber, WriteTime)>>,
     /// The second at which this run of the process began.
     began: Seconds,
 }
@@ -63,6 +78,10 @@ impl SpaceRules {
                 last: *last,
             })
         })
+    }
+
+    pub(crate) fn dropped_columns(&self, space: Space) -> &[(ColumnNumber, WriteTime)] {
+        self.dropped.get(&space).map_or(&[], Vec::as_slice)
     }
 
     fn grace(&self, space: Space) -> Option<Grace> {
@@ -124,14 +143,27 @@ impl PurgeRules {
     /// Says what the tables of some spaces want.
     pub(crate) fn set_options(&self, options: impl IntoIterator<Item = (Space, SpaceOptions)>) {
         let mut rules = self.lock();
-        let known = &mut Arc::make_mut(&mut *rules).grace;
-        for (space, SpaceOptions { gc_grace_s }) in options {
-            let before = known.get(&space).map_or(u32::MAX, |grace| grace.shortest_s);
+        let rules = Arc::make_mut(&mut *rules);
+        for (
+            space,
+            SpaceOptions {
+                gc_grace_s,
+                dropped,
+            },
+        ) in options
+        {
+            let before = rules
+                .grace
+                .get(&space)
+                .map_or(u32::MAX, |grace| grace.shortest_s);
             let grace = Grace {
                 now_s: gc_grace_s,
                 shortest_s: gc_grace_s.min(before),
             };
-            known.insert(space, grace);
+            rules.grace.insert(space, grace);
+            if !dropped.is_empty() {
+                rules.dropped.insert(space, dropped);
+            }
         }
     }
 
@@ -153,6 +185,7 @@ impl PurgeRules {
         for space in spaces {
             rules.dead.remove(space);
             rules.grace.remove(space);
+            rules.dropped.remove(space);
         }
     }
 
@@ -197,7 +230,7 @@ mod tests {
     #[test]
     fn nothing_is_purged_from_a_space_nobody_described() {
         let spaces = PurgeRules::new(Seconds(0));
-        spaces.set_options([(Space(1_024), SpaceOptions { gc_grace_s: 10 })]);
+        spaces.set_options([(Space(1_024), SpaceOptions::with_grace(10))]);
         let rules = spaces.rules();
         assert_eq!(
             rules
@@ -231,7 +264,7 @@ mod tests {
 
     #[test]
     fn a_deletion_stands_while_no_grace_of_this_run_has_passed() {
-        let grace = |gc_grace_s| [(Space(1024), SpaceOptions { gc_grace_s })];
+        let grace = |gc_grace_s| [(Space(1024), SpaceOptions::with_grace(gc_grace_s))];
         let spaces = PurgeRules::new(Seconds(1_000));
         let stands = |deleted_at, now| spaces.rules().is_standing(Space(1024), deleted_at, now);
         assert!(

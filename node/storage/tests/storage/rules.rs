@@ -288,7 +288,7 @@ fn nothing_is_purged_before_the_old_logs_were_read() {
         let env = world.machine.boot();
         let factory = backend_memory::MemoryFactory::new(world.disk.clone());
         let storage = Storage::open(&env, world.options(1), &factory).unwrap();
-        storage.set_space_options([(SPACE, SpaceOptions { gc_grace_s: 0 })]);
+        storage.set_space_options([(SPACE, SpaceOptions::with_grace(0))]);
         storage.engine().compact(backend::Goal::Everything).unwrap();
         let (mut replayed, _) = storage
             .replay(&|_, _, _| Owner::Shard(ShardId(0)))
@@ -300,5 +300,32 @@ fn nothing_is_purged_before_the_old_logs_were_read() {
         let places = [SpaceRange::whole(SPACE)];
         let answer = store.read(&world.table, &command, &places).await.unwrap();
         assert_eq!(answer.result.row_count(), 0);
+    });
+}
+
+#[test]
+fn compactions_remove_the_values_of_dropped_columns() {
+    run(async {
+        let mut world = World::new(1);
+        world.part_bytes = node_storage::PART_BYTES;
+        let life = world.boot(1).await.unwrap();
+        apply(&life, &insert(10, Col::V, "dropped")).await;
+        apply(&life, &insert(11, Col::W, "added again")).await;
+        life.shards[0].flush().await.unwrap();
+        let options = SpaceOptions {
+            dropped: vec![
+                (number(Col::V), WriteTime(10)),
+                (number(Col::W), WriteTime(10)),
+            ],
+            ..SpaceOptions::with_grace(864_000)
+        };
+        life.storage.set_space_options([(SPACE, options)]);
+        life.storage.compact().await.unwrap();
+        // The table of this read has dropped nothing, so it shows all that is stored.
+        let command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), Seconds(0));
+        let answer = life.read(0, &command).await.unwrap();
+        let row = answer.result.iter().next().unwrap().row.unwrap();
+        let left: Vec<_> = row.cells().map(|(column, _)| column).collect();
+        assert_eq!(left, [number(Col::W)]);
     });
 }

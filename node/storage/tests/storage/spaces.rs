@@ -399,7 +399,7 @@ fn the_owner_may_say_that_a_table_is_gone() {
         let env = world.machine.boot();
         let factory = MemoryFactory::new(world.disk.clone());
         let storage = Storage::open(&env, world.options(1), &factory).unwrap();
-        storage.set_space_options([(SPACE, SpaceOptions { gc_grace_s: 1 })]);
+        storage.set_space_options([(SPACE, SpaceOptions::with_grace(1))]);
         drop(storage.open_local().await.unwrap());
         let (_, report) = storage.replay(&|_, _, _| Owner::Gone).await.unwrap();
         assert_eq!((report.skipped, report.mutations), (1, 0));

@@ -110,12 +110,7 @@ impl World {
         let env = self.machine.boot();
         let factory = MemoryFactory::new(self.disk.clone());
         let storage = Storage::open(&env, options, &factory)?;
-        storage.set_space_options([(
-            SPACE,
-            SpaceOptions {
-                gc_grace_s: self.gc_grace_s,
-            },
-        )]);
+        storage.set_space_options([(SPACE, SpaceOptions::with_grace(self.gc_grace_s))]);
         let tasks = TaskGroup::new("storage");
         let (local, _) = storage.open_local().await?;
         tasks.spawn("local", local.run()).unwrap();
