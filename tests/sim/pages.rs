@@ -1,6 +1,7 @@
 //! Long reads: what a page gives, who waits for it, and what memory it takes.
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::BytesMut;
@@ -268,5 +269,35 @@ fn an_answer_takes_memory_until_its_client_has_it() {
         }
         drop(client);
         node.stop().await;
+    });
+}
+
+#[test]
+fn generated_ids_ascend_in_a_batch_and_differ_in_all_parts_of_a_page() {
+    run(1, async {
+        let mut machine = Machine::new(1);
+        let node = machine.boot(2).await.unwrap();
+        let mut client = node.connect(0).await.unwrap();
+        let keyspace = "CREATE KEYSPACE ks WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}";
+        client.query(keyspace).await.unwrap();
+        let table = "CREATE TABLE ks.t (pk int, id timeuuid, v int, PRIMARY KEY (pk, id))";
+        client.query(table).await.unwrap();
+        let event = |pk, v| format!("INSERT INTO ks.t (pk, id, v) VALUES ({pk}, now(), {v})");
+        write(&mut client, (0..100).map(|v| event(0, v))).await;
+        let events = client
+            .query("SELECT v FROM ks.t WHERE pk = 0")
+            .await
+            .unwrap()
+            .cells();
+        assert!(events.len() == 100 && events.is_sorted());
+
+        // Each shard gives a part.
+        write(&mut client, (1..=20).map(|pk| event(pk, 0))).await;
+        let ids = client
+            .query("SELECT uuid() FROM ks.t")
+            .await
+            .unwrap()
+            .cells();
+        assert_eq!(BTreeSet::from_iter(ids).len(), 120);
     });
 }

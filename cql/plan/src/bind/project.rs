@@ -35,6 +35,13 @@ pub struct RowContext {
     values: OwnedValues,
 }
 
+impl RowContext {
+    /// Goes on behind a part of a page with so many rows, so that `uuid()` does not repeat itself in the next part.
+    pub fn advance(&mut self, rows: u64) {
+        self.ctx.unique = self.ctx.unique.wrapping_add(rows);
+    }
+}
+
 impl Projection {
     /// Clock, chance and bound values for the rows of one request.
     pub(crate) fn context<V: BindValues + ?Sized>(

@@ -116,7 +116,7 @@ impl RowsReply {
 
     /// The answer that a page becomes. One that takes long to encode is written on another thread.
     pub(super) async fn answer(
-        self,
+        mut self,
         page: ReadPage,
         offload: Rc<OffloadQueue>,
     ) -> Result<Answer, ErrorBody> {
@@ -144,7 +144,7 @@ impl RowsReply {
         Ok(Answer { bytes, hold, room })
     }
 
-    async fn answer_in_parts(&self, mut page: ReadPage) -> Answer {
+    async fn answer_in_parts(&mut self, mut page: ReadPage) -> Answer {
         let mut bytes = frame_for(page.byte_count());
         let written = self.write_parts(&mut page, &mut bytes).await;
         self.check_written(written, &mut bytes);
@@ -154,7 +154,11 @@ impl RowsReply {
     }
 
     /// Writes a page part by part, each of which gives its memory back; others have their turn in between.
-    async fn write_parts(&self, page: &mut ReadPage, out: &mut BytesMut) -> Result<(), ErrorBody> {
+    async fn write_parts(
+        &mut self,
+        page: &mut ReadPage,
+        out: &mut BytesMut,
+    ) -> Result<(), ErrorBody> {
         let summary = Summary {
             rows: page.parts.iter().map(ReadResult::row_count).sum(),
             bytes: page.byte_count(),
@@ -171,6 +175,7 @@ impl RowsReply {
                 yield_now().await;
             }
             self.write_rows(&part, &mut writer)?;
+            self.context.advance(part.row_count());
         }
         finish(writer)
     }

@@ -18,12 +18,14 @@ pub(super) static TABLE: &[Function] = &[
     Function::new(&["uuid"], &[], Returned::Is(CqlType::Uuid), random_uuid),
 ];
 
-/// A timeuuid of the node's time.
+/// A timeuuid of the node's time. The statements of a batch share that time, and their ids ascend by the 16 bits after it.
 fn new_timeuuid(given: &Given<'_>) -> Answer {
-    let [high, low, mut node @ ..] = chance(given.ctx, given.serial).to_be_bytes();
-    // The multicast bit says that the node id is not a hardware address.
-    node[0] |= 1;
-    let sequence = u16::from_be_bytes([high, low]);
+    let [_, _, mut node @ ..] = chance(given.ctx, given.serial).to_be_bytes();
+    let [_, low] = given.ctx.statement.to_be_bytes();
+    // These bytes compare as signed numbers, so their upper bits are flipped.
+    let sequence = (given.ctx.statement >> 2) ^ 0x80;
+    // The lowest bit, multicast, says that the node id is not a hardware address.
+    node[0] = ((low << 6) ^ 0x80) | (node[0] & 0x3f) | 1;
     let uuid = timeuuid_from(given.ctx.node_time, node, sequence);
     Ok(Some(uuid.as_bytes().to_vec()))
 }
