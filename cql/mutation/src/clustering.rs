@@ -7,6 +7,7 @@ use std::borrow::Borrow;
 use std::cmp::Ordering;
 use std::fmt;
 use std::ops::Deref;
+use std::sync::Arc;
 
 use smallvec::SmallVec;
 
@@ -196,7 +197,23 @@ impl Slice {
 
 /// Disjoint slices, not empty, ascending: the rows a read wants.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Slices(SmallVec<[Slice; 1]>);
+pub struct Slices(SliceList);
+
+/// Most reads have one slice, which takes no allocation. IN may give thousands, which clones share.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum SliceList {
+    Few(Option<Slice>),
+    Many(Arc<[Slice]>),
+}
+
+impl From<SmallVec<[Slice; 1]>> for SliceList {
+    fn from(mut slices: SmallVec<[Slice; 1]>) -> Self {
+        match slices.len() {
+            0 | 1 => Self::Few(slices.pop()),
+            _ => Self::Many(slices.into_vec().into()),
+        }
+    }
+}
 
 impl Slices {
     /// The whole partition.
@@ -225,13 +242,16 @@ impl Slices {
             }
             joins
         });
-        Self(slices)
+        Self(slices.into())
     }
 
     /// The slices, ascending.
     #[must_use]
     pub fn as_slice(&self) -> &[Slice] {
-        &self.0
+        match &self.0 {
+            SliceList::Few(slice) => slice.as_slice(),
+            SliceList::Many(slices) => slices,
+        }
     }
 
     /// Whether this is exactly the whole partition.
@@ -241,8 +261,8 @@ impl Slices {
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        put_varint(out, self.0.len() as u64);
-        for slice in &self.0 {
+        put_varint(out, self.as_slice().len() as u64);
+        for slice in self.as_slice() {
             put_bytes(out, &slice.start);
             put_bytes(out, &slice.end);
         }
@@ -259,7 +279,7 @@ impl Slices {
             }
             slices.push(Slice { start, end });
         }
-        Ok(Self(slices))
+        Ok(Self(slices.into()))
     }
 }
 

@@ -19,7 +19,7 @@ use std::error::Error;
 use std::fmt::Write as _;
 use std::ops::Bound as Limit;
 
-use cql_mutation::{Filter, Mutation, Order, Partitions, ReadCommand, Row, RowRef, Slice, Statics};
+use cql_mutation::{Mutation, Order, Partitions, ReadCommand, Row, RowRef, Slice, Statics};
 use cql_plan::{BindContext, Paging, Prepared, PreparedKind, Writes, check_count};
 use cql_schema::Table;
 use cql_types::{
@@ -366,8 +366,7 @@ fn show_command(command: &ReadCommand, table: &Table, out: &mut String) {
         facts.push(format!("page {}", command.page.rows));
     }
     writeln!(out, "{}", facts.join(", ")).unwrap();
-    let Filter { comparisons } = &command.filter;
-    for comparison in comparisons {
+    for comparison in command.filter.comparisons() {
         let (column, predicate) = (&comparison.column, &comparison.predicate);
         writeln!(out, "filter: {column:?} {predicate:?}").unwrap();
     }

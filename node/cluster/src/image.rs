@@ -17,8 +17,8 @@ use std::sync::OnceLock;
 use cql_mutation::{
     Begin, ClusteringKey, Deletion, Mutation, Order, PARTITION_END, PARTITION_START, PartitionHead,
     PartitionUpdate, PartitionUpdateBuilder, Partitions, Progress, PurgePolicy, Purged,
-    ReadCommand, ReadResult, Reconciler, RowBuf, RowCopies, Shadowed, Slice, Slices, SortedRows,
-    purge, shadow,
+    ReadCommand, ReadResult, Reconciler, RowBuf, RowPart, RowRef, RowSource, Shadowed, Slice,
+    Slices, purge, shadow,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Seconds, TableId, Token, WriteTime};
@@ -132,6 +132,14 @@ impl LocalImage {
     #[must_use]
     pub fn partition_bytes(&self, table: &Table, key: &PartitionKey) -> usize {
         self.find(table, key).map_or(0, |partition| partition.bytes)
+    }
+
+    /// The bytes of a table's rows; costs a look at each partition.
+    #[must_use]
+    pub fn table_bytes(&self, table: TableId) -> usize {
+        self.partitions(table)
+            .map(|(_, partition)| partition.bytes)
+            .sum()
     }
 
     /// The places and bytes of a partition's rows, the last one first.
@@ -321,25 +329,53 @@ impl ImagePartition {
         if reconciler.begin_partition(Cow::Borrowed(key), token, head) == Begin::Stop {
             return Progress::Stop;
         }
-        let mut copies = RowCopies::default();
-        let mut copy = |(key, row): (&ClusteringKey, &RowBuf)| copies.push(key, row.as_ref());
-        let slices = reconciler.slices().iter();
+        let slices = reconciler.slices().to_vec();
+        let rows = slices
+            .iter()
+            .flat_map(|Slice { start, end }| self.between(start, end));
         match command.order {
-            Order::Forward => slices
-                .flat_map(|Slice { start, end }| self.between(start, end))
-                .for_each(&mut copy),
-            Order::Reverse => slices
-                .rev()
-                .flat_map(|Slice { start, end }| self.between(start, end).rev())
-                .for_each(&mut copy),
+            Order::Forward => BorrowedRows::feed(rows, reconciler),
+            Order::Reverse => BorrowedRows::feed(rows.rev(), reconciler),
         }
-        let mut sources = [SortedRows::<Infallible>::complete(copies)];
+    }
+}
+
+/// Rows that are read where they lie, so that a page costs nothing for those behind it.
+struct BorrowedRows<'r, I> {
+    current: Option<(&'r ClusteringKey, &'r RowBuf)>,
+    rest: I,
+}
+
+impl<'r, I: Iterator<Item = (&'r ClusteringKey, &'r RowBuf)>> BorrowedRows<'r, I> {
+    fn feed(mut rows: I, reconciler: &mut Reconciler<'_>) -> Progress {
+        let mut sources = [Self {
+            current: rows.next(),
+            rest: rows,
+        }];
         loop {
             match reconciler.run(&mut sources, u64::MAX) {
                 Ok(Progress::Budget) => {}
                 Ok(done) => return done,
             }
         }
+    }
+}
+
+impl<'r, I: Iterator<Item = (&'r ClusteringKey, &'r RowBuf)>> RowSource for BorrowedRows<'r, I> {
+    type Error = Infallible;
+
+    fn current(&self) -> Option<(&[u8], RowRef<'_>)> {
+        self.current
+            .map(|(key, row)| (key.as_bytes(), row.as_ref()))
+    }
+
+    fn advance(&mut self) -> Result<(), Infallible> {
+        self.current = self.rest.next();
+        Ok(())
+    }
+
+    fn part(&mut self, _: &[u8]) -> Result<Option<RowPart>, Infallible> {
+        unreachable!("the rows of an image are whole")
     }
 }
 

@@ -26,7 +26,7 @@ use crate::memory::ReadRoom;
 use crate::split::{Keeper, Part, Scope, split};
 
 /// Rows and partitions that storage looks at before the coordinator looks at the time. Their answer is encoded in one turn.
-const VISITS_PER_ANSWER: u64 = 8_192;
+const VISITS_PER_ANSWER: u64 = 2_048;
 
 /// Bytes with which a part of a page ends; only its last row may make it longer.
 pub const PART_BYTES_MAX: u64 = 1 << 20;

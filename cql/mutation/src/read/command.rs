@@ -21,6 +21,9 @@ const KNOWN_FLAGS: u8 =
     FLAG_REVERSE | FLAG_DISTINCT | FLAG_ROW_LIMIT | FLAG_PARTITION_LIMIT | FLAG_RESUME;
 
 /// A read of one table. Carries its own `now`, so every page and every replica agrees on what has expired.
+///
+/// Each part of a page works on a clone. Clones share slices and filter, and have their own partitions and progress:
+/// `row_limit`, `page` and `resume`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ReadCommand {
     /// Id of the table; its name is in the schema only.
@@ -130,7 +133,7 @@ impl ReadCommand {
     /// another write, and only both writes together say which rows there are.
     #[must_use]
     pub fn digests_suffice(&self) -> bool {
-        let mut comparisons = self.filter.comparisons.iter();
+        let mut comparisons = self.filter.comparisons().iter();
         !self.distinct && !comparisons.any(|one| matches!(one.column, FilterColumn::Cell(_)))
     }
 

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::cmp::Ordering;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use cql_schema::{Column, ColumnKind, ColumnNumber, Table};
@@ -16,8 +17,16 @@ use crate::row::{ColumnRef, RowRef};
 /// A null, and bytes that are not of the column's type, satisfy no comparison.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Filter {
-    /// All must hold.
-    pub comparisons: Vec<Comparison>,
+    /// Shared by clones. `None` rather than empty: most reads have none, and pay nothing.
+    comparisons: Option<Arc<[Comparison]>>,
+}
+
+impl From<Vec<Comparison>> for Filter {
+    fn from(comparisons: Vec<Comparison>) -> Self {
+        Self {
+            comparisons: (!comparisons.is_empty()).then(|| comparisons.into()),
+        }
+    }
 }
 
 /// One condition on one column.
@@ -130,16 +139,22 @@ pub struct Subject<'a> {
 }
 
 impl Filter {
+    /// The conditions, all of which must hold.
+    #[must_use]
+    pub fn comparisons(&self) -> &[Comparison] {
+        self.comparisons.as_deref().unwrap_or_default()
+    }
+
     /// Whether everything passes.
     #[must_use]
     pub const fn is_empty(&self) -> bool {
-        self.comparisons.is_empty()
+        self.comparisons.is_none()
     }
 
     /// Whether all comparisons hold.
     #[must_use]
     pub fn matches(&self, table: &Table, subject: &Subject<'_>) -> bool {
-        self.comparisons
+        self.comparisons()
             .iter()
             .all(|comparison| comparison.holds(table, subject))
     }
@@ -148,7 +163,7 @@ impl Filter {
     pub(super) fn work(&self) -> u64 {
         /// Operands that are compared as fast as a row is read.
         const OPERANDS: usize = 16;
-        let works = self.comparisons.iter().map(|one| match &one.predicate {
+        let works = self.comparisons().iter().map(|one| match &one.predicate {
             Predicate::In(operands) => 1 + (operands.len() / OPERANDS) as u64,
             _ => 1,
         });
@@ -156,8 +171,8 @@ impl Filter {
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
-        put_varint(out, self.comparisons.len() as u64);
-        for comparison in &self.comparisons {
+        put_varint(out, self.comparisons().len() as u64);
+        for comparison in self.comparisons() {
             comparison.encode(out);
         }
     }
@@ -168,7 +183,7 @@ impl Filter {
         for _ in 0..count {
             comparisons.push(Comparison::decode(reader)?);
         }
-        Ok(Self { comparisons })
+        Ok(comparisons.into())
     }
 }
 

@@ -78,7 +78,7 @@ fn digests_do_not_suffice_for_what_columns_leave_out() {
         column: FilterColumn::Cell(ColumnNumber(column)),
         predicate: Predicate::Compare(Operator::Eq, Bytes::from_static(&[1])),
     };
-    command.filter.comparisons = vec![is_one(0), is_one(1)];
+    command.filter = vec![is_one(0), is_one(1)].into();
     assert!(!command.digests_suffice());
     let [one, other] = [&a, &b].map(|updates| answer(&command, updates, Copying::Whole));
     assert_eq!(one.digest(), other.digest());

@@ -371,7 +371,7 @@ proptest! {
             remaining_in_partition: per_partition,
         }));
         let operand = || Bytes::from_static(b"x");
-        command.filter.comparisons = [
+        command.filter = [
             Predicate::Compare(Operator::GtEq, operand()),
             Predicate::In(vec![operand(), Bytes::new()]),
             Predicate::Contains(operand()),
@@ -380,7 +380,7 @@ proptest! {
             Predicate::IsNotNull,
         ]
         .map(|predicate| Comparison { column: FilterColumn::Clustering(3), predicate })
-        .into();
+        .to_vec().into();
         let mut bytes = Vec::new();
         command.encode(&mut bytes);
         prop_assert_eq!(ReadCommand::decode(&bytes), Ok(command));
@@ -460,29 +460,27 @@ fn rows_exist_by_columns_that_are_not_wanted_but_not_by_dropped_ones() {
 fn limits_count_rows_that_pass_the_filter() {
     let mut command = all_columns(0);
     command.statics = Statics::Fetch;
-    command.filter = Filter {
-        comparisons: vec![
-            Comparison {
-                column: FilterColumn::Cell(ColumnNumber(0)),
-                predicate: Predicate::Compare(Operator::Gt, Bytes::from_static(&[1])),
-            },
-            Comparison {
-                column: FilterColumn::Clustering(0),
-                predicate: Predicate::In(vec![
-                    Bytes::from_static(&[0, 0, 0, 3]),
-                    Bytes::from_static(&[0, 0, 0, 1]),
-                ]),
-            },
-            Comparison {
-                column: FilterColumn::PartitionKey(0),
-                predicate: Predicate::Compare(Operator::Eq, Bytes::from_static(&[0, 0, 0, 1])),
-            },
-            Comparison {
-                column: FilterColumn::Cell(ColumnNumber(4)),
-                predicate: Predicate::IsNotNull,
-            },
-        ],
-    };
+    command.filter = Filter::from(vec![
+        Comparison {
+            column: FilterColumn::Cell(ColumnNumber(0)),
+            predicate: Predicate::Compare(Operator::Gt, Bytes::from_static(&[1])),
+        },
+        Comparison {
+            column: FilterColumn::Clustering(0),
+            predicate: Predicate::In(vec![
+                Bytes::from_static(&[0, 0, 0, 3]),
+                Bytes::from_static(&[0, 0, 0, 1]),
+            ]),
+        },
+        Comparison {
+            column: FilterColumn::PartitionKey(0),
+            predicate: Predicate::Compare(Operator::Eq, Bytes::from_static(&[0, 0, 0, 1])),
+        },
+        Comparison {
+            column: FilterColumn::Cell(ColumnNumber(4)),
+            predicate: Predicate::IsNotNull,
+        },
+    ]);
     command.row_limit = Some(1);
     let result = read(&command, &table(), &some_data(), Copying::Whole);
     let found: Vec<_> = result
@@ -510,7 +508,7 @@ fn filters_look_into_collections() {
     let passes = |column: u16, predicate: Predicate| {
         let mut command = all_columns(0);
         let column = FilterColumn::Cell(ColumnNumber(column));
-        command.filter.comparisons = vec![Comparison { column, predicate }];
+        command.filter = vec![Comparison { column, predicate }].into();
         count(&command, &data) == 1
     };
     assert!(passes(2, Predicate::Contains(bytes(b"v"))));

@@ -288,11 +288,11 @@ fn command() -> impl Strategy<Value = ReadCommand> {
             1 => Statics::Fetch,
             _ => Statics::StandAlone,
         };
-        command.filter.comparisons = filter(number);
+        command.filter = filter(number).into();
         let wanted = (0..6).filter(|column| columns & 1 << column != 0);
         let filtered = command
             .filter
-            .comparisons
+            .comparisons()
             .iter()
             .filter_map(|one| match one.column {
                 FilterColumn::Cell(number) => Some(number),

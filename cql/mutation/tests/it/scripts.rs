@@ -324,7 +324,7 @@ impl Line {
             column: FilterColumn::Cell(ColumnNumber(*column)),
             predicate: Predicate::Compare(Operator::Eq, value.clone().unwrap().into()),
         });
-        command.filter.comparisons = filter.collect();
+        command.filter = filter.collect::<Vec<_>>().into();
         if self.rows.is_some() {
             command.statics = Statics::Fetch;
         }

@@ -239,7 +239,7 @@ impl ReadPlan {
         for term in &self.restrictions.filters {
             comparisons.push(comparison(term, values, ctx)?);
         }
-        Ok(Filter { comparisons })
+        Ok(comparisons.into())
     }
 }
 

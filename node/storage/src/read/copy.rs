@@ -20,8 +20,8 @@ const ROWS_MAX: usize = 8192;
 const BYTES_MAX: usize = 1 << 20;
 /// Rows for which there is room at once, if the partition has so many.
 const ROWS_EXPECTED: usize = 128;
-/// Partitions that one turn looks at.
-const PARTITIONS_MAX: usize = 1024;
+/// Partitions that one turn looks at; each costs a microsecond or two, mostly for allocations.
+const PARTITIONS_MAX: usize = 256;
 /// About what a copied partition takes beside its rows.
 const PARTITION_BYTES: usize = size_of::<CopiedPartition>() + size_of::<CopiedRows>() + 128;
 
