@@ -12,6 +12,7 @@ use node_env::spawn::SimSpawnOptions;
 use crate::machine::{Client, Machine, Node, run};
 
 /// Calls of the engine between two places where it turns hostile; a prime, so that rounds of calls are met in all places.
+/// `MESSINA_SIM_EVERY=1` plays every call.
 const EVERY: u64 = 37;
 
 /// Longer than anything may take.
@@ -130,7 +131,8 @@ async fn play(misdeed: Misdeed, first: u64, count: u64) -> bool {
 fn an_engine_that_panics_or_fails_at_any_call_loses_nothing() {
     for misdeed in Misdeed::ALL {
         for count in [1, u64::MAX] {
-            let places = (0..).map(|place| place * EVERY);
+            let every = crate::number("MESSINA_SIM_EVERY").unwrap_or(EVERY);
+            let places = (0..).map(|place| place * every);
             let places = places.take_while(|first| run(*first, play(misdeed, *first, count)));
             let places = places.count();
             println!("{misdeed:?}, {count} times: {places} places");

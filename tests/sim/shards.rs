@@ -4,11 +4,23 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cql_types::PartitionKey;
+use node_env::Point;
 use node_env::files::Crash;
+use node_env::injection::{Action, Parameters, Times};
+use node_replica::HAND_OVER_POINTS;
 
 use crate::machine::{Client, Machine, Node, run};
 
 const ROWS: i32 = 400;
+
+async fn create_table(node: &Node) {
+    let mut client = node.connect(0).await.unwrap();
+    client.query("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}").await.unwrap();
+    client
+        .query("CREATE TABLE k.t (p int PRIMARY KEY, v int)")
+        .await
+        .unwrap();
+}
 
 /// Writes a round of rows, and reads each that an earlier round has written.
 async fn work(client: &mut Client, rows: std::ops::Range<i32>, round: i32) {
@@ -52,12 +64,7 @@ fn every_shard_of_every_start_has_rows_and_work() {
             let node = machine.boot(shards).await.unwrap();
             let round = i32::try_from(round).unwrap();
             if round == 0 {
-                let mut client = node.connect(0).await.unwrap();
-                client.query("CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}").await.unwrap();
-                client
-                    .query("CREATE TABLE k.t (p int PRIMARY KEY, v int)")
-                    .await
-                    .unwrap();
+                create_table(&node).await;
             }
             // From the first moment on, on all shards at once.
             let clients = (0..4).map(|number| {
@@ -95,4 +102,80 @@ fn every_shard_of_every_start_has_rows_and_work() {
             }
         }
     });
+}
+
+/// What happens while a hand-over is held up.
+#[derive(Clone, Copy, Debug)]
+enum Meanwhile {
+    Flush,
+    /// The tablet is sent on, to the shard so many places behind its first one.
+    Move(u32),
+    PowerCut,
+}
+
+/// Moves the tablet of row 0 while clients on all shards write and read, and holds the hand-over up at a point.
+async fn hold_hand_over(point: Point, meanwhile: Meanwhile) {
+    let mut machine = Machine::new(1);
+    let mut node = machine.boot(3).await.unwrap();
+    create_table(&node).await;
+    work(&mut node.connect(0).await.unwrap(), 0..30, 0).await;
+    let state = node.shared.published.load();
+    let table = state.schema.table("k", "t").unwrap();
+    let token = table.token(&PartitionKey::from_components(&[&[0; 4]]).unwrap());
+    let shard = |behind| (state.owner(table.id, token).unwrap().0 + behind) % 3;
+    let injections = node.shared.env.injections.clone();
+    let delay = Action::Delay(Duration::from_millis(500));
+    injections
+        .enable(point.name, delay, Times::Always, Parameters::new())
+        .unwrap();
+    let moving = node.move_tablet(token, shard(0), shard(1));
+    if let Meanwhile::PowerCut = meanwhile {
+        tokio::select! {
+            moved = moving => panic!("{} was not passed: {moved:?}", point.name),
+            () = injections.reached(point, 1) => {}
+        }
+        machine.crash(Some(node), Crash::Power { seed: 1 }, 1).await;
+        node = machine.boot(3).await.unwrap();
+        return work(&mut node.connect(0).await.unwrap(), 0..30, 1).await;
+    }
+    let client = async |number, rows| {
+        injections.reached(point, 1).await;
+        work(&mut node.connect(number).await.unwrap(), rows, 1).await;
+    };
+    let disturbing = async {
+        injections.reached(point, 1).await;
+        if let Meanwhile::Move(behind) = meanwhile {
+            return node
+                .move_tablet(token, shard(1), shard(behind))
+                .await
+                .unwrap();
+        }
+        for shard in &node.shards {
+            shard.replica.store().flush().await.unwrap();
+        }
+    };
+    let (moved, ..) = tokio::join!(
+        moving,
+        disturbing,
+        client(0, 0..10),
+        client(1, 10..20),
+        client(2, 20..30)
+    );
+    moved.unwrap();
+    work(&mut node.connect(0).await.unwrap(), 0..30, 2).await;
+}
+
+#[test]
+fn a_hand_over_may_be_held_up_at_every_wait() {
+    for point in HAND_OVER_POINTS {
+        for meanwhile in [
+            Meanwhile::Flush,
+            Meanwhile::Move(0),
+            Meanwhile::Move(2),
+            Meanwhile::PowerCut,
+        ] {
+            println!("{}: {meanwhile:?}", point.name);
+            run(1, hold_hand_over(point, meanwhile));
+        }
+    }
 }

@@ -26,7 +26,7 @@ pub use node_storage::floor::{AllPinned, FloorPin};
 pub use node_storage::{
     LogError, LogPosition, StorageError, WriteBatch, WriteError as StorageWriteError,
 };
-pub use replica::Replica;
+pub use replica::{HAND_OVER_POINTS, Replica};
 pub use request::{Read, ReplicaAnswer, ReplicaRequest, Write};
 pub use shards::{AnswerQueue, HandedOver, RequestQueue, ShardHandle, ShardInbox, ShardSizes};
 pub use siblings::{Answer, Letter, Mailbox, Siblings, Ticket};

@@ -11,13 +11,15 @@ use std::sync::Arc;
 
 use cql_types::ShardId;
 use node_cluster::ClusterState;
-use node_env::Reader;
+use node_env::{Injections, Reader};
 use node_storage::ShardStore;
 use tokio::sync::Notify;
 
 use crate::holding::{Holding, ShardAddress};
 use crate::shards::ShardSizes;
 use crate::view::ShardView;
+
+pub use tablets::HAND_OVER_POINTS;
 
 /// What one shard keeps.
 pub struct Replica {
@@ -28,12 +30,19 @@ pub struct Replica {
     holding: RefCell<Holding>,
     /// Tablets that were on their way have arrived.
     arrived: Notify,
+    injections: Injections,
 }
 
 impl Replica {
     /// A replica over the store of a shard, which holds everything that the newest state gives it.
     #[must_use]
-    pub fn new(shard: ShardId, store: ShardStore, mut states: Reader<ClusterState>) -> Self {
+    pub fn new(
+        shard: ShardId,
+        store: ShardStore,
+        mut states: Reader<ClusterState>,
+        injections: Injections,
+    ) -> Self {
+        injections.register(&HAND_OVER_POINTS);
         let holding = Holding::all(states.load());
         let view = Rc::new(ShardView::new(Arc::clone(states.load())));
         Self {
@@ -43,6 +52,7 @@ impl Replica {
             view: RefCell::new(view),
             holding: RefCell::new(holding),
             arrived: Notify::new(),
+            injections,
         }
     }
 

@@ -133,6 +133,7 @@ impl Machine {
                 ShardId(number),
                 store,
                 self.published.subscribe(),
+                env.injections.clone(),
             ));
         }
         self.published.publish(state);

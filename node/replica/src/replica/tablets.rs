@@ -5,11 +5,32 @@ use std::sync::Arc;
 
 use cql_types::{TableId, Token};
 use futures_util::future::join_all;
+use node_env::Point;
 use node_storage::{HandOverRule, SpaceRange};
 
 use super::Replica;
 use crate::shards::HandedOver;
 use crate::siblings::Siblings;
+
+const ASKS: Point = Point::new(
+    "hand_over_asks",
+    "the new owner of tablets is about to ask the other shards for them",
+);
+const SEALS: Point = Point::new(
+    "hand_over_seals",
+    "a shard is about to seal the rows of tablets that have left it",
+);
+const ANSWERS: Point = Point::new(
+    "hand_over_answers",
+    "the rows of tablets that have left are durable, and their new owner is about to get them",
+);
+const ENDS: Point = Point::new(
+    "hand_over_ends",
+    "the new owner of tablets has their rows, and is about to serve them",
+);
+
+/// The places where a hand-over can be held up, one at each of its waits. It cannot be made to fail.
+pub const HAND_OVER_POINTS: [Point; 4] = [ASKS, SEALS, ANSWERS, ENDS];
 
 impl Replica {
     /// Takes over the tablets that come to this shard; never ends.
@@ -37,6 +58,7 @@ impl Replica {
         let coming: Arc<[SpaceRange]> = coming.into();
         // It may take long, and the state is large.
         drop(state);
+        let _ = self.injections.pass(ASKS).await;
         let mut have_seen_the_same = true;
         if self.store.hand_over_rule() == HandOverRule::Awaited {
             for answer in join_all(siblings.others().map(|shard| shard.hand_over(&coming))).await {
@@ -48,6 +70,7 @@ impl Replica {
                 self.store.take_over(handed.rows);
             }
         }
+        let _ = self.injections.pass(ENDS).await;
         // Whoever has seen another move may have owned the tablets since, or may own them now.
         if have_seen_the_same && self.state().tablets.moves() == moves {
             self.holding.borrow_mut().has_all();
@@ -84,7 +107,9 @@ impl Replica {
     /// their ranges.
     pub(super) async fn hand_over(&self, ranges: &[SpaceRange]) -> Option<HandedOver> {
         let moves = self.state().tablets.moves();
+        let _ = self.injections.pass(SEALS).await;
         let rows = self.store.hand_over(ranges).await.ok()?;
+        let _ = self.injections.pass(ANSWERS).await;
         Some(HandedOver { moves, rows })
     }
 }

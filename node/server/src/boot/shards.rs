@@ -202,7 +202,12 @@ impl ShardSeed {
         let tasks = Rc::new(TaskGroup::vital(&name, &env.fail_stop));
         spawn_until_stopped(&tasks, "store", store.run())?;
         let states = shared.published.subscribe();
-        let replica = Rc::new(Replica::new(inbox.number, store, states));
+        let replica = Rc::new(Replica::new(
+            inbox.number,
+            store,
+            states,
+            env.injections.clone(),
+        ));
         let siblings = Rc::new(Siblings::new(inbox.number, shared.requests));
         let receiving = Rc::clone(&siblings).receive(inbox.others.answers);
         spawn_until_stopped(&tasks, "answers of other shards", receiving)?;
