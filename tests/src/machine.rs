@@ -113,6 +113,7 @@ fn options(seed: u64) -> NodeOptions {
                 trailing_entries: seed % 3,
                 ..LogLength::default()
             },
+            schema_max: usize::MAX,
             broken: None,
         },
         coordinator: CoordinatorOptions {

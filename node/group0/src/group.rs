@@ -179,6 +179,7 @@ pub(crate) struct Group0 {
     log: KeptLog,
     /// The largest frame that the local log takes.
     frame_max: usize,
+    schema_max: usize,
     /// Numbers that no space ever had.
     spaces: Vec<Space>,
     /// The tick at which a number was asked for, until it comes.
@@ -222,6 +223,7 @@ pub(crate) struct Begin {
     pub(crate) rng: SeededRng,
     pub(crate) log: KeptLog,
     pub(crate) frame_max: usize,
+    pub(crate) schema_max: usize,
     pub(crate) broken: Option<BrokenRule>,
 }
 
@@ -241,6 +243,7 @@ impl Group0 {
             rng: begin.rng,
             log: begin.log,
             frame_max: begin.frame_max,
+            schema_max: begin.schema_max,
             spaces: Vec::new(),
             space_asked: None,
             committed: VecDeque::new(),

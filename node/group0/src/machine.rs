@@ -249,6 +249,15 @@ fn changes_schema(rows: &AgreedRows) -> bool {
     tables.any(|id| catalog::find(id).is_some_and(|table| table.declaration().keyspace == schema))
 }
 
+/// The bytes of all definitions.
+pub(crate) fn schema_bytes(image: &LocalImage) -> usize {
+    let schema = system_schema::tables::TABLE.declaration().keyspace;
+    let tables = catalog::tables()
+        .iter()
+        .filter(|table| table.declaration().keyspace == schema);
+    tables.map(|table| image.table_bytes(table.id())).sum()
+}
+
 /// The version of the schema, where it is looked for and where drivers look.
 pub(crate) fn version_rows(version: Uuid, at: WriteTime) -> Change<Local> {
     let key = system::scylla_local::Key {

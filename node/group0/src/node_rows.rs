@@ -42,8 +42,8 @@ pub(crate) fn local_rows(
         supported_features: None,
         tokens: tokens(local.host_id),
         truncated_at: Default::default(),
-        broadcast_port: None,
-        listen_port: None,
+        broadcast_port: Some(i32::from(local.storage_port)),
+        listen_port: Some(i32::from(local.storage_port)),
         rpc_port: Some(i32::from(local.native_port)),
     };
     Ok(system::local::upsert(&key, &row, at))

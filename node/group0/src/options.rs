@@ -9,6 +9,8 @@ pub struct Group0Options {
     pub timeouts: ChangeTimeouts,
     /// When the log is shortened.
     pub log_length: LogLength,
+    /// The most bytes of rows in `system_schema`. It binds proposals, and nothing that is agreed already.
+    pub schema_max: usize,
     /// A rule that is switched off, to show in tests what it protects.
     #[doc(hidden)]
     pub broken: Option<BrokenRule>,

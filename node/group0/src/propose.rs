@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_schema::{DataCenter, Delta, Diff, Proposer, apply};
+use cql_schema::{DataCenter, Delta, Diff, Proposer, Schema, apply};
 use cql_types::{Space, TableId, Uuid, WriteTime, timeuuid_from};
 use node_cluster::{ClusterState, rows_of_delta};
 use node_env::{Rng, SeededRng};
@@ -35,6 +35,8 @@ pub(crate) struct Draft {
     pub(crate) spaces: Vec<SpaceChange>,
     /// What is told when it is applied.
     pub(crate) agreed: ChangeOutcome,
+    /// The schema that the rows must give, if they change it.
+    pub(crate) schema: Option<Schema>,
 }
 
 /// Gives ids to new objects.
@@ -100,18 +102,21 @@ pub(crate) fn propose(
             let delta = apply(change, &state.schema, &mut ids).map_err(Group0Error::Schema)?;
             return schema_change(delta, state, state_id, spaces);
         }
-        ChangeKind::Truncate(table) => match (state.places(*table), spaces.first()) {
-            (None, _) => return Ok(Proposal::Nothing(ChangeOutcome::default())),
-            (Some(_), None) => return Ok(Proposal::NeedsSpace),
-            (Some(_), Some(space)) => Draft {
+        ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
+        ChangeKind::Truncate(table) => {
+            let emptied = gives_up(state, *table);
+            let live = match spaces.first() {
+                // Other nodes keep all of it.
+                _ if emptied.dead.is_empty() => None,
+                Some(space) => Some(*space),
+                None => return Ok(Proposal::NeedsSpace),
+            };
+            Draft {
                 rows: emptied_rows(state, *table, state_id),
-                spaces: vec![SpaceChange {
-                    live: Some(*space),
-                    ..gives_up(state, *table)
-                }],
+                spaces: vec![SpaceChange { live, ..emptied }],
                 ..Draft::default()
-            },
-        },
+            }
+        }
         ChangeKind::Node(versions) => Draft {
             rows: topology_rows(state, versions, write_time(state_id))?,
             ..Draft::default()
@@ -166,6 +171,7 @@ fn schema_change(
     let at = write_time(state_id);
     let mut draft = Draft {
         rows: rows_of_delta(&delta, at),
+        schema: Some(delta.schema.clone()),
         agreed,
         ..Draft::default()
     };

@@ -357,74 +357,102 @@ fn read_entry(row: system::raft::Row) -> Result<LogEntry, Broken> {
 
 #[cfg(test)]
 mod tests {
+    use node_env::{Rng as _, SeededRng};
+    use node_raft::MembersChange;
+
     use super::*;
 
-    fn set(members: &[u64]) -> BTreeSet<MemberId> {
-        members.iter().copied().filter_map(MemberId::new).collect()
-    }
-
-    /// What a group keeps comes back whole: members in all their roles, the vote for another one, changes in the log.
-    #[test]
-    fn a_group_is_kept_as_it_is() {
-        let group = GroupId(7);
-        let members = Members {
-            voters: set(&[1, 2]),
-            learners: set(&[5]),
-            outgoing: set(&[1, 3]),
-            next_learners: set(&[3]),
-        };
-        let host = HostId(Uuid::from_u64_pair(1, 99));
-        let hosts = Hosts::from([(MemberId::new(1).unwrap(), host)]);
-        let entries = vec![
+    /// Members in any roles, a vote for anybody, and entries of all kinds.
+    fn any_state(rng: &mut SeededRng) -> GroupState {
+        let member = |rng: &mut SeededRng| MemberId::new(rng.next_u64() | 1).unwrap();
+        let mut members = Members::default();
+        members.voters.insert(member(rng));
+        for _ in 0..rng.below(8) {
+            let Members {
+                voters,
+                learners,
+                outgoing,
+                next_learners,
+            } = &mut members;
+            let roles = match rng.below(5) {
+                0 => vec![voters],
+                1 => vec![learners],
+                2 => vec![outgoing],
+                3 => vec![outgoing, voters],
+                _ => vec![outgoing, next_learners],
+            };
+            let member = member(rng);
+            roles.into_iter().for_each(|role| role.extend([member]));
+        }
+        let (applied, term) = (rng.below(1 << 40), rng.below(1 << 40));
+        let votes = [None, members.voters.first().copied(), Some(member(rng))];
+        let vote = votes[rng.index(votes.len())];
+        let entries = (1..rng.below(6)).map(|ahead| {
+            let bytes = Bytes::copy_from_slice(&rng.next_u64().to_be_bytes()[rng.index(9)..]);
+            let payload = match rng.below(3) {
+                0 => Payload::Empty,
+                1 => Payload::Command(bytes),
+                _ => Payload::Members(MembersChange {
+                    context: bytes,
+                    ..MembersChange::default()
+                }),
+            };
             LogEntry {
-                index: 5,
-                term: 2,
-                payload: Payload::Members(node_raft::MembersChange::default()),
+                index: applied + ahead,
+                term: term + ahead / 2,
+                payload,
+            }
+        });
+        GroupState {
+            hard_state: HardState {
+                term: term + 3,
+                vote,
+                commit: applied,
             },
-            LogEntry {
-                index: 6,
-                term: 3,
-                payload: Payload::Empty,
-            },
-        ];
-        let hard_state = HardState {
-            term: 3,
-            vote: MemberId::new(2),
-            commit: 4,
-        };
-        let write = Write {
-            group,
-            number: 1,
-            hard_state: Some(hard_state),
-            entries: entries.clone(),
-            snapshot: None,
-            must_sync: true,
-        };
-        let at = WriteTime(10);
-        let mut frame = LocalFrame::on(&LocalImage::default());
-        frame.write(snapshot_rows(group, (4, 2), 4, at)).unwrap();
-        frame
-            .write(member_rows(group, &members, &hosts, at))
-            .unwrap();
-        frame.write(applied_rows(group, 4, at)).unwrap();
-        add_write(&mut frame, &write, &hosts, 4, WriteTime(11)).unwrap();
-
-        let kept = KeptGroup::find(frame.image(), group).unwrap().unwrap();
-        assert_eq!(kept.hosts.get(&MemberId::new(1).unwrap()), Some(&host));
-        let stored = LocalImage::default().with(frame.mutations());
-        let expected = GroupState {
-            hard_state,
             snapshot: Snapshot {
-                index: 4,
-                term: 2,
+                index: applied,
+                term,
                 members: members.clone(),
                 data: Bytes::new(),
             },
-            entries,
-            applied: 4,
+            entries: entries.collect(),
+            applied,
             members,
-        };
-        assert_eq!(kept.state(&stored).unwrap(), expected);
+        }
+    }
+
+    #[test]
+    fn any_group_comes_back_from_its_rows() {
+        let (group, at) = (GroupId(7), WriteTime(10));
+        for seed in 0..500 {
+            let state = any_state(&mut SeededRng::new(seed));
+            let known = *state.members.voters.first().unwrap();
+            let host = HostId(Uuid::from_u64_pair(known.get(), 99));
+            let hosts = Hosts::from([(known, host)]);
+            let write = Write {
+                group,
+                number: 1,
+                hard_state: Some(state.hard_state),
+                entries: state.entries.clone(),
+                snapshot: None,
+                must_sync: true,
+            };
+            let Snapshot { index, term, .. } = state.snapshot;
+            let mut frame = LocalFrame::on(&LocalImage::default());
+            frame
+                .write(snapshot_rows(group, (index, term), index, at))
+                .unwrap();
+            frame
+                .write(member_rows(group, &state.members, &hosts, at))
+                .unwrap();
+            frame.write(applied_rows(group, index, at)).unwrap();
+            add_write(&mut frame, &write, &hosts, index, WriteTime(11)).unwrap();
+
+            let kept = KeptGroup::find(frame.image(), group).unwrap().unwrap();
+            assert_eq!(kept.hosts.get(&known), Some(&host), "seed {seed}");
+            let stored = LocalImage::default().with(frame.mutations());
+            assert_eq!(kept.state(&stored).unwrap(), state, "seed {seed}");
+        }
     }
 
     /// Another leader's entries take the place of those that were there, and of all behind them.

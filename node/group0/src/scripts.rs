@@ -173,6 +173,7 @@ impl Machine {
                 ..LogLength::default()
             },
             frame_max,
+            schema_max: 6 << 20,
             broken: None,
         };
         let (group0, effects) = start.begin(origin, &VERSIONS, now).unwrap();
@@ -371,11 +372,12 @@ fn places(state: &ClusterState, tables: impl IntoIterator<Item = TableId>) -> St
 }
 
 /// A state that was made from changes is that of its whole image.
-fn check(state: &ClusterState) {
+pub(crate) fn check(state: &ClusterState) {
     let whole = load(Arc::clone(&state.image), Arc::clone(&state.local)).unwrap();
     assert_eq!(whole.schema.version(), state.schema.version());
     assert!(whole.schema.keyspaces().eq(state.schema.keyspaces()));
     assert!(whole.schema.tables().eq(state.schema.tables()));
+    assert_eq!(whole.topology, state.topology);
     assert_eq!(whole.tablets, state.tablets);
     assert_eq!(whole.spaces, state.spaces);
 }

@@ -101,6 +101,7 @@ pub async fn start(
         rng: parts.env.rng("group 0"),
         log_length: options.log_length,
         frame_max,
+        schema_max: options.schema_max,
         broken: options.broken,
     };
     let (group0, effects) = start.begin(origin, versions, now)?;
@@ -205,6 +206,7 @@ pub(crate) struct Start<'a> {
     pub(crate) rng: SeededRng,
     pub(crate) log_length: LogLength,
     pub(crate) frame_max: usize,
+    pub(crate) schema_max: usize,
     pub(crate) broken: Option<BrokenRule>,
 }
 
@@ -326,6 +328,7 @@ impl Start<'_> {
             rng: self.rng,
             log,
             frame_max: self.frame_max,
+            schema_max: self.schema_max,
             broken: self.broken,
         };
         Ok(Group0::begin(begin, now)?)
@@ -387,6 +390,7 @@ impl Start<'_> {
             rng: self.rng,
             log: KeptLog::after(applied, self.log_length),
             frame_max: self.frame_max,
+            schema_max: self.schema_max,
             broken: self.broken,
         };
         Ok(Group0::begin(begin, now)?)

@@ -43,6 +43,8 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
                 truncate: millis(options.truncate_request_timeout_in_ms),
             },
             log_length: LogLength::default(),
+            // A definition takes about four times the bytes of its rows.
+            schema_max: length_usize(config.memory().0 / 8),
             broken: None,
         },
         coordinator: CoordinatorOptions {

@@ -253,6 +253,7 @@ fn options(folder: &Path) -> Outcome<NodeOptions> {
                 change: Duration::from_secs(60),
                 truncate: Duration::from_secs(60),
             },
+            schema_max: usize::MAX,
             log_length: LogLength::default(),
             broken: None,
         },

@@ -4,8 +4,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cql_mutation::Mutation;
+use cql_schema::SchemaError;
 use cql_types::{HostId, TableId, Uuid, WriteTime};
-use node_cluster::TabletMap;
+use node_cluster::{LocalImage, TabletMap};
 use node_raft::{Done, MemberId, RaftError, Role, Ticket, Wait};
 use system_tables::AgreedRows;
 
@@ -14,7 +16,7 @@ use crate::change::{Asked, Asker, ChangeKind, ChangeOutcome, Group0Error};
 use crate::command::{COMMAND_MAX, Command};
 use crate::history;
 use crate::ids::state_id;
-use crate::machine::apply;
+use crate::machine::{apply, schema_bytes};
 use crate::message::Body;
 use crate::operation::{Operation, Prepared, Stage, Submitted};
 use crate::options::BrokenRule;
@@ -162,6 +164,7 @@ impl Group0 {
             rows,
             spaces,
             agreed,
+            schema,
         } = draft;
         let command = Command {
             prev_state_id: self.newest,
@@ -172,6 +175,16 @@ impl Group0 {
             spaces,
         };
         let too_large = |bytes, limit| Err(Group0Error::TooLarge { bytes, limit });
+        // Encoding takes several times the memory of the rows, so those that cannot fit are refused before.
+        let least = command
+            .rows
+            .mutations()
+            .iter()
+            .map(Mutation::encoded_len)
+            .sum();
+        if least > COMMAND_MAX {
+            return too_large(least, COMMAND_MAX);
+        }
         let bytes = Bytes::from(command.encode());
         if bytes.len() > COMMAND_MAX {
             return too_large(bytes.len(), COMMAND_MAX);
@@ -184,6 +197,13 @@ impl Group0 {
             tracing::error!(%why, description, "a change would make no state");
             Group0Error::Failed { why }
         })?;
+        if let Some(meant) = schema {
+            debug_assert!(
+                meant.keyspaces().eq(applied.state.schema.keyspaces()),
+                "the rows of `{description}` give another schema than the change itself"
+            );
+            self.check_growth(frame.image())?;
+        }
         let frame_bytes = frame.bytes() + bytes.len() + ENTRY_ROOM;
         if frame_bytes > self.frame_max {
             return too_large(frame_bytes, self.frame_max);
@@ -200,6 +220,18 @@ impl Group0 {
             spaces: live.count(),
             bytes: frame_bytes,
         })
+    }
+
+    /// Refuses definitions that outgrow their part of the memory. A schema that is too large already may shrink.
+    fn check_growth(&self, after: &LocalImage) -> Result<(), Group0Error> {
+        let (bytes, max) = (schema_bytes(after), self.schema_max);
+        if bytes <= max || bytes <= schema_bytes(&self.state.image) {
+            return Ok(());
+        }
+        Err(Group0Error::Schema(SchemaError::invalid(format!(
+            "all definitions would take {bytes} bytes, and this node has memory for {max}; drop tables, shorten \
+             comments, or raise the option memory"
+        ))))
     }
 
     pub(super) fn space_came(&mut self, now: WriteTime) {

@@ -201,6 +201,7 @@ impl World {
                 ..LogLength::default()
             },
             frame_max: self.frame_max,
+            schema_max: usize::MAX,
             broken: self.broken,
         };
         let (group0, effects) = start.begin(origin, &VERSIONS, now).unwrap_or_else(|error| {
@@ -326,7 +327,13 @@ impl World {
                     assert!(node.keeping.is_none(), "two frames at once");
                     node.keeping = Some((there, frame));
                 }
-                Effect::Publish { state, .. } => self.published(id, state),
+                Effect::Publish { state, .. } => {
+                    // Loading everything takes long.
+                    if state.version.is_multiple_of(7) {
+                        crate::scripts::check(&state);
+                    }
+                    self.published(id, state);
+                }
                 Effect::Tell(changes) => {
                     for change in changes {
                         let (kind, target) = (change.change.as_str(), change.target.as_str());
