@@ -45,7 +45,7 @@ impl Samples {
         self.0.push(sample);
     }
 
-    /// How many.
+    /// The number of samples.
     #[must_use]
     pub fn count(&self) -> usize {
         self.0.len()

@@ -140,7 +140,7 @@ impl Node {
         }
     }
 
-    /// The process.
+    /// The resource usage of the node's process.
     #[must_use]
     pub fn usage(&self) -> Usage {
         Usage(self.child.id())
@@ -299,7 +299,7 @@ impl ThreadClock {
     /// Processor time since the clock was made.
     ///
     /// # Errors
-    /// The kernel's.
+    /// The kernel's error if the clock cannot be read.
     pub fn read(&mut self) -> Outcome<Duration> {
         Ok(Duration::from_nanos(self.0.read()?))
     }

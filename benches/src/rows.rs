@@ -21,7 +21,7 @@ pub fn rows_in(megabytes: u64, value_bytes: usize) -> Outcome<u64> {
     Ok(megabytes * MIB / (u64::try_from(value_bytes)? + KEY_BYTES))
 }
 
-/// The table, made anew, and its prepared statements.
+/// The table, recreated, and its prepared statements.
 #[derive(Debug)]
 pub struct Rows {
     insert: Vec<u8>,

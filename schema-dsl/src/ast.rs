@@ -1,4 +1,4 @@
-//! What a file says, with every span and every comment; the formatter prints it, the checker gives it meaning.
+//! The syntax tree of a file, with every span and every comment; the formatter prints it, the checker gives it meaning.
 
 use crate::source::Span;
 

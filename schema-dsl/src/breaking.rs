@@ -1,4 +1,4 @@
-//! What breaks between two versions of the tables, and for whom.
+//! Breaking changes between two versions of the tables, and whom they affect.
 //!
 //! Each difference is named by the strongest category that it breaks:
 //! stored bytes (disk), drivers and operators (wire), code that uses the accessors (API), people (documents).

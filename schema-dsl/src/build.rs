@@ -1,4 +1,4 @@
-//! What a build script calls: compile a folder of tables into one Rust file.
+//! The entry point for build scripts: compile a folder of tables into one Rust file.
 
 use std::path::Path;
 

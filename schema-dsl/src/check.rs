@@ -1,4 +1,4 @@
-//! What a file says into what it means; every rule of the language that is not grammar stands here.
+//! Semantic checking, from syntax tree to model; every rule of the language that is not grammar is here.
 //!
 //! Declarations of all files are collected first, so that their order, and the file they stand in, do not matter.
 

@@ -13,7 +13,7 @@ use crate::model::Model;
 use crate::source::{FileId, Sources};
 use crate::{codegen, cql, doc, fmt, graph, import, parse};
 
-/// What `schema-dsl help` says.
+/// The output of `schema-dsl help`.
 const HELP: &str = "\
 schema-dsl: a compiler for table descriptions
 

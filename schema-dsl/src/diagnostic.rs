@@ -1,4 +1,4 @@
-//! What is wrong, where, why, and what to do about it; and how that looks on a terminal.
+//! Diagnostics: the problem, its location, cause and remedy, and their display on a terminal.
 
 use std::fmt::Write as _;
 
@@ -29,7 +29,7 @@ impl Severity {
 /// A marked place with a remark, which may be empty.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Label {
-    /// The place.
+    /// The source text that the label points at.
     pub span: Span,
     /// The remark behind the underline.
     pub text: String,
@@ -48,7 +48,7 @@ pub struct Diagnostic {
     pub primary: Label,
     /// Other places that matter, such as the first of two equal names.
     pub secondary: Vec<Label>,
-    /// What to do, each a sentence.
+    /// Suggested fixes, each a sentence.
     pub help: Vec<String>,
 }
 

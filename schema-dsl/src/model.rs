@@ -1,4 +1,4 @@
-//! What the files mean: tables, types and keyspaces with all names resolved and all numbers given.
+//! The semantic model of the files: tables, types and keyspaces with all names resolved and all numbers given.
 
 mod types;
 

@@ -15,7 +15,7 @@ pub struct FileId(u32);
 /// A range of bytes of one file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Span {
-    /// The file.
+    /// The file that the span is in.
     pub file: FileId,
     /// The first byte.
     pub start: u32,
@@ -46,7 +46,7 @@ impl Span {
 pub struct SourceFile {
     /// The path as a person would write it; it stands in diagnostics.
     pub name: String,
-    /// The text.
+    /// The contents of the file.
     pub text: String,
     line_starts: Vec<u32>,
 }

@@ -225,7 +225,7 @@ impl<'a> CellReader<'a> {
     /// Reads a value that may be absent.
     ///
     /// # Errors
-    /// [`TableFailure::StoredValue`].
+    /// [`TableFailure::StoredValue`] if the stored value cannot be decoded.
     pub fn optional<T: FromCql>(&self, number: u16) -> Result<Option<T>, TableError> {
         let column = column(self.table, number);
         match self.row.and_then(|row| row.cell(column.number)) {
@@ -242,7 +242,7 @@ impl<'a> CellReader<'a> {
     /// Reads a set, which is empty if nothing is stored.
     ///
     /// # Errors
-    /// [`TableFailure::StoredValue`].
+    /// [`TableFailure::StoredValue`] if a stored element cannot be decoded.
     pub fn set<T: FromCql + Ord>(&self, number: u16) -> Result<BTreeSet<T>, TableError> {
         let column = column(self.table, number);
         let ty = path_type(&column.ty);
@@ -254,7 +254,7 @@ impl<'a> CellReader<'a> {
     /// Reads a map, which is empty if nothing is stored.
     ///
     /// # Errors
-    /// [`TableFailure::StoredValue`].
+    /// [`TableFailure::StoredValue`] if a stored key or value cannot be decoded.
     pub fn map<K: FromCql + Ord, V: FromCql>(
         &self,
         number: u16,

@@ -1,4 +1,4 @@
-//! What is to be written, and when.
+//! Pending writes, and their write time.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -90,7 +90,7 @@ impl CellTimes {
 
 /// Changes to tables of one home, at most one mutation for each partition.
 ///
-/// What takes changes takes those of one home, so that agreed tables cannot be written by one node alone:
+/// Code that takes changes takes those of one home, so that agreed tables cannot be written by one node alone:
 ///
 /// ```compile_fail,E0308
 /// use cql_types::{Uuid, WriteTime};
@@ -170,7 +170,7 @@ impl<H: Home> Change<H> {
                 .all(|mutation| mutation.update.is_empty())
     }
 
-    /// The mutations.
+    /// Turns the change into the mutations that write it.
     ///
     /// # Errors
     /// [`TableFailure::Key`](crate::error::TableFailure::Key) or [`TableFailure::Value`](crate::error::TableFailure::Value): a key or value that cannot be stored; all or nothing.
@@ -184,7 +184,7 @@ impl<H: Home> Change<H> {
 
 /// Rows of agreed tables, as a command of group 0 carries them.
 ///
-/// Whoever keeps tables takes these apart from a [`Change`] to its own, and from group 0 only.
+/// Code that keeps tables takes these apart from a [`Change`] to its own, and from group 0 only.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct AgreedRows {
     mutations: Vec<Mutation>,
@@ -205,7 +205,7 @@ impl AgreedRows {
         }
     }
 
-    /// The mutations.
+    /// The mutations that write these rows.
     #[must_use]
     pub fn mutations(&self) -> &[Mutation] {
         &self.mutations

@@ -1,4 +1,4 @@
-//! What the generated code says of tables, types and keyspaces, and how that becomes a schema object.
+//! The generated code's declarations of tables, types and keyspaces, and their conversion to schema objects.
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -1,4 +1,4 @@
-//! What can go wrong with a system table, in terms of its table, key and column.
+//! System table errors, in terms of table, key and column.
 
 use std::fmt;
 
@@ -68,7 +68,7 @@ pub enum TableFailure {
         /// The reason why its bytes are no value of its type.
         source: ValueError,
     },
-    /// A mandatory value is absent: whoever wrote the row wrote only a part of it.
+    /// A mandatory value is absent: only part of the row was written.
     Absent {
         /// `keyspace.table`
         table: String,

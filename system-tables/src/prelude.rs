@@ -1,4 +1,4 @@
-//! What the generated code names.
+//! The names that generated code uses.
 
 pub use std::collections::{BTreeMap, BTreeSet};
 pub use std::fmt::{Display, Formatter, Result as FmtResult};

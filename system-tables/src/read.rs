@@ -53,7 +53,7 @@ pub type Partitions<'r> =
 /// A partition with its key.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Partition<K, S, R> {
-    /// The key.
+    /// The partition key.
     pub key: K,
     /// The static columns; `()` where the table has none.
     pub statics: S,
@@ -202,7 +202,7 @@ impl<H: Home> Table<H> {
         Ok(all)
     }
 
-    /// The bytes of a partition key, for whoever reads by a command.
+    /// The bytes of a partition key, for callers that read by a command.
     ///
     /// # Errors
     /// [`TableFailure::Key`] or [`TableFailure::Value`] if there can be no such key.
@@ -210,7 +210,7 @@ impl<H: Home> Table<H> {
         partition_key(self.schema(), key)
     }
 
-    /// The rows between two places, for whoever reads by a command.
+    /// The rows between two places, for callers that read by a command.
     ///
     /// # Errors
     /// As [`Table::key`].

@@ -1,4 +1,4 @@
-//! What the generated writers call.
+//! Helpers for the generated writers.
 
 use std::ops::RangeBounds;
 

@@ -366,7 +366,7 @@ async fn at_once(
                 let Ok(answer) = answer else {
                     panic!("{text} has no answer");
                 };
-                // Whoever has an answer finds the change on every shard.
+                // A client that has an answer finds the change on every shard.
                 results.borrow_mut()[place] = answer.map(drop).map_err(|(code, _)| code);
             })
             .unwrap();

@@ -198,7 +198,7 @@ async fn fill(machine: &mut Machine) {
     node.stop().await;
 }
 
-/// One stored value is damaged. Whether a read has told of it; `None` if it was one that the node cannot do without.
+/// One stored value is damaged. Whether a read has reported it; `None` if it was one that the node cannot do without.
 async fn live_with_damage(seed: u64) -> Option<bool> {
     let mut machine = Machine::new(seed);
     fill(&mut machine).await;
@@ -224,7 +224,7 @@ async fn live_with_damage(seed: u64) -> Option<bool> {
         }
     }
     assert!(damaged.len() <= 1, "seed {seed}: {damaged:?}");
-    // Writes and upkeep go on everywhere, and what is written anew can be read.
+    // Writes and upkeep go on everywhere, and what is rewritten can be read.
     for ck in 0..3 {
         for pk in 0..PARTITIONS {
             let text = format!("INSERT INTO k.t (pk, ck, s, v) VALUES ({pk}, {ck}, 2, 2)");

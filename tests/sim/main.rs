@@ -1,4 +1,6 @@
-//! One node with its shards, in one thread, on simulated files and clock, from a seed.
+//! Single nodes and whole clusters, in one thread, on simulated files, clock and network, from a seed.
+//!
+//! Clusters are in the module `cluster`; the stories described here run one node with its shards.
 //!
 //! ```text
 //!  story ─► machine: files, engine, clock ─► node (booted as the real one) ◄─ pipes ─ actors: clients

@@ -36,7 +36,7 @@ pub(crate) async fn verify_agreed_log(actor: &mut Actor, length: LogLength) -> R
     let indexes = log.iter().map(|row| number(&row[0]));
     let kept: Vec<u64> = indexes.filter(|index| *index > 0).collect();
     let applied = log.first().map_or(0, |row| number(&row[1]));
-    // A start begins the log anew, without those that trail.
+    // A start restarts the log, without those that trail.
     let first = (applied + 1).saturating_sub(kept.len() as u64);
     let trails = snapshot.saturating_sub(length.trailing_entries)..=snapshot;
     let has_no_hole = kept.iter().copied().eq(first..=applied);

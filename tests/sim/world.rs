@@ -220,7 +220,7 @@ pub(crate) fn comment_lines(version: u32) -> BTreeSet<String> {
     ])
 }
 
-/// What stories have told of, so that nobody believes in stories of nothing.
+/// The events that stories covered, so that empty stories are not trusted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Told {
     /// Changes of the schema without an answer that were made.

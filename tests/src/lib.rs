@@ -7,7 +7,7 @@
 //!  golden/   scripts of statements and answers ─┐
 //!  crash/    writers, kill -9, an oracle ───────┼─► client ─► node (a real process)
 //!  drivers/  dialogues of real drivers ─────────┘
-//!  sim/      one node on simulated files and clock
+//!  sim/      single nodes and clusters on simulated files, clock and network
 //!  tidy/     the house rules
 //! ```
 

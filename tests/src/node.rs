@@ -46,7 +46,7 @@ const OUR_ENVIRONMENT: [&str; 4] = [
     "MESSINA_DIALOGUE_AGAINST",
 ];
 
-/// How often another port is tried when somebody else took the free one.
+/// How often another port is tried when another process took the free one.
 const STARTS_MAX: usize = 4;
 
 /// Bytes of the log that a failing test shows.

@@ -1,4 +1,4 @@
-//! What an engine can do beyond the clauses that all must keep.
+//! Optional engine capabilities, beyond the clauses that every engine must keep.
 
 /// Something that an engine can do and an honest ordered map need not.
 ///
@@ -12,8 +12,8 @@ pub enum Capability {
     Checksums,
     /// Damage costs what it damages: ingests and compactions go on beside it (C31).
     Salvage,
-    /// Writes and compactions that met a full disk work again when it has room, whoever reads meanwhile (C14, C15). Without
-    /// it, the engine may have to open its files anew first, or fail.
+    /// Writes and compactions that met a full disk work again when it has room, even during reads (C14, C15). Without
+    /// it, the engine may have to reopen its files first, or fail.
     Resume,
     /// Reads go on while an ingest or a compaction is installed (C16).
     ReadsBesideInstalls,
@@ -39,7 +39,7 @@ impl Capability {
         Self::Checkpoints,
     ];
 
-    /// What an engine that has it can do, to complete "it cannot ...".
+    /// The capability as a verb phrase, to complete "it cannot ...".
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {

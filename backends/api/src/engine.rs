@@ -198,7 +198,7 @@ pub trait Ingest: Send {
     fn abort(self: Box<Self>);
 }
 
-/// What an ingest brought in.
+/// The puts, deletes and bytes of an ingest.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Ingested {
     /// Values put.
@@ -209,7 +209,7 @@ pub struct Ingested {
     pub bytes: u64,
 }
 
-/// What a discard gave back at once; the rest comes back by compaction.
+/// The space that a discard freed at once; the rest comes back by compaction.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Reclaimed {
     /// Bytes on disk that are free now, or when the last snapshot that reads them is dropped.
@@ -225,7 +225,7 @@ pub enum Goal {
     Everything,
 }
 
-/// What a call of [`Engine::compact`] did.
+/// The outcome of a call to [`Engine::compact`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
     /// Nothing was due.
@@ -239,7 +239,7 @@ pub enum Progress {
     },
 }
 
-/// What [`Engine::verify`] found.
+/// The findings of [`Engine::verify`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct VerifyReport {
     /// Entries that were read and are good.

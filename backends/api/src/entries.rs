@@ -1,4 +1,4 @@
-//! What every ingest has to check and count.
+//! The checks and counts that every ingest needs.
 
 use crate::engine::Ingested;
 use crate::error::Error;

@@ -1,4 +1,4 @@
-//! What can go wrong in an engine, in the caller's terms.
+//! Engine errors, in the caller's terms.
 
 use std::fmt;
 use std::io;
@@ -9,9 +9,9 @@ use std::path::PathBuf;
 pub enum Error {
     /// The operating system refused; when it is a full disk, [`Error::is_no_space`] holds.
     Io {
-        /// What the engine was doing, such as "install an ingest".
+        /// The operation that failed, such as "install an ingest".
         doing: &'static str,
-        /// What the system said.
+        /// The operating system's error.
         source: io::Error,
     },
     /// Stored bytes are damaged: restore them from another replica or a backup.
@@ -45,7 +45,7 @@ pub enum Error {
     IngestFailed,
     /// The database is open in this or another process.
     Locked {
-        /// Its directory.
+        /// The directory that is locked.
         directory: PathBuf,
     },
     /// The directory holds a database of another kind or version.
@@ -55,7 +55,7 @@ pub enum Error {
     },
     /// The target directory of a checkpoint holds something.
     NotEmpty {
-        /// The target.
+        /// The target directory, which is not empty.
         directory: PathBuf,
     },
     /// The engine was closed.

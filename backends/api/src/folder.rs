@@ -107,7 +107,7 @@ impl Folder {
 /// Makes a folder and its parents, and syncs every folder that got an entry.
 ///
 /// # Errors
-/// The operating system's.
+/// The operating system's error if a folder cannot be looked up, created or synced.
 pub fn create_durably(path: &Path) -> io::Result<()> {
     if path.try_exists()? {
         return Ok(());
@@ -126,7 +126,7 @@ pub fn create_durably(path: &Path) -> io::Result<()> {
 /// Makes the entries of a folder durable.
 ///
 /// # Errors
-/// The operating system's.
+/// The operating system's error if the folder cannot be opened or synced.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }

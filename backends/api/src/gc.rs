@@ -10,14 +10,14 @@ pub trait GcHooks: Send + Sync {
 ///
 /// Must not panic, must not call the engine, and decides from the entry and its own state alone.
 pub trait GcRun: Send {
-    /// What becomes of this entry.
+    /// Decides whether to keep, replace or remove this entry.
     ///
     /// Not every entry is ever shown, and one that a newer version hides may be (C20), so `Keep` is always right and
     /// the others must be right for this entry wherever it lies.
     fn visit(&mut self, key: &[u8], value: &[u8]) -> Gc;
 }
 
-/// What becomes of an entry.
+/// The decision to keep, replace or remove an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Gc {
     /// It stays.

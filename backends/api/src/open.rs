@@ -13,7 +13,7 @@ pub trait Factory: Send + Sync {
     /// The name that `--backend` takes.
     fn name(&self) -> &'static str;
 
-    /// What this kind of engine can do beyond the clauses that all must keep.
+    /// This engine's capabilities beyond the clauses that all must keep.
     fn capabilities(&self) -> &'static [Capability];
 
     /// Opens the database in a directory and creates it when there is none (C27).

@@ -7,7 +7,7 @@ use backend_fjall::FjallFactory;
 use backend_lsm::LsmFactory;
 use backend_memory::MemoryFactory;
 
-/// What the option `backend` can name; the default comes first.
+/// The engines that the option `backend` can name; the default comes first.
 #[must_use]
 pub fn engines() -> Vec<Box<dyn Factory>> {
     vec![

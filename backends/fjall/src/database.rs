@@ -23,7 +23,7 @@ const UNFINISHED: &str = "unfinished";
 /// The name of the one map.
 const MAP: &str = "map";
 
-/// What reads hold: the map, and the folder that stays in use while they do.
+/// The handle that reads hold: the map, and the folder that stays in use while they do.
 pub(crate) struct Map {
     pub(crate) keyspace: Keyspace,
     pub(crate) folder: Arc<Folder>,

@@ -11,7 +11,7 @@ use crate::database::Map;
 use crate::error::translate;
 use crate::shared::Shared;
 
-/// What a writer is told.
+/// An instruction to a writer.
 enum Step<'entry> {
     Put(&'entry [u8], &'entry [u8]),
     Delete(&'entry [u8]),

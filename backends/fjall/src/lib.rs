@@ -14,7 +14,7 @@
 //! - **Folders that are there after a loss of power.** fjall does not sync the folder of its maps. A database is made under
 //!   another name, synced whole and renamed, so it exists whole or not at all; later nothing makes a folder.
 //! - **A way back.** One failed compaction poisons fjall until it is opened again, and a failed install can leave the
-//!   manifest ahead of what is in memory. The next ingest opens the files anew, as soon as nobody reads.
+//!   manifest ahead of what is in memory. The next ingest reopens the files, as soon as nobody reads.
 //! - **Bounds.** Values are never inserted one by one: that may sleep in the caller, and its queue between the worker and
 //!   itself has deadlocked.
 //!

@@ -1,7 +1,7 @@
-//! What an engine and its ingest share: the open database, and how it is opened anew after an error.
+//! State shared by an engine and its ingest: the open database, and how it is reopened after an error.
 //!
-//! Whoever reads holds the map, and the files can only be opened anew while nobody does: the tables of an old version
-//! delete their files when the last reader goes, and a new database may have given the names to others by then.
+//! A reader holds the map, and the files can only be reopened while nobody does: the tables of an old version delete
+//! their files when the last reader goes, and a new database may have given the names to others by then.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -16,7 +16,7 @@ use crate::database::{Map, Opened, Opener};
 /// Whether there is a database.
 enum State {
     Open(Opened),
-    /// It could not be opened anew; the next write tries again.
+    /// It could not be reopened; the next write tries again.
     Failed {
         reason: String,
         folder: Arc<Folder>,
@@ -24,7 +24,7 @@ enum State {
     Closed,
 }
 
-/// What an engine and its ingest share.
+/// State shared by an engine and its ingest.
 pub(crate) struct Shared {
     state: RwLock<State>,
     opener: Opener,
@@ -82,7 +82,7 @@ impl Shared {
         self.with(|opened| Arc::clone(&opened.map))
     }
 
-    /// Makes sure that the database takes writes: after an error its files are opened anew.
+    /// Makes sure that the database takes writes: after an error its files are reopened.
     ///
     /// # Errors
     /// [`Error::Io`] while somebody reads, and when the files cannot be opened; the next call tries again.

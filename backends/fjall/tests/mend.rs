@@ -1,4 +1,4 @@
-//! After an error fjall takes no writes until its files are opened anew, and the engine does that by itself.
+//! After an error fjall takes no writes until its files are reopened, and the engine does that by itself.
 
 use std::fs;
 use std::path::Path;

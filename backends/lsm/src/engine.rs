@@ -41,7 +41,7 @@ impl LsmEngine {
     /// For the conformance check of C16.
     ///
     /// # Errors
-    /// [`Error::Closed`].
+    /// [`Error::Closed`] if the engine has been closed.
     pub fn while_install_held(&self, body: &mut dyn FnMut()) -> Result<(), Error> {
         let open = self.shared.open()?;
         let tree = open.tree_to_write(&self.shared.opener)?;

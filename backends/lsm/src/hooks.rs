@@ -1,4 +1,4 @@
-//! What compactions leave out: discarded keys, and what the caller's hooks say.
+//! Compaction filtering: discarded keys, and what the caller's hooks say.
 
 use std::panic::{AssertUnwindSafe, RefUnwindSafe};
 use std::sync::Arc;

@@ -15,7 +15,7 @@
 //!   is a reference count. Nothing here is ever read through the tree.
 //! - **Nothing is poisoned** (C14, C15): after a failed install the manifest is checked and mended, what was half
 //!   written is removed, and the next call tries again.
-//! - **Damage costs what it damages**: a table with a damaged block is written anew without it, so that compactions and
+//! - **Damage costs what it damages**: a table with a damaged block is rewritten without it, so that compactions and
 //!   ingests go on; the keys that were in it are noted, and reads of them fail.
 //! - **Nothing runs by itself**: no journal, no memtable, no worker. An empty database has no files but its lock.
 //! - **Memory**: filters and indexes are partitioned and not pinned, so the block cache's cap holds for them too.

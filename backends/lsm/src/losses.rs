@@ -1,4 +1,4 @@
-//! What damage has taken: ranges of keys whose values cannot be read any more.
+//! Data lost to damage: ranges of keys whose values cannot be read any more.
 //!
 //! A table with a damaged block is replaced by one with what can be read of it, so that compactions go on; see
 //! [`salvage`](crate::salvage). What was in the block is gone, and nobody may be told that it never was. So the ranges are kept
@@ -30,7 +30,7 @@ pub(crate) struct Loss {
 }
 
 impl Loss {
-    /// What a read of the keys answers.
+    /// The error that a read of these keys returns.
     pub(crate) fn error(&self) -> Error {
         let end = self.keys.end.as_deref().unwrap_or_default();
         Error::Lost {

@@ -16,7 +16,7 @@ use crate::directory::CURRENT_FILE;
 /// The length of `current`: version, checksum, kind of checksum.
 const CURRENT_BYTES: usize = 8 + 16 + 1;
 
-/// What `current` says.
+/// The contents of `current`: a version and a checksum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Current {
     pub(crate) version: u64,

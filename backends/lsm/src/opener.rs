@@ -68,7 +68,7 @@ impl Opener {
     pub(crate) fn open(&self, directory: &Directory) -> Result<AnyTree, Error> {
         let syncing = |error| Error::io("sync the database folder", error);
         if let Some(parent) = directory.path.parent() {
-            // Whoever made the folder left its name to be synced by the first who has something to lose.
+            // The folder's creator left its name to be synced by the first user that has something to lose.
             sync_folder(parent).map_err(syncing)?;
         }
         create_durably(&directory.tables())

@@ -1,4 +1,4 @@
-//! Damaged tables: what can be read of them is written anew, and compactions go on.
+//! Damaged tables: what can be read of them is rewritten, and compactions go on.
 //!
 //! The tree cannot be told to leave a table alone, and a compaction that meets a damaged block fails, again and again. So the
 //! table gets a new file under its number, without the damaged blocks; the old file stays in the folder `damaged`, and the keys

@@ -1,4 +1,4 @@
-//! What an engine and its ingest share: the tree, the view that is read, and the locks between writers.
+//! State shared by an engine and its ingest: the tree, the view that is read, and the locks between writers.
 //!
 //! Locks, in the order in which they are taken:
 //! `upkeep` (compaction, discards, checkpoint) → `slot` (is an ingest alive?) → `install` (an ingest becomes part of the
@@ -24,7 +24,7 @@ use crate::view::View;
 /// Versions below it may go: all but the newest, because views keep the tables that they read.
 pub(crate) const EVERY_OLD_VERSION: SeqNo = SeqNo::MAX;
 
-/// What an engine and its ingest share.
+/// State shared by an engine and its ingest.
 pub(crate) struct Shared {
     /// `None` once closed.
     open: RwLock<Option<Arc<Open>>>,
@@ -244,8 +244,8 @@ impl Shared {
         self.has_orphan_files.store(!removed, Ordering::Release);
     }
 
-    /// Opens the tree anew after one of its files was replaced by `replace`. False if an ingest is alive or an older view is
-    /// still read: both know the files as they were. The caller holds `upkeep`.
+    /// Reopens the tree after one of its files was replaced by `replace`. False if an ingest is alive or an older view
+    /// is still read: both know the files as they were. The caller holds `upkeep`.
     pub(crate) fn reopen(
         &self,
         open: &Open,

@@ -28,7 +28,7 @@ pub(crate) struct View {
     _directory: Arc<Directory>,
 }
 
-/// What a read gets where damage has taken something.
+/// The result of reading data that was lost to damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lost {
     /// An error: nobody is told that it never was.

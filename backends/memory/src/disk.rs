@@ -23,7 +23,7 @@ pub enum Operation {
     Read,
 }
 
-/// What goes wrong.
+/// A simulated disk fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// The disk is full, for this operation.

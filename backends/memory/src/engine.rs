@@ -26,7 +26,7 @@ pub struct MemoryEngine {
     compaction_written_bytes: AtomicU64,
 }
 
-/// What an engine and its ingest share.
+/// State shared by an engine and its ingest.
 pub(crate) struct Shared {
     pub(crate) disk: MemoryDisk,
     pub(crate) lease: Arc<Lease>,

@@ -170,7 +170,7 @@ impl Range {
     }
 }
 
-/// What a directory holds at one moment: runs, the newest first.
+/// The contents of a directory at one moment: runs, the newest first.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Version {
     pub(crate) runs: Vec<Arc<Run>>,

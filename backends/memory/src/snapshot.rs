@@ -8,7 +8,7 @@ use backend::{Bytes, Direction, Entry, Error, Scan, Snapshot};
 use crate::disk::{Lease, MemoryDisk, Occupant, Operation};
 use crate::run::{Cell, Range, Version};
 
-/// What a read gets where a value is damaged.
+/// The result of reading a damaged value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Damaged {
     /// An error.

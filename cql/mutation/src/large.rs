@@ -10,8 +10,8 @@
 //!              │ columns 0 and 1 │                 │                 │
 //! ```
 //!
-//! The row is the merge of its head and its parts. Merging is commutative, so whoever holds such a row changes,
-//! reads and writes only the parts that an update or a reader touches, and never has the row in one piece.
+//! The row is the merge of its head and its parts. Merging is commutative, so the holder of such a row changes, reads
+//! and writes only the parts that an update or a reader touches, and never has the row in one piece.
 //!
 //! # Invariants
 //! * Every cell has one home: the last part that begins at or before its place; if there is none, a new first part,
@@ -19,7 +19,7 @@
 //! * Where parts begin is decided when they are written. Two holders of versions of one row may divide it
 //!   differently: [`merge_window`] brings them together piece by piece.
 //! * A head stands for its parts: shadowing and purging it may leave nothing in it, but never take it away.
-//! * A part in memory may hold what the deletions of its head shadow; whoever reads it applies them.
+//! * A part in memory may hold what the deletions of its head shadow; the reader applies them.
 //!   A stored part holds nothing of that, or purging the deletion would bring it back.
 
 mod deletions;

@@ -102,7 +102,7 @@ impl RowBuf {
     }
 }
 
-/// Whether `new` has everything anew that `old` has, as an INSERT over a row does: then it is what both are together.
+/// Whether `new` overwrites everything that `old` has, as an INSERT over a row does: then it is the merge of the two.
 fn replaces(new: RowRef<'_>, old: RowRef<'_>) -> bool {
     let (Some(new), Some(old)) = (new.front(), old.front()) else {
         return false;

@@ -4,8 +4,8 @@
 //! format 01   table id, 16 bytes   length, partition key   partition update
 //! ```
 //!
-//! The token is not in the bytes but follows from the key, and the format says how: whoever replays a log has no schema
-//! yet, and a token that is not its key's cannot be written down.
+//! The token is not in the bytes but follows from the key, and the format says how: log replay has no schema yet, and a
+//! token that is not its key's cannot be written down.
 
 use std::collections::BTreeMap;
 
@@ -26,11 +26,11 @@ const FIXED_SHARD_FORMAT: u8 = 2;
 pub struct Mutation {
     /// Id of the table; its name is in the schema only.
     pub table: TableId,
-    /// The partition.
+    /// The key of the partition to change.
     pub key: PartitionKey,
     /// The token of `key`; not in the bytes.
     pub token: Token,
-    /// What made the token of the key: that of the table.
+    /// The table's partitioner, which computed the key's token.
     pub partitioner: Partitioner,
     /// The rows and deletions.
     pub update: PartitionUpdate,
@@ -80,7 +80,7 @@ pub struct MutationHeader<'a> {
     pub key: &'a [u8],
     /// The token of `key`.
     pub token: Token,
-    /// What made the token of the key.
+    /// The partitioner that computed the key's token.
     pub partitioner: Partitioner,
 }
 

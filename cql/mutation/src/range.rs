@@ -88,7 +88,7 @@ impl RangeTombstones {
         between(&self.edges)
     }
 
-    /// What the ranges have in a slice, ascending; those that reach out of it are cut.
+    /// The ranges within a slice, ascending; those that reach out of it are cut.
     pub fn within<'a>(
         &'a self,
         slice: &'a Slice,
@@ -108,7 +108,7 @@ impl RangeTombstones {
         cut.filter(|range| range.start < range.end)
     }
 
-    /// What the ranges have in some slices, which ascend.
+    /// The parts of the ranges within the given ascending slices.
     pub(crate) fn in_slices(&self, slices: &[Slice]) -> Self {
         let mut cut = Self::new();
         for range in slices.iter().flat_map(|slice| self.within(slice)) {

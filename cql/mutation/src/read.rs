@@ -7,8 +7,8 @@
 //!  header, ranges ──────────┘   merge, shadow, expire, filter, count
 //! ```
 //!
-//! The replica runs it on its shard; whoever owns the sources decides when to yield, because the
-//! reconciler works in steps, and counts what it does in them.
+//! The replica runs it on its shard; the owner of the sources decides when to yield, because the reconciler works in
+//! steps, and counts what it does in them.
 //!
 //! Where several replicas answer and do not agree, each of them is asked for [`ReplicaRows`], with all that is dead, and
 //! [`reconcile()`] runs the reconciler once more over these.

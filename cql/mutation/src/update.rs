@@ -1,4 +1,4 @@
-//! What changes in one partition, and its bytes in the log and between nodes.
+//! An update to one partition, and its encoding in the log and between nodes.
 //!
 //! ```text
 //! flags  [deletion]  [length, static row]  [range tombstones]  count of rows  (length, key; length, row) ...

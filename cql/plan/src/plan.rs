@@ -1,4 +1,4 @@
-//! What a statement does, as values: made by `compile`, read by `bind` and by EXPLAIN.
+//! Statement plans, as plain values: made by `compile`, read by `bind` and by EXPLAIN.
 
 mod choice;
 mod prepared;

@@ -1,4 +1,4 @@
-//! What can be wrong with a message.
+//! Errors in protocol messages.
 
 use std::borrow::Cow;
 use std::fmt;

@@ -25,7 +25,7 @@ pub(crate) const WARNING: u8 = 0x08;
 /// How large bodies may be, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// Until [`FrameDecoder::start`]: whoever has not introduced himself gets little memory.
+    /// Until [`FrameDecoder::start`]: a peer that has not introduced itself gets little memory.
     pub before_startup: usize,
     /// After that; also of the plain body of a compressed one.
     pub body: usize,

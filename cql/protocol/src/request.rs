@@ -1,4 +1,4 @@
-//! What clients ask.
+//! Client requests.
 //!
 //! [`Request::decode`] borrows from the frame; [`RequestEncoder`] is the other direction.
 
@@ -85,7 +85,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Its kind.
+    /// The opcode of this kind of request.
     #[must_use]
     pub fn opcode(&self) -> Opcode {
         match self {

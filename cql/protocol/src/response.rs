@@ -1,4 +1,4 @@
-//! What servers answer.
+//! Server responses.
 //!
 //! [`Encoder`] writes answers into the output buffer of a connection, one after the other;
 //! [`Response::decode`] is the other direction.

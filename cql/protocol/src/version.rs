@@ -14,7 +14,7 @@ pub enum Version {
 impl Version {
     /// All of them, ascending.
     pub const ALL: &'static [Self] = &[Self::V3, Self::V4];
-    /// The lowest.
+    /// The oldest supported version.
     pub const LOWEST: Self = Self::V3;
     /// The greatest; what frames are written in while a connection has none.
     pub const GREATEST: Self = Self::V4;

@@ -1,4 +1,4 @@
-//! What a DDL statement asks for, before any of it was checked.
+//! The schema change that a DDL statement requests, before validation.
 //!
 //! Types and option values are text: they mean something only together with the schema they are
 //! applied to, and a change may be applied again to a newer one.
@@ -187,7 +187,7 @@ pub struct AlterType {
     pub name: String,
     /// Do nothing if it is missing.
     pub if_exists: bool,
-    /// What changes in the type.
+    /// The change to make to the type.
     pub action: AlterTypeAction,
 }
 

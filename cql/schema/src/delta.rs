@@ -1,4 +1,4 @@
-//! What a schema change did.
+//! The effects of a schema change.
 
 use std::sync::Arc;
 
@@ -103,7 +103,7 @@ impl<T> Clone for Diff<T> {
     }
 }
 
-/// A schema change as clients are told of it.
+/// A schema change as reported to clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SchemaChange {
     /// Created, updated or dropped.

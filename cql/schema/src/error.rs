@@ -13,7 +13,7 @@ pub struct SchemaError {
     pub message: String,
     /// How to fix it, such as `did you mean 'comment'?`.
     pub help: Option<String>,
-    /// The word of the statement that is at fault, so that whoever has the text can point at it.
+    /// The word of the statement that is at fault, so that a caller that has the text can point at it.
     pub subject: Option<String>,
 }
 

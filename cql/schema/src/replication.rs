@@ -127,9 +127,9 @@ pub enum ReplicationError {
     },
     /// The strategy has no such option.
     UnknownOption {
-        /// The option.
+        /// The name of the unknown option.
         key: String,
-        /// The strategy.
+        /// The strategy that has no such option.
         strategy: &'static str,
     },
 }

@@ -432,7 +432,7 @@ fn names_shard(partition_key: &[Column]) -> bool {
     }
 }
 
-/// What `SELECT *` sorts columns by: the first byte as a signed number, then the name.
+/// The key that `SELECT *` sorts columns by: the first byte as a signed number, then the name.
 fn by_signed_byte(name: &str) -> (Option<i8>, &str) {
     (name.bytes().next().map(u8::cast_signed), name)
 }

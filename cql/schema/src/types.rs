@@ -45,7 +45,7 @@ pub(crate) fn is_native(name: &str) -> bool {
     parse_type(name, &|_| None).is_ok()
 }
 
-/// What other databases and languages call a type.
+/// Type names from other databases and languages.
 const FOREIGN: [(&str, &str); 22] = [
     ("bool", "boolean"),
     ("byte", "tinyint"),

@@ -1,4 +1,4 @@
-//! What a statement says, as a tree.
+//! The syntax tree of a statement.
 //!
 //! The tree is owned (it does not borrow from the text), free of meaning (names are not resolved, literals are kept as text), and complete: printing it gives a text that parses to the same tree.
 //! Statements of features that the database lacks are here as well, so that the planner can refuse them with a span.

@@ -82,7 +82,7 @@ impl fmt::Display for Position {
 /// A value with the place it was read from.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Spanned<T> {
-    /// The node.
+    /// The syntax node that the span covers.
     pub node: T,
     /// Where it was read.
     pub span: Span,

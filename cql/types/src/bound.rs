@@ -1,6 +1,6 @@
 //! A value that was bound to a marker.
 
-/// What a client gave for a marker, and what a term becomes with it.
+/// A value, null or unset: a client's binding for a marker, or the result of a term that uses it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Bound<T> {
     /// Serialized bytes.

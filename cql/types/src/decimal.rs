@@ -17,7 +17,7 @@ use crate::varint;
 /// The most digits that numbers to calculate with may have, and their results. The time of a division grows with the
 /// square of the digits, and a short constant can ask for gigabytes of zeros.
 pub const DIGITS_MAX: u32 = 20_000;
-/// What so many digits take: 3.32193 bits each.
+/// The bits needed for the maximum number of digits: 3.32193 bits each.
 const BITS_MAX: u64 = DIGITS_MAX as u64 * 332_193 / 100_000;
 
 /// Whether an integer of so many bytes has no more than [`DIGITS_MAX`] digits, give or take one.
@@ -37,7 +37,7 @@ pub fn product(a: &BigInt, b: &BigInt) -> Option<BigInt> {
 pub struct Decimal {
     /// Digits after the point, if positive.
     pub scale: i32,
-    /// The digits.
+    /// The digits as an integer, before the scale is applied.
     pub unscaled: BigInt,
 }
 
@@ -130,7 +130,7 @@ impl Decimal {
         Some(Self { scale, unscaled }.stripped())
     }
 
-    /// What a division into whole parts leaves; `None` as [`Decimal::plus`].
+    /// The remainder of an integer division; `None` as [`Decimal::plus`].
     ///
     /// # Panics
     /// `other` is zero.

@@ -88,7 +88,7 @@ pub enum TypeParseError {
     },
     /// No type has this name.
     Unknown {
-        /// The name.
+        /// The type name that was not recognized.
         name: String,
     },
     /// A non-frozen collection or UDT inside a collection.

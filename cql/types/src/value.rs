@@ -34,7 +34,7 @@ pub enum Value {
     Decimal {
         /// Digits after the point, if positive.
         scale: i32,
-        /// The digits.
+        /// The digits as an integer, before the scale is applied.
         unscaled: BigInt,
     },
     /// `double`.

@@ -5,13 +5,13 @@
 //!  Prometheus ─ HTTP ──► serve ──► metrics_router ► metrics of NodeStatus ► Operator
 //! ```
 //!
-//! The node is behind [`Operator`], which the server implements; this crate knows no other part of it.
-//! One [`NodeStatus`] feeds the status page, its JSON and the metrics, so they never disagree.
-//! Both routers are plain values that can be called in memory. They hold nothing but permits: every answer is made anew.
+//! The node is behind [`Operator`], which the server implements; this crate knows no other part of it. One
+//! [`NodeStatus`] feeds the status page, its JSON and the metrics, so they never disagree. Both routers are plain
+//! values that can be called in memory. They hold nothing but permits: every answer is built from scratch.
 //!
-//! Everything has a bound: connections, requests at a time, the size of heads and bodies, the time for an answer.
-//! A request with an `Origin` header changes nothing, so a web page cannot use its reader's browser to administrate a node.
-//! There is no other protection: whoever reaches the address can administrate the node.
+//! Everything has a bound: connections, requests at a time, the size of heads and bodies, the time for an answer. A
+//! request with an `Origin` header changes nothing, so a web page cannot use its reader's browser to administrate a
+//! node. There is no other protection: anyone who reaches the address can administrate the node.
 //!
 //! Invariant: futures here are `Send`, because axum wants it, but run on the control thread; they never wait for user data
 //! longer than [`Limits`] says.

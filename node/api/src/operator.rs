@@ -1,4 +1,4 @@
-//! What REST and metrics ask of the node. The server implements it; tests have a fake.
+//! The node's interface for REST and metrics. The server implements it; tests have a fake.
 //!
 //! Short questions are answered at once from what the node publishes anyway.
 //! Those that need the shards return a future, which may be dropped when its asker's patience ends.
@@ -17,7 +17,7 @@ use crate::status::{Mode, NodeStatus};
 
 /// The node as its operators see it.
 pub trait Operator: Send + Sync + 'static {
-    /// What the node is doing.
+    /// The node's current mode.
     fn mode(&self) -> Mode;
 
     /// Time since the process started.
@@ -104,7 +104,7 @@ pub trait Operator: Send + Sync + 'static {
     ) -> BoxFuture<'static, Result<(), OperatorError>>;
 }
 
-/// What operators ask of the agreed log.
+/// An operator's request to the agreed log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AgreedLogTask {
     /// This node has all that was agreed on before.
@@ -118,7 +118,7 @@ pub enum AgreedLogTask {
 pub struct TabletMove {
     /// The keyspace of its table.
     pub keyspace: String,
-    /// Its table.
+    /// The name of the tablet's table.
     pub table: String,
     /// A token that it owns.
     pub token: Token,
@@ -146,7 +146,7 @@ impl fmt::Display for TabletMove {
     }
 }
 
-/// What to flush or compact. The names exist, or existed a moment ago.
+/// The target of a flush or compaction. The names exist, or existed a moment ago.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
     /// Everything on the node.
@@ -157,7 +157,7 @@ pub enum Target {
     Tables {
         /// The keyspace that they belong to.
         keyspace: String,
-        /// The tables.
+        /// The names of the tables.
         tables: Vec<String>,
     },
 }
@@ -208,7 +208,7 @@ pub struct Endpoint {
     pub host_id: String,
     /// Its data center.
     pub data_center: String,
-    /// Its rack.
+    /// The rack that the node is in.
     pub rack: String,
     /// Whether it answers.
     pub liveness: Liveness,

@@ -10,9 +10,9 @@ use serde::{Serialize, Serializer};
 pub struct NodeStatus {
     /// Its state as a member of its cluster.
     pub mode: Mode,
-    /// What an operator has to do something about, each in a sentence without a full stop.
+    /// Problems that need an operator's attention, each in a sentence without a full stop.
     pub troubles: Vec<String>,
-    /// What is true of the node as a whole.
+    /// Metrics of the node as a whole.
     #[serde(serialize_with = "by_name")]
     pub metrics: Vec<Metric>,
     /// Every shard, in order of its number.

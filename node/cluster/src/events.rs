@@ -1,4 +1,4 @@
-//! What clients are told of the way from one schema to another.
+//! The events that tell clients how the schema changed.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

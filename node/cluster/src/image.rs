@@ -74,7 +74,7 @@ impl LocalImage {
         image
     }
 
-    /// Changes this image in place; whoever shares parts of it keeps them as they were.
+    /// Changes this image in place; images that share parts of it keep them as they were.
     pub fn apply(&mut self, mutation: &Mutation) {
         let at = (mutation.token, mutation.key.clone());
         self.apply_at(mutation.table, at, &mutation.update);

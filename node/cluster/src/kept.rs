@@ -14,7 +14,7 @@ pub struct KeptNode {
     pub cluster_name: String,
     /// Its data center.
     pub data_center: String,
-    /// Its rack.
+    /// The rack that the node is in.
     pub rack: String,
     /// Bits of a token that a map of tokens to shards leaves out.
     pub ignore_msb: Option<i32>,

@@ -1,6 +1,6 @@
-//! What the node says of itself in tables that nobody writes: its own keyspaces in the schema.
+//! The node's description of itself, in tables that nobody writes: its own keyspaces in the schema.
 //!
-//! These rows are made anew at every start and live in the image only, so that another version of the program never finds
+//! These rows are rebuilt at every start and live in the image only, so that another version of the program never finds
 //! stale ones.
 
 use cql_mutation::{ColumnSet, Mutation};

@@ -18,13 +18,13 @@ use crate::tablet::{Tablet, TabletMap, TabletReplica, dealt, last_tokens};
 /// A node that can keep tablets.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Seat {
-    /// The node.
+    /// The node's host id.
     pub host: HostId,
     /// How many shards it has.
     pub shards: u32,
     /// Its data center.
     pub data_center: String,
-    /// Its rack.
+    /// The rack that the node is in.
     pub rack: String,
 }
 
@@ -106,7 +106,7 @@ fn replicas(index: usize, count: usize, centers: &[(Vec<&Seat>, usize)]) -> Vec<
         let first = index * seats.len() / count;
         let round = || seats.iter().cycle().skip(first).take(seats.len());
         let mut here: Vec<&Seat> = Vec::with_capacity(*factor);
-        // Other racks first, then whoever is left.
+        // Other racks first, then the remaining nodes.
         for wants_rack in [true, false] {
             for seat in round() {
                 let is_taken = here.iter().any(|one| one.host == seat.host);

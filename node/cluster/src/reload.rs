@@ -21,7 +21,7 @@ use crate::state::ClusterState;
 /// A state, and how it differs from the one before.
 #[derive(Debug)]
 pub struct Reloaded {
-    /// The state.
+    /// The cluster state after the reload.
     pub state: ClusterState,
     /// The user tables whose definition or places may have changed; some may be gone.
     pub tables: BTreeSet<TableId>,
@@ -161,7 +161,7 @@ struct ChangedParts {
     whole: bool,
     /// Its own properties.
     own: bool,
-    /// Its types. The tables that use a changed one are written anew with it.
+    /// Its types. The tables that use a changed one are rewritten with it.
     types: bool,
     /// Tables, by name.
     tables: BTreeSet<String>,

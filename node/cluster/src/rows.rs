@@ -299,7 +299,7 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
     change
 }
 
-/// What tables of columns say of a column's part in the key.
+/// A column's role in the key, as the tables of columns record it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ColumnPart {
     /// Of the key, static or regular.

@@ -21,7 +21,7 @@ pub struct LocalNode {
     pub cluster_name: String,
     /// Its data center.
     pub data_center: String,
-    /// Its rack.
+    /// The rack that this node is in.
     pub rack: String,
     /// Where it listens for nodes.
     pub listen_address: IpAddr,

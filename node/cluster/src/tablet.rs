@@ -12,7 +12,7 @@ use cql_types::{HostId, Partitioner, ShardId, TableId, Token, length_usize};
 /// A place for a tablet: a shard of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct TabletReplica {
-    /// The node.
+    /// The node that holds the replica.
     pub host: HostId,
     /// The shard of that node; see [`TabletReplica::shard_of`].
     pub shard: ShardId,

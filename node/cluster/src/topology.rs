@@ -14,7 +14,7 @@ pub struct Topology {
     pub version: i64,
     /// Requests that were sent under an older version are refused.
     pub fence_version: i64,
-    /// What all nodes are able to do; never less than before.
+    /// The features that all nodes support; the set never shrinks.
     pub features: BTreeSet<String>,
     /// The nodes, those that have left among them.
     pub nodes: BTreeMap<HostId, ClusterNode>,
@@ -25,19 +25,19 @@ pub struct Topology {
 pub struct ClusterNode {
     /// How far it has come on its way into the cluster or out of it.
     pub state: NodeState,
-    /// What it has asked for and waits for.
+    /// The node's pending request.
     pub request: Option<NodeRequest>,
     /// The id of that request.
     pub request_id: Option<Uuid>,
     /// Its data center.
     pub data_center: String,
-    /// Its rack.
+    /// The rack that the node is in.
     pub rack: String,
-    /// What drivers branch on.
+    /// The release version, which drivers branch on.
     pub release: String,
     /// How many shards it has.
     pub shards: u32,
-    /// What it is able to do.
+    /// The features that the node supports.
     pub features: BTreeSet<String>,
     /// Where it can be reached; `None` for nodes that an older version has written down.
     pub addresses: Option<NodeAddresses>,

@@ -16,7 +16,7 @@ use crate::value::{Bytes, CommitlogSync, DataDirectory};
 pub struct Config {
     /// The options as given or by default.
     pub options: Options,
-    /// What was ignored, for the log at start.
+    /// Warnings about ignored settings, for the log at start.
     pub warnings: Vec<String>,
     sources: BTreeMap<&'static str, Source>,
     machine: Machine,
@@ -31,7 +31,7 @@ pub struct ConfigRow {
     pub name: &'static str,
     /// The word for where it came from: [`Source::word`].
     pub source: &'static str,
-    /// What may be written there.
+    /// The kind of value that the option accepts.
     pub kind: &'static str,
     /// The value, as it would be written; empty if it follows from other options.
     pub value: String,
@@ -165,7 +165,7 @@ impl Config {
         spec(name).map(|spec| (spec.get)(&self.options))
     }
 
-    /// What another configuration has otherwise; those of [`Live::AtStart`] need a restart.
+    /// The options that differ in another configuration; those of [`Live::AtStart`] need a restart.
     #[must_use]
     pub fn changes_to(&self, new: &Self) -> Vec<OptionChange> {
         let changed = |spec: &OptionSpec| {
@@ -289,7 +289,7 @@ impl Config {
         problems
     }
 
-    /// What is allowed and should be known.
+    /// Warns of settings that are allowed but worth knowing about.
     fn warn(&mut self) {
         let mut warnings = BTreeSet::new();
         if self.options.commitlog_sync == CommitlogSync::Periodic {

@@ -11,7 +11,7 @@ use crate::yaml::Node;
 pub enum Host {
     /// The address itself.
     Address(IpAddr),
-    /// Whoever needs an address looks it up: a host may move.
+    /// The address is looked up when it is needed: a host may move.
     Name(String),
 }
 

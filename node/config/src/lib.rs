@@ -37,7 +37,7 @@ mod yaml;
 #[cfg(test)]
 mod tests;
 
-/// What the names of our environment variables begin with.
+/// The prefix of our environment variables.
 pub const PREFIX: &str = "MESSINA_";
 
 pub use config::{Config, ConfigRow, OptionChange};

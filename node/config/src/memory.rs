@@ -5,7 +5,7 @@ use crate::value::Bytes;
 /// The least that a node runs with.
 pub const LEAST_MEMORY: Bytes = Bytes(64 << 20);
 
-/// Cores and memory of the machine; found out by whoever starts the node.
+/// Cores and memory of the machine; detected by the code that starts the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Machine {
     /// Processors that this process may use.

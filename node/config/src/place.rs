@@ -9,14 +9,14 @@ use crate::properties::{self, Property};
 
 const FILE: &str = "cassandra-rackdc.properties";
 
-/// What the file says.
+/// The data center, rack and other settings in the file.
 #[derive(Debug)]
 pub(crate) struct RackDc {
     /// The file's path.
     pub(crate) path: String,
     pub(crate) dc: Property,
     pub(crate) rack: Property,
-    /// What else it asks for.
+    /// The file's other properties.
     pub(crate) others: Vec<Property>,
 }
 

@@ -1,4 +1,4 @@
-//! What is wrong with a configuration: all of it at once, each with where it came from and what to do.
+//! Configuration problems, reported all at once, each with its source and a remedy.
 
 use std::fmt;
 
@@ -61,7 +61,7 @@ impl fmt::Display for Source {
 /// One thing that is wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// The option.
+    /// The name of the option at fault.
     pub name: String,
     /// The value as given.
     pub value: String,

@@ -26,7 +26,7 @@ pub(crate) trait OptionValue: Sized {
         }
     }
 
-    /// What [`OptionValue::from_text`] would take.
+    /// The text that [`OptionValue::from_text`] would take.
     fn to_text(&self) -> String;
 
     /// For the range check.

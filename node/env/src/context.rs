@@ -1,4 +1,4 @@
-//! The node's context: all seams in one value, handed to whoever is built on them.
+//! The node's context: all seams in one value, handed to the components built on them.
 
 use std::fmt;
 use std::io;

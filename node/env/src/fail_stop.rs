@@ -1,9 +1,9 @@
 //! The end of a node that can no longer keep its promises.
 //!
-//! A node is whole, or it ends with a reason: never half-dead, never serving beside a broken part.
-//! Whoever finds that a promise cannot be kept any more (an agreed change that cannot be applied, a long-lived task that
-//! panicked, a log thread that died) calls [`FailStop::end`]. From that moment no answer leaves the node, and the process
-//! ends as after a crash: what was acknowledged is in the logs, and the next start finds it there.
+//! A node is whole, or it ends with a reason: never half-dead, never serving beside a broken part. Code that finds that
+//! a promise cannot be kept any more (an agreed change that cannot be applied, a long-lived task that panicked, a log
+//! thread that died) calls [`FailStop::end`]. From that moment no answer leaves the node, and the process ends as after
+//! a crash: what was acknowledged is in the logs, and the next start finds it there.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};

@@ -148,13 +148,13 @@ pub trait Files: Send + Sync + fmt::Debug {
     /// [`FileErrorKind::NotFound`] if it does not exist.
     fn remove(&self, path: &Path) -> Result<(), FileError>;
 
-    /// What is in a directory, sorted by name.
+    /// The entries of a directory, sorted by name.
     ///
     /// # Errors
     /// [`FileErrorKind::NotFound`] if it does not exist.
     fn list(&self, dir: &Path) -> Result<Vec<Entry>, FileError>;
 
-    /// What a path stands for; `None` if nothing is there.
+    /// The entry at a path; `None` if nothing is there.
     ///
     /// # Errors
     /// [`FileError`] with the path and the operating system's words.

@@ -8,15 +8,15 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 /// Knows the addresses of hosts. Use [`Env::look_up`](crate::Env::look_up), which keeps no thread waiting.
 pub trait Hosts: Send + Sync + fmt::Debug {
-    /// The addresses of a host, in the order in which they should be tried. Blocks its thread until there is an answer, or
-    /// until whoever should know gives up.
+    /// The addresses of a host, in the order in which they should be tried. Blocks its thread until there is an answer,
+    /// or until the resolver gives up.
     ///
     /// # Errors
     /// Nobody knows the host, or nobody answers.
     fn addresses(&self, name: &str) -> io::Result<Vec<IpAddr>>;
 }
 
-/// What the machine knows, from its table of hosts and from name servers.
+/// Host lookup through the machine's hosts table and name servers.
 #[derive(Debug)]
 pub struct SystemHosts;
 
@@ -27,7 +27,7 @@ impl Hosts for SystemHosts {
     }
 }
 
-/// What a test says; a clone is the same table, so that machines can share one.
+/// A hosts table filled in by a test; a clone is the same table, so that machines can share one.
 #[derive(Clone, Debug, Default)]
 pub struct SimHosts {
     table: Arc<Mutex<BTreeMap<String, Vec<IpAddr>>>>,

@@ -161,7 +161,7 @@ impl Injections {
         self.shared.lock().known.extend(points);
     }
 
-    /// Enables a point, replacing what it was enabled for; whoever waits there goes on.
+    /// Enables a point, replacing what it was enabled for; its waiters resume.
     ///
     /// # Errors
     /// [`UnknownPoint`] if nobody registered it.
@@ -209,7 +209,7 @@ impl Injections {
         names.filter_map(|name| state.point(name).err()).collect()
     }
 
-    /// Disables a point; whoever waits there goes on. Fine if it was not enabled.
+    /// Disables a point; its waiters resume. Fine if it was not enabled.
     ///
     /// # Errors
     /// [`UnknownPoint`] if nobody registered it.
@@ -219,7 +219,7 @@ impl Injections {
         Ok(())
     }
 
-    /// Disables all points; whoever waits goes on.
+    /// Disables all points; their waiters resume.
     pub fn disable_all(&self) {
         self.shared.disable(|_, _| true);
     }
@@ -444,7 +444,7 @@ impl Passing {
         }
     }
 
-    /// Whether the point was disabled, or enabled anew.
+    /// Whether the point was disabled, or enabled again.
     fn is_over(&self) -> bool {
         self.shared.lock().enabling(self).is_none()
     }

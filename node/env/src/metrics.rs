@@ -41,9 +41,9 @@ impl Counter {
 pub struct Metric {
     /// The name, everywhere the same.
     pub name: &'static str,
-    /// What it means, without a full stop.
+    /// A description of the metric, without a full stop.
     pub help: &'static str,
-    /// What was read.
+    /// The metric's value.
     pub reading: Reading,
 }
 
@@ -60,7 +60,7 @@ impl Metric {
     }
 }
 
-/// What was read of a metric, by the way in which it moves.
+/// One reading of a metric: a counter, a gauge or a histogram.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Reading {
     /// It grows while the process runs.

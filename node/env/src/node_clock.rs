@@ -230,7 +230,7 @@ impl NodeClock {
         self.purge_limit.store(UNLIMITED, Ordering::Release);
     }
 
-    /// Moves steady time. Only whoever holds the watch does.
+    /// Moves steady time. Only the holder of the watch does.
     fn set_offset(&self, offset: i64) {
         let by = offset.saturating_sub(self.offset.load(Ordering::Acquire));
         if by < 0 && is_step(by) {

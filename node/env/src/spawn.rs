@@ -7,9 +7,9 @@
 //! offload    small bounded pool of nice threads task after a virtual delay    run by StepSpawn::step
 //! ```
 //!
-//! [`Spawn`] is the seam. A *loop* ([`Loop`]) is the shape that serves all three columns: a body whose `turn` does
-//! one bounded piece of work, may block on files, never awaits; whoever gives it work wakes it by its [`Waker`].
-//! Tasks on a shard's own runtime are not behind the seam: they belong to a [`crate::TaskGroup`].
+//! [`Spawn`] is the seam. A *loop* ([`Loop`]) is the shape that serves all three columns: a body whose `turn` does one
+//! bounded piece of work, may block on files, never awaits; code that gives it work wakes it by its [`Waker`]. Tasks on
+//! a shard's own runtime are not behind the seam: they belong to a [`crate::TaskGroup`].
 
 mod pool;
 mod real;

@@ -58,7 +58,7 @@ pub(crate) enum ChangeKind {
 /// A tablet that is to go to another shard.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TabletMove {
-    /// The table.
+    /// The table that the tablet belongs to.
     pub table: TableId,
     /// A token that the tablet owns.
     pub token: Token,
@@ -68,12 +68,12 @@ pub struct TabletMove {
     pub to: TabletReplica,
 }
 
-/// What a change has brought.
+/// The outcome of a change, with its warnings.
 #[derive(Debug, Clone, Default)]
 pub struct ChangeOutcome {
-    /// What was done to the schema; `None` if there was nothing to change.
+    /// The change made to the schema; `None` if there was nothing to change.
     pub done: Option<SchemaChange>,
-    /// What the client that asked is told besides.
+    /// Warnings for the client that asked.
     pub warnings: Vec<String>,
 }
 
@@ -90,7 +90,7 @@ pub enum Group0Error {
     },
     /// The change does not fit into the agreed log.
     TooLarge {
-        /// Its bytes.
+        /// Its size in bytes.
         bytes: usize,
         /// The most that are possible.
         limit: usize,

@@ -1,4 +1,4 @@
-//! What is agreed on, as it stands in the log.
+//! The commands that nodes agree on, as stored in the log.
 //!
 //! CBOR with the names of fields, so that another version of the program skips what it does not know; a change that must
 //! not be skipped gets a new format number.
@@ -31,11 +31,11 @@ pub(crate) struct Command {
     pub(crate) new_state_id: Uuid,
     /// The node that proposed it.
     pub(crate) creator: HostId,
-    /// What it is about, for the history.
+    /// A description of the command, for the history.
     pub(crate) description: String,
     /// Rows of agreed tables.
     pub(crate) rows: AgreedRows,
-    /// What becomes of the creator's spaces.
+    /// The changes to the creator's spaces.
     pub(crate) spaces: Vec<SpaceChange>,
 }
 
@@ -44,7 +44,7 @@ pub(crate) struct Command {
 /// The numbers are fixed when the command is proposed: applied late, it empties what was there then, and nothing newer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SpaceChange {
-    /// The table.
+    /// The table whose space changes.
     pub(crate) table: TableId,
     /// Its new space.
     pub(crate) live: Option<Space>,

@@ -6,8 +6,8 @@
 //!             └─ none does, and all that anybody knows have answered ─► the one with the smallest host id founds it
 //! ```
 //!
-//! Whoever is asked learns of the one who asks. So two nodes that know of each other, directly or not, never found two
-//! clusters: each would have to hear from the other first.
+//! A node that is asked learns of the node that asks. So two nodes that know of each other, directly or not, never
+//! found two clusters: each would have to hear from the other first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 /// More nodes than this do not start for the first time together. A peer cannot make the list longer.
 const NODES_MAX: usize = 1_000;
 
-/// What a node without a cluster knows of others.
+/// The knowledge that a node without a cluster has of other nodes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Discovery {
     own: (SocketAddr, HostId),
@@ -31,7 +31,7 @@ pub struct Discovery {
     is_founder: bool,
 }
 
-/// What is to be done.
+/// The outcome of looking for a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiscoveryOutcome {
     /// This node belongs to a cluster.
@@ -40,7 +40,7 @@ pub enum DiscoveryOutcome {
     Nobody,
 }
 
-/// What one node tells another, as question and as answer.
+/// The message between two nodes, as question and as answer.
 #[derive(Debug, Serialize, Deserialize)]
 struct Told {
     host: u128,
@@ -114,7 +114,7 @@ impl Discovery {
         Ok(())
     }
 
-    /// What is to be done, once that is known. There is no way back from it.
+    /// The outcome of discovery, once that is known. There is no way back from it.
     #[must_use]
     pub fn decide(&mut self) -> Option<DiscoveryOutcome> {
         if let Some(member) = self.member {

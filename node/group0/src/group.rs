@@ -52,7 +52,7 @@ use crate::pull::{Pulling, Served, SnapshotPoint};
 use crate::raft_rows::{Broken, add_write, applied_rows, entry_bytes, member_rows, snapshot_rows};
 use crate::versions::Versions;
 
-/// What happens to the agreed log. After [`Effect::Keep`] only [`Event::Kept`] may come.
+/// An input event for the agreed log. After [`Effect::Keep`] only [`Event::Kept`] may come.
 #[derive(Debug)]
 pub(crate) enum Event {
     /// A change is asked for. The next one after this was answered.
@@ -73,7 +73,7 @@ pub(crate) enum Event {
     Received(Vec<(HostId, Bytes)>),
 }
 
-/// What the owner of the agreed log must do, in this order.
+/// An action for the owner of the agreed log, which must carry them out in order.
 #[derive(Debug)]
 pub(crate) enum Effect {
     /// Get a number for a space: `Space` or `Refused`.
@@ -82,14 +82,14 @@ pub(crate) enum Effect {
     MakeRoom { bytes: usize },
     /// Write a frame: `Kept`, or the end of the node.
     Keep(LocalFrame),
-    /// Publish a state. What storage is told of these tables may have changed.
+    /// Publish a state. What storage is told about these tables may have changed.
     Publish {
         state: Arc<ClusterState>,
         tables: BTreeSet<TableId>,
     },
     /// Tell clients everything that a change has changed.
     Tell(Vec<SchemaChange>),
-    /// Answer whoever asked.
+    /// Answer the requester.
     Answer(Result<ChangeOutcome, Group0Error>),
     /// Give up a space, whenever there is time: `Discarded`.
     Discard(DeadSpace),
@@ -99,13 +99,13 @@ pub(crate) enum Effect {
     End { why: String },
 }
 
-/// What is true when a frame is durable.
+/// The state that takes effect once a frame is durable.
 #[derive(Debug)]
 pub(crate) struct Next {
     pub(crate) applied: Applied,
     /// The id of the newest state.
     pub(crate) newest: Option<Uuid>,
-    /// What is answered, if somebody has asked.
+    /// The answer for the requester, if there is one.
     pub(crate) agreed: Option<ChangeOutcome>,
     /// Where the agreed tables are in the log, if another node has given them.
     pub(crate) given: Option<Snapshot>,
@@ -141,7 +141,7 @@ struct Keeping {
 /// The agreed tables are not here, or only half of them.
 #[derive(Debug)]
 pub(crate) struct Absent {
-    /// What the node keeps of its group, if it was a member.
+    /// The node's stored group state, if it was a member.
     pub(crate) old: Option<GroupState>,
     /// Tables that have less than this entry are of no use.
     pub(crate) at_least: u64,
@@ -152,7 +152,7 @@ pub(crate) struct Absent {
 /// Tables that another node has given, on their way into the own ones.
 #[derive(Debug)]
 struct Installing {
-    /// What is left to write.
+    /// The mutations left to write.
     pieces: VecDeque<Mutation>,
     place: SnapshotPoint,
     /// Whether the disk says that the tables are half there.
@@ -206,7 +206,7 @@ pub(crate) struct Group0 {
     broken: Option<BrokenRule>,
 }
 
-/// What an agreed log goes on from.
+/// The state that an agreed log resumes from.
 pub(crate) struct Begin {
     pub(crate) driver: Driver,
     pub(crate) group: GroupId,

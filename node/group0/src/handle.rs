@@ -14,7 +14,7 @@ use crate::options::ChangeTimeouts;
 /// Changes that may wait. Beyond this, those who ask wait within their own deadline.
 const QUEUE_MAX: usize = 256;
 
-/// What is asked of the control task.
+/// A request to the control task.
 #[derive(Debug)]
 pub(crate) struct Request {
     pub(crate) wanted: ChangeKind,
@@ -67,7 +67,8 @@ impl Group0Handle {
     /// Changes the schema; when it returns, every shard of this node has the new state.
     ///
     /// # Errors
-    /// [`Group0Error`].
+    /// [`Group0Error`] if the change is invalid, is refused or times out, or if the node stops.
+    /// After `Late` or `Unknown` it may still take effect.
     ///
     /// # Cancel safety
     /// A change that was not taken up yet is not made; of any other the outcome stays unknown.
@@ -84,7 +85,8 @@ impl Group0Handle {
     /// Removes all rows of a table that were written before.
     ///
     /// # Errors
-    /// [`Group0Error`].
+    /// [`Group0Error`] if the truncation is invalid, is refused or times out, or if the node stops.
+    /// After `Late` or `Unknown` it may still take effect.
     ///
     /// # Cancel safety
     /// As [`Group0Handle::change_schema`].
@@ -101,7 +103,8 @@ impl Group0Handle {
     /// Gives a tablet to another shard of its node; when it returns, that shard owns it and is taking it over.
     ///
     /// # Errors
-    /// [`Group0Error`].
+    /// [`Group0Error`] if the move is invalid, is refused or times out, or if the node stops.
+    /// After `Late` or `Unknown` it may still take effect.
     ///
     /// # Cancel safety
     /// As [`Group0Handle::change_schema`].

@@ -25,7 +25,7 @@ fn key() -> group0_history::Key {
     }
 }
 
-/// What is remembered of a statement: its beginning.
+/// The part of a statement that the history keeps: its beginning.
 pub(crate) fn description(statement: &str) -> String {
     let (beginning, _) = statement.split_at(statement.floor_char_boundary(DESCRIPTION_BYTES));
     beginning.to_owned()

@@ -27,7 +27,7 @@ const CLOCKS_MICROS: u64 = 10_000_000;
 /// A request is remembered for so long after it was done.
 const REQUEST_MILLIS: i64 = 30 * 86_400_000;
 
-/// What a node says of itself when it wants to join.
+/// A node's description of itself when it asks to join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct JoinRequest {
     pub(crate) cluster_name: String,
@@ -168,7 +168,7 @@ fn lacking(topology: &Topology, features: &BTreeSet<String>) -> Option<String> {
     })
 }
 
-/// What the leader knows besides the agreed rows.
+/// Facts that the leader knows in addition to the agreed rows.
 pub(crate) struct Facts<'a> {
     pub(crate) members: &'a Members,
     pub(crate) leader: MemberId,
@@ -200,7 +200,7 @@ pub(crate) enum TopologyStep {
     Enable(BTreeSet<String>),
 }
 
-/// What is to be done next; `None` if all is as it should be, or somebody must come first.
+/// The next step; `None` if all is as it should be, or somebody must come first.
 pub(crate) fn next(topology: &Topology, facts: &Facts<'_>) -> Option<Step> {
     for (host, node) in topology.present() {
         let member = member_of(host)?;

@@ -36,7 +36,7 @@ impl KeptLog {
         last.map_or(self.snapshot, |(index, _)| *index)
     }
 
-    /// The log begins anew, behind a snapshot.
+    /// The log starts over, behind a snapshot.
     pub(crate) fn restart(&mut self, snapshot: u64) {
         *self = Self::after(snapshot, self.length);
     }

@@ -34,7 +34,7 @@ pub(crate) struct DeadSpace {
     pub(crate) space: Space,
 }
 
-/// What a command has made.
+/// The result of applying a command.
 #[derive(Debug)]
 pub(crate) struct Applied {
     /// The state after it.

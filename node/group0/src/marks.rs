@@ -1,4 +1,4 @@
-//! What a node remembers of its agreed log apart from it: the id of the group, and whether the agreed tables are whole.
+//! Markers that a node keeps outside its agreed log: the id of the group, and whether the agreed tables are whole.
 
 use cql_types::{Uuid, WriteTime};
 use node_cluster::LocalImage;

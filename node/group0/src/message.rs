@@ -1,4 +1,4 @@
-//! What nodes tell each other about the agreed log, and its bytes.
+//! Messages between nodes about the agreed log, and their encoding.
 //!
 //! ```text
 //! format  kind  group (16)  start (8)  applied (8)  known (8)  content
@@ -44,7 +44,7 @@ pub(crate) enum Body {
     Raft(PeerMessage),
     /// For the log of the leader: a command, which is void if another one comes first.
     Propose(Bytes),
-    /// What the sender has, twice a second.
+    /// The sender's status, sent twice a second.
     Status(Status),
     /// Asks for the next rows of the agreed tables.
     Pull(Pull),
@@ -58,7 +58,7 @@ pub(crate) enum Body {
     Refused(Refused),
 }
 
-/// What a node has.
+/// The state that a node has, and its digest.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Status {
     /// The id of its newest state.

@@ -11,7 +11,7 @@ use crate::history;
 use crate::tablets::int;
 use crate::versions::Versions;
 
-/// What the node says of itself at a start.
+/// The rows in which the node describes itself at startup.
 pub(crate) fn local_rows(
     image: &LocalImage,
     local: &LocalNode,

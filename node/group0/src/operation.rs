@@ -28,7 +28,7 @@ impl Operation {
     }
 }
 
-/// What a change waits for.
+/// The stage at which a change is waiting.
 #[derive(Debug)]
 pub(crate) enum Stage {
     /// The next tick: nobody could say what is agreed on now.

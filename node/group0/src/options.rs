@@ -29,7 +29,7 @@ pub enum BrokenRule {
     StatesAreChecked,
 }
 
-/// How long whoever asks for a change waits for it.
+/// How long the requester of a change waits for it.
 #[derive(Debug, Clone, Copy)]
 pub struct ChangeTimeouts {
     /// Of the schema and of tablets.

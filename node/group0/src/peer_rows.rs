@@ -10,8 +10,8 @@ use system_tables::{Change, Local, TableError, system};
 
 /// The changes that bring these tables up to what the cluster agrees on in `image`.
 ///
-/// All nodes are shown with the version of the schema that this one has: whoever changes the schema waits for the others
-/// before it answers.
+/// All nodes are shown with the version of the schema that this one has: the node that changes the schema waits for the
+/// others before it answers.
 pub(crate) fn peer_rows(
     image: &LocalImage,
     local: &LocalNode,

@@ -1,4 +1,5 @@
-//! What this node knows of the others from their messages: who lives, who has which state, who has lost some. Pure.
+//! This node's view of its peers, from their messages: which are alive, which state each has, which have lost some.
+//! Pure.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -26,7 +27,7 @@ struct Peer {
     has_forgotten: bool,
 }
 
-/// What becomes of a message.
+/// The decision whether to act on a message.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Heed {
     /// It counts.
@@ -108,7 +109,7 @@ impl Peers {
         self.states.push_front(status);
     }
 
-    /// What this node had last.
+    /// This node's last status.
     pub(crate) fn last(&self) -> Option<&Status> {
         self.states.front()
     }

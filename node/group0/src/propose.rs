@@ -17,7 +17,7 @@ use crate::machine::spaces_of;
 use crate::node_rows::topology_rows;
 use crate::tablets::{check_replication, move_tablet, new_tablets, spread_tablets, tablet_rows};
 
-/// What comes of a wish.
+/// The result of preparing a requested change.
 #[derive(Debug)]
 pub(crate) enum Proposal {
     /// There is nothing to change.
@@ -33,7 +33,7 @@ pub(crate) enum Proposal {
 pub(crate) struct Draft {
     pub(crate) rows: Change<Group0>,
     pub(crate) spaces: Vec<SpaceChange>,
-    /// What is told when it is applied.
+    /// The outcome to report once it is applied.
     pub(crate) agreed: ChangeOutcome,
     /// The schema that the rows must give, if they change it.
     pub(crate) schema: Option<Schema>,
@@ -129,7 +129,7 @@ pub(crate) fn propose(
             rows: move_tablet(state, wanted, write_time(state_id))?,
             ..Draft::default()
         },
-        // Whoever asks has seen by now what is agreed on.
+        // The requester has seen by now what is agreed on.
         ChangeKind::Barrier | ChangeKind::StepDown => Draft::default(),
         ChangeKind::Join(host, request) => {
             let at = write_time(state_id);

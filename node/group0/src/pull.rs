@@ -44,7 +44,7 @@ pub(crate) struct Pulling {
     pub(crate) tries: u32,
     /// The table that is read, by its place among the agreed ones.
     table: usize,
-    /// What has come.
+    /// The rows received so far.
     pub(crate) rows: LocalImage,
 }
 

@@ -1,7 +1,7 @@
 //! Runs `testscripts/`: events in, effects out.
 //!
-//! The disk is a value: what was kept is there at the next `start`, what was not is gone. After every published state the
-//! whole image is loaded anew and compared, because states are made from what has changed only.
+//! The disk is a value: what was kept is there at the next `start`, what was not is gone. After every published state
+//! the whole image is loaded again and compared, because states are made from what has changed only.
 
 use std::collections::BTreeSet;
 use std::error::Error;

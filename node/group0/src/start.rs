@@ -199,7 +199,7 @@ fn member(host: HostId) -> Result<MemberId, StartError> {
     })
 }
 
-/// What the first frame is made of.
+/// The inputs for the first frame.
 pub(crate) struct Start<'a> {
     pub(crate) image: &'a LocalImage,
     pub(crate) local: Arc<LocalNode>,
@@ -289,7 +289,7 @@ impl Start<'_> {
         if kept_group(self.image)?.is_none() {
             frame.write(group_rows(id, at))?;
         }
-        // The tables have everything up to here: the log begins anew.
+        // The tables have everything up to here: the log starts over.
         let begin = (state.snapshot.index, state.snapshot.term);
         frame.write(snapshot_rows(id, begin, begin.0, at))?;
         frame.write(member_rows(id, &state.members, &hosts, at))?;

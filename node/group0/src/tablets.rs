@@ -189,7 +189,7 @@ pub(crate) fn move_tablet(
     let key = system::tablets::Key { table_id: table.0 };
     let mut rows = Change::new();
     for other in map.tablets() {
-        // Shards that this start does not have go from the map with it: the next one would spread the table anew.
+        // Shards that this start does not have go from the map with it: the next one would spread the table again.
         let mut replicas: Vec<TabletReplica> = other.replicas.iter().map(kept).collect();
         if Some(other) == tablet {
             replicas

@@ -89,7 +89,7 @@ impl fmt::Debug for OtherNodes {
     }
 }
 
-/// What the agreed log needs of its node.
+/// The agreed log's dependencies on its node.
 pub struct Group0Deps {
     /// The node's own tables, in the store.
     pub store: LocalStore,
@@ -99,17 +99,17 @@ pub struct Group0Deps {
     pub spaces: SpaceAllocator,
     /// Clock, chance, and what ends the node when it cannot do what was agreed.
     pub env: Env,
-    /// The node.
+    /// This node's identity.
     pub local: Arc<LocalNode>,
     /// Where states are published.
     pub published: Arc<Published<ClusterState>>,
-    /// Who is told of schema changes.
+    /// The listener for schema changes.
     pub listener: SchemaListener,
     /// The other nodes.
     pub others: OtherNodes,
 }
 
-/// What effects are carried out with.
+/// The resources used to carry out effects.
 pub(crate) struct Hands {
     pub(crate) store: LocalStore,
     pub(crate) spaces: SpaceAllocator,
@@ -136,7 +136,7 @@ enum Waiter {
     Spreading(u64),
 }
 
-/// What a start has left to do. Nobody waits for it.
+/// Work left over from startup. Nobody waits for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Chore {
     Introduce,
@@ -363,7 +363,7 @@ impl Group0Task {
             begun,
             reply,
         } = request;
-        // Whoever asked has given up, and was told that nothing will change.
+        // The caller has given up, and was told that nothing will change.
         if begun.send(()).is_ok() {
             self.ask(wanted, description, Waiter::Asker(reply), deadline)
                 .await;

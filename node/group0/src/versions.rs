@@ -1,14 +1,14 @@
-//! What a program is able to do.
+//! The capabilities of a version of the program.
 
 /// The versions that a node says it has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Versions {
-    /// What drivers branch on.
+    /// The release version, which drivers branch on.
     pub release: &'static str,
     /// Of CQL.
     pub cql: &'static str,
     /// Of the native protocol.
     pub protocol: u8,
-    /// What it is able to do, and all nodes must be before any of them does it. Names are never used again.
+    /// The features that it supports; none is used until all nodes support it. Names are never reused.
     pub features: &'static [&'static str],
 }

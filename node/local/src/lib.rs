@@ -1,4 +1,4 @@
-//! What a node stores outside of its shards: its own tables, the agreed ones, and the numbers of spaces.
+//! A node's storage outside its shards: its own tables, the agreed ones, and the numbers of spaces.
 //!
 //! ```text
 //! group 0 ─► LocalFrame ─► LocalStore ─► the local log, synced

@@ -29,7 +29,7 @@ impl SpaceAllocator {
     /// A number that no space ever had, durably.
     ///
     /// # Errors
-    /// The engine's.
+    /// The engine's error if the number cannot be reserved durably.
     ///
     /// # Cancel safety
     /// Safe; a number may be lost.

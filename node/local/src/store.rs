@@ -22,7 +22,7 @@ use node_cluster::{LocalImage, columns_in_image};
 use node_storage::{LogError, ShardStore, SpaceRange, StorageError, WriteBatch, WriteError};
 use system_tables::{AgreedRows, Change, Local, TableError};
 
-/// What one step of reading the tables at boot takes.
+/// The limit for one step of reading the tables at boot.
 const BOOT_PAGE: PageLimit = PageLimit {
     rows: 10_000,
     bytes: 1 << 20,
@@ -99,7 +99,7 @@ impl LocalFrame {
         &self.image
     }
 
-    /// The rows.
+    /// The mutations that the frame writes.
     #[must_use]
     pub fn mutations(&self) -> &[Mutation] {
         &self.mutations
@@ -145,7 +145,7 @@ impl LocalStore {
     /// Takes an opened store and reads the image of its tables.
     ///
     /// # Errors
-    /// [`LocalStoreError::Read`].
+    /// [`LocalStoreError::Read`] if one of the tables cannot be read.
     ///
     /// # Cancel safety
     /// Safe.
@@ -172,7 +172,7 @@ impl LocalStore {
     /// Adds what the store answers to a read to an image.
     ///
     /// # Errors
-    /// [`LocalStoreError::Read`].
+    /// [`LocalStoreError::Read`] if the store cannot answer the read.
     ///
     /// # Cancel safety
     /// Safe.

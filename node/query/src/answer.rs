@@ -41,7 +41,7 @@ pub(crate) struct Hold {
     pub(crate) work: Work,
 }
 
-/// What a client asked for, as errors tell it.
+/// The kind of request, read or write, as errors report it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Work {
     /// Nothing was written for it.

@@ -1,5 +1,5 @@
-//! What is kept for clients: requests under way, and answers that were not taken yet. What all connections of a shard keep
-//! together decides how much each may.
+//! Memory held for clients: requests in flight, and answers not yet taken. The total for all connections of a shard
+//! decides how much each may hold.
 //!
 //! A few clients that ask for much and take little are served all the same. When they are many, each gets on with little
 //! at a time: a connection for which nothing is kept can always go on, so nobody waits for anybody else's client.
@@ -16,14 +16,14 @@ const LEAST: usize = 128 << 10;
 /// About what a request under way takes.
 const REQUEST: usize = 8 << 10;
 
-/// What is kept for all clients of one shard. A clone stands for the same.
+/// The memory held for all clients of one shard. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct ClientMemory {
     bytes: Rc<Cell<usize>>,
     limit: usize,
 }
 
-/// What is kept for one client; given back when it is dropped.
+/// The memory held for one client; given back when it is dropped.
 #[derive(Debug)]
 pub(crate) struct ClientReservation {
     all: ClientMemory,

@@ -63,7 +63,7 @@ pub enum Ended {
     Io(io::Error),
 }
 
-/// What a client is told that sends a password unasked.
+/// The message for a client that sends a password unasked.
 const NO_LOGINS: &str = "logins are not supported yet: nobody looked at the password";
 
 /// A request under way, and its answer.

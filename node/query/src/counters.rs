@@ -1,4 +1,4 @@
-//! What the connections of one shard did; counted on the shard, read from anywhere.
+//! Counters for the connections of one shard; counted on the shard, read from anywhere.
 
 use node_env::{Counter, Metric, counters, metrics};
 
@@ -49,7 +49,7 @@ impl RequestCounters {
         OpenConnection { counters: self }
     }
 
-    /// What operators are told about the connections.
+    /// The connections' metrics.
     #[must_use]
     pub fn metrics(&self) -> Vec<Metric> {
         let requests = self.requests.get();

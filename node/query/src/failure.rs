@@ -1,4 +1,4 @@
-//! What went wrong, as the client is told: code, fields, message.
+//! Failures as reported to the client: code, fields, message.
 
 use cql_plan::{PlanError, PlanErrorKind};
 use cql_protocol::{Consistency, ErrorBody, ErrorKind, WriteType};

@@ -1,4 +1,4 @@
-//! What a client sends: bytes in, whole frames out.
+//! Input from a client: bytes in, whole frames out.
 //!
 //! ```text
 //!  socket ─► buffer ─► whole frame
@@ -33,7 +33,7 @@ use crate::counters::RequestCounters;
 /// The buffer of a connection, and the most memory that a frame takes without asking.
 pub(crate) const BUFFER_BYTES: usize = 64 << 10;
 
-/// What is read of a large frame in one turn.
+/// The bytes of a large frame that are read in one turn.
 const READ_PER_TURN: usize = 1 << 20;
 
 /// How long a large frame waits for room.
@@ -105,7 +105,7 @@ enum Large {
     Arrives(LargeFrame, Room, Deadline),
 }
 
-/// What has come from a client and is not executed yet.
+/// Client input that has not been executed yet.
 pub(crate) struct Inbound {
     decoder: FrameDecoder,
     buffer: BytesMut,

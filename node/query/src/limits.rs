@@ -1,4 +1,4 @@
-//! What clients may ask for, and what may be kept for them.
+//! Limits on client requests, and on the resources held for clients.
 
 /// The limits of a node's clients, and the memory for them.
 #[derive(Debug, Clone, Copy)]

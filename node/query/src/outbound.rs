@@ -1,4 +1,4 @@
-//! What a client is sent: the answers of a turn, in one write.
+//! Output to a client: the answers of a turn, in one write.
 //!
 //! # Bounds
 //! A client that takes none of its answers for [`CLIENT_PATIENCE`] is given up.
@@ -24,7 +24,7 @@ const CLIENT_PATIENCE: Duration = Duration::from_secs(30);
 /// The most memory that an empty buffer keeps, and the most of an answer that is copied.
 pub(crate) const KEPT_BYTES: usize = 256 << 10;
 
-/// What is written to a client in one turn.
+/// The bytes written to a client in one turn.
 const WRITTEN_PER_TURN: usize = 1 << 20;
 
 /// A request that was taken up.
@@ -38,11 +38,11 @@ pub(crate) struct Taken {
 
 /// Frames on their way out.
 pub(crate) struct Outbound {
-    /// Encoded; whoever answers appends to it.
+    /// Encoded; answers are appended to it.
     pub(crate) bytes: BytesMut,
     /// How many answers are among them, by when their requests were taken up.
     answers: Vec<(Duration, u64)>,
-    /// What they take of the memory of reads.
+    /// Their share of the memory for reads.
     rooms: Vec<ReadRoom>,
 }
 

@@ -23,7 +23,7 @@ impl Responder {
         self.encoder.error(out, self.stream, error);
     }
 
-    /// What comes before the answer.
+    /// The head that comes before the answer.
     pub(crate) fn head<'w>(&self, warnings: &'w [String]) -> Head<'w> {
         Head {
             warnings,

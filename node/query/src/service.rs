@@ -1,4 +1,4 @@
-//! What connections share: those of a shard, and those of all shards.
+//! State shared by connections: those of a shard, and those of all shards.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use crate::inbound::RequestMemory;
 use crate::limits::{QueryLimits, QueryOptions};
 use crate::statement_cache::StatementCache;
 
-/// What a node keeps for the clients of all its shards. Clones stand for the same.
+/// A node's state for the clients of all its shards. Clones share it.
 #[derive(Debug, Clone)]
 pub struct Clients {
     /// Limits of requests; new ones count for the next request.
@@ -65,7 +65,7 @@ impl Clients {
     }
 }
 
-/// What the connections of one shard share.
+/// State shared by the connections of one shard.
 pub struct Service {
     /// Runs requests.
     pub executor: Executor,
@@ -79,7 +79,7 @@ pub struct Service {
     pub(crate) requests: RequestMemory,
     /// The memory of requests under way and of answers that wait.
     pub(crate) kept: ClientMemory,
-    /// What the connections did.
+    /// The connections' request counters.
     pub counters: Arc<RequestCounters>,
     /// Whose they are.
     pub(crate) connected: Arc<ConnectedClients>,

@@ -1,4 +1,4 @@
-//! What a connection has agreed on: version, compression, keyspace, events.
+//! A connection's negotiated settings: version, compression, keyspace, events.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use cql_protocol::{Encoder, EventTypes, Frame, Version};
 use crate::responder::Responder;
 use crate::statement_cache::Recent;
 
-/// What a request that asks for a trace is told.
+/// The message for a request that asks for a trace.
 const NO_TRACING: &str =
     "tracing is not supported yet: the request was carried out, and there is no trace of it";
 

@@ -21,7 +21,7 @@ pub(crate) struct Statement {
     pub(crate) kind: StatementKind,
     /// About what it takes in memory.
     pub(crate) bytes: usize,
-    /// The markers as clients are told of them.
+    /// The markers as described to clients.
     variables: ColumnsMetadata,
     /// The markers that are the partition key.
     partition_key: Vec<u16>,
@@ -31,7 +31,7 @@ pub(crate) struct Statement {
     schema: Uuid,
 }
 
-/// What a statement does, by who carries it out.
+/// The kind of a statement, by the component that executes it.
 #[derive(Debug)]
 pub(crate) enum StatementKind {
     /// SELECT.
@@ -73,7 +73,7 @@ pub(crate) struct Utility {
     pub(crate) kind: UtilityKind,
 }
 
-/// What a [`Utility`] does.
+/// The action of a [`Utility`].
 #[derive(Debug)]
 pub(crate) enum UtilityKind {
     /// Changes what the cluster agrees on.
@@ -86,7 +86,7 @@ pub(crate) enum UtilityKind {
     Explain(ColumnsMetadata, Vec<String>),
 }
 
-/// What the cluster must agree on.
+/// A schema change or truncation, which the cluster must agree on.
 #[derive(Debug, Clone)]
 pub(crate) enum Agreement {
     /// CREATE, ALTER or DROP.

@@ -10,7 +10,7 @@ use node_cluster::ClusterState;
 
 use crate::statement::Statement;
 
-/// What a client uses to name a prepared statement.
+/// The id by which a client names a prepared statement.
 pub(crate) type StatementId = [u8; 16];
 
 /// The id of a statement: the same on every node, so that a client may use it anywhere.

@@ -219,7 +219,7 @@ impl Driver {
     /// Stands for election now.
     ///
     /// # Errors
-    /// [`RaftError::NoSuchGroup`].
+    /// [`RaftError::NoSuchGroup`] if this driver does not run the group.
     pub fn campaign(&mut self, group: GroupId) -> Result<(), RaftError> {
         self.group(group)?.campaign();
         Ok(())
@@ -308,7 +308,7 @@ impl Driver {
         self.dead = dead;
     }
 
-    /// What is said of an operation that took too long here; it names the dead if they are the reason.
+    /// The message for an operation that took too long here; it names the dead if they are the reason.
     #[must_use]
     pub fn late(&self, group: GroupId, operation: &str) -> String {
         let voters = self.members(group).map(Members::all_voters);

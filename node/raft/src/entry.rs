@@ -1,4 +1,4 @@
-//! What a group keeps: entries, votes, snapshots.
+//! A group's stored state: entries, votes, snapshots.
 
 use std::fmt;
 
@@ -23,7 +23,7 @@ pub enum Payload {
 /// An entry of the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LogEntry {
-    /// Its place.
+    /// The entry's position in the log.
     pub index: u64,
     /// The term of the leader who put it there.
     pub term: u64,
@@ -88,7 +88,7 @@ impl std::error::Error for BrokenState {}
 impl GroupState {
     /// The state that all first members of a new group start from; to be kept before the group is started.
     ///
-    /// It begins with a snapshot, so that whoever joins later gets the members by one too.
+    /// It begins with a snapshot, so that a member that joins later gets the members by one too.
     #[must_use]
     pub fn first(members: Members) -> Self {
         let snapshot = Snapshot {

@@ -21,9 +21,9 @@ pub enum RaftError {
     Overloaded,
     /// The command is empty or larger than the limit.
     BadSize {
-        /// Its bytes.
+        /// Its size in bytes.
         bytes: usize,
-        /// The limit.
+        /// The largest size allowed, in bytes.
         limit: usize,
     },
     /// Another entry took the place: definitely not applied, propose again.

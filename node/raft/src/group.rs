@@ -392,7 +392,7 @@ impl Group {
 /// Of the names of the dead, so many bytes are shown.
 const DEAD_BYTES: usize = 512;
 
-/// What a request that timed out says; it names the dead when there are too many of them.
+/// The message for a request that timed out; it names the dead when there are too many of them.
 pub(crate) fn timeout_text(
     group: GroupId,
     operation: &str,

@@ -1,4 +1,4 @@
-//! What a turn of the driver asks its owner to do.
+//! The output of one turn of the driver: work for its owner.
 
 use crate::entry::{HardState, LogEntry, Snapshot};
 use crate::error::RaftError;
@@ -79,7 +79,7 @@ pub struct Outgoing {
 pub struct IncomingSnapshot {
     /// The group that gets it.
     pub group: GroupId,
-    /// The leader.
+    /// The leader that sent the snapshot.
     pub from: MemberId,
     /// The offer: its place in the log, and where the state is.
     pub snapshot: Snapshot,

@@ -25,7 +25,7 @@ use cql_types::{HostId, ShardId, TableId, Token};
 use node_cluster::{ClusterState, TabletMap, Tablets};
 use node_storage::SpaceRange;
 
-/// What a shard owns and has not taken over.
+/// The tablets that a shard owns but has not yet taken over.
 #[derive(Debug)]
 pub(crate) struct Holding {
     /// The tablets that this shard saw last.

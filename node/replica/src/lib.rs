@@ -1,6 +1,7 @@
-//! What a replica does when asked: apply, read, truncate, on the shard that owns the data.
+//! Replica operations: apply, read, truncate, on the shard that owns the data.
 //!
 //! ```text
+//! another node ─► a coordinator on this node, then one of:
 //! coordinator on this shard ──── direct call ───────────────────────┐
 //! coordinator on another shard ─ Siblings ─ ReplicaRequest, a slot ─┴─► Replica ─► node-storage
 //! ```

@@ -56,7 +56,7 @@ impl Replica {
         }
     }
 
-    /// The shard.
+    /// The shard that this replica runs on.
     #[must_use]
     pub fn shard(&self) -> ShardId {
         self.shard

@@ -1,4 +1,4 @@
-//! What a coordinator asks of a replica, and what it is answered: the same values, whatever carries them.
+//! A coordinator's requests to a replica, and the answers: the same values, whatever carries them.
 
 use std::sync::Arc;
 

@@ -42,7 +42,7 @@ pub(crate) struct Answered {
     pub(crate) answer: Result<ReplicaAnswer, NoAnswer>,
 }
 
-/// What a node asks of its shards besides requests.
+/// A node's control message to a shard, as opposed to a request.
 #[derive(Debug)]
 pub(crate) enum Control {
     /// Let go of tablets that have left, and make what was written to these ranges readable for others. There is no answer if
@@ -64,21 +64,21 @@ pub(crate) enum Incoming {
     Control(Control),
 }
 
-/// What a shard lets others read.
+/// The rows that a shard lets other shards read.
 #[derive(Debug)]
 pub struct HandedOver {
     /// The moves of tablets that the shard has seen.
     pub moves: u64,
-    /// What it has accepted and the engine does not have yet. It is durable.
+    /// Accepted rows that the engine does not have yet. They are durable.
     pub rows: UnflushedRows,
 }
 
 /// How the store of one shard is doing.
 #[derive(Debug, Clone)]
 pub struct ShardSizes {
-    /// The shard.
+    /// The shard that was measured.
     pub shard: ShardId,
-    /// What operators are told about its store.
+    /// The metrics of the shard's store.
     pub metrics: Vec<Metric>,
     /// Its store at this moment.
     pub status: node_storage::StoreStatus,
@@ -97,7 +97,7 @@ impl fmt::Debug for ShardHandle {
     }
 }
 
-/// What reaches a shard from the others of its node.
+/// A shard's incoming requests and answers from the other shards of its node.
 pub struct ShardInbox {
     /// Requests, for [`Replica::serve`](crate::Replica::serve).
     pub requests: RequestQueue,
@@ -170,7 +170,7 @@ impl ShardHandle {
     /// Flushes the shard.
     ///
     /// # Errors
-    /// [`FetchError`].
+    /// [`FetchError`] if the flush fails or the shard is stopping.
     ///
     /// # Cancel safety
     /// Safe; the flush goes on.

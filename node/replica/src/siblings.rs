@@ -28,7 +28,7 @@ const TICK: Duration = Duration::from_millis(100);
 /// Answers that are handed out in one turn.
 const ANSWERS_PER_TURN: usize = 256;
 
-/// What became of a request to another shard.
+/// The outcome of a request to another shard.
 pub type Answer = Result<ReplicaAnswer, NoAnswer>;
 
 /// The other shards of the node, as one of them sees them.
@@ -58,7 +58,7 @@ impl Waiter {
         match std::mem::replace(self, Self::Nobody) {
             Self::Nobody => {}
             Self::Mailbox(mailbox, tag) => mailbox.put(Letter { tag, answer }),
-            // Whoever has given up takes no answer.
+            // A caller that has given up takes no answer.
             Self::Future(waiting) => drop(waiting.send(answer)),
         }
     }
@@ -80,7 +80,7 @@ pub struct Mailbox {
 pub struct Letter {
     /// The number under which the owner of the mailbox knows the request.
     pub tag: usize,
-    /// What became of it.
+    /// The outcome of the request.
     pub answer: Answer,
 }
 

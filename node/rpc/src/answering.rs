@@ -31,7 +31,7 @@ pub(crate) struct Answering {
     takes: usize,
     /// The longest answer that the peer takes.
     answer_max: usize,
-    /// What is to be sent.
+    /// The bytes waiting to be sent.
     pub(crate) out: BytesMut,
     /// When something last came.
     heard: Duration,

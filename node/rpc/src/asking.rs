@@ -34,7 +34,7 @@ const SIGN_PATIENCE: Duration = Duration::from_millis(1_500);
 /// A peer answers every call by its deadline. One that is so late does not work, though it shows signs of life.
 const LATE_MAX: Duration = Duration::from_secs(30);
 
-/// Calls on one connection. `W` is whoever waits for an answer.
+/// Calls on one connection. `W` is the waiter for an answer.
 pub(crate) struct Asking<W> {
     calls: Slab<Call<W>>,
     due: Timetable,
@@ -43,7 +43,7 @@ pub(crate) struct Asking<W> {
     takes: usize,
     /// The longest answer.
     answer_max: usize,
-    /// What is to be sent.
+    /// The bytes waiting to be sent.
     pub(crate) out: BytesMut,
     /// When something last came, or began to be awaited.
     quiet_since: Duration,
@@ -60,7 +60,7 @@ struct Call<W> {
     is_overdue: bool,
 }
 
-/// What became of a call.
+/// The outcome of a call.
 pub(crate) type Answer = Result<Bytes, CallError>;
 
 impl<W> Asking<W> {

@@ -48,7 +48,7 @@ pub struct Threads {
 }
 
 impl Threads {
-    /// Whoever has more shards than this node shares some of them.
+    /// A peer that has more shards than this node shares some of them.
     fn of(&self, opening: Opening) -> &mpsc::Sender<Arrival> {
         let shard = match opening.class {
             Class::Control => return &self.control,

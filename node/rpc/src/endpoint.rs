@@ -80,20 +80,20 @@ impl Endpoint {
         }
     }
 
-    /// What is counted.
+    /// The endpoint's RPC counters.
     #[must_use]
     pub fn counters(&self) -> &RpcCounters {
         &self.shared.counters
     }
 
-    /// Cuts all connections with the nodes at that address, whoever opened them. Calls under way fail; the next ones open
-    /// new connections.
+    /// Cuts all connections with the nodes at that address, whichever side opened them. Calls under way fail; the next
+    /// ones open new connections.
     pub fn disconnect(&self, address: IpAddr) {
         // Nobody listens when there is no connection.
         let _ = self.shared.cuts.send(address);
     }
 
-    /// What it says now.
+    /// The endpoint's current hello message.
     pub(crate) fn hello(&self) -> Hello {
         Hello {
             time: self.shared.clock.newest_time().0,

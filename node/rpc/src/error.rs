@@ -1,4 +1,4 @@
-//! What can go wrong with a call, and whether it may have been done all the same.
+//! Call errors, and whether the call may have been carried out anyway.
 
 use std::fmt;
 

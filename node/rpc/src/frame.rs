@@ -19,7 +19,7 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 /// The bytes before a body.
 pub(crate) const HEADER: usize = 16;
 
-/// What a frame is.
+/// The type of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Kind {
     /// The first of a connection: who is there.
@@ -28,7 +28,7 @@ pub(crate) enum Kind {
     Refusal,
     /// A request.
     Ask,
-    /// What a request asked for.
+    /// The answer to a request.
     Answer,
     /// Why there is no answer.
     Failure,

@@ -1,4 +1,4 @@
-//! What a node does when another one asks.
+//! Handlers for requests from other nodes.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,7 +16,7 @@ use crate::verb::Verb;
 pub struct Request {
     /// Who asks.
     pub from: Rc<Hello>,
-    /// What it says, in the form of the verb.
+    /// The message body, in the form of the verb.
     pub body: Bytes,
     /// When it stops waiting.
     pub deadline: Deadline,
@@ -25,7 +25,7 @@ pub struct Request {
 /// The answer's body, or why nothing was done.
 pub type Answer = Result<Bytes, String>;
 
-/// What a handler has to say.
+/// A handler's reply, immediate or deferred.
 pub enum Reply {
     /// At once: costs no allocation.
     Now(Answer),
@@ -42,7 +42,7 @@ impl Reply {
 
 type Handler = Box<dyn Fn(Request) -> Reply>;
 
-/// What one thread answers, by verb.
+/// One thread's handlers, by verb.
 #[derive(Default)]
 pub struct Handlers {
     by_number: BTreeMap<u16, Handler>,

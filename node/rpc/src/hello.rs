@@ -43,7 +43,7 @@ pub struct Hello {
     pub incarnation: u64,
     /// Where others reach it.
     pub address: SocketAddr,
-    /// What it can do beyond the first version.
+    /// The features that it supports beyond the first version.
     pub features: BTreeSet<String>,
     /// How many shards answer there.
     pub shards: u32,
@@ -123,7 +123,7 @@ impl Hello {
     }
 }
 
-/// What a dialer says before anything else: who is to answer.
+/// A dialer's first message, which says who should answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Opening {
     pub(crate) class: Class,

@@ -24,7 +24,7 @@
 //!   for what it only announces, and no more for requests than it was offered; it is not read from while it does not read.
 //! * Verbs that only a newer version knows are refused one by one, and the connection goes on.
 //!
-//! Connections are not encrypted, and whoever can reach the port and knows the name of the cluster is believed.
+//! Connections are not encrypted, and anyone who can reach the port and knows the name of the cluster is believed.
 
 mod answer;
 mod answering;

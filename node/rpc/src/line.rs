@@ -24,7 +24,7 @@ const KEPT: usize = 256 << 10;
 
 pub(crate) struct Line {
     socket: Box<dyn Socket>,
-    /// What has come and is not taken yet.
+    /// Bytes received and not yet consumed.
     pub(crate) input: BytesMut,
 }
 
@@ -93,7 +93,7 @@ impl Line {
     }
 }
 
-/// A timer that is set anew only when it has to ring at another time.
+/// A timer that is reset only when it has to ring at another time.
 pub(crate) struct Alarm {
     timer: Pin<Box<Sleep>>,
     at: Option<Duration>,

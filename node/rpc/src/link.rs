@@ -138,7 +138,7 @@ impl Link {
     /// Dials, and then carries calls until the connection ends.
     ///
     /// # Cancel safety
-    /// Whoever waits is told that the connection has ended, also when this never began.
+    /// Each waiter is told that the connection has ended, also when this never began.
     pub(crate) fn run(self: Rc<Self>) -> impl Future<Output = ()> {
         let ending = Ending(Rc::clone(&self));
         async move {
@@ -278,7 +278,7 @@ impl Link {
             Poll::Ready(read) => {
                 read?;
                 while let Some((waiter, answer)) = asking.take_answer(&mut line.input, now)? {
-                    // Whoever has given up takes no answer.
+                    // A caller that has given up takes no answer.
                     let _ = waiter.send(answer);
                 }
                 true

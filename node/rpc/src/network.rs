@@ -22,7 +22,7 @@ pub type Parked = Box<dyn FnOnce() -> io::Result<Box<dyn Socket>> + Send>;
 
 /// Opens connections.
 pub trait Network: fmt::Debug + Send + Sync {
-    /// Connects with whoever listens at that address.
+    /// Connects to the listener at that address.
     ///
     /// # Cancel safety
     /// Safe: there is no connection then.

@@ -21,7 +21,7 @@ use crate::verb::{Class, Verb};
 pub struct Peer {
     /// Where it is.
     pub address: SocketAddr,
-    /// Who it is; `None` for whoever is there, when a node looks for its cluster.
+    /// Who it is; `None` for whichever node is there, when a node looks for its cluster.
     pub host_id: Option<HostId>,
 }
 

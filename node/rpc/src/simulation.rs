@@ -275,7 +275,7 @@ impl Network for SimPlace {
                 shared.way(here, there).is_cut || shared.way(there, here).is_cut
             };
             if is_cut {
-                // Nobody says no. TCP would try again; whoever dials has a deadline.
+                // Nobody says no. TCP would try again; the dialer has a deadline.
                 std::future::pending::<()>().await;
             }
             let mut shared = self.network.lock();

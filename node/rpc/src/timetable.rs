@@ -22,7 +22,7 @@ impl Tick {
     }
 }
 
-/// Which calls are due when. One that has ended stays listed until then; whoever looks it up must see that.
+/// Which calls are due when. One that has ended stays listed until then; code that looks it up must see that.
 #[derive(Debug, Default)]
 pub(crate) struct Timetable {
     due: BTreeMap<Tick, Vec<u32>>,

@@ -1,15 +1,15 @@
-//! What nodes may ask each other: one table, in which a line is a verb.
+//! The verbs that nodes may send each other: one table, with a line per verb.
 
 use node_env::Point;
 
 /// Connections of one class never wait for those of another: a heartbeat does not stand behind a page of rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Class {
-    /// What keeps the cluster together; small, answered by the control thread.
+    /// Traffic that keeps the cluster together; small, answered by the control thread.
     Control,
-    /// What clients wait for; answered by the shards.
+    /// Traffic that clients wait for; answered by the shards.
     Data,
-    /// What nobody waits for; answered by the shards.
+    /// Traffic that nobody waits for; answered by the shards.
     Background,
 }
 

@@ -1,10 +1,11 @@
 //! From a directory to a node that can serve: each step is a function of what the one before it returned.
 //!
 //! ```text
-//! open ─► identity ─► agree ─► shards
-//! engine,  whose it     group 0,  old logs replayed for their new owners,
-//! own      is           first     what each shard starts from
-//! tables                state
+//! open ─► identity ─► peers ─────────► agree ─────────► shards
+//! engine, whose it    endpoint,        group 0: found,  old logs replayed for their new owners,
+//! own     is          discovery (on a  join or resume;  what each shard starts from
+//! tables              new node),       first state
+//!                     liveness
 //! ```
 //!
 //! Nothing here opens a socket or starts a thread, so a simulation boots a node with the same steps on one thread.
@@ -38,7 +39,7 @@ use crate::virtual_tables::NodeTables;
 
 /// The control task's part of a node.
 pub struct Control {
-    /// What all threads share.
+    /// State shared by all threads.
     pub shared: NodeShared,
     /// The agreed log; run it.
     pub running: Group0Task,

@@ -1,7 +1,7 @@
 //! One server process: boot order, threads, listeners, shutdown.
 //!
 //! ```text
-//! main ─► configuration, log ─► threads ─► boot (storage, local tables, group 0, replay) ─► shards ─► sockets
+//! main ─► configuration, log ─► threads ─► boot (storage, local tables, peers, group 0, joining, replay) ─► shards ─► sockets
 //! ```
 //!
 //! `boot` knows neither threads nor sockets, so a simulation starts a node with it; `run` adds both.

@@ -70,7 +70,7 @@ impl Log {
     }
 }
 
-/// Says where a panic was. Who panicked, and what becomes of it, is told by whoever catches it.
+/// Says where a panic was. Who panicked, and what becomes of it, is reported by the code that catches it.
 fn log_panic(panic: &PanicHookInfo<'_>) {
     let place = panic.location().map(ToString::to_string);
     let text = panic.payload_as_str().unwrap_or("without words");

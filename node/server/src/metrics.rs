@@ -159,7 +159,7 @@ fn tablets(state: &ClusterState, shard: ShardId) -> usize {
         .count()
 }
 
-/// A disk that hangs does not answer, and whoever asks wants to know the rest.
+/// A disk that hangs does not answer, and the caller wants to know the rest.
 async fn free_bytes(env: &Env, directory: PathBuf) -> Option<u64> {
     let files = Arc::clone(&env.files);
     let asked = offload(&env.spawn, "ask for free space", move || {

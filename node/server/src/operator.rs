@@ -1,4 +1,4 @@
-//! The node as operators see it: status, flush, compaction and tablets for REST and metrics.
+//! The node's administration interface: status, flush, compaction and tablets for REST and metrics.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use crate::tablets::{move_tablet, not_agreed};
 /// A boxed future that may be dropped.
 type Later<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// What the operator's view of a node is made of.
+/// The state behind the operator's view of a node.
 pub(crate) struct NodeOperator {
     pub(crate) node: NodeShared,
     pub(crate) stopping: Arc<AtomicBool>,

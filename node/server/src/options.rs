@@ -1,4 +1,4 @@
-//! What a configuration means for a node.
+//! A node's options, derived from its configuration.
 
 use std::time::Duration;
 

@@ -111,7 +111,7 @@ fn read_file(path: &Path) -> io::Result<String> {
     std::fs::read_to_string(path)
 }
 
-/// What the machine has, as far as this process may use it.
+/// The machine's resources, as far as this process may use them.
 fn machine() -> Machine {
     let processors = std::thread::available_parallelism().map_or(1, usize::from);
     let meminfo = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
@@ -122,7 +122,7 @@ fn machine() -> Machine {
     }
 }
 
-/// Whoever asked may have stopped reading.
+/// The caller may have stopped reading.
 fn print(text: &str) {
     let _ = writeln!(io::stdout(), "{text}");
 }

@@ -296,7 +296,7 @@ impl Serving {
             .await
         {
             match error {
-                // A large compaction, most often; the next start begins it anew.
+                // A large compaction, most often; the next start begins it again.
                 StorageError::Late { .. } => {
                     tracing::info!(%error, "the node does not wait for all upkeep to end");
                 }

@@ -13,7 +13,7 @@ use tokio_util::sync::CancellationToken;
 /// How long a node may take to stop; below the half minute after which service managers kill.
 const STOP_DEADLINE: Duration = Duration::from_secs(20);
 
-/// What the process was told by signals.
+/// The stop and reload signals that the process has received.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Signals {
     /// Cancelled by SIGTERM and SIGINT.

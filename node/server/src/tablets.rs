@@ -4,7 +4,7 @@
 //! the shard that has it could let it go ─► the move is agreed on ─► the other shard serves it
 //! ```
 //!
-//! Whoever moves many tablets waits for flushes, before a move, so that clients need not wait for them during it.
+//! A caller that moves many tablets waits for flushes, before a move, so that clients need not wait for them during it.
 
 use node_api::{OperatorError, TabletMove};
 use node_cluster::TabletReplica;

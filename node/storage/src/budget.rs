@@ -35,7 +35,7 @@ pub(crate) enum Admission {
 pub(crate) struct Backlog(AtomicU64);
 
 impl Backlog {
-    /// Looks again; whoever changes the runs of the engine calls it.
+    /// Looks again; code that changes the runs of the engine calls it.
     pub(crate) fn update(&self, engine: &dyn Engine) {
         let stats = engine.stats();
         let behind = stats

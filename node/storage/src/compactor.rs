@@ -118,7 +118,7 @@ impl Loop for CompactorLoop {
                 .compact(Goal::Everything)
                 .map_err(|error| error.to_string());
             for one in waiting {
-                // Whoever asked may have gone; the work is done all the same.
+                // The caller may have gone; the work is done all the same.
                 let _ = one.send(match &done {
                     Ok(_) => Ok(()),
                     Err(why) => Err(StorageError::Compaction { why: why.clone() }),

@@ -108,8 +108,8 @@ pub(crate) struct Directories {
     pub(crate) locks: Vec<Box<dyn FileLock>>,
 }
 
-/// Takes both directories into use, and makes them ours if they are empty. Nothing is written into those of somebody else,
-/// not even the file to lock.
+/// Takes both directories into use, and makes them ours if they are empty. Nothing is written into directories that are
+/// not ours, not even the lock file.
 pub(crate) fn claim(
     files: &dyn Files,
     options: &StorageOptions,
@@ -263,7 +263,7 @@ fn has_named_segments(files: &dyn Files, logs: &Path) -> Result<bool, FileError>
     Ok(false)
 }
 
-/// What the format file of a directory says, if it has one.
+/// The contents of a directory's format file, if it has one.
 fn read_format(files: &dyn Files, directory: &Path) -> Result<Option<Format>, StorageError> {
     let path = directory.join(FORMAT_FILE);
     let file = match files.open(&path, Access::Read) {

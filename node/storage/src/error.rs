@@ -1,4 +1,4 @@
-//! What can go wrong in storage, in the caller's terms.
+//! Storage errors, in the caller's terms.
 
 use std::fmt;
 
@@ -115,14 +115,14 @@ pub enum StorageError {
     },
     /// The commit logs are those of another data directory.
     OtherLog {
-        /// The data.
+        /// The data directory.
         directory: std::path::PathBuf,
-        /// The logs.
+        /// The log directory.
         logs: std::path::PathBuf,
     },
     /// The data was written with another engine, which this one would not find.
     OtherEngine {
-        /// The data.
+        /// The data directory.
         directory: std::path::PathBuf,
         /// The engine that wrote it.
         found: String,
@@ -171,7 +171,7 @@ impl StorageError {
         }
     }
 
-    /// Whether stored bytes are damaged: whoever reads them again finds them so again.
+    /// Whether stored bytes are damaged: another read would find the same damage.
     pub(crate) fn is_damage(&self) -> bool {
         matches!(
             self,

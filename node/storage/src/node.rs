@@ -1,4 +1,4 @@
-//! What all stores of a node share: the engine, its merger, spaces, floors, and the folder of logs.
+//! State shared by all stores of a node: the engine, its merger, spaces, floors, and the folder of logs.
 
 use std::collections::BTreeMap;
 use std::path::Path;

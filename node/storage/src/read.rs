@@ -10,7 +10,7 @@
 //! # Invariants
 //! * What a turn copied and the snapshot it took are one state of the shard: a memtable leaves the list only when its
 //!   rows are visible in the engine, in a turn of its own.
-//! * A walk never goes past the last row copied; what follows is copied anew, with a new snapshot.
+//! * A walk never goes past the last row copied; what follows is copied again, with a new snapshot.
 //! * An answer depends on the highest position of the partitions that were looked at in memtables; what the engine has
 //!   is durable.
 //!

@@ -1,4 +1,4 @@
-//! What storage counts since the process started, and what its engine says.
+//! Storage counters since the process started, and the engine's statistics.
 
 use backend::{Engine, Health};
 use node_env::{Counter, Metric, counters, metrics};
@@ -89,7 +89,7 @@ counters! {
     }
 }
 
-/// What the engine says of itself.
+/// The engine's own metrics.
 pub(crate) fn engine_metrics(engine: &dyn Engine) -> Vec<Metric> {
     let stats = engine.stats();
     metrics! {

@@ -195,7 +195,7 @@ impl Storage {
         &self.node.counters
     }
 
-    /// What operators are told about the storage that all shards share.
+    /// The metrics of the storage that all shards share.
     #[must_use]
     pub fn metrics(&self) -> Vec<Metric> {
         [engine_metrics(&*self.node.engine), self.counters().counts()].concat()
@@ -210,13 +210,13 @@ impl Storage {
     /// About how much the engine holds of a space, found by reading about so many bytes. Blocks.
     ///
     /// # Errors
-    /// The engine's.
+    /// The engine's error if the space cannot be read.
     pub fn sample(&self, space: Space, bytes_max: u64) -> Result<Sample, StorageError> {
         sample(&*self.node.engine, space, bytes_max)
     }
 
-    /// Rewrites everything that is stored, so that what is dead gives back its room. One such compaction runs at a time, on the
-    /// thread of compactions; whoever asks meanwhile waits for the next.
+    /// Rewrites everything that is stored, so that what is dead gives back its room. One such compaction runs at a
+    /// time, on the thread of compactions; a caller that asks meanwhile waits for the next.
     ///
     /// # Errors
     /// [`StorageError::Compaction`]; [`StorageError::Stopped`] when the node is going down.

@@ -446,7 +446,7 @@ impl ShardStore {
         &self.shard.log_counters
     }
 
-    /// What operators are told about the store.
+    /// The store's metrics.
     #[must_use]
     pub fn metrics(&self) -> Vec<Metric> {
         let (counters, status) = (self.counters(), self.status());
@@ -481,7 +481,8 @@ impl ShardStore {
     }
 }
 
-/// Counts a batch that waits for room, unless it is forgotten because there was some: whoever gives up has written nothing.
+/// Counts a batch that waits for room, unless it is forgotten because there was some: a writer that gives up has
+/// written nothing.
 struct CountedAsRefused<'a>(&'a ShardCounters);
 
 impl Drop for CountedAsRefused<'_> {

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-/// What fails again and again, such as a flush on a full disk. It is news when it begins and when it fails in another way.
+/// A recurring failure, such as a flush on a full disk. It is news when it begins and when it fails in another way.
 #[derive(Debug, Default)]
 pub(crate) struct Trouble(Option<String>);
 

@@ -1,4 +1,4 @@
-//! What the rules share: the model so far, what was found, and the rules of names.
+//! The common ground of the rules: the model so far, the findings, and the naming rules.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,4 +1,4 @@
-//! What the types of columns and fields mean.
+//! Type resolution for columns and fields.
 
 use std::collections::BTreeSet;
 

@@ -1,4 +1,4 @@
-//! What functions by the first columns of the clustering key need.
+//! Support for functions that take a prefix of the clustering key.
 
 use super::rust_types::RustType;
 use super::table_code::TableCode;
@@ -14,7 +14,7 @@ pub(super) struct PrefixCode {
     pub(super) words: String,
     /// Its arguments.
     pub(super) arguments: Vec<String>,
-    /// What writes the columns.
+    /// The closure that writes the columns.
     pub(super) closure: String,
 }
 

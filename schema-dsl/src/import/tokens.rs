@@ -23,7 +23,7 @@ pub(super) enum Kind {
     Text(String),
     /// Anything else, one character each.
     Punct(char),
-    /// The end.
+    /// The end of the input.
     End,
 }
 

@@ -1,4 +1,4 @@
-//! What stands at the top level of a file, and blocks.
+//! Parsing of top-level items and blocks.
 
 use cql_suggest::did_you_mean;
 

@@ -19,7 +19,7 @@ pub(super) type Checked<T = ()> = Result<T, Failure>;
 /// The steps after which [`settle`] gives up.
 const MOST_STEPS: u32 = 1_000;
 
-/// What a database should hold.
+/// The expected contents of a database.
 pub(super) type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
 /// Opens the first database of the subject.

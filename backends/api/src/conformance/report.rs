@@ -1,4 +1,4 @@
-//! What a run of the suite found, as text and as JSON.
+//! The results of a run of the suite, as text and as JSON.
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -59,12 +59,12 @@ pub enum Failure {
     },
     /// The check needs something that there is not.
     Skip {
-        /// What that is.
+        /// The missing fault or capability.
         missing: Missing,
     },
 }
 
-/// What a check needs and did not find.
+/// A fault or capability that a check needs and did not find.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Missing {
     /// The subject cannot be given this fault, so the clause is not proven.
@@ -126,7 +126,7 @@ pub enum Verdict {
     },
     /// The check could not run.
     Skipped {
-        /// What it needs.
+        /// The fault or capability that the check needs.
         missing: Missing,
     },
 }
@@ -134,7 +134,7 @@ pub enum Verdict {
 /// One line of a report.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Outcome {
-    /// The check.
+    /// The name of the check.
     pub name: &'static str,
     /// The clauses it proves.
     pub clauses: &'static str,
@@ -142,7 +142,7 @@ pub struct Outcome {
     pub verdict: Verdict,
 }
 
-/// What a run of the suite found; `Display` prints it as text.
+/// The results of a run of the suite; `Display` prints it as text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Report {
     /// The name of the engine.

@@ -1,4 +1,4 @@
-//! What an engine brings to the suite.
+//! An engine's adapter for the suite.
 
 use std::path::{Path, PathBuf};
 

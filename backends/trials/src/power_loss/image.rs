@@ -16,7 +16,7 @@ use super::workload::{self, Step};
 /// A disk writes sectors whole.
 const SECTOR_BYTES: usize = 512;
 
-/// What is lost of that which was not synced.
+/// The extent to which unsynced data is lost.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Loss {
     /// All of it.
@@ -58,7 +58,7 @@ pub(super) fn kind(recording: &[CrashPoint], moment: &CrashPoint) -> Option<Stri
     }
 }
 
-/// What the syncs so far have made durable.
+/// The state that the syncs so far have made durable.
 #[derive(Default)]
 struct Durable {
     files: BTreeMap<FileId, Arc<Content>>,
@@ -80,7 +80,7 @@ impl Durable {
     }
 }
 
-/// What lies in a folder at a moment, wherever the folder itself lies by then.
+/// The entries of a folder at a moment, wherever the folder itself lies by then.
 fn entries(moment: &CrashPoint, root: &Path, folder: FileId) -> BTreeMap<OsString, Node> {
     let mut names = moment.names.iter();
     let path = match folder {

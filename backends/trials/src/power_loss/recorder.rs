@@ -36,14 +36,14 @@ impl FileId {
     pub(super) const ROOT: Self = Self(0);
 }
 
-/// What a name stands for.
+/// The folder or file that a name refers to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Node {
     Folder(FileId),
     File(FileId),
 }
 
-/// What a sync is about.
+/// The target of a sync.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Target {
     Folder(FileId),

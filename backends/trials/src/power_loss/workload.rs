@@ -1,4 +1,4 @@
-//! What the recorded run does, and what a database must hold after each step of it.
+//! The recorded workload, and the expected contents of the database after each step.
 
 use std::collections::BTreeMap;
 use std::io::Write;
@@ -78,7 +78,7 @@ fn value(number: u32, generation: u32) -> Vec<u8> {
         .into_bytes()
 }
 
-/// What the database holds after so many steps.
+/// The expected contents of the database after these steps.
 ///
 /// Discarded keys are not part of it, from the beginning: whether they are there says nothing.
 pub(super) fn model(steps: &[Step]) -> Model {

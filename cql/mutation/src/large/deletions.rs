@@ -1,4 +1,4 @@
-//! What the deletions of a head shadow in the parts of its row.
+//! Shadowing of a row's parts by the deletions in its head.
 
 use cql_schema::ColumnNumber;
 use cql_types::WriteTime;

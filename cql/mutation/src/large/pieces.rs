@@ -11,7 +11,7 @@
 //! # Invariants
 //! * A reference is stored and nowhere else: not in memory, logs or answers. It stands for the value in all that needs only
 //!   place and times of a cell: dividing rows, shadowing, purging, and merging unless the write times are the same.
-//! * A piece is a row of one cell with the times of the value, so whoever drops what was deleted or has expired does the
+//! * A piece is a row of one cell with the times of the value, so code that drops what was deleted or has expired does the
 //!   same to both without knowing of it, but not always at once. So a value of which a piece is gone is gone.
 
 use bytes::Bytes;
@@ -26,7 +26,7 @@ use crate::row::{CellValue, HEADER_BYTES, Header, REFERENCE_FORMAT, RowRef};
 /// The longest path of an element whose value lies in pieces: each piece has it in its key.
 const PATH_MAX: usize = 4096;
 
-/// What an engine keeps of a long value instead of the part that has it.
+/// The stored form of a long value, which an engine keeps instead of the part that contains it.
 #[derive(Debug, Clone)]
 pub struct LongValue {
     reference: Bytes,
@@ -96,7 +96,7 @@ impl LongValue {
         }))
     }
 
-    /// What is stored in the place of the part.
+    /// The reference stored in place of the part.
     #[must_use]
     pub const fn reference(&self) -> &Bytes {
         &self.reference

@@ -21,8 +21,8 @@ pub struct RowPart {
 }
 
 impl RowPart {
-    /// The part as it is around a place. A long cell is a window of its own: whoever is not at its place has nothing to do
-    /// with it, and need not even have its value.
+    /// The part as it is around a place. A long cell is a window of its own: a caller that is not at its place has
+    /// nothing to do with it, and need not even have its value.
     #[must_use]
     pub fn around(self, at: &[u8]) -> Self {
         let Some((number, path, _)) = long_cell(&self.cells, PART_BYTES) else {

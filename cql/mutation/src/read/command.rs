@@ -1,4 +1,4 @@
-//! What a read asks a replica for.
+//! The read command sent to a replica.
 
 use std::ops::Bound;
 

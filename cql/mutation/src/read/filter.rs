@@ -62,9 +62,9 @@ pub enum Predicate {
     ContainsKey(Bytes),
     /// A map has this value for this key.
     Entry {
-        /// The key.
+        /// The key to look up in the map.
         key: Bytes,
-        /// The value.
+        /// The value that the entry is compared with.
         value: Bytes,
     },
     /// Is not null.
@@ -126,13 +126,13 @@ impl Operator {
 /// A row as a filter looks at it. Cells that are not live at `now` are null.
 #[derive(Debug, Clone, Copy)]
 pub struct Subject<'a> {
-    /// The partition.
+    /// The key of the row's partition.
     pub key: &'a PartitionKey,
     /// The encoded clustering key; `None` for a partition that stands alone.
     pub clustering: Option<&'a [u8]>,
     /// The static row.
     pub static_row: Option<RowRef<'a>>,
-    /// The row.
+    /// The row to test, if there is one.
     pub row: Option<RowRef<'a>>,
     /// The second at which expiry is judged.
     pub now: Seconds,
@@ -159,7 +159,7 @@ impl Filter {
             .all(|comparison| comparison.holds(table, subject))
     }
 
-    /// What it costs to look at a row, measured in rows that are read without a filter.
+    /// The cost of testing a row, measured in rows that are read without a filter.
     pub(super) fn work(&self) -> u64 {
         /// Operands that are compared as fast as a row is read.
         const OPERANDS: usize = 16;

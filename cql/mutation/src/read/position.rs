@@ -26,7 +26,7 @@ const FLAG_SEEN: u8 = 0x08;
 /// The place up to which a read has come, and what its limits still allow.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Position {
-    /// The token of `key`; whoever decodes a position compares it with that of the table, see [`Position::is_in`].
+    /// The token of `key`; code that decodes a position compares it with that of the table, see [`Position::is_in`].
     pub token: Token,
     /// The last partition touched.
     pub key: PartitionKey,

@@ -159,7 +159,7 @@ pub struct Reconciler<'c> {
     /// Buffers for merging, kept from row to row.
     merged: Vec<u8>,
     spare: Vec<u8>,
-    /// What is kept for [`Reconciler::finish_rows`]; most reads keep nothing.
+    /// The rows kept for [`Reconciler::finish_rows`]; most reads keep nothing.
     kept: Option<Box<RetainedRows>>,
 }
 
@@ -636,8 +636,8 @@ impl<'c> Reconciler<'c> {
         }
     }
 
-    /// How a row is looked at that lies in parts. Whoever keeps it needs all of them: another replica may have deleted the
-    /// columns that are wanted, and then the others say whether the row exists.
+    /// How a row is looked at that lies in parts. A reader that keeps it needs all of them: another replica may have
+    /// deleted the columns that are wanted, and then the others say whether the row exists.
     fn view_of_parts(&self, deletion: Option<Deletion>) -> View<'_> {
         let view = self.view(deletion);
         if self.kept.is_none() {

@@ -1,4 +1,4 @@
-//! What a replica lacks of what several replicas have together.
+//! Read repair: the data that one replica lacks, compared with the merged data of several.
 
 use std::collections::BTreeMap;
 
@@ -64,7 +64,7 @@ fn packed(pieces: Vec<PartitionUpdate>, bytes: usize) -> Vec<PartitionUpdate> {
     updates.map(PartitionUpdateBuilder::finish).collect()
 }
 
-/// What `old` lacks of `new`, in pieces of at most about so many bytes.
+/// The data in `new` that `old` lacks, in pieces of at most about so many bytes.
 fn missing(new: &PartitionUpdate, old: &PartitionUpdate, bytes: usize) -> Vec<PartitionUpdate> {
     let nothing = PartitionUpdate::default;
     let mut pieces = Vec::new();
@@ -108,7 +108,7 @@ fn missing(new: &PartitionUpdate, old: &PartitionUpdate, bytes: usize) -> Vec<Pa
     pieces
 }
 
-/// What `old` lacks of `new`, as rows of at most about so many bytes.
+/// The cells in `new` that `old` lacks, as rows of at most about so many bytes.
 fn missing_cells(new: &RowBuf, old: Option<&RowBuf>, bytes: usize) -> Vec<RowBuf> {
     let nothing = RowRef::trusted(&[]);
     let (new, old) = (new.as_ref(), old.map_or(nothing, RowBuf::as_ref));

@@ -27,7 +27,7 @@ use super::{
 use crate::clustering::ClusteringKey;
 use crate::row::{RowBuf, RowRef};
 
-/// What several replicas have answered together.
+/// The merged answer of several replicas.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Reconciled {
     /// The rows, and where the next page goes on.

@@ -65,7 +65,7 @@ impl ReadStats {
 /// The partition of a row in an answer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ResultPartition<'a> {
-    /// The token.
+    /// The token of the partition key.
     pub token: Token,
     /// The serialized partition key.
     pub key: &'a [u8],

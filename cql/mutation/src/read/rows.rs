@@ -23,7 +23,7 @@ use crate::update::PartitionUpdate;
 const ROWS_FORMAT: u8 = 1;
 const WHAT: &str = "the rows of a replica";
 
-/// What a replica has of what a command reads, up to where it stopped to look; made by
+/// One replica's rows for a command, up to where it stopped reading; made by
 /// [`Reconciler::finish_rows`](super::Reconciler::finish_rows).
 ///
 /// It may stop in every partition, where PER PARTITION LIMIT or DISTINCT had enough, and goes on with the next one then.
@@ -35,12 +35,12 @@ pub struct ReplicaRows {
     pub complete_to: Option<(Token, PartitionKey)>,
 }
 
-/// What a replica has of one partition.
+/// One replica's data for one partition.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PartitionRows {
     /// The token of `key`; not in the bytes.
     pub token: Token,
-    /// The partition.
+    /// The partition key.
     pub key: PartitionKey,
     /// Its deletion, its static row if that is read, the range tombstones in the slices of the command, and the rows in them
     /// with all of their cells.

@@ -107,7 +107,8 @@ pub struct FirstRanges {
 }
 
 impl FirstRanges {
-    /// As many ranges as have about so many bytes, but at least two, so that whoever goes on behind them gets on.
+    /// As many ranges as have about so many bytes, but at least two, so that a reader that resumes after them makes
+    /// progress.
     #[must_use]
     pub fn of(ranges: &RangeTombstones, slice: &Slice, order: Order, bytes: usize) -> Self {
         /// About what a range takes beside its positions.

@@ -196,7 +196,7 @@ impl<'a> CellRef<'a> {
         }
     }
 
-    /// What `ttl(column)` answers at second `now`: seconds left, `None` for a cell that stays.
+    /// The value of `ttl(column)` at second `now`: seconds left, `None` for a cell that stays.
     #[must_use]
     pub const fn ttl_left(&self, now: Seconds) -> Option<i64> {
         match self.ttl {

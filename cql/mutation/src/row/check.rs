@@ -1,4 +1,4 @@
-//! What [`RowRef::parse`](super::RowRef::parse) checks.
+//! The checks made by [`RowRef::parse`](super::RowRef::parse).
 
 use cql_types::WriteTime;
 

@@ -13,7 +13,7 @@ use super::format::{
 use super::front::WrittenClustering;
 use crate::codec::{put_bytes, put_signed, put_varint};
 
-/// What the front of a row takes that has neither deletions nor expiry.
+/// The header size of a row with neither deletions nor expiry.
 pub(crate) const HEADER_BYTES: usize = 9;
 
 /// The front of a row: everything before its columns.

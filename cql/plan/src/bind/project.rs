@@ -27,7 +27,7 @@ pub trait RowSink {
     fn cell(&mut self, value: Option<&[u8]>);
 }
 
-/// What the cells of a result are computed with, besides the rows: the node's clock and chance, and the values that the
+/// The inputs for computing result cells, other than the rows: the node's clock and randomness, and the values that the
 /// client bound in the selection.
 #[derive(Debug, Clone)]
 pub struct RowContext {

@@ -1,4 +1,4 @@
-//! What is done with one column: the assignments of UPDATE and the targets of DELETE.
+//! Operations on one column: the assignments of UPDATE and the targets of DELETE.
 
 use std::sync::Arc;
 
@@ -190,7 +190,7 @@ fn user_field<'d>(
         })
 }
 
-/// What drivers know a part of a column by.
+/// The name that drivers see for a part of a column.
 pub(crate) fn part_name(role: &str, column: &Column) -> String {
     format!("{role}({})", column.name)
 }

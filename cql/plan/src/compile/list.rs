@@ -10,7 +10,7 @@ use crate::error::PlanError;
 use crate::expr::Variables;
 use crate::plan::{Index, Operation};
 
-/// How many such changes one statement may make: each looks at its list anew.
+/// How many such changes one statement may make: each looks at its list again.
 const CHANGES_MAX: usize = 100;
 
 impl Index {

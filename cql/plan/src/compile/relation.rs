@@ -466,7 +466,7 @@ fn tuple_type(columns: &[Column]) -> CqlType {
     CqlType::Tuple(columns.iter().map(|column| column.ty.clone()).collect())
 }
 
-/// What drivers know several columns by.
+/// The name that drivers see for a marker of several columns.
 fn marker_name(columns: &[Column]) -> String {
     let names: Vec<&str> = columns.iter().map(|column| &*column.name).collect();
     names.join(",")

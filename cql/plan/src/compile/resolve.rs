@@ -12,7 +12,7 @@ const UPDATED_BY_USERS: &[(&str, &str)] = &[("system", "config")];
 
 /// The schema a statement is planned against, and the session's keyspace.
 pub(crate) struct Scope<'a> {
-    /// The schema.
+    /// The schema that names are resolved in.
     pub(crate) schema: &'a Schema,
     /// The keyspace set by USE.
     pub(crate) keyspace: Option<&'a str>,

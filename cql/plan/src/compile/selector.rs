@@ -27,7 +27,7 @@ pub(crate) type Selected = Typed<Source>;
 
 pub(crate) type Selecting<'c, 'a> = Compiler<'c, Selection<'a>>;
 
-/// What drivers know a marker in a selection by.
+/// The name that drivers see for a marker in a selection.
 const MARKER: &str = "[selection]";
 
 impl Projection {

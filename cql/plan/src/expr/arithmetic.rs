@@ -68,7 +68,7 @@ impl<N: Names> Compiler<'_, N> {
     }
 }
 
-/// What drivers know an operator by.
+/// The name that drivers see for an operator.
 fn name_of(op: ArithmeticOp) -> &'static str {
     match op {
         ArithmeticOp::Add => "_add",

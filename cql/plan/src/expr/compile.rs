@@ -36,7 +36,7 @@ pub(crate) trait Names: Sized {
         choose::named_call(compiler, name, arguments, span)
     }
 
-    /// What drivers know an argument by that is a marker.
+    /// The name that drivers see for an argument that is a marker.
     fn argument(function: &str, position: usize) -> String;
 
     /// A user type of the keyspace.

@@ -1,4 +1,4 @@
-//! What a column of a result is called when it has no alias: drivers and programs look their cells up by it.
+//! The name of a result column that has no alias: drivers and programs look their cells up by it.
 
 use cql_syntax::{Expr, ExprKind, Literal, Span};
 

@@ -24,7 +24,7 @@ pub(crate) enum Term<C = Infallible> {
     Constant(Arc<[u8]>),
     /// A marker of this type.
     Marker {
-        /// Its index.
+        /// The marker's index in the statement.
         index: usize,
         /// The type of its values.
         ty: CqlType,

@@ -1,4 +1,4 @@
-//! What a client bound to the markers of a statement, and what the node adds to it.
+//! The values that a client bound to a statement's markers, and those that the node adds.
 
 use std::sync::Arc;
 

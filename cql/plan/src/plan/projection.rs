@@ -1,4 +1,4 @@
-//! What a result shows of each row, and which cells it needs for that.
+//! The projection: a result's output columns, and the cells needed to compute them.
 //!
 //! Every static and regular column has a slot; terms read slots.
 

@@ -39,7 +39,7 @@ impl ReadPlan {
         &self.projection
     }
 
-    /// What to tell the client besides the rows.
+    /// Warnings to send to the client with the rows.
     #[must_use]
     pub fn warnings(&self) -> &[String] {
         &self.warnings

@@ -212,5 +212,5 @@ pub(crate) enum TokenTerm {
     Key(Vec<Term>),
 }
 
-/// What drivers know a bound token by.
+/// The name that drivers see for a bound token.
 pub(crate) const TOKEN_NAME: &str = "partition key token";

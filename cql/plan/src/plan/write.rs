@@ -63,7 +63,7 @@ impl WritePlan {
 pub struct BatchPlan {
     /// Whether it is logged.
     pub logged: bool,
-    /// The statements.
+    /// The plans of the batch's statements.
     pub statements: Vec<Arc<WritePlan>>,
     pub(crate) timestamp: Option<Term>,
 }

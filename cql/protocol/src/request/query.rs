@@ -19,7 +19,7 @@ pub(crate) const KEYSPACE: u8 = 0x80;
 /// QUERY: a statement as text.
 #[derive(Debug, Clone)]
 pub struct Query<'a> {
-    /// The statement.
+    /// The CQL text of the statement.
     pub text: &'a str,
     /// How to run it.
     pub parameters: QueryParameters<'a>,

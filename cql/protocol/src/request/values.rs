@@ -71,7 +71,7 @@ impl<'a> Values<'a> {
         Ok(values)
     }
 
-    /// How many.
+    /// The number of values.
     #[must_use]
     pub fn len(&self) -> usize {
         usize::from(self.count)

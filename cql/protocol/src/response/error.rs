@@ -42,7 +42,7 @@ macro_rules! errors {
         }
 
         impl ErrorKind {
-            /// Its code.
+            /// The protocol's code for this error.
             #[must_use]
             pub fn code(&self) -> ErrorCode {
                 match self { $( Self::$name { .. } => ErrorCode::$name, )+ }
@@ -185,7 +185,7 @@ errors! {
     };
 }
 
-/// An error as the client is told of it.
+/// An error as reported to the client.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ErrorBody {
     /// For a person: the mistake, and a cure if there is one.

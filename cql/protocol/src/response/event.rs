@@ -96,7 +96,7 @@ pub enum SchemaTarget {
 }
 
 impl Event {
-    /// Its kind, for whoever registered.
+    /// The kind of event, as clients register for it.
     #[must_use]
     pub fn event_type(&self) -> EventType {
         match self {

@@ -1,4 +1,4 @@
-//! What the value of a sub-option may be: `{'class': ..., 'min_threshold': 4}`.
+//! The allowed values of a sub-option: `{'class': ..., 'min_threshold': 4}`.
 
 use crate::error::SchemaError;
 use crate::options::OptionMap;

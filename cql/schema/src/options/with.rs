@@ -51,7 +51,7 @@ const KNOWN: [&str; 28] = [
     "tombstone_gc",
 ];
 
-/// What the largest filter can do.
+/// The false positive rate of the largest filter.
 const FALSE_POSITIVES_MIN: f64 = 6.71e-5;
 
 /// Numbers are stored as a signed 32-bit `int`.

@@ -75,7 +75,7 @@ pub struct DropRole {
 pub struct CreateUser {
     /// `IF NOT EXISTS`
     pub if_not_exists: bool,
-    /// The user.
+    /// The user to create.
     pub name: Name,
     /// `WITH [HASHED] PASSWORD '...'`
     pub password: Option<UserPassword>,
@@ -88,7 +88,7 @@ pub struct CreateUser {
 pub struct AlterUser {
     /// `IF EXISTS`
     pub if_exists: bool,
-    /// The user.
+    /// The user to alter.
     pub name: Name,
     /// `WITH [HASHED] PASSWORD '...'`
     pub password: Option<UserPassword>,

@@ -112,7 +112,7 @@ pub struct AlterTable {
     pub if_exists: bool,
     /// The table to change.
     pub name: QualifiedName,
-    /// The change.
+    /// The change to make to the table.
     pub action: AlterTableAction,
 }
 
@@ -173,7 +173,7 @@ pub struct AlterType {
     pub if_exists: bool,
     /// The type to change.
     pub name: QualifiedName,
-    /// The change.
+    /// The change to make to the type.
     pub action: AlterTypeAction,
 }
 
@@ -246,7 +246,7 @@ pub enum IndexTarget {
 pub struct CreateView {
     /// `IF NOT EXISTS`
     pub if_not_exists: bool,
-    /// The view.
+    /// The view to create.
     pub name: QualifiedName,
     /// The selected columns.
     pub selectors: Selectors,
@@ -265,7 +265,7 @@ pub struct CreateView {
 pub struct AlterView {
     /// `IF EXISTS`
     pub if_exists: bool,
-    /// The view.
+    /// The view to alter.
     pub name: QualifiedName,
     /// `WITH`
     pub options: Vec<TableOption>,
@@ -280,7 +280,7 @@ pub struct CreateFunction {
     pub if_not_exists: bool,
     /// The new function.
     pub name: QualifiedName,
-    /// Its parameters.
+    /// The name and type of each parameter.
     pub parameters: Vec<(Name, TypeName)>,
     /// Its result for nulls.
     pub on_null: OnNull,
@@ -288,7 +288,7 @@ pub struct CreateFunction {
     pub returns: TypeName,
     /// The language of its body.
     pub language: Name,
-    /// Its body.
+    /// The function's source text.
     pub body: Spanned<Box<str>>,
 }
 
@@ -319,7 +319,7 @@ pub struct CreateAggregate {
     pub or_replace: bool,
     /// `IF NOT EXISTS`
     pub if_not_exists: bool,
-    /// The aggregate.
+    /// The aggregate to create.
     pub name: QualifiedName,
     /// The types of its parameters.
     pub parameters: Vec<TypeName>,
@@ -340,11 +340,11 @@ pub struct CreateAggregate {
 pub struct CreateTrigger {
     /// `IF NOT EXISTS`
     pub if_not_exists: bool,
-    /// The trigger.
+    /// The trigger to create.
     pub name: Name,
     /// The table whose changes it sees.
     pub table: QualifiedName,
-    /// The class.
+    /// The class that implements the trigger.
     pub class: Spanned<Box<str>>,
 }
 
@@ -353,7 +353,7 @@ pub struct CreateTrigger {
 pub struct DropTrigger {
     /// `IF EXISTS`
     pub if_exists: bool,
-    /// The trigger.
+    /// The trigger to drop.
     pub name: Name,
     /// The table that has it.
     pub table: QualifiedName,

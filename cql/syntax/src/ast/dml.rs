@@ -59,7 +59,7 @@ pub struct Update {
     pub assignments: Vec<Assignment>,
     /// Which rows: the relations of `WHERE`.
     pub relations: Vec<Relation>,
-    /// The conditions.
+    /// The `IF` clause, if there is one.
     pub condition: Option<Condition>,
 }
 
@@ -133,7 +133,7 @@ pub struct Delete {
     pub using: Using,
     /// Which rows: the relations of `WHERE`.
     pub relations: Vec<Relation>,
-    /// The conditions.
+    /// The `IF` clause, if there is one.
     pub condition: Option<Condition>,
 }
 
@@ -158,7 +158,7 @@ pub enum ConditionKind {
 /// `USING a AND b`, in the order of the text. Empty without `USING`.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Using {
-    /// The parameters.
+    /// The parameters after `USING`.
     pub parameters: Vec<UsingParameter>,
 }
 

@@ -69,7 +69,7 @@ pub enum ExprKind {
     TypeHint {
         /// The type that the value must have.
         ty: TypeName,
-        /// The term.
+        /// The term that the hint applies to.
         value: Box<Expr>,
     },
     /// `a + b` and the like.
@@ -132,7 +132,7 @@ pub enum Literal {
 }
 
 impl Literal {
-    /// What it is, for messages: "an integer".
+    /// A description for messages: "an integer".
     #[must_use]
     pub const fn describe(&self) -> &'static str {
         match self {
@@ -183,7 +183,7 @@ pub enum ArithmeticOp {
 }
 
 impl ArithmeticOp {
-    /// Its sign.
+    /// The operator as it is written in CQL.
     #[must_use]
     pub const fn symbol(self) -> &'static str {
         match self {

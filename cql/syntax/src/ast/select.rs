@@ -159,7 +159,7 @@ pub enum ComparisonOperator {
 }
 
 impl ComparisonOperator {
-    /// Its sign.
+    /// The operator as it is written in CQL.
     #[must_use]
     pub const fn symbol(self) -> &'static str {
         match self {

@@ -299,7 +299,7 @@ fn permission(input: Tokens<'_>) -> Parsed<'_, Spanned<Permission>> {
 }
 
 impl Permission {
-    /// Its keyword.
+    /// The CQL keyword for this permission.
     pub(crate) fn word(self) -> &'static str {
         let same = PERMISSIONS
             .iter()

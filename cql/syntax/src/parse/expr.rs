@@ -153,7 +153,7 @@ fn column(input: Tokens<'_>) -> Parsed<'_, ExprKind> {
     Ok((rest, ExprKind::Column(column)))
 }
 
-/// What starts with a word: a constant, a call, a column.
+/// An expression that starts with a word: a constant, a call, a column.
 fn word(input: Tokens<'_>, names: Names) -> Parsed<'_, ExprKind> {
     let token = input.first();
     if let Some(literal) = word_literal(token) {

@@ -1,4 +1,4 @@
-//! What could be done about a text that is no CQL: misspelt words, reserved words, habits from SQL.
+//! Hints for text that is not valid CQL: misspelt words, reserved words, habits from SQL.
 
 use cql_suggest::did_you_mean;
 

@@ -281,7 +281,7 @@ impl<'a> Tokens<'a> {
         Some((rest, node))
     }
 
-    /// Starts to count markers anew.
+    /// Restarts the count of markers.
     pub(super) fn with_fresh_markers(self) -> Self {
         Self { markers: 0, ..self }
     }

@@ -15,7 +15,7 @@ use crate::vint;
 /// the serialized key, and what follows it.
 ///
 /// # Errors
-/// [`KeyError::Malformed`].
+/// [`KeyError::Malformed`] if `input` does not start with an encoded partition key.
 pub fn decode_partition_key(input: &[u8]) -> Result<(Vec<u8>, &[u8]), KeyError> {
     let mut reader = Reader::new(input);
     let mut key = Vec::with_capacity(input.len());
@@ -27,7 +27,7 @@ pub fn decode_partition_key(input: &[u8]) -> Result<(Vec<u8>, &[u8]), KeyError> 
 /// The encoded partition key at the front of `input`, and what follows it. Copies nothing.
 ///
 /// # Errors
-/// [`KeyError::Malformed`].
+/// [`KeyError::Malformed`] if `input` does not start with an encoded partition key.
 pub fn split_partition_key(input: &[u8]) -> Result<(&[u8], &[u8]), KeyError> {
     let mut from = 0;
     // A zero byte followed by neither of its escapes ends the key.
@@ -51,7 +51,7 @@ pub fn split_partition_key(input: &[u8]) -> Result<(&[u8], &[u8]), KeyError> {
 /// Reads a whole clustering: one serialized value for each column, equal in CQL to what was encoded.
 ///
 /// # Errors
-/// [`KeyError::Malformed`].
+/// [`KeyError::Malformed`] if the bytes are not an encoded clustering of these types.
 pub fn decode_clustering(
     types: &[(CqlType, ComponentOrder)],
     input: &[u8],

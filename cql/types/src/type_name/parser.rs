@@ -254,7 +254,7 @@ impl<'a> Parser<'a> {
         self.at += rest.len() - rest.trim_start().len();
     }
 
-    /// What is left, from the next character that is not space.
+    /// The remaining input, from the next character that is not space.
     fn rest(&mut self) -> &'a str {
         self.skip_space();
         self.text.get(self.at..).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! What an endpoint is.
+//! The definition of an endpoint.
 
 use axum::Json;
 use axum::body::Bytes;

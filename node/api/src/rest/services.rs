@@ -1,4 +1,4 @@
-//! What endpoints are given to work on.
+//! The services available to endpoints.
 
 use std::sync::Arc;
 
@@ -9,9 +9,9 @@ use crate::operator::{LogLevels, Operator};
 /// The node, as endpoints reach it.
 #[derive(Clone)]
 pub struct Services {
-    /// The node.
+    /// The node's administration interface.
     pub operator: Arc<dyn Operator>,
-    /// Its loggers.
+    /// The levels of the node's loggers.
     pub log_levels: Arc<dyn LogLevels>,
     /// Where things can be made to go wrong; `None` where nobody may.
     pub injections: Option<Injections>,

@@ -1,6 +1,6 @@
 //! The agreed part of an image, as nodes compare it and give it to each other.
 //!
-//! Write times are not compared: a node that was given the rows has written them anew.
+//! Write times are not compared: a node that was given the rows has rewritten them.
 
 use std::collections::BTreeSet;
 
@@ -65,8 +65,8 @@ impl LocalImage {
         digests.fold(0, |all, one| all ^ one)
     }
 
-    /// What makes the rows of another image of these: what that lacks is deleted, what is different there is written anew,
-    /// all of it at `at`, which must be above every write time here.
+    /// The writes that turn these rows into those of another image: what that lacks is deleted, what is different there
+    /// is rewritten, all of it at `at`, which must be above every write time here.
     ///
     /// # Panics
     /// If an image has a table that is none of this node's.
@@ -137,7 +137,7 @@ impl Writer<'_> {
             let row = partition.static_row.as_ref();
             row.map(|row| values(row.as_ref()))
         };
-        // A static row cannot be deleted by itself: then the whole partition is written anew.
+        // A static row cannot be deleted by itself: then the whole partition is rewritten.
         let kept = old.filter(|old| statics(old) == statics(new));
         let mut update = PartitionUpdate::default();
         if kept.is_none() {

@@ -1,4 +1,4 @@
-//! What real and simulated files must both do.
+//! The behaviour required of both real and simulated files.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

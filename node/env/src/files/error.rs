@@ -1,4 +1,4 @@
-//! What went wrong with a file: which call, which path, what to do.
+//! File errors: which call, which path, what to do.
 
 use std::fmt;
 use std::io;
@@ -78,7 +78,7 @@ pub enum FileErrorKind {
 /// A failed call on [`super::Files`] or [`super::File`]; cheap to clone, so that all waiters can be told.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileError {
-    /// Which call.
+    /// The file operation that failed.
     pub operation: FileOperation,
     /// On which path.
     pub path: PathBuf,

@@ -1,4 +1,4 @@
-//! What a point can be enabled for, and how operators write it.
+//! The actions that a point can be enabled for, and how operators write them.
 
 use std::fmt::Display;
 use std::str::FromStr;

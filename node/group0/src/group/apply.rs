@@ -12,7 +12,7 @@ use crate::raft_rows::Broken;
 /// After so many ticks a number that could not be had is asked for again.
 const SPACE_TICKS: u64 = 10;
 
-/// What came of a command.
+/// The outcome of a command.
 enum Outcome {
     Done(Box<Next>),
     Nothing,
@@ -90,7 +90,7 @@ impl Group0 {
                 })))
             }
             Err(Void::NoNumber) => Ok(Outcome::Waits),
-            // Whoever made it finds the other one, and tries again.
+            // Its proposer finds the other one, and tries again.
             Err(error @ Void::NotNewest) => {
                 tracing::debug!(index, %error, "an agreed change came too late");
                 Ok(Outcome::Nothing)

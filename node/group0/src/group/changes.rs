@@ -321,7 +321,7 @@ impl Group0 {
         Ok(())
     }
 
-    /// Hands a command to whoever leads, if that is known.
+    /// Hands a command to the leader, if one is known.
     fn submit(&mut self, command: &Bytes) {
         match self.leader() {
             Some((member, Role::Leader)) => {
@@ -414,8 +414,8 @@ impl Group0 {
         Some((asked, submitted, until))
     }
 
-    /// The newest state is another one: a command that was made from the one before never does anything. Its change is made
-    /// anew, from this state.
+    /// The newest state is another one: a command that was made from the one before never does anything. Its change is
+    /// rebuilt, from this state.
     pub(super) fn overtaken(&mut self, now: WriteTime) -> Result<bool, Broken> {
         let newest = self.newest;
         let is_late = |submitted: &Submitted| submitted.before != newest;

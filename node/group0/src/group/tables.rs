@@ -65,7 +65,7 @@ impl Group0 {
         self.send(host, question);
     }
 
-    /// Asks again where an answer did not come, or somebody else.
+    /// Asks again where an answer did not come, or asks another node.
     pub(super) fn hurry_tables(&mut self) {
         let now = self.ticks;
         self.served

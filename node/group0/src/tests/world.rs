@@ -64,7 +64,7 @@ pub(super) struct Node {
     skew: i64,
 }
 
-/// What somebody was told of a change.
+/// What somebody was told about a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
     /// Nothing yet, or that nobody knows.

@@ -9,13 +9,13 @@ use crate::responder::Responder;
 use crate::statement::Statement;
 use crate::values::MarkerValues;
 
-/// What a QUERY or an EXECUTE asks for.
+/// The statement, parameters and values of a QUERY or an EXECUTE.
 pub(super) struct Execution<'r> {
     /// Who is answered.
     pub(super) responder: Responder,
     /// The statement, which is current in the cluster in which it runs.
     pub(super) statement: &'r Statement,
-    /// What the client says besides.
+    /// The client's query parameters.
     pub(super) parameters: &'r QueryParameters<'r>,
     /// The values of its markers.
     pub(super) values: MarkerValues<'r>,

@@ -1,4 +1,4 @@
-//! What the requests of one shard are carried out with.
+//! The executor of one shard's requests.
 
 use std::rc::Rc;
 use std::sync::Arc;

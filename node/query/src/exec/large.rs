@@ -46,7 +46,7 @@ pub(crate) fn takes_long(frame: &Frame) -> bool {
     }
 }
 
-/// What parsing and binding need to know.
+/// The context for parsing and binding.
 struct Parser {
     responder: Responder,
     state: Arc<ClusterState>,
@@ -56,7 +56,7 @@ struct Parser {
     limits: QueryLimits,
 }
 
-/// What is left for the shard to do.
+/// The work left for the shard to do.
 enum Parsed {
     /// To keep a statement.
     Prepare(StatementId, Arc<Statement>),

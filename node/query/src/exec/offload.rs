@@ -33,7 +33,7 @@ impl OffloadQueue {
         Self { spawn, queue }
     }
 
-    /// The result of `work`. Whoever calls bounds how much waits.
+    /// The result of `work`. The caller bounds how much waits.
     ///
     /// # Errors
     /// `OVERLOADED` if the offload threads take no more.

@@ -1,4 +1,4 @@
-//! What becomes of a request.
+//! The outcome of a request.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -12,7 +12,7 @@ use crate::exec::rows::RowsReply;
 use crate::exec::written::WriteReply;
 use crate::responder::Responder;
 
-/// What became of a request in the turn in which it was decoded.
+/// The outcome of a request in the turn in which it was decoded.
 pub(crate) enum Outcome {
     /// The answer is in the output buffer.
     Answered(Hold),

@@ -20,7 +20,7 @@ use crate::limits::QueryLimits;
 use crate::statement::Select;
 
 impl Execution<'_> {
-    /// What a read asks of storage.
+    /// The storage command for a read.
     pub(super) fn command(
         &self,
         select: &Select,

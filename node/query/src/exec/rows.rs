@@ -28,7 +28,7 @@ pub(crate) struct RowsReply {
     pub(super) responder: Responder,
     pub(super) select: Arc<Select>,
     pub(super) consistency: Consistency,
-    /// What the cells of the result are computed with.
+    /// The context for computing the result's cells.
     pub(super) context: RowContext,
     /// How the rows of several partitions are ordered together.
     across: Option<Across>,
@@ -40,7 +40,7 @@ pub(crate) struct RowsReply {
     tombstone_warn: u64,
 }
 
-/// What is known of an answer before its rows are written.
+/// A summary of an answer, known before its rows are written.
 #[derive(Default)]
 pub(super) struct Summary<'a> {
     pub(super) rows: u64,
@@ -248,7 +248,7 @@ impl RowsReply {
         }
     }
 
-    /// What the client is told of a row that cannot be computed.
+    /// The error that the client gets for a row that cannot be computed.
     pub(super) fn failure(&self, error: &PlanError) -> ErrorBody {
         failure::plan(error, &self.select.text)
     }

@@ -1,4 +1,4 @@
-//! Changes of members: done when handed out, and left by whoever leads then.
+//! Changes of members: done when handed out, and left by the leader at that time.
 
 use raft::eraftpb::{Message, MessageType};
 

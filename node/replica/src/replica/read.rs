@@ -17,7 +17,7 @@ impl Replica {
     /// `moves` are those of the tablets by which this shard was found.
     ///
     /// # Errors
-    /// [`FetchError`].
+    /// [`FetchError`] if the table is gone or storage cannot read it.
     pub fn read_now(
         &self,
         table: &Arc<Table>,
@@ -42,7 +42,7 @@ impl Replica {
     /// `moves` are those of the tablets by which this shard was found.
     ///
     /// # Errors
-    /// [`FetchError`].
+    /// [`FetchError`] if tablets have moved, the table is gone, or storage cannot read it.
     ///
     /// # Cancel safety
     /// Safe.
@@ -102,10 +102,10 @@ impl Replica {
         Ok(answer.result)
     }
 
-    /// What is there of a read, dead or alive, when it is durable.
+    /// The rows that a read finds, dead or alive, once they are durable.
     ///
     /// # Errors
-    /// [`FetchError`].
+    /// [`FetchError`] if tablets have moved, the table is gone, storage cannot read it, or the log has failed.
     ///
     /// # Cancel safety
     /// Safe.

@@ -90,8 +90,8 @@ impl Replica {
         is_here && !self.holds(&view, mutations)
     }
 
-    /// Keeps tombstones that are younger than these mutations until the pins are dropped: whoever may bring the mutations
-    /// again holds them.
+    /// Keeps tombstones that are younger than these mutations until the pins are dropped: a caller that may bring the
+    /// mutations again holds them.
     #[must_use]
     pub fn pin_tombstones(&self, mutations: &[Mutation]) -> Vec<FloorPin> {
         let view = self.state();

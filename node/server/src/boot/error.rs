@@ -7,7 +7,7 @@ use node_env::TaskGroup;
 /// Why a node did not start.
 #[derive(Debug)]
 pub struct BootError {
-    /// What it was doing.
+    /// The boot step that failed.
     pub doing: &'static str,
     /// What went wrong, and what to do.
     pub why: String,

@@ -21,7 +21,7 @@ pub struct Program {
     pub build_id: &'static str,
 }
 
-/// What this program says it is.
+/// This program's identity.
 pub const PROGRAM: Program = Program {
     version: env!("CARGO_PKG_VERSION"),
     build_mode: if cfg!(debug_assertions) {
@@ -67,7 +67,7 @@ impl Identity {
     }
 }
 
-/// Who this node is: whoever the directory belongs to, or a new one.
+/// Who this node is: the node that the directory belongs to, or a new one.
 pub(super) fn identify(
     env: &Env,
     options: &NodeOptions,

@@ -1,7 +1,7 @@
 //! Who lives: nodes tell each other twice a second that they do, and whether they serve clients.
 //!
-//! Nobody speaks for another node, so one that is gone does not come back as a rumour. Clients of this node are told of what
-//! changes.
+//! Nobody speaks for another node, so one that is gone does not come back as a rumour. Clients of this node are
+//! notified of changes.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,14 +28,14 @@ const BEAT: Duration = Duration::from_millis(500);
 /// After this silence a node counts as down.
 const SILENCE: Duration = Duration::from_secs(2);
 
-/// What a node says.
+/// A node's heartbeat.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Alive {
     /// Whether clients can connect.
     serves_clients: bool,
 }
 
-/// What was last heard of the others.
+/// The latest news from each of the other nodes.
 #[derive(Default)]
 pub(super) struct Heard {
     nodes: RefCell<BTreeMap<HostId, (Duration, Alive)>>,
@@ -143,7 +143,7 @@ fn address(node: &ClusterNode) -> Option<SocketAddr> {
     Some((addresses.clients, addresses.native_port).into())
 }
 
-/// What clients are told: a node is new before it is up, and down before it is gone.
+/// The events for clients: a node is new before it is up, and down before it is gone.
 fn changes(old: &Shown, new: &Shown) -> Events {
     let topology = |change, node: &SocketAddr| Event::Topology {
         change,

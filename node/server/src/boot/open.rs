@@ -10,7 +10,7 @@ use node_storage::{Storage, StorageOptions};
 
 use super::error::{BootContext, BootError, spawn_until_stopped};
 
-/// What a node knows before it agrees with others.
+/// A node's opened storage and tables, before it agrees with other nodes.
 pub(super) struct Opened {
     pub(super) storage: Storage,
     /// The node's own tables.

@@ -1,4 +1,4 @@
-//! What a node is started with.
+//! A node's startup options.
 
 use node_config::Config;
 use node_coordinator::{CoordinatorOptions, LargeAnswers};
@@ -6,7 +6,7 @@ use node_group0::Group0Options;
 use node_query::QueryOptions;
 use node_storage::StorageOptions;
 
-/// What a node is started with: who it is, and the options of its parts.
+/// A node's startup options: who it is, and the options of its parts.
 #[derive(Debug, Clone)]
 pub struct NodeOptions {
     /// The configuration that the others follow from, as clients see it.
@@ -15,13 +15,13 @@ pub struct NodeOptions {
     pub identity: Identity,
     /// Its data, logs and shards.
     pub storage: StorageOptions,
-    /// What it agrees on with others.
+    /// The options of the agreed log.
     pub group0: Group0Options,
     /// How long requests may take.
     pub coordinator: CoordinatorOptions,
     /// Places for answers that are larger than their part of the memory for reads, over all shards.
     pub large_answers: LargeAnswers,
-    /// Its clients.
+    /// The options for serving clients.
     pub query: QueryOptions,
 }
 
@@ -32,7 +32,7 @@ pub struct Identity {
     pub cluster_name: String,
     /// Its data center.
     pub data_center: String,
-    /// Its rack.
+    /// The rack that this node is in.
     pub rack: String,
     /// Where it listens for nodes.
     pub listen_address: std::net::IpAddr,

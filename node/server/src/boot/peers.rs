@@ -50,7 +50,7 @@ const ANSWER: Duration = Duration::from_secs(1);
 /// How often the log says whom a new node waits for.
 const TOLD_EVERY: Duration = Duration::from_secs(10);
 
-/// What connects a node with others.
+/// The network and listener that connect a node to others.
 pub struct Wire {
     /// The way to them.
     pub network: Arc<dyn Network>,
@@ -276,7 +276,7 @@ impl Control {
         }
     }
 
-    /// What watches over the other nodes.
+    /// The liveness monitor for the other nodes.
     pub(super) fn liveness(
         &self,
         env: &Env,

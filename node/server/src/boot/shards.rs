@@ -1,4 +1,4 @@
-//! What all threads of a node share, what is one shard's own, and how a shard starts from both.
+//! State shared by all threads of a node, each shard's own state, and how a shard starts from both.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +27,7 @@ use super::peers;
 /// Schema changes, with all their events, that may wait for one shard.
 const EVENTS_MAX: usize = 1_024;
 
-/// What all threads of a node share; a clone is the same.
+/// State shared by all threads of a node; clones refer to the same state.
 #[derive(Clone)]
 pub struct NodeShared {
     /// The seams.
@@ -50,9 +50,9 @@ pub struct NodeShared {
     pub coordinator: Published<CoordinatorOptions>,
     /// Places for answers that outgrow their part of the memory.
     pub large_answers: LargeAnswers,
-    /// What is kept for clients.
+    /// The state kept for clients.
     pub clients: Clients,
-    /// What the connections of each shard did.
+    /// The request counters of each shard's connections.
     pub counters: Vec<Arc<RequestCounters>>,
     /// The options that it runs with.
     pub config: Published<Config>,
@@ -60,7 +60,7 @@ pub struct NodeShared {
     pub started: Duration,
 }
 
-/// What a shard is started from, on its own thread.
+/// The inputs for starting a shard on its own thread.
 pub struct ShardSeed {
     pub(super) shared: NodeShared,
     pub(super) inbox: Inbox,
@@ -72,7 +72,7 @@ pub struct ShardSeed {
 
 /// A shard that serves.
 pub struct Shard {
-    /// What its connections share.
+    /// State shared by the shard's connections.
     pub service: Rc<Service>,
     /// Its store and requests.
     pub replica: Rc<Replica>,
@@ -94,7 +94,7 @@ impl Shard {
     }
 }
 
-/// What reaches a shard from other threads, and what they read of it.
+/// A shard's input from other threads, and the counters that they read.
 pub(super) struct Inbox {
     number: ShardId,
     others: ShardInbox,

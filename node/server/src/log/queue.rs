@@ -1,4 +1,4 @@
-//! Standard error behind a thread: whoever logs never waits and never fails.
+//! Standard error behind a thread: logging never waits and never fails.
 //!
 //! ```text
 //! event ─► formatter ─► LogQueue ─► thread `log lines` ─► standard error
@@ -26,7 +26,7 @@ pub(crate) struct LogQueue {
 struct State {
     waiting: Vec<u8>,
     is_writing: bool,
-    /// Lines that were lost and not told of yet.
+    /// Lines that were lost and not reported yet.
     lost: u64,
 }
 

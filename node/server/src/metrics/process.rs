@@ -1,4 +1,4 @@
-//! What the operating system says of this process.
+//! The operating system's statistics for this process.
 
 use node_env::{Metric, metrics};
 

@@ -1,7 +1,7 @@
 //! The rows of a read that has more pages, until they are read.
 //!
-//! Without them each page would make the rows of the whole table. There are those of one read, of whoever got a page last:
-//! others make theirs anew.
+//! Without them each page would make the rows of the whole table. There are those of one read, of the reader that got a
+//! page last: others rebuild theirs.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;

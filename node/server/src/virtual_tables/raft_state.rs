@@ -1,5 +1,4 @@
-//! `system.raft_state`: the members of the agreed log. Those of a group of one do not change, so they are still as its last
-//! snapshot has them.
+//! `system.raft_state`: the members of the agreed log, as this node has stored them in `system.raft_snapshot_config`.
 
 use system_tables::system;
 

@@ -1,4 +1,4 @@
-//! What the rows of virtual tables are made of, and where they go.
+//! The sources of virtual table rows, and their destination.
 
 use std::collections::BTreeSet;
 use std::error::Error;

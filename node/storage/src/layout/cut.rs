@@ -6,9 +6,9 @@
 //! ...
 //! ```
 //!
-//! [`Reader`] and [`Writer`] speak of whole keys; nothing above them knows of cut ones.
-//! A list is written anew, piece by piece, when one of its entries changes. That is dear for a partition with a key above
-//! 32 KiB and very many rows, and costs nothing to everybody else.
+//! [`Reader`] and [`Writer`] speak of whole keys; nothing above them knows of cut ones. A list is rewritten, piece by
+//! piece, when one of its entries changes. That is dear for a partition with a key above 32 KiB and very many rows, and
+//! costs nothing to everybody else.
 
 use std::collections::VecDeque;
 use std::ops::Bound;

@@ -5,14 +5,14 @@ use std::ops::Range;
 use cql_types::{PartitionKey, Space, Token, encode_partition_key, encode_token};
 use smallvec::SmallVec;
 
-/// What stands after the clustering of everything but parts of large rows.
+/// The byte after the clustering of everything but parts of large rows.
 pub(crate) const SUB_ROW: u8 = 0;
 
-/// What stands after the clustering of a part of a large row; the place where the part begins follows.
+/// The byte after the clustering of a part of a large row; the place where the part begins follows.
 const SUB_PART: u8 = 1;
 
-/// What stands after the clustering of a piece of a long value; the length of its cell's place, the place and the number of
-/// the piece follow.
+/// The byte after the clustering of a piece of a long value; the length of its cell's place, the place and the number
+/// of the piece follow.
 const SUB_PIECE: u8 = 2;
 
 /// Stands for the clustering in the keys of the parts of a large static row: no encoded clustering and no position

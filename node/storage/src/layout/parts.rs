@@ -34,7 +34,7 @@ pub(crate) struct StoredParts {
     /// The key of the first part that there can be; the others have their place behind it.
     start: Vec<u8>,
     end: Vec<u8>,
-    /// What the keys of pieces begin with.
+    /// The common prefix of the keys of pieces.
     pieces: Vec<u8>,
     /// Stands behind `next`.
     scan: Option<CutScan>,

@@ -76,7 +76,7 @@ pub enum ReplayError {
     Frame {
         /// The log, as its files begin: `0000000007-0001`.
         log: String,
-        /// Which frame.
+        /// The frame's sequence number.
         sequence: u64,
         /// The part of the frame that cannot be understood.
         what: String,
@@ -85,7 +85,7 @@ pub enum ReplayError {
     Undefined {
         /// The log, as its files begin: `0000000007-0001`.
         log: String,
-        /// Which frame.
+        /// The frame's sequence number.
         sequence: u64,
         /// The table's id.
         table: Uuid,
@@ -99,7 +99,7 @@ pub enum ReplayError {
     },
 }
 
-/// What an operator can do about a log of which something is missing.
+/// Advice for an operator whose log is incomplete.
 struct Cure<'a>(&'a str);
 
 impl fmt::Display for Cure<'_> {
@@ -699,7 +699,7 @@ fn frames<'a>(
     })
 }
 
-/// What a file of a damaged log is called at the end, once the log was replayed without what is missing.
+/// The suffix given to a file of a damaged log, once the log was replayed without what is missing.
 const ASIDE: &str = ".damaged";
 
 /// The logs in a folder, by id; a folder that is missing has none.

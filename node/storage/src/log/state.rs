@@ -1,4 +1,4 @@
-//! What the shard, the log thread and the provisioner share: the open segments and the frames on their way.
+//! State shared by the shard, the log thread and the provisioner: the open segments and the frames on their way.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;

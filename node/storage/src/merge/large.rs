@@ -347,7 +347,7 @@ struct MergedParts {
     piece: u32,
 }
 
-/// What becomes of the pieces of a cell.
+/// The change to the pieces of a cell.
 #[derive(Default)]
 struct LongChange {
     /// How many there are.

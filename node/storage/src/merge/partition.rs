@@ -151,7 +151,7 @@ pub(super) struct OpenPartition {
     cut_short: bool,
     part_bytes: usize,
     large: LargeRows,
-    /// What becomes of a part, when the turn ended before it was written.
+    /// The pending change to a part, when the turn ended before it was written.
     part: Option<PartChange>,
 }
 

@@ -24,7 +24,7 @@ enum Job {
     Cleanup,
 }
 
-/// Whoever waits for a job, and the place that the job takes until then.
+/// The waiter for a job, and the place that the job takes until then.
 pub(super) struct Done {
     sender: oneshot::Sender<Result<(), StorageError>>,
     _place: OwnedSemaphorePermit,
@@ -32,7 +32,7 @@ pub(super) struct Done {
 
 impl Done {
     pub(super) fn answer(self, result: Result<(), StorageError>) {
-        // Whoever asked may have gone; the work is done all the same.
+        // The caller may have gone; the work is done all the same.
         drop(self.sender.send(result));
     }
 }

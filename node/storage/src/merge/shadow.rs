@@ -1,4 +1,4 @@
-//! What the deletions of partitions and ranges take away of rows that are stored already.
+//! Shadowing of already stored rows by partition and range deletions.
 
 use std::collections::VecDeque;
 

@@ -2,7 +2,7 @@
 //!
 //! Every memtable pins, for each space it has rows of, the smallest write time that it holds. A tombstone may be purged
 //! only if it is older than all pins of its space: what a replay, or a later flush, brings is then younger than it.
-//! Whoever holds writes back elsewhere (entries of a Raft log that are not applied yet) pins them here too.
+//! Code that holds writes back elsewhere (entries of a Raft log that are not applied yet) pins them here too.
 //!
 //! Until the old logs were replayed at start, every floor is at the bottom; and as long as somebody pins all of them.
 //!

@@ -1,5 +1,5 @@
-//! What compactions drop on their way: dead spaces, tombstones inside of rows that nobody needs, and rows that the
-//! deletion of their partition shadows.
+//! Data that compactions drop along the way: dead spaces, tombstones inside of rows that nobody needs, and rows that
+//! the deletion of their partition shadows.
 //!
 //! A stored row is whole, so a tombstone inside of it protects nothing in older tables; only what a log can still bring
 //! counts, which is the replay floor. The same holds for static rows, which lie in the header of their partition.
@@ -76,7 +76,7 @@ struct Run {
 impl Run {
     fn policy(&mut self, space: Space) -> PurgePolicy {
         let known = self.policies.entry(space);
-        // The floor is taken anew for each row: writes may have come since the run began.
+        // The floor is taken again for each row: writes may have come since the run began.
         let floor = self.parts.floors.floor(space);
         let policy = known.or_insert_with(|| self.rules.policy(space, self.now, floor));
         policy.floor = floor;

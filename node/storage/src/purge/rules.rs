@@ -1,4 +1,4 @@
-//! What is known about spaces: which are dead, and when tombstones in them may go.
+//! Purge rules for spaces: which are dead, and when tombstones in them may go.
 //!
 //! The rules are an immutable value, replaced whole; merges and compactions load them once and use them to their end.
 

@@ -13,7 +13,7 @@ use crate::layout::cut::{CutScan, Reader};
 use crate::layout::key::PartitionPrefix;
 use crate::layout::parts::StoredParts;
 
-/// Entries that a seek steps over before it opens the scan anew.
+/// Entries that a seek steps over before it reopens the scan.
 const STEPS_MAX: usize = 16;
 
 /// A scan with one entry of look-ahead, that can go forward to a key.

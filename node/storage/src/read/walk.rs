@@ -22,7 +22,7 @@ use crate::layout::key::{
 };
 use crate::layout::parts::StoredParts;
 
-/// What a read does in one turn of its shard: so many rows, or what is as much work.
+/// A read's budget for one turn of its shard: this many rows, or equivalent work.
 const WORK_PER_TURN: u64 = 128;
 /// Opening a partition is as much work as so many rows.
 const WORK_PER_PARTITION: u64 = 4;

@@ -1,4 +1,4 @@
-//! What a shard has accepted and not flushed, readable for the shards that its tablets go to.
+//! A shard's accepted but unflushed writes, readable by the shards that its tablets move to.
 //!
 //! Nothing is copied: the memtables stay with their shard, which flushes them, and others read them until then.
 //!

@@ -1,4 +1,4 @@
-//! What a store owns, and what happens within one turn of its shard.
+//! A store's state, and the operations that run within one turn of its shard.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -179,7 +179,7 @@ impl Shard {
             body(&memtables)
         };
         for memtable in taken_over {
-            // Whoever is last frees it, and that takes long.
+            // The last holder frees it, and that takes long.
             if let Some(memtable) = Arc::into_inner(memtable) {
                 self.free(memtable);
             }

@@ -1,4 +1,4 @@
-//! Directories of somebody else, of another version or engine, and of only half of a node.
+//! Foreign directories, those of another version or engine, and of only half of a node.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -222,7 +222,7 @@ fn a_row_that_has_become_small_is_whole_again() {
         let life = world.boot(1).await.unwrap();
         fill(&life, 60).await;
         assert!(stored(&life).len() > 20);
-        // A whole map is written anew: what was in it goes.
+        // A whole map is rewritten: what was in it goes.
         let mut row = RowBuilder::new();
         let older = deletion(&life, 4);
         row.collection_deletion(MAP, older);

@@ -1,4 +1,4 @@
-//! What a table must hold, worked out the slow way: from the list of all writes, at each question anew.
+//! What a table must hold, worked out the slow way: from the list of all writes, afresh for each question.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -26,7 +26,7 @@ use crate::update::{PartitionUpdate, PartitionUpdateBuilder};
 /// About what a partition takes beside its rows.
 const PARTITION_BYTES: usize = size_of::<PartitionRows>() + 32;
 
-/// What is kept of the partitions that were read.
+/// The rows retained from the partitions that were read.
 #[derive(Debug, Default)]
 pub(super) struct RetainedRows {
     partitions: Vec<PartitionRows>,

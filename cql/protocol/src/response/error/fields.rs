@@ -1,4 +1,4 @@
-//! What the fields of errors are made of, and how each is written and read.
+//! The field types of errors, and how each is written and read.
 
 use bytes::{BufMut, BytesMut};
 use cql_types::{Consistency, length_u32};
@@ -7,7 +7,7 @@ use crate::error::ProtocolError;
 use crate::read::Reader;
 use crate::write;
 
-/// What the body of an error is made of.
+/// A field in the body of an error.
 pub(super) trait Field: Sized {
     fn write(&self, out: &mut BytesMut);
     fn read(reader: &mut Reader<'_>, what: &'static str) -> Result<Self, ProtocolError>;

@@ -1,4 +1,4 @@
-//! What goes wrong on the simulated disk, and the record of what was asked.
+//! Faults of the simulated disk, and the record of calls made to it.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -41,7 +41,7 @@ pub enum Fault {
 /// One call, as recorded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FileEvent {
-    /// Which call.
+    /// The name of the file operation.
     pub call: &'static str,
     /// On which path.
     pub path: String,
