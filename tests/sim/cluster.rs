@@ -1,13 +1,21 @@
 //! Several real nodes on one simulated network, which is cut, slow and one-way while they crash and come back.
 
+mod batches;
 mod echoes;
+mod hints;
+mod levels;
 mod registers;
 mod returned;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
 
+use cql_protocol::OutgoingParameters;
+use cql_types::Consistency;
+use messina_tests::client::ClientError;
+use node_coordinator::{CoordinatorCounters, HintOptions};
 use node_env::files::Crash;
+use node_env::injection::{Action, Parameters, Times};
 use node_env::{Rng as _, SeededRng};
 use node_rpc::simulation::{SimNetwork, Way};
 
@@ -51,6 +59,94 @@ impl Member {
         self.machine.crash(Some(self.node), crash, seed).await;
         Self::start(self.number, self.machine).await
     }
+
+    /// Runs a statement on a new connection; gives all cells, which are of type `int`, sorted.
+    async fn ask(&self, level: Consistency, statement: &str) -> Result<Vec<i32>, ClientError> {
+        // The statement chooses the shard.
+        let mut client = self
+            .node
+            .connect(statement.bytes().map(usize::from).sum())
+            .await?;
+        let answer = client
+            .query_with(statement, &OutgoingParameters::new(level))
+            .await?;
+        let cells = answer.cells().into_iter().flatten().flatten();
+        let mut numbers: Vec<i32> = cells
+            .map(|cell| i32::from_be_bytes(cell.try_into().unwrap()))
+            .collect();
+        numbers.sort_unstable();
+        Ok(numbers)
+    }
+
+    async fn insert(&self, level: Consistency, table: &str, key: i32) -> Result<(), ClientError> {
+        self.ask(level, &format!("INSERT INTO {table} (p) VALUES ({key})"))
+            .await
+            .map(drop)
+    }
+
+    /// The keys of a table at ONE: those that this node has, if it is a replica, and nothing is repaired.
+    async fn keys(&self, table: &str) -> Vec<i32> {
+        self.ask(Consistency::One, &format!("SELECT p FROM {table}"))
+            .await
+            .unwrap()
+    }
+
+    /// The rows in one of the node's own tables.
+    async fn own_rows(&self, table: &str) -> usize {
+        let mut client = self.node.connect(0).await.unwrap();
+        client
+            .query(&format!("SELECT shard FROM system.{table}"))
+            .await
+            .unwrap()
+            .cells()
+            .len()
+    }
+
+    fn counters(&self) -> &CoordinatorCounters {
+        &self.node.shared.coordinator_counters
+    }
+
+    fn set_hints(&self, change: impl FnOnce(&mut HintOptions)) {
+        let mut options = *self.node.shared.coordinator.load();
+        change(&mut options.hints);
+        self.node.shared.coordinator.publish(options);
+    }
+
+    fn inject(&self, point: &str, action: Action) {
+        self.node
+            .shared
+            .env
+            .injections
+            .enable(point, action, Times::Always, Parameters::new())
+            .unwrap();
+    }
+
+    fn end_injections(&self) {
+        self.node.shared.env.injections.disable_all();
+    }
+}
+
+/// Three nodes with the keyspace `k` on all of them, and these definitions.
+async fn cluster(seed: u64, definitions: &[&str]) -> (SimNetwork, Vec<Member>) {
+    let network = SimNetwork::new(SeededRng::new(seed).fork("network"));
+    let mut members = Vec::new();
+    for number in 1..=NODES {
+        let machine = Machine::in_network(&network, number, seed);
+        members.push(Member::start(number, machine).await);
+    }
+    let keyspace = "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}";
+    for definition in [keyspace].iter().chain(definitions) {
+        members[0].ask(Consistency::One, definition).await.unwrap();
+    }
+    // Until all have heard each other.
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    (network, members)
+}
+
+/// A node reaches no other, and is reached by none.
+fn isolate(network: &SimNetwork, number: u8) {
+    let others = (1..=NODES).filter(|other| *other != number);
+    others.for_each(|other| network.set_cut(address(number), address(other), true));
 }
 
 /// Something goes wrong on the way between two nodes, or with all the ways of one.
@@ -74,9 +170,7 @@ fn disturb(network: &SimNetwork, chance: &mut SeededRng) {
             network.set_way(from, to, Way { is_cut, delay });
         }
         3 => network.reset(from, to),
-        _ => (1..=NODES)
-            .filter(|other| *other != one)
-            .for_each(|other| network.set_cut(from, address(other), true)),
+        _ => isolate(network, one),
     }
 }
 

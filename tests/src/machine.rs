@@ -22,7 +22,7 @@ use cql_types::{ShardId, Token};
 use messina::boot::{BootError, Control, Identity, NodeOptions, NodeShared, Shard, Wire, boot};
 use node_api::{OperatorError, TabletMove};
 use node_config::{Config, Host, Seed, Seeds};
-use node_coordinator::{CoordinatorOptions, LargeAnswers};
+use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
 use node_env::{Deadline, SeededRng, SimMachine, TaskGroup};
@@ -121,6 +121,7 @@ fn options(seed: u64) -> NodeOptions {
             read_timeout: Duration::from_secs(5),
             range_timeout: Duration::from_secs(10),
             read_bytes: 4 << 20,
+            hints: HintOptions::default(),
         },
         large_answers: LargeAnswers::new(1, 64 << 20),
         query: QueryOptions {

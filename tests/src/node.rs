@@ -58,6 +58,7 @@ pub struct Node {
     program: PathBuf,
     folder: TempDir,
     arguments: Vec<String>,
+    ip: Ipv4Addr,
     ports: Ports,
     process: Option<Child>,
     /// Where standard output and error go.
@@ -151,6 +152,39 @@ impl Node {
         node
     }
 
+    /// Starts the nodes of a cluster, each with so many shards, on loopback addresses that no other test has.
+    ///
+    /// # Panics
+    /// As [`Node::start`].
+    ///
+    /// # Cancel safety
+    /// As [`Node::start`].
+    pub async fn start_cluster(
+        program: impl AsRef<Path>,
+        shards: &[u32],
+        arguments: &[&str],
+    ) -> Vec<Self> {
+        let [a, b, ..] = RandomState::new()
+            .hash_one(std::process::id())
+            .to_le_bytes();
+        let ip = |number| Ipv4Addr::new(127, a | 1, b, number);
+        let (ports, mut nodes) = (Ports::free(), Vec::new());
+        for (number, shards) in (1..).zip(shards) {
+            let mut node = Self::new("node.log".as_ref(), program.as_ref(), arguments);
+            (node.ip, node.ports) = (ip(number), ports);
+            for (flag, ip) in [
+                ("--listen-address", node.ip),
+                ("--rpc-address", node.ip),
+                ("--seeds", ip(1)),
+            ] {
+                node.arguments.extend([flag.to_owned(), ip.to_string()]);
+            }
+            node.start_again(*shards).await;
+            nodes.push(node);
+        }
+        nodes
+    }
+
     fn new(log: &Path, program: &Path, arguments: &[&str]) -> Self {
         let folder = tempfile::Builder::new()
             .prefix("messina-test-")
@@ -161,6 +195,7 @@ impl Node {
             log: folder.path().join(log),
             folder,
             arguments: arguments.iter().map(|each| (*each).to_owned()).collect(),
+            ip: Ipv4Addr::LOCALHOST,
             ports: Ports::free(),
             process: None,
         }
@@ -202,7 +237,7 @@ impl Node {
     /// Where drivers connect.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
-        (Ipv4Addr::LOCALHOST, self.ports.cql).into()
+        (self.ip, self.ports.cql).into()
     }
 
     /// The folder that the node keeps its data in.
@@ -306,7 +341,7 @@ impl Node {
     /// # Cancel safety
     /// Cancelling closes the connection; the request may have had its effect.
     pub async fn api(&self, method: &str, path: &str) -> io::Result<(u16, String)> {
-        http(self.ports.api, method, path).await
+        http((self.ip, self.ports.api), method, path).await
     }
 
     /// The metrics in Prometheus' text format.
@@ -317,7 +352,9 @@ impl Node {
     /// # Cancel safety
     /// Yes.
     pub async fn metrics(&self) -> io::Result<String> {
-        Ok(http(self.ports.prometheus, "GET", "/metrics").await?.1)
+        Ok(http((self.ip, self.ports.prometheus), "GET", "/metrics")
+            .await?
+            .1)
     }
 
     /// What the node has logged, of all its starts; nothing if its log is a device, which may have no end.
@@ -441,8 +478,8 @@ impl Drop for Node {
 }
 
 /// One request of HTTP/1.1 on a connection of its own.
-async fn http(port: u16, method: &str, path: &str) -> io::Result<(u16, String)> {
-    let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port)).await?;
+async fn http(address: (Ipv4Addr, u16), method: &str, path: &str) -> io::Result<(u16, String)> {
+    let mut stream = TcpStream::connect(address).await?;
     let request = format!(
         "{method} {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
     );

@@ -6,6 +6,8 @@ mod compression;
 mod property;
 mod rule;
 mod speculative;
+
+pub use speculative::speculation_delay;
 mod with;
 
 use std::collections::BTreeMap;

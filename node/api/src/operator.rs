@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::str::FromStr;
 use std::time::Duration;
 
-use cql_types::{HostId, ShardId, Token};
+use cql_types::{HostId, ShardId, Token, WriteTime};
 use futures_util::future::BoxFuture;
 use serde::Serialize;
 
@@ -102,6 +102,12 @@ pub trait Operator: Send + Sync + 'static {
         task: AgreedLogTask,
         timeout: Duration,
     ) -> BoxFuture<'static, Result<(), OperatorError>>;
+
+    /// A time behind all hints that this node has now, and before all later ones.
+    fn hint_time(&self) -> WriteTime;
+
+    /// Waits until no hint up to that time is left for these nodes, or for any if none is named.
+    fn hints_delivered(&self, until: WriteTime, targets: Vec<HostId>) -> BoxFuture<'static, ()>;
 }
 
 /// An operator's request to the agreed log.

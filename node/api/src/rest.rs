@@ -12,6 +12,7 @@ mod arguments;
 mod config;
 mod endpoint;
 mod gossip;
+mod hints;
 mod injection;
 mod limits;
 mod listing;

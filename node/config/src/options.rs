@@ -262,6 +262,14 @@ options! {
         /// A page of a read that passes more tombstones fails.
         tombstone_failure_threshold: u32 = 100_000, Yes, in 1..=4_294_967_295;
     }
+    "Hints" {
+        /// Whether writes that another node misses are kept for it.
+        hinted_handoff_enabled: bool = true, Yes;
+        /// How long a hint is kept, and for how long a node that is down gets new ones.
+        max_hint_window_in_ms: u64 = 10_800_000, Yes, in 0..=2_592_000_000;
+        /// How much of its hints a shard sends to one node in a second; 0 for as much as that node takes.
+        hinted_handoff_throttle_in_kb: u32 = 10_240, Yes, in 0..=1_048_576;
+    }
     "Data placement" {
         /// Bits of the token, from the left, that do not decide about the shard.
         /// Drivers are told; it cannot change once there is data.

@@ -56,6 +56,8 @@ spellings! {
     "request_timeout" Duration => request_timeout_in_ms, "request_timeout: 10s";
     "group0_raft_op_timeout" Duration => group0_raft_op_timeout_in_ms, "group0_raft_op_timeout: 1m";
     "clock_jump_patience" Duration => clock_jump_patience_in_ms, "clock_jump_patience: 10m";
+    "max_hint_window" Duration => max_hint_window_in_ms, "max_hint_window: 3h";
+    "hinted_handoff_throttle" Kibibytes => hinted_handoff_throttle_in_kb, "hinted_handoff_throttle: 10MiB";
     "commitlog_sync_period" Duration => commitlog_sync_period_in_ms, "commitlog_sync_period: 10s";
     "commitlog_segment_size" Mebibytes => commitlog_segment_size_in_mb, "commitlog_segment_size: 32MiB";
     "batch_size_warn_threshold" Kibibytes => batch_size_warn_threshold_in_kb, "batch_size_warn_threshold: 128KiB";

@@ -250,11 +250,11 @@ fn a_missing_file_is_named() {
 
 #[test]
 fn what_is_not_served_is_ignored_with_a_warning() {
-    let file = "hinted_handoff_enabled: true\nclient_encryption_options: {enabled: false}\ncommitlog_sync: periodic\n";
+    let file = "auto_hints_cleanup_enabled: true\nclient_encryption_options: {enabled: false}\ncommitlog_sync: periodic\n";
     let flags = ["--developer-mode", "1", "--overprovisioned", "--smp", "4"];
     let config = config(file, &[("MESSINA_API_PROT", "1")], &flags);
     let expected = [
-        "hinted_handoff_enabled (from m.yaml:1) is not supported yet and is ignored",
+        "auto_hints_cleanup_enabled (from m.yaml:1) is not supported yet and is ignored",
         "client_encryption_options (from m.yaml:2) is not supported yet and is ignored",
         "the environment variable MESSINA_API_PROT is no option and is ignored; did you mean MESSINA_API_PORT?",
         "developer_mode (from the flag --developer-mode) is not supported yet and is ignored",

@@ -17,7 +17,7 @@
 use std::cell::RefCell;
 
 use cql_mutation::Mutation;
-use cql_types::PartitionKey;
+use cql_types::{PartitionKey, length_u32};
 use node_replica::{AllPinned, FloorPin};
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
@@ -112,19 +112,15 @@ impl Drop for UnderWay<'_> {
     }
 }
 
-pub(crate) fn encode(mutations: &[Mutation]) -> Vec<u8> {
-    let mut data = Vec::new();
-    let mut bytes = Vec::new();
+pub(crate) fn encode(mutations: &[Mutation], out: &mut Vec<u8>) {
+    out.reserve(mutations.iter().map(|one| 4 + one.encoded_len()).sum());
     for mutation in mutations {
-        bytes.clear();
-        mutation.encode(&mut bytes);
-        let Ok(length) = u32::try_from(bytes.len()) else {
-            unreachable!("a mutation of {} bytes came in a request", bytes.len())
-        };
-        data.extend_from_slice(&length.to_be_bytes());
-        data.extend_from_slice(&bytes);
+        let start = out.len();
+        out.extend([0; 4]);
+        mutation.encode(out);
+        let (length, bytes) = out.split_at_mut(start).1.split_at_mut(4);
+        length.copy_from_slice(&length_u32(bytes.len()).to_be_bytes());
     }
-    data
 }
 
 pub(crate) fn decode(mut data: &[u8]) -> Result<Vec<Mutation>, String> {
@@ -162,7 +158,8 @@ mod tests {
                 Mutation::new(&table, key, update)
             })
             .collect();
-        let data = encode(&mutations);
+        let mut data = Vec::new();
+        encode(&mutations, &mut data);
         assert_eq!(decode(&data), Ok(mutations));
         let one = data.len() / 3;
         for end in (0..data.len()).filter(|end| end % one != 0) {

@@ -1,8 +1,6 @@
 //! Asks the shards that own the data, and answers when enough replicas have done their part.
 //!
-//! On one node every partition has one replica, on the shard that owns its tablet; a consistency level that one replica
-//! cannot reach is refused before anything is sent.
-//!
+//! A consistency level that the live replicas cannot reach is refused before anything is sent.
 //! What this shard owns is done in the caller's turn; what others own becomes a future with a deadline.
 
 use std::cell::Cell;
@@ -13,13 +11,16 @@ use std::time::Duration;
 use cql_schema::Table;
 use cql_types::{Consistency, ShardId};
 use node_cluster::ClusterState;
-use node_env::{NodeClock, Rng, SeededRng, Setting};
+use node_env::{Injections, NodeClock, Rng, SeededRng, Setting};
 use node_replica::{Answer, LogError, LogPosition, Mailbox, Replica, ShardView, Siblings, Ticket};
 
 use crate::batch_log::BatchLog;
+use crate::counters::CoordinatorCounters;
+use crate::hints::{HintBacklog, HintOptions, Hints};
 use crate::memory::{LargeAnswers, ReadMemory};
 use crate::nodes::Nodes;
-use crate::quorum::{Factors, Unavailable};
+use crate::points;
+use crate::quorum::{Quorum, Unavailable};
 use crate::virtual_tables::VirtualTables;
 
 /// How long requests may take, and how much memory.
@@ -33,6 +34,8 @@ pub struct CoordinatorOptions {
     pub range_timeout: Duration,
     /// Bytes for the answers and copies of all reads that one shard has under way; fixed when it starts.
     pub read_bytes: u64,
+    /// Whether hints are kept, how long, and how fast they are sent.
+    pub hints: HintOptions,
 }
 
 /// What a coordinator is made of.
@@ -53,6 +56,12 @@ pub struct CoordinatorParts {
     pub large: LargeAnswers,
     /// The rows of virtual tables.
     pub virtual_tables: Box<dyn VirtualTables>,
+    /// How far the hints of all shards are delivered.
+    pub hint_backlog: HintBacklog,
+    /// The counters that all shards share.
+    pub counters: Arc<CoordinatorCounters>,
+    /// The node's injection points.
+    pub injections: Injections,
 }
 
 /// Coordinates the requests that arrive on one shard.
@@ -65,7 +74,12 @@ pub struct Coordinator {
     pub(crate) memory: ReadMemory,
     /// For the reads of virtual tables, which never take that of others.
     pub(crate) virtual_memory: ReadMemory,
+    /// For reads that a coordinator waits for. With one budget for both, two nodes would fill it waiting for each other.
+    pub(crate) served_memory: ReadMemory,
     pub(crate) batches: BatchLog,
+    pub(crate) hints: Hints,
+    pub(crate) counters: Arc<CoordinatorCounters>,
+    pub(crate) injections: Injections,
     pub(crate) virtual_tables: Box<dyn VirtualTables>,
     pub(crate) nodes: Nodes,
 }
@@ -73,8 +87,8 @@ pub struct Coordinator {
 /// Virtual tables get this part of the memory of reads: one of sixteen.
 const VIRTUAL_PART: u64 = 16;
 
-/// How many replicas of a partition live: this node has one.
-const ALIVE: u32 = 1;
+/// Reads for other coordinators get this much on top of it: a quarter.
+const SERVED_PART: u64 = 4;
 
 impl Coordinator {
     /// A coordinator on the shard of its replica.
@@ -89,7 +103,11 @@ impl Coordinator {
             options,
             large,
             virtual_tables,
+            hint_backlog,
+            counters,
+            injections,
         } = parts;
+        injections.register(&points::ALL);
         let read_bytes = options.get().read_bytes;
         let virtual_bytes = read_bytes / VIRTUAL_PART;
         Self {
@@ -98,6 +116,10 @@ impl Coordinator {
             clock,
             unique: Cell::new(rng.next_u64()),
             memory: ReadMemory::new(read_bytes - virtual_bytes, large.clone()),
+            served_memory: ReadMemory::new(read_bytes / SERVED_PART, large.served()),
+            hints: Hints::new(hint_backlog),
+            counters,
+            injections,
             virtual_memory: ReadMemory::new(virtual_bytes, large),
             batches: BatchLog::default(),
             options,
@@ -176,7 +198,7 @@ pub(crate) fn wants_one(level: Consistency) -> bool {
     )
 }
 
-/// Refuses a request that too few live replicas can answer.
+/// Refuses a level that a table cannot reach whose only replica is this node.
 pub(crate) fn check_alive(
     state: &ClusterState,
     table: &Table,
@@ -186,9 +208,10 @@ pub(crate) fn check_alive(
     if wants_one(level) {
         return Ok(());
     }
-    let keyspace = state.schema.keyspace(&table.keyspace);
-    let factors = keyspace.map_or(Factors { total: 1, local: 1 }, |keyspace| {
-        Factors::of(&keyspace.replication, &state.local.data_center)
-    });
-    factors.check(level, ALIVE)
+    let Some(keyspace) = state.schema.keyspace(&table.keyspace) else {
+        // It is gone, which the replica finds out next.
+        return Ok(());
+    };
+    let (host, here) = (state.local.host_id, &*state.local.data_center);
+    Quorum::new(level, &keyspace.replication, here, [(host, here)]).check_alive(|_| true)
 }

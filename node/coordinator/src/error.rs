@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use cql_types::length_u32;
+use cql_types::TableId;
+use system_tables::TableError;
 
-use crate::need::Votes;
 use crate::quorum::Unavailable;
 
 /// Why a write failed.
@@ -39,6 +39,11 @@ pub enum WriteError {
         /// What the last of the others said.
         why: String,
     },
+    /// No node has confirmed the entry of a logged batch. It will be written whole or not at all.
+    NotLogged {
+        /// What happened.
+        why: String,
+    },
 }
 
 /// How many replicas were needed, and what came of them.
@@ -60,6 +65,10 @@ impl fmt::Display for WriteError {
                 f.write_str(why)
             }
             Self::Unknown { why } => write!(f, "the write may have been applied: {why}"),
+            Self::NotLogged { why } => write!(
+                f,
+                "the batch may have been logged, and will then be written whole: {why}"
+            ),
             Self::TooFew { answers, why } => {
                 write!(f, "the write may have been applied: {answers}; {why}")
             }
@@ -69,36 +78,39 @@ impl fmt::Display for WriteError {
 
 impl std::error::Error for WriteError {}
 
+impl From<TableError> for WriteError {
+    fn from(error: TableError) -> Self {
+        Self::Refused {
+            why: error.to_string(),
+        }
+    }
+}
+
 impl WriteError {
-    /// What a write has come to that too few replicas have done. `misses` are the errors of the others.
-    pub(crate) fn of_misses(misses: Vec<Self>, votes: &Votes) -> Self {
-        let is_unknown = |error: &Self| matches!(error, Self::Unknown { .. } | Self::TooFew { .. });
-        let unknown = misses.iter().filter(|error| is_unknown(error)).count();
-        let answers = Answers {
-            required: votes.required(),
-            received: votes.received(),
-            failed: votes.failed().saturating_sub(length_u32(unknown)),
-        };
-        match misses.into_iter().next_back() {
-            // All have said no.
-            Some(error) if answers.received == 0 && unknown == 0 => error,
-            error => Self::TooFew {
-                answers,
-                why: error.map_or_else(String::new, |error| error.to_string()),
-            },
+    pub(crate) fn no_table(table: TableId) -> Self {
+        Self::Refused {
+            why: format!("unconfigured table (id {table})"),
+        }
+    }
+
+    /// Whether it may have been applied, or may be later.
+    pub(crate) fn may_be_applied(&self) -> bool {
+        match self {
+            Self::Unknown { .. } | Self::TooFew { .. } | Self::NotLogged { .. } => true,
+            Self::Unavailable(_)
+            | Self::Refused { .. }
+            | Self::Overloaded { .. }
+            | Self::Failed { .. } => false,
         }
     }
 
     /// The same, of a write whose other parts were done.
     pub(crate) fn of_half(self) -> Self {
-        match self {
-            Self::Unknown { .. } | Self::TooFew { .. } => self,
-            Self::Unavailable(_)
-            | Self::Refused { .. }
-            | Self::Overloaded { .. }
-            | Self::Failed { .. } => Self::Unknown {
-                why: format!("a part of it was, and another was not: {self}"),
-            },
+        if self.may_be_applied() {
+            return self;
+        }
+        Self::Unknown {
+            why: format!("a part of it was, and another was not: {self}"),
         }
     }
 }
@@ -144,6 +156,8 @@ pub enum ReadError {
     TooFew {
         /// How the replicas have answered.
         answers: Answers,
+        /// Whether one of them has sent rows, and not a digest.
+        has_rows: bool,
         /// What the last of the others said.
         why: String,
     },
@@ -159,7 +173,7 @@ impl fmt::Display for ReadError {
             | Self::Overloaded { why }
             | Self::Timeout { why }
             | Self::Failed { why } => f.write_str(why),
-            Self::TooFew { answers, why } => write!(f, "{answers}; {why}"),
+            Self::TooFew { answers, why, .. } => write!(f, "{answers}; {why}"),
             Self::RowOutgrowsPage => f.write_str("a row is longer than the answer may be"),
         }
     }

@@ -6,7 +6,8 @@
 //!                      └ owned by several ─► future with a deadline
 //! ```
 //!
-//! Tables of which other nodes keep something take another way, see `nodes`.
+//! Tables of which other nodes keep something take another way, see `nodes`; what they are asked is in `verbs`, and what
+//! they miss is kept in `hints`.
 //!
 //! Decisions are pure and beside it: how many replicas must answer (`quorum`), which shard answers what (`split`).
 //! Reads take room from one budget of memory (`memory`), and logged batches over several shards go through a log of their
@@ -16,24 +17,30 @@
 
 mod batch_log;
 mod coordinator;
+mod counters;
 mod error;
+mod hints;
 mod logged;
 mod memory;
-mod need;
 mod nodes;
 mod own_tables;
+mod points;
 mod quorum;
 mod read;
 mod split;
+mod truncation;
+mod verbs;
 mod virtual_tables;
 mod write;
 
 pub use coordinator::{Coordinator, CoordinatorOptions, CoordinatorParts};
+pub use counters::CoordinatorCounters;
 pub use error::{Answers, ReadError, WriteError};
+pub use hints::{HintBacklog, HintOptions};
 pub use memory::{LargeAnswers, ReadMemory, ReadRoom};
 pub use node_replica::{Answer as ShardAnswer, Letter, LogPosition, Mailbox, ShardView, Ticket};
 pub use nodes::Nodes;
-pub use quorum::{Factors, Unavailable};
+pub use quorum::Unavailable;
 pub use read::{PART_BYTES_MAX, PendingRead, ReadOutcome, ReadPage};
 pub use virtual_tables::{Turn, VirtualRead, VirtualTables};
 pub use write::{PendingWrite, WriteOutcome};

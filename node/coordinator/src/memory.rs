@@ -28,6 +28,7 @@ const ANSWERS_PER_READ: u64 = 2;
 #[derive(Debug, Clone)]
 pub struct LargeAnswers {
     places: Arc<Semaphore>,
+    served: Arc<Semaphore>,
     row_bytes: u64,
 }
 
@@ -38,7 +39,16 @@ impl LargeAnswers {
         let places = places.clamp(1, Semaphore::MAX_PERMITS);
         Self {
             places: Arc::new(Semaphore::new(places)),
+            served: Arc::new(Semaphore::new(1)),
             row_bytes,
+        }
+    }
+
+    /// The one further place, for an answer to a coordinator that holds a place itself while it waits.
+    pub(crate) fn served(&self) -> Self {
+        Self {
+            places: Arc::clone(&self.served),
+            ..self.clone()
         }
     }
 }

@@ -1,40 +1,45 @@
 //! The other nodes of the cluster, as one shard of this one asks them.
 //!
 //! ```text
-//!  write ─► by replicas ─► Votes ◄─┬─ this node: its shards, as ever
-//!                                  └─ WRITE to the others: all of them, whatever the level needs
-//!  read  ─► part of a page ─► the nearest replica that answers
+//!  write ─► all replicas ─► Quorum ─► answer          those that miss it ─► hints
+//!  read  ─► rows of the nearest replica, digests of as many more as the level needs ─► equal? ─► answer
+//!                ▲ one more if one fails or is slow                                     └► compare, repair
 //! ```
 //!
 //! A table whose tablets are on this node only never comes here.
+//!
+//! # Cost
+//! A write is encoded once, and takes a call to each other replica. A read whose replicas agree takes one round of calls, and
+//! the rows cross the network once at most.
 
 mod compare;
-mod message;
 mod read;
-mod schema;
-mod serve;
+mod speculation;
 mod write;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cql_types::HostId;
+use bytes::Bytes;
+use cql_schema::Table;
+use cql_types::{Consistency, HostId};
 use node_cluster::ClusterState;
-use node_env::{Published, Reader, TaskGroup};
-use node_rpc::{Peer, Peers};
+use node_env::{Deadline, Published, Reader, TaskGroup};
+use node_rpc::{CallError, Peer, Peers, Verb};
 
-use crate::coordinator::Coordinator;
-use crate::need::{Need, Verdict, Votes};
+use crate::quorum::Quorum;
+use speculation::Speculation;
 
-pub(crate) use write::Group;
+pub(crate) use write::{Group, Misses};
 
 /// The way of a shard to the other nodes.
 pub struct Nodes {
     peers: Peers,
     /// Those that have been silent for too long.
-    down: RefCell<Reader<BTreeSet<HostId>>>,
+    pub(crate) down: RefCell<Reader<BTreeSet<HostId>>>,
     states: Arc<Published<ClusterState>>,
+    speculation: RefCell<Speculation>,
     /// What goes on after the client was answered.
     tasks: TaskGroup,
 }
@@ -51,43 +56,87 @@ impl Nodes {
             peers,
             down: RefCell::new(down.subscribe()),
             states,
+            speculation: RefCell::default(),
             tasks: TaskGroup::new("writes to other nodes"),
         }
     }
 
-    /// Where a node is, as all agree.
-    fn peer(&self, state: &ClusterState, host: HostId) -> Option<Peer> {
-        let addresses = state.topology.nodes.get(&host)?.addresses?;
-        Some(Peer {
+    /// Asks a node at the address that it has in this state; the call does not hold the state.
+    pub(crate) fn call<'c>(
+        &'c self,
+        state: &ClusterState,
+        host: HostId,
+        verb: &'static Verb,
+        request: &'c [u8],
+        deadline: Deadline,
+    ) -> impl Future<Output = Result<Bytes, CallError>> + use<'c> {
+        debug_assert!(
+            all_know(state, verb),
+            "some node does not know `{}`",
+            verb.name
+        );
+        let addresses = state
+            .topology
+            .nodes
+            .get(&host)
+            .and_then(|node| node.addresses);
+        let peer = addresses.map(|addresses| Peer {
             address: (addresses.internal, state.local.storage_port).into(),
             host_id: Some(host),
-        })
+        });
+        async move {
+            let peer =
+                peer.ok_or_else(|| CallError::NotSent("nobody knows its address".to_owned()))?;
+            self.peers.call(peer, verb, request, deadline).await
+        }
     }
 
     /// Whether a node is worth asking.
-    fn is_up(&self, host: HostId) -> bool {
+    pub(crate) fn is_up(&self, host: HostId) -> bool {
         !self.down.borrow_mut().load().contains(&host)
+    }
+
+    /// Waits for a state of the cluster of which something holds.
+    pub(crate) async fn await_state(&self, holds: impl Fn(&ClusterState) -> bool) {
+        let mut states = self.states.subscribe();
+        while !holds(states.load()) {
+            states.changed().await;
+        }
+    }
+
+    /// Goes on with work that no client waits for. It must have a deadline.
+    pub(crate) fn in_background(
+        &self,
+        name: &'static str,
+        work: impl Future<Output = ()> + 'static,
+    ) {
+        // Only a shard that stops refuses, and then it is as after a crash.
+        let _ = self.tasks.spawn(name, work);
     }
 }
 
-impl Coordinator {
-    /// The votes of replicas before anybody was asked: those of dead nodes are lost.
-    ///
-    /// # Errors
-    /// Too few live for what is needed. The level is for the caller to say.
-    pub(crate) fn votes(
-        &self,
-        state: &ClusterState,
-        need: &Need,
-        hosts: &[HostId],
-    ) -> Result<Votes, (u32, u32)> {
-        let mut votes = Votes::new(need.clone(), hosts.iter().copied(), &state.topology);
-        for host in hosts.iter().filter(|host| !self.nodes.is_up(**host)) {
-            votes.count(*host, false);
-        }
-        if votes.verdict() == Verdict::Lost {
-            return Err((votes.required(), votes.open()));
-        }
-        Ok(votes)
-    }
+/// Whether every node understands a verb; during an upgrade some may not.
+pub(crate) fn all_know(state: &ClusterState, verb: &Verb) -> bool {
+    verb.feature
+        .is_none_or(|feature| state.topology.features.contains(feature))
+}
+
+/// What a level asks of these replicas of a table; `None` if its keyspace is gone.
+fn quorum(
+    state: &ClusterState,
+    table: &Table,
+    level: Consistency,
+    hosts: impl Iterator<Item = HostId>,
+) -> Option<Quorum> {
+    let replication = &state.schema.keyspace(&table.keyspace)?.replication;
+    let replicas = hosts.map(|host| {
+        let node = state.topology.nodes.get(&host);
+        (host, node.map_or("", |node| &node.data_center))
+    });
+    Some(Quorum::new(
+        level,
+        replication,
+        &state.local.data_center,
+        replicas,
+    ))
 }

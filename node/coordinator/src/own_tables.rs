@@ -6,8 +6,11 @@ use std::sync::Arc;
 
 use cql_mutation::{Mutation, ReadCommand};
 use cql_schema::Table;
+use cql_types::Consistency;
+use node_cluster::LocalImage;
 use node_env::Deadline;
 use node_replica::{LogPosition, ShardView};
+use system_tables::{Change, ShardLocal};
 
 use crate::coordinator::Coordinator;
 use crate::error::{ReadError, WriteError};
@@ -30,6 +33,44 @@ impl Coordinator {
         } else {
             ReadOutcome::Here(result, LogPosition::NONE)
         }))
+    }
+
+    /// Reads a page of one of the node's tables that shards keep, for its accessors; `command` then says where to go on.
+    pub(crate) async fn read_own_page(
+        self: &Rc<Self>,
+        table: &Arc<Table>,
+        command: &mut ReadCommand,
+    ) -> Result<LocalImage, String> {
+        let page = self.read_later(
+            self.state(),
+            Arc::clone(table),
+            command.clone(),
+            Consistency::One,
+        );
+        let page = page.await.map_err(|error| error.to_string())?;
+        let mut image = LocalImage::default();
+        for part in &page.parts {
+            image.load(table.id, part);
+        }
+        command.resume = page.more;
+        Ok(image)
+    }
+
+    /// Writes to the node's tables that shards keep. The next start goes on behind the times of these rows.
+    pub(crate) async fn write_own(
+        &self,
+        changes: impl IntoIterator<Item = Change<ShardLocal>>,
+    ) -> Result<(), WriteError> {
+        let deadline = Deadline::after(self.options.get().write_timeout);
+        let mut mutations = Vec::new();
+        for change in changes {
+            mutations.extend(change.into_mutations()?);
+        }
+        let assigned = mutations
+            .iter()
+            .filter_map(|one| one.update.max_timestamp())
+            .max();
+        self.write_here(mutations, assigned, deadline).await
     }
 
     fn read_virtual(self: &Rc<Self>, table: Arc<Table>, mut command: ReadCommand) -> PendingRead {

@@ -3,7 +3,8 @@
 use std::fmt;
 
 use cql_schema::Replication;
-use cql_types::Consistency;
+use cql_types::{Consistency, HostId, length_u32};
+use smallvec::{SmallVec, smallvec};
 
 /// Too few replicas live to reach the consistency level; nothing was sent, so trying again is safe.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,98 +29,311 @@ impl fmt::Display for Unavailable {
 
 impl std::error::Error for Unavailable {}
 
-/// How many replicas a keyspace has: in all, and in one data center.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Factors {
-    /// In all data centers.
-    pub total: u32,
-    /// In the data center asked about.
-    pub local: u32,
+/// Where an answer stands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Vote {
+    Awaited,
+    Yes,
+    No,
 }
 
-impl Factors {
-    /// The factors of a keyspace as seen from `data_center`.
-    #[must_use]
-    pub fn of(replication: &Replication, data_center: &str) -> Self {
-        match replication {
-            Replication::Local | Replication::Everywhere => Self { total: 1, local: 1 },
-            Replication::Simple { rf } => Self {
-                total: *rf,
-                local: *rf,
-            },
-            Replication::NetworkTopology { per_dc } => Self {
-                total: per_dc.values().sum(),
-                local: per_dc
-                    .iter()
-                    .find(|(name, _)| &***name == data_center)
-                    .map_or(0, |(_, rf)| *rf),
-            },
+/// What follows from the answers so far.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Verdict {
+    /// More have to come.
+    Open,
+    /// Enough have answered.
+    Reached,
+    /// Too many have failed.
+    Lost,
+}
+
+/// The answers of the replicas of a partition. Each counts once, and nobody else's does.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Quorum {
+    level: Consistency,
+    /// The answers that are needed of each set of replicas. Only `EACH_QUORUM` has several: its data centers.
+    required: SmallVec<[u32; 2]>,
+    replicas: SmallVec<[Voter; 3]>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+struct Voter {
+    host: HostId,
+    /// `None` in a data center that the level does not look at.
+    set: Option<usize>,
+    vote: Vote,
+}
+
+fn majority(count: u32) -> u32 {
+    count / 2 + 1
+}
+
+impl Quorum {
+    /// For a coordinator in the data center `here`, before anybody has answered; `replicas` come with their data centers.
+    ///
+    /// The level is counted from the factor of the keyspace, whatever replicas there are.
+    pub(crate) fn new<'r>(
+        level: Consistency,
+        replication: &Replication,
+        here: &str,
+        replicas: impl IntoIterator<Item = (HostId, &'r str)>,
+    ) -> Self {
+        let (total, per_dc) = match replication {
+            Replication::Local | Replication::Everywhere => (1, None),
+            Replication::Simple { rf } => (*rf, None),
+            Replication::NetworkTopology { per_dc } => (per_dc.values().sum(), Some(per_dc)),
+        };
+        // The other strategies know no data centers: all of their replicas are local.
+        let local = per_dc.map(|_| here);
+        let sets: SmallVec<[(Option<&str>, u32); 2]> = match (level, per_dc) {
+            (Consistency::Any | Consistency::One, _) => smallvec![(None, 1)],
+            (Consistency::Two, _) => smallvec![(None, 2)],
+            (Consistency::Three, _) => smallvec![(None, 3)],
+            (Consistency::All, _) => smallvec![(None, total.max(1))],
+            (Consistency::LocalOne, _) => smallvec![(local, 1)],
+            (Consistency::LocalQuorum | Consistency::LocalSerial, Some(per_dc)) => {
+                smallvec![(local, per_dc.get(here).map_or(1, |rf| majority(*rf)))]
+            }
+            (Consistency::EachQuorum, Some(per_dc)) if total > 0 => {
+                let used = per_dc.iter().filter(|(_, rf)| **rf > 0);
+                used.map(|(name, rf)| (Some(&**name), majority(*rf)))
+                    .collect()
+            }
+            (
+                Consistency::Quorum
+                | Consistency::Serial
+                | Consistency::LocalQuorum
+                | Consistency::LocalSerial
+                | Consistency::EachQuorum,
+                _,
+            ) => smallvec![(None, majority(total))],
+        };
+        let replicas = replicas.into_iter().map(|(host, center)| Voter {
+            host,
+            set: sets
+                .iter()
+                .position(|(name, _)| name.is_none_or(|name| name == center)),
+            vote: Vote::Awaited,
+        });
+        Self {
+            level,
+            replicas: replicas.collect(),
+            required: sets.iter().map(|(_, count)| *count).collect(),
         }
     }
 
-    /// How many replicas must answer at a level.
-    #[must_use]
-    pub fn required(self, level: Consistency) -> u32 {
-        match level {
-            Consistency::Any | Consistency::One | Consistency::LocalOne => 1,
-            Consistency::Two => 2,
-            Consistency::Three => 3,
-            Consistency::Quorum | Consistency::EachQuorum | Consistency::Serial => {
-                self.total / 2 + 1
-            }
-            Consistency::LocalQuorum | Consistency::LocalSerial => self.local / 2 + 1,
-            Consistency::All => self.total,
-        }
+    /// A level among these very nodes, wherever they are.
+    pub(crate) fn among(level: Consistency, hosts: &[HostId]) -> Self {
+        let replication = Replication::Simple {
+            rf: length_u32(hosts.len()),
+        };
+        Self::new(
+            level,
+            &replication,
+            "",
+            hosts.iter().map(|host| (*host, "")),
+        )
+    }
+
+    pub(crate) fn level(&self) -> Consistency {
+        self.level
+    }
+
+    /// All replicas, also those whose answers do not count.
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = HostId> {
+        self.replicas.iter().map(|voter| voter.host)
     }
 
     /// Refuses a request that too few live replicas can answer.
     ///
     /// # Errors
-    /// [`Unavailable`] with the numbers that drivers show.
-    pub fn check(self, level: Consistency, alive: u32) -> Result<(), Unavailable> {
-        let required = self.required(level);
-        if required <= alive {
-            return Ok(());
+    /// [`Unavailable`] with the numbers of the first set that falls short.
+    pub(crate) fn check_alive(&self, is_up: impl Fn(HostId) -> bool) -> Result<(), Unavailable> {
+        match self.short_sets(|voter| is_up(voter.host)).next() {
+            Some((_, required, alive)) => Err(Unavailable {
+                level: self.level,
+                required,
+                alive,
+            }),
+            None => Ok(()),
         }
-        Err(Unavailable {
-            level,
-            required,
-            alive,
-        })
+    }
+
+    /// Whether a replica must be asked even if all of `asked` that have not failed will answer.
+    pub(crate) fn needs(&self, host: HostId, asked: &[HostId]) -> bool {
+        let mut short =
+            self.short_sets(|voter| voter.vote != Vote::No && asked.contains(&voter.host));
+        short.any(|(set, ..)| self.set(set).any(|voter| voter.host == host))
+    }
+
+    /// Whether the answer of a replica would bring the level nearer.
+    pub(crate) fn can_use(&self, host: HostId) -> bool {
+        let mut short = self.short_sets(|voter| voter.vote == Vote::Yes);
+        short.any(|(set, ..)| self.set(set).any(|voter| voter.host == host))
+    }
+
+    /// Takes an answer.
+    pub(crate) fn count(&mut self, host: HostId, is_done: bool) {
+        let is_it = |voter: &&mut Voter| voter.host == host && voter.vote == Vote::Awaited;
+        if let Some(voter) = self.replicas.iter_mut().find(is_it) {
+            voter.vote = if is_done { Vote::Yes } else { Vote::No };
+        }
+    }
+
+    pub(crate) fn verdict(&self) -> Verdict {
+        if self
+            .short_sets(|voter| voter.vote == Vote::Yes)
+            .next()
+            .is_none()
+        {
+            Verdict::Reached
+        } else if self
+            .short_sets(|voter| voter.vote != Vote::No)
+            .next()
+            .is_none()
+        {
+            Verdict::Open
+        } else {
+            Verdict::Lost
+        }
+    }
+
+    /// How many answers it takes.
+    pub(crate) fn required(&self) -> u32 {
+        self.required.iter().sum()
+    }
+
+    /// How many of those have come.
+    pub(crate) fn received(&self) -> u32 {
+        let short = self.short_sets(|voter| voter.vote == Vote::Yes);
+        self.required()
+            - short
+                .map(|(_, required, found)| required - found)
+                .sum::<u32>()
+    }
+
+    fn set(&self, set: usize) -> impl Iterator<Item = &Voter> {
+        self.replicas
+            .iter()
+            .filter(move |voter| voter.set == Some(set))
+    }
+
+    /// The sets in which too few voters count, each with how many must and how many do.
+    fn short_sets(
+        &self,
+        counts: impl Fn(&Voter) -> bool,
+    ) -> impl Iterator<Item = (usize, u32, u32)> {
+        self.required
+            .iter()
+            .enumerate()
+            .filter_map(move |(set, required)| {
+                let found = length_u32(self.set(set).filter(|voter| counts(voter)).count());
+                (found < *required).then_some((set, *required, found))
+            })
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
+    use cql_types::Uuid;
     use rstest::rstest;
 
     use super::*;
 
+    fn host(number: u128) -> HostId {
+        HostId(Uuid::from_u128(number))
+    }
+
+    /// Replicas by their data centers, in a keyspace with three in `a`, two in `b` and none in `c`.
+    fn votes(level: Consistency, centers: &str) -> Quorum {
+        let per_dc = BTreeMap::from([("a".into(), 3), ("b".into(), 2), ("c".into(), 0)]);
+        let replicas = (1..).map(host).zip(centers.split_inclusive(|_| true));
+        Quorum::new(
+            level,
+            &Replication::NetworkTopology { per_dc },
+            "a",
+            replicas,
+        )
+    }
+
+    /// `+` and `-` are the answers, in the order of the replicas.
     #[rstest]
-    #[case(1, Consistency::One, 1)]
-    #[case(1, Consistency::Quorum, 1)]
-    #[case(1, Consistency::All, 1)]
-    #[case(3, Consistency::One, 1)]
-    #[case(3, Consistency::Two, 2)]
-    #[case(3, Consistency::Quorum, 2)]
-    #[case(3, Consistency::LocalQuorum, 2)]
-    #[case(3, Consistency::All, 3)]
-    #[case(5, Consistency::Quorum, 3)]
-    fn replicas_that_must_answer(
-        #[case] rf: u32,
+    #[case(Consistency::One, "....+", Verdict::Reached)]
+    #[case(Consistency::One, "----.", Verdict::Open)]
+    #[case(Consistency::One, "-----", Verdict::Lost)]
+    #[case(Consistency::Quorum, "+..++", Verdict::Reached)]
+    #[case(Consistency::Quorum, "+-.+-", Verdict::Open)]
+    #[case(Consistency::Quorum, "+-.--", Verdict::Lost)]
+    #[case(Consistency::LocalQuorum, "+..++", Verdict::Open)]
+    #[case(Consistency::LocalQuorum, "++.--", Verdict::Reached)]
+    #[case(Consistency::LocalQuorum, "+--++", Verdict::Lost)]
+    #[case(Consistency::EachQuorum, "+++.+", Verdict::Open)]
+    #[case(Consistency::EachQuorum, "++.++", Verdict::Reached)]
+    #[case(Consistency::EachQuorum, "+++-.", Verdict::Lost)]
+    #[case(Consistency::All, "++++.", Verdict::Open)]
+    #[case(Consistency::All, "+++++", Verdict::Reached)]
+    #[case(Consistency::LocalOne, "---++", Verdict::Lost)]
+    fn answers_make_a_verdict(
         #[case] level: Consistency,
-        #[case] required: u32,
+        #[case] answers: &str,
+        #[case] verdict: Verdict,
     ) {
-        let factors = Factors::of(&Replication::Simple { rf }, "dc");
-        assert_eq!(factors.required(level), required);
-        assert_eq!(factors.check(level, required), Ok(()));
+        let mut votes = votes(level, "aaabb");
+        for (number, answer) in (1..).zip(answers.chars()) {
+            if answer != '.' {
+                votes.count(host(number), answer == '+');
+            }
+        }
+        assert_eq!(votes.verdict(), verdict);
+    }
+
+    #[test]
+    fn nobody_counts_twice_and_strangers_do_not_count() {
+        let mut votes = votes(Consistency::Two, "aaabb");
+        votes.count(host(1), true);
+        votes.count(host(1), true);
+        votes.count(host(9), true);
+        votes.count(host(1), false);
+        assert_eq!((votes.verdict(), votes.received()), (Verdict::Open, 1));
+    }
+
+    #[rstest]
+    #[case(Consistency::Three, "ab", 3, 2)]
+    #[case(Consistency::Quorum, "aa", 3, 2)]
+    #[case(Consistency::All, "aaab", 5, 4)]
+    #[case(Consistency::LocalOne, "bb", 1, 0)]
+    #[case(Consistency::LocalQuorum, "abb", 2, 1)]
+    #[case(Consistency::EachQuorum, "aaab", 2, 1)]
+    fn missing_replicas_are_counted_where_the_level_looks(
+        #[case] level: Consistency,
+        #[case] centers: &str,
+        #[case] required: u32,
+        #[case] alive: u32,
+    ) {
         assert_eq!(
-            factors.check(level, required - 1),
+            votes(level, centers).check_alive(|_| true),
             Err(Unavailable {
                 level,
                 required,
-                alive: required - 1
+                alive
             })
         );
+    }
+
+    #[test]
+    fn only_replicas_that_help_are_asked_and_counted() {
+        let mut each = votes(Consistency::EachQuorum, "aaabb");
+        let asked = [host(1), host(2)];
+        assert!(!each.needs(host(3), &asked) && each.needs(host(4), &asked));
+        each.count(host(1), false);
+        assert!(each.needs(host(3), &asked));
+
+        let mut local = votes(Consistency::LocalQuorum, "aaabb");
+        assert!(local.can_use(host(3)) && !local.can_use(host(4)));
+        local.count(host(4), true);
+        assert_eq!(local.received(), 0);
     }
 }

@@ -13,7 +13,8 @@ use std::time::Duration;
 
 use cql_mutation::{PageLimit, Partitions, Position, ReadCommand, ReadResult, ReadStats};
 use cql_schema::{KeyspaceKind, Table};
-use cql_types::{Consistency, HostId, ShardId};
+use cql_types::{Consistency, ShardId, Token};
+use futures_util::FutureExt as _;
 use node_env::Deadline;
 use node_replica::{
     Answer, FetchError, LogPosition, NoAnswer, Read, ReplicaRequest, ShardView, StorageError,
@@ -115,8 +116,7 @@ impl ReadPage {
 #[derive(Clone, Copy)]
 struct Reading {
     scope: Scope,
-    /// If several replicas are to be compared.
-    level: Option<Consistency>,
+    level: Consistency,
     /// Whether somebody can go on where it ends.
     may_end: bool,
 }
@@ -129,6 +129,12 @@ struct Patience {
 }
 
 impl Patience {
+    fn late(self) -> ReadError {
+        ReadError::Timeout {
+            why: format!("no answer within {} ms", self.wait.as_millis()),
+        }
+    }
+
     /// Whether a page that may end anywhere should end here, so that it arrives in time.
     fn is_half_over(self) -> bool {
         self.deadline.remaining() < self.wait / 2
@@ -151,7 +157,14 @@ impl Coordinator {
             return Ok(outcome);
         }
         check_level(state, table, level)?;
-        let owner = one_owner(state, table, command);
+        let owner = one_owner(table, command, |token| {
+            // A replica here is the nearest one.
+            if wants_one(level) {
+                state.owner(table.id, token)
+            } else {
+                state.sole_owner(table.id, token)
+            }
+        });
         if owner == Some(self.shard())
             && let Some(answer) = self
                 .replica
@@ -256,7 +269,16 @@ impl Coordinator {
                 return coordinator.page(found, level).await;
             }
             check_level(&state, &table, level)?;
-            let reading = coordinator.reading(&state, &table, &command, level)?;
+            let reading = Reading {
+                scope: if wants_one(level) {
+                    Scope::Nearest
+                } else {
+                    Scope::Several
+                },
+                level,
+                // Without a limit of rows nobody could go on, so the answer is whole.
+                may_end: command.page.rows != u64::MAX,
+            };
             let parts = route(&state, &table, &command, reading.scope)?;
             // A read may take long, and the state is large.
             drop(state);
@@ -270,11 +292,11 @@ impl Coordinator {
                 .room(command.page.bytes, patience.deadline);
             let room = room.await?;
             let page = coordinator.read_parts(&table, command, parts, reading, patience, room);
-            patience.deadline.run(page).await.unwrap_or_else(|_| {
-                Err(ReadError::Timeout {
-                    why: format!("no answer within {} ms", wait.as_millis()),
-                })
-            })
+            patience
+                .deadline
+                .run(page)
+                .await
+                .map_err(|_| patience.late())?
         })
     }
 
@@ -286,49 +308,57 @@ impl Coordinator {
         }
     }
 
-    /// Reads a page of what this node keeps, for another one. It may end anywhere.
+    /// Reads a part of a page from what this node keeps, for a coordinator here or elsewhere, and waits until it is durable.
+    /// It may end anywhere.
     ///
     /// # Errors
-    /// As [`Coordinator::read_later`].
+    /// As [`Coordinator::read_later`], and [`ReadError::RowOutgrowsPage`] for a row above the command's limit.
     pub(crate) async fn read_here(
         self: &Rc<Self>,
-        table: Arc<Table>,
-        command: ReadCommand,
-        deadline: Deadline,
-    ) -> Result<ReadPage, ReadError> {
-        let reading = Reading {
-            scope: Scope::Node,
-            level: None,
-            may_end: true,
-        };
-        let parts = route(&self.state(), &table, &command, reading.scope)?;
-        let patience = Patience {
-            deadline,
-            wait: deadline.remaining(),
-        };
-        let room = self.memory.room(command.page.bytes, deadline).await?;
-        self.read_parts(&table, command, parts, reading, patience, room)
-            .await
-    }
-
-    fn reading(
-        &self,
-        state: &ShardView,
-        table: &Table,
+        table: &Arc<Table>,
         command: &ReadCommand,
-        level: Consistency,
-    ) -> Result<Reading, ReadError> {
-        let is_shared = state.is_shared(table.id) && !wants_one(level);
-        Ok(Reading {
-            scope: if is_shared {
-                Scope::Several
-            } else {
-                Scope::Nearest
-            },
-            level: is_shared.then_some(level),
-            // Without a limit of rows nobody could go on, so the answer is whole.
-            may_end: command.page.rows != u64::MAX,
-        })
+        deadline: Deadline,
+    ) -> Result<ReadResult, ReadError> {
+        let state = self.state();
+        let is_own =
+            one_owner(table, command, |token| state.owner(table.id, token)) == Some(self.shard());
+        let now = if is_own {
+            self.replica.read_now(table, command, state.tablets.moves())
+        } else {
+            Ok(None)
+        };
+        drop(state);
+        let (result, depends_on) = match now.map_err(|error| read_error(error, &command.page))? {
+            Some(answer) => (answer.result, answer.depends_on),
+            None => {
+                let reading = Reading {
+                    scope: Scope::Node,
+                    level: Consistency::One,
+                    may_end: true,
+                };
+                let parts = route(&self.state(), table, command, reading.scope)?;
+                let patience = Patience {
+                    deadline,
+                    wait: deadline.remaining(),
+                };
+                let room = self
+                    .served_memory
+                    .room(command.page.bytes, deadline)
+                    .await?;
+                let page = self.read_parts(table, command.clone(), parts, reading, patience, room);
+                let page = deadline
+                    .run(page.boxed_local())
+                    .await
+                    .map_err(|_| patience.late())??;
+                let depends_on = page.depends_on;
+                (page.into_result(), depends_on)
+            }
+        };
+        let durable = self.durable_at(depends_on).await;
+        durable.map_err(|error| ReadError::Failed {
+            why: error.to_string(),
+        })?;
+        Ok(result)
     }
 
     /// Asks one part after the other until the page is full.
@@ -341,7 +371,11 @@ impl Coordinator {
         patience: Patience,
         mut room: ReadRoom,
     ) -> Result<ReadPage, ReadError> {
-        let may_end = reading.may_end;
+        let (level, may_end, deadline) = (reading.level, reading.may_end, patience.deadline);
+        let memory = match reading.scope {
+            Scope::Node => &self.served_memory,
+            Scope::Nearest | Scope::Several => &self.memory,
+        };
         let mut limit = command.page;
         if may_end {
             limit.bytes = limit.bytes.min(room.answer_bytes());
@@ -363,32 +397,19 @@ impl Coordinator {
             }
             loop {
                 if limit.bytes - page_left.bytes >= room.answer_bytes() {
-                    self.memory
-                        .outgrow(&mut room, page.byte_count(), patience.deadline)
+                    memory
+                        .outgrow(&mut room, page.byte_count(), deadline)
                         .await?;
                 }
                 command.page = PageLimit {
                     bytes: page_left.bytes.min(room.answer_bytes()).min(PART_BYTES_MAX),
                     visits: VISITS_PER_ANSWER,
-                    row_bytes: self.memory.row_bytes(&room),
+                    row_bytes: memory.row_bytes(&room).min(limit.row_bytes),
                     ..page_left
                 };
-                let deadline = patience.deadline;
-                let answer = match &part.keeper {
-                    Keeper::Shard(shard) => {
-                        self.read_part(*shard, table, &command, moves, deadline)
-                            .await
-                    }
-                    Keeper::Nodes(hosts) => {
-                        let found = self.read_from_nodes(hosts, table, &command, reading, deadline);
-                        match found.await {
-                            Err(ReadError::RowOutgrowsPage) => {
-                                Err(FetchError::Storage(StorageError::RowOutgrowsPage))
-                            }
-                            found => Ok((found?, LogPosition::NONE)),
-                        }
-                    }
-                };
+                let answer = self
+                    .read_part(&part.keeper, table, &command, moves, level, deadline)
+                    .await?;
                 if let Err(FetchError::Moved) = answer {
                     // What is left of this part may be elsewhere now. The parts behind it find out when it is their turn.
                     let mut again = route(&self.state(), table, &command, reading.scope)?;
@@ -396,12 +417,18 @@ impl Coordinator {
                     (parts, left) = (again, Some(page_left));
                     break;
                 }
-                if let Err(FetchError::Storage(StorageError::RowOutgrowsPage)) = answer
-                    && !room.may_outgrow()
-                {
+                let is_too_long = matches!(
+                    answer,
+                    Err(FetchError::Storage(StorageError::RowOutgrowsPage))
+                );
+                if is_too_long && command.page.row_bytes == limit.row_bytes {
+                    // The limit is that of the coordinator that asks, and it is for that one to find more room.
+                    return Err(ReadError::RowOutgrowsPage);
+                }
+                if is_too_long && !room.may_outgrow() {
                     // Storage does not wait for memory itself: two shards could wait for each other.
-                    self.memory
-                        .outgrow(&mut room, page.byte_count(), patience.deadline)
+                    memory
+                        .outgrow(&mut room, page.byte_count(), deadline)
                         .await?;
                     continue;
                 }
@@ -433,24 +460,38 @@ impl Coordinator {
         Ok(page)
     }
 
-    async fn read_from_nodes(
+    /// Asks the keeper of a part once. The inner error is that of a replica, with which the page may be able to go on.
+    async fn read_part(
         self: &Rc<Self>,
-        hosts: &[HostId],
+        keeper: &Keeper,
         table: &Arc<Table>,
         command: &ReadCommand,
-        reading: Reading,
+        moves: u64,
+        level: Consistency,
         deadline: Deadline,
-    ) -> Result<ReadResult, ReadError> {
-        match reading.level {
-            Some(level) => {
-                self.read_from_several(hosts, table, command, level, deadline)
-                    .await
+    ) -> Result<Result<(ReadResult, LogPosition), FetchError>, ReadError> {
+        let hosts = match keeper {
+            Keeper::Shard(shard) => {
+                return Ok(self
+                    .read_shard(*shard, table, command, moves, deadline)
+                    .await);
             }
-            None => self.read_from_one(hosts, command, deadline).await,
+            Keeper::Nodes(hosts) => hosts,
+        };
+        // On the heap, so that a node alone does not carry it in every read.
+        match self
+            .read_from_nodes(hosts, table, command, level, deadline)
+            .boxed_local()
+            .await
+        {
+            Err(ReadError::RowOutgrowsPage) => {
+                Ok(Err(FetchError::Storage(StorageError::RowOutgrowsPage)))
+            }
+            found => Ok(Ok((found?, LogPosition::NONE))),
         }
     }
 
-    async fn read_part(
+    async fn read_shard(
         &self,
         shard: ShardId,
         table: &Arc<Table>,
@@ -475,13 +516,15 @@ impl Coordinator {
 }
 
 /// The shard that owns all partitions that a read names, if one does.
-fn one_owner(state: &ShardView, table: &Table, command: &ReadCommand) -> Option<ShardId> {
+fn one_owner(
+    table: &Table,
+    command: &ReadCommand,
+    owner: impl Fn(Token) -> Option<ShardId>,
+) -> Option<ShardId> {
     let Partitions::Keys(keys) = &command.partitions else {
         return None;
     };
-    let mut owners = keys
-        .iter()
-        .map(|key| state.sole_owner(table.id, table.token(key)));
+    let mut owners = keys.iter().map(|key| owner(table.token(key)));
     let first = owners.next()??;
     owners.all(|owner| owner == Some(first)).then_some(first)
 }
@@ -532,7 +575,7 @@ pub(crate) fn read_image(
 
 fn check_level(state: &ShardView, table: &Table, level: Consistency) -> Result<(), ReadError> {
     match level {
-        Consistency::Any | Consistency::EachQuorum => Err(ReadError::Refused {
+        Consistency::Any => Err(ReadError::Refused {
             why: format!("{level} ConsistencyLevel is only supported for writes"),
         }),
         // Where other nodes have replicas, those that live are counted for each partition.

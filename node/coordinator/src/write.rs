@@ -19,12 +19,12 @@ use futures_util::future::join_all;
 use node_env::Deadline;
 use node_replica::{
     Answer, ApplyError, LogError, LogPosition, NoAnswer, ReplicaRequest, ShardView,
-    StorageWriteError, Ticket, Write,
+    StorageWriteError, Ticket, Write, WriteBatch,
 };
 
 use crate::coordinator::{Coordinator, check_alive, wants_one};
 use crate::error::WriteError;
-use crate::nodes::Group;
+use crate::nodes::{Group, Misses};
 
 /// A write under way on other shards.
 pub type PendingWrite = Pin<Box<dyn Future<Output = Result<(), WriteError>>>>;
@@ -167,14 +167,8 @@ impl Coordinator {
         loop {
             let state = self.state();
             let Some(shard) = one_owner(&state, &mutations) else {
-                if mutations.len() == 1
-                    && state.is_shared(
-                        mutations
-                            .iter()
-                            .map(|one| one.table)
-                            .next()
-                            .unwrap_or_default(),
-                    )
+                if let [one] = &mutations[..]
+                    && state.is_shared(one.table)
                 {
                     // One partition is whole on each replica, whatever happens.
                     let ways = self.ways(&state, mutations, level)?;
@@ -221,8 +215,35 @@ impl Coordinator {
     ) -> Result<(), WriteError> {
         match ways {
             Ways::Shards(parts) => self.write_parts(parts, assigned, deadline).await,
-            Ways::Nodes(groups) => self.write_groups(groups, assigned, deadline).await,
+            Ways::Nodes(groups) => {
+                self.write_groups(groups, assigned, Misses::Hinted, deadline)
+                    .await
+            }
         }
+    }
+
+    /// Writes mutations to the shards of this node, whoever else keeps their tables.
+    pub(crate) async fn write_here(
+        &self,
+        mutations: Vec<Mutation>,
+        assigned: Option<WriteTime>,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let parts = by_owner(&self.state(), mutations)?;
+        self.write_parts(parts, assigned, deadline).await
+    }
+
+    /// The same, in as many frames of the logs as they need, for mutations that need not become visible together.
+    pub(crate) async fn write_in_frames(
+        &self,
+        mutations: Vec<Mutation>,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let parts = in_frames(
+            by_owner(&self.state(), mutations)?,
+            self.replica.store().batch_max(),
+        );
+        self.write_parts(parts, None, deadline).await
     }
 
     /// Writes each part on its shard, and what has moved away from there on the shard where it is then.
@@ -342,7 +363,7 @@ pub(crate) fn by_owner(
     let mut owners = Vec::with_capacity(mutations.len());
     for mutation in &mutations {
         let owner = state.owner(mutation.table, mutation.token);
-        owners.push(owner.ok_or_else(|| unconfigured(mutation))?);
+        owners.push(owner.ok_or_else(|| WriteError::no_table(mutation.table))?);
     }
     if let Some(&first) = owners.first()
         && owners.iter().all(|owner| *owner == first)
@@ -356,10 +377,24 @@ pub(crate) fn by_owner(
     Ok(parts.into_iter().collect())
 }
 
-pub(crate) fn unconfigured(mutation: &Mutation) -> WriteError {
-    WriteError::Refused {
-        why: format!("unconfigured table (id {})", mutation.table.0),
+/// Divides what is too large for one frame: tablets may lie otherwise than when the batch came, and logs may be smaller.
+fn in_frames(parts: Vec<Part>, max: usize) -> Vec<Part> {
+    let mut frames: Vec<Part> = Vec::with_capacity(parts.len());
+    for (shard, mutations) in parts {
+        let mut frame = Vec::new();
+        let mut bytes = 0;
+        for mutation in mutations {
+            let more = WriteBatch::bytes_of([&mutation]);
+            if bytes + more > max && !frame.is_empty() {
+                frames.push((shard, std::mem::take(&mut frame)));
+                bytes = 0;
+            }
+            bytes += more;
+            frame.push(mutation);
+        }
+        frames.push((shard, frame));
     }
+    frames
 }
 
 fn check_level(
@@ -372,7 +407,7 @@ fn check_level(
         return Ok(());
     }
     let Some(table) = state.schema.table_by_id(mutation.table) else {
-        return Err(unconfigured(mutation));
+        return Err(WriteError::no_table(mutation.table));
     };
     match level {
         Consistency::Serial | Consistency::LocalSerial => Err(WriteError::Refused {
@@ -407,5 +442,42 @@ fn no_answer(error: NoAnswer) -> WriteError {
         NoAnswer::NotSent => WriteError::Overloaded { why },
         NoAnswer::Stopping => WriteError::Failed { why },
         NoAnswer::Late | NoAnswer::Dropped => WriteError::Unknown { why },
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_mutation::{ClusteringKey, Liveness, PartitionUpdate, RowBuilder};
+    use cql_schema::Table;
+    use cql_types::{CqlType, PartitionKey, ShardId};
+
+    use super::*;
+
+    #[test]
+    fn what_is_too_large_for_a_frame_is_divided() {
+        let table = Table::builder("k", "t").partition_key("p", CqlType::Blob);
+        let table = table.build().unwrap();
+        let mutation = |key: u8| {
+            let mut row = RowBuilder::new();
+            row.liveness(Liveness::lasting(WriteTime(1)));
+            let update = PartitionUpdate::of_row(ClusteringKey::new(&[]), row.take());
+            let key = PartitionKey::from_components(&[&[key]]).unwrap();
+            Mutation::new(&table, key, update)
+        };
+        let mutations: Vec<Mutation> = (0..10).map(mutation).collect();
+        let all = vec![
+            (ShardId(0), mutations.clone()),
+            (ShardId(1), vec![mutation(10)]),
+        ];
+        let whole = WriteBatch::bytes_of(&mutations);
+        assert_eq!(in_frames(all.clone(), whole * 2), all);
+        let frames = in_frames(all, whole / 3);
+        assert!(frames.len() > 4);
+        let fits = |(_, frame): &Part| WriteBatch::bytes_of(frame) <= whole / 3;
+        assert!(frames.iter().all(fits));
+        let of_first = frames.into_iter().filter(|(shard, _)| *shard == ShardId(0));
+        let again: Vec<Mutation> = of_first.flat_map(|(_, frame)| frame).collect();
+        assert_eq!(again, mutations);
+        assert_eq!(in_frames(vec![(ShardId(0), mutations)], 1).len(), 10);
     }
 }

@@ -44,6 +44,9 @@ pub(crate) fn write(error: &WriteError, consistency: Consistency, kind: WriteTyp
     match error {
         WriteError::Unavailable(error) => unavailable(error, consistency),
         WriteError::Unknown { .. } => unknown_write(error.to_string(), consistency, kind),
+        WriteError::NotLogged { .. } => {
+            unknown_write(error.to_string(), consistency, WriteType::BatchLog)
+        }
         WriteError::Overloaded { .. } => ErrorBody::new(ErrorKind::Overloaded, error.to_string()),
         WriteError::Refused { .. } => invalid(error.to_string()),
         WriteError::TooFew { answers, .. } if answers.failed > 0 => ErrorBody::new(
@@ -130,22 +133,26 @@ pub(crate) fn read(error: &ReadError, consistency: Consistency) -> ErrorBody {
         ReadError::Failed { .. } | ReadError::RowOutgrowsPage => {
             failed_read(error.to_string(), consistency)
         }
-        ReadError::TooFew { answers, .. } if answers.failed > 0 => ErrorBody::new(
+        ReadError::TooFew {
+            answers, has_rows, ..
+        } if answers.failed > 0 => ErrorBody::new(
             ErrorKind::ReadFailure {
                 consistency,
                 received: answers.received,
                 block_for: answers.required,
                 failures: answers.failed,
-                data_present: answers.received > 0,
+                data_present: *has_rows,
             },
             error.to_string(),
         ),
-        ReadError::TooFew { answers, .. } => ErrorBody::new(
+        ReadError::TooFew {
+            answers, has_rows, ..
+        } => ErrorBody::new(
             ErrorKind::ReadTimeout {
                 consistency,
                 received: answers.received,
                 block_for: answers.required,
-                data_present: answers.received > 0,
+                data_present: *has_rows,
             },
             error.to_string(),
         ),

@@ -120,6 +120,10 @@ verbs! {
     READ = 6 "read" { class: Data, changes: false, permit: None, repeatable: true, feature: None }
     /// Reads what a node keeps of a part of a page, dead or alive, to compare it with what others keep.
     VERSIONS = 9 "versions" { class: Data, changes: false, permit: None, repeatable: true, feature: None }
+    /// As `read`, but answered with a digest of the rows.
+    DIGEST = 10 "digest" { class: Data, changes: false, permit: None, repeatable: true, feature: Some("digest_reads") }
+    /// Brings a node writes that it has missed.
+    HINTS = 11 "hints" { class: Background, changes: true, permit: Carried, repeatable: true, feature: Some("hints") }
 }
 
 /// The verb with that number.

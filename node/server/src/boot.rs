@@ -24,6 +24,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::Factory;
+use node_coordinator::HintBacklog;
 use node_env::{Env, Published, TaskGroup};
 use node_group0::Group0Task;
 use node_query::Clients;
@@ -114,6 +115,8 @@ pub async fn boot(
         down,
         serves_clients,
         coordinator: Published::new(options.coordinator),
+        hint_backlog: HintBacklog::new(shards),
+        coordinator_counters: Arc::default(),
         large_answers: options.large_answers,
         clients: Clients::new(&options.query, shards, VERSIONS.cql),
         counters: outlets.counters,

@@ -99,6 +99,8 @@ pub(crate) async fn node_status(
         Gauge "messina_clock_jump_seconds" = jump.unsigned_abs(),
         /// Bytes that can still be written to the disk of the data directory.
         Gauge "messina_disk_free_bytes" = free_bytes(&node.env, directory).await,
+        /// Pairs of a shard and another node for which hints wait.
+        Gauge "messina_hint_queues" = node.hint_backlog.queues(),
         /// Prepared statements in the cache.
         Gauge "messina_prepared_statements" = node.clients.statements.len(),
     };
@@ -107,6 +109,7 @@ pub(crate) async fn node_status(
         state_metrics(&state, mode),
         local.metrics.clone(),
         node.storage.metrics(),
+        node.coordinator_counters.counts(),
         node.endpoint.counters().counts(),
         process_metrics(|path| std::fs::read_to_string(path).ok()),
     ];

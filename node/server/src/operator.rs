@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cql_schema::{KeyspaceKind, Replication};
-use cql_types::{HostId, Partitioner};
+use cql_types::{HostId, Partitioner, WriteTime};
 use node_api::{
     AgreedLogTask, KeyspaceOwner, Liveness, Mode, NodeStatus, Operator, OperatorError, OptionKind,
     OptionRow, Placement, TabletMove, Target,
@@ -202,6 +202,15 @@ impl Operator for NodeOperator {
     fn move_tablet(&self, wanted: TabletMove) -> Later<Result<(), OperatorError>> {
         let node = self.node.clone();
         Box::pin(async move { move_tablet(&node, &wanted).await })
+    }
+
+    fn hint_time(&self) -> WriteTime {
+        self.node.env.clock.write_time()
+    }
+
+    fn hints_delivered(&self, until: WriteTime, targets: Vec<HostId>) -> Later<()> {
+        let backlog = self.node.hint_backlog.clone();
+        Box::pin(async move { backlog.delivered(until, &targets).await })
     }
 
     fn leader(&self) -> HostId {

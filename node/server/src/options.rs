@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cql_types::length_usize;
 use node_config::{CommitlogSync, Config};
-use node_coordinator::{CoordinatorOptions, LargeAnswers};
+use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::Injections;
 use node_env::injection::{SETTINGS, read_settings};
 use node_group0::{ChangeTimeouts, Group0Options, LogLength};
@@ -53,6 +53,15 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             range_timeout: millis(options.range_request_timeout_in_ms),
             // Three quarters: the rest is for prepared statements.
             read_bytes: memory.requests / 4 * 3 / u64::from(config.shards()),
+            hints: HintOptions {
+                window: if options.hinted_handoff_enabled {
+                    millis(options.max_hint_window_in_ms)
+                } else {
+                    Duration::ZERO
+                },
+                bytes_per_second: u64::from(options.hinted_handoff_throttle_in_kb) << 10,
+                ..HintOptions::default()
+            },
         },
         large_answers: large_answers(config),
         query: QueryOptions {

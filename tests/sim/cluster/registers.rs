@@ -12,10 +12,9 @@ use std::time::Duration;
 use cql_types::Consistency;
 use messina_tests::client::{Answer, ClientError};
 use node_env::{Deadline, Rng as _, SeededRng, TaskGroup};
-use node_rpc::simulation::SimNetwork;
 
-use super::{HEALING, Member, NODES, disturb, mend};
-use crate::machine::{Client, Machine, run};
+use super::{HEALING, Member, cluster, disturb, mend};
+use crate::machine::{Client, run};
 
 /// Registers of a story.
 const REGISTERS: usize = 4;
@@ -160,20 +159,12 @@ fn ways(members: &[Rc<Member>]) -> Vec<Rc<dyn Fn() -> Dial>> {
 /// Plays the story of a seed; gives how much was acknowledged and read.
 async fn play(seed: u64) -> (usize, usize) {
     let mut chance = SeededRng::new(seed).fork("registers");
-    let network = SimNetwork::new(chance.fork("network"));
-    let mut members = Vec::new();
-    for number in 1..=NODES {
-        let machine = Machine::in_network(&network, number, seed);
-        members.push(Rc::new(Member::start(number, machine).await));
-    }
-    let mut client = members[0].node.connect(0).await.unwrap();
-    for statement in [
-        "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}",
-        "CREATE TABLE k.registers (p int PRIMARY KEY, v bigint)",
-    ] {
-        client.query(statement).await.unwrap();
-    }
-    drop(client);
+    let (network, members) = cluster(
+        seed,
+        &["CREATE TABLE k.registers (p int PRIMARY KEY, v bigint)"],
+    )
+    .await;
+    let mut members: Vec<Rc<Member>> = members.into_iter().map(Rc::new).collect();
     let world = Rc::new(RefCell::new(World::default()));
     let clients = TaskGroup::new("clients");
     world.borrow_mut().nodes = ways(&members);

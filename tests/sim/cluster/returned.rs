@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use cql_protocol::OutgoingParameters;
 use cql_types::Consistency;
-use node_env::SeededRng;
-use node_rpc::simulation::SimNetwork;
 use tokio::time::Instant;
 
-use super::{HEALING, Member, NODES, address, mend};
-use crate::machine::{Client, Machine, run};
+use super::{HEALING, cluster, isolate, mend};
+use crate::machine::{Client, run};
 
 /// Rows that were deleted while one node was away.
 const DELETED: usize = 600;
@@ -29,24 +27,13 @@ async fn ask(client: &mut Client, statement: &str) -> Vec<Vec<Option<Vec<u8>>>> 
 }
 
 async fn play(seed: u64) {
-    let network = SimNetwork::new(SeededRng::new(seed).fork("network"));
-    let mut members = Vec::new();
-    for number in 1..=NODES {
-        let machine = Machine::in_network(&network, number, seed);
-        members.push(Member::start(number, machine).await);
-    }
-    let mut first = members[0].node.connect(0).await.unwrap();
-    for statement in [
-        "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}",
+    let tables = [
         "CREATE TABLE k.repaired (p int, c int, v map<int, text>, PRIMARY KEY (p, c))",
         "CREATE TABLE k.left (p int, c int, v map<int, text>, PRIMARY KEY (p, c)) WITH read_repair = 'NONE'",
-    ] {
-        ask(&mut first, statement).await;
-    }
-    let isolate = |number: u8| {
-        let others = (1..=NODES).filter(|other| *other != number);
-        others.for_each(|other| network.set_cut(address(number), address(other), true));
-    };
+    ];
+    let (network, members) = cluster(seed, &tables).await;
+    members[0].set_hints(|hints| hints.window = Duration::ZERO);
+    let mut first = members[0].node.connect(0).await.unwrap();
     for table in ["repaired", "left"] {
         for row in 0..=DELETED {
             let insert = format!("INSERT INTO k.{table} (p, c, v) VALUES (1, {row}, {{1: 'v'}})");
@@ -54,22 +41,24 @@ async fn play(seed: u64) {
         }
     }
     tokio::time::sleep(HEALING).await;
-    isolate(3);
+    isolate(&network, 3);
     tokio::time::sleep(HEALING).await;
     for table in ["repaired", "left"] {
         let delete = format!("DELETE FROM k.{table} WHERE p = 1 AND c < {DELETED}");
         ask(&mut first, &delete).await;
     }
-    // Only where nothing is repaired: the log of a simulated machine is too small for that.
     let long = "l".repeat(LONG);
-    for value in 0..VALUES {
-        let add = format!("UPDATE k.left SET v = v + {{{value}: '{long}'}} WHERE p = 2 AND c = 0");
-        ask(&mut first, &add).await;
+    for table in ["repaired", "left"] {
+        for value in 0..VALUES {
+            let add =
+                format!("UPDATE k.{table} SET v = v + {{{value}: '{long}'}} WHERE p = 2 AND c = 0");
+            ask(&mut first, &add).await;
+        }
     }
     // Nothing is on its way to it any more.
     tokio::time::sleep(HEALING).await;
     mend(&network);
-    isolate(2);
+    isolate(&network, 2);
     tokio::time::sleep(HEALING).await;
     let mut third = members[2].node.connect(0).await.unwrap();
     for table in ["left", "repaired"] {
@@ -83,10 +72,11 @@ async fn play(seed: u64) {
         assert_eq!(rows, [[Some(last)]], "seed {seed}, {table}");
         let taken = begun.elapsed();
         assert!(taken < SOON, "seed {seed}, {table}: {taken:?}");
+        let rows = ask(&mut third, &format!("SELECT v FROM k.{table} WHERE p = 2")).await;
+        let bytes = rows[0][0].as_ref().map_or(0, Vec::len);
+        assert!(bytes > VALUES * LONG, "seed {seed}, {table}: {bytes} bytes");
     }
-    let rows = ask(&mut third, "SELECT v FROM k.left WHERE p = 2").await;
-    let bytes = rows[0][0].as_ref().map_or(0, Vec::len);
-    assert!(bytes > VALUES * LONG, "seed {seed}: {bytes} bytes");
+    assert_eq!(members[2].keys("k.repaired").await, [1, 2]);
 }
 
 #[test]

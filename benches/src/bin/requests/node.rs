@@ -11,7 +11,7 @@ use messina::boot::{Control, Identity, NodeOptions, Shard, Wire, boot};
 use messina_benches::Outcome;
 use messina_tests::client::Connection;
 use node_config::{Bytes, Config, Machine};
-use node_coordinator::{CoordinatorOptions, LargeAnswers};
+use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::spawn::RealSpawnOptions;
 use node_env::{Deadline, Env, TaskGroup};
 use node_group0::{ChangeTimeouts, Group0Options, LogLength};
@@ -262,6 +262,7 @@ fn options(folder: &Path) -> Outcome<NodeOptions> {
             read_timeout: Duration::from_secs(60),
             range_timeout: Duration::from_secs(60),
             read_bytes: 256 << 20,
+            hints: HintOptions::default(),
         },
         large_answers: LargeAnswers::new(1, 64 << 20),
         query: QueryOptions {

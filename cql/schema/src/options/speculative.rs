@@ -1,4 +1,32 @@
-//! The forms of `speculative_retry`.
+//! The forms of `speculative_retry`, and what they mean.
+
+use std::time::Duration;
+
+/// How long a read waits for a replica before it asks another one; `None` if it never does.
+///
+/// `policy` is the option as a table has it. `percentile` says within which time so many percent of reads are answered.
+pub fn speculation_delay(policy: &str, percentile: impl Fn(f64) -> Duration) -> Option<Duration> {
+    let threshold = |text: &str| match text.strip_suffix('p') {
+        Some(percent) => Some(percentile(percent.parse().ok()?)),
+        None => {
+            Duration::try_from_secs_f64(text.strip_suffix("ms")?.parse::<f64>().ok()? / 1e3).ok()
+        }
+    };
+    let Some((function, arguments)) = policy.split_once('(') else {
+        return if policy == "ALWAYS" {
+            Some(Duration::ZERO)
+        } else {
+            threshold(policy)
+        };
+    };
+    let (first, second) = arguments.strip_suffix(')')?.split_once(',')?;
+    let (first, second) = (threshold(first)?, threshold(second)?);
+    Some(if function == "MIN" {
+        first.min(second)
+    } else {
+        first.max(second)
+    })
+}
 
 /// The usual form of a speculative retry: `ALWAYS`, `NEVER`, `99p`, `50ms`, `MIN(99p,50ms)`; `None` if it
 /// is none of these.
@@ -43,7 +71,22 @@ fn threshold(text: &str) -> Option<String> {
 
 #[cfg(test)]
 mod tests {
-    use super::normalize;
+    use super::*;
+
+    #[test]
+    fn delays() {
+        for (policy, millis) in [
+            ("NEVER", None),
+            ("ALWAYS", Some(0)),
+            ("99p", Some(7)),
+            ("50ms", Some(50)),
+            ("MIN(99p,50ms)", Some(7)),
+            ("MAX(50ms,99p)", Some(50)),
+        ] {
+            let delay = speculation_delay(policy, |_| Duration::from_millis(7));
+            assert_eq!(delay, millis.map(Duration::from_millis), "{policy}");
+        }
+    }
 
     #[test]
     fn forms() {

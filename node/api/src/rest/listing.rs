@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde::Serialize;
 
 use super::endpoint::{Answered, Endpoint, Need, Run, json};
-use super::{config, gossip, injection, limits, page, raft, storage_service, system};
+use super::{config, gossip, hints, injection, limits, page, raft, storage_service, system};
 
 /// The listing itself.
 const ENDPOINTS: &[Endpoint] = &[Endpoint::get(
@@ -22,6 +22,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         ENDPOINTS,
         storage_service::ENDPOINTS,
         gossip::ENDPOINTS,
+        hints::ENDPOINTS,
         raft::ENDPOINTS,
         system::ENDPOINTS,
         config::ENDPOINTS,

@@ -5,7 +5,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cql_types::HostId;
+use cql_types::{HostId, WriteTime};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, pending, ready};
 use node_api::{
@@ -219,6 +219,19 @@ impl Operator for FakeNode {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<(), OperatorError>> {
         self.work(format!("{task:?} within {timeout:?}"))
+    }
+
+    fn hint_time(&self) -> WriteTime {
+        WriteTime(100)
+    }
+
+    /// Those before the present time are.
+    fn hints_delivered(&self, until: WriteTime, _: Vec<HostId>) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            if until >= WriteTime(100) {
+                std::future::pending::<()>().await;
+            }
+        })
     }
 }
 

@@ -1,90 +1,232 @@
-//! Reads of what other nodes keep.
+//! Reads of tables that other nodes keep, too: which replicas are asked, and whether they agree.
 
-use bytes::Bytes;
-use cql_mutation::{ReadCommand, ReadResult};
-use cql_types::HostId;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_mutation::{Partitions, ReadCommand, ReadResult};
+use cql_schema::{Table, speculation_delay};
+use cql_types::{Consistency, HostId, length_u32};
+use futures_util::FutureExt as _;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_env::Deadline;
-use node_rpc::{CallError, Failure, Verb, verb};
+use node_rpc::verb;
+use smallvec::SmallVec;
 
-use super::message::to_read;
+use super::{all_know, quorum};
 use crate::coordinator::Coordinator;
-use crate::error::ReadError;
+use crate::error::{Answers, ReadError};
+use crate::quorum::{Quorum, Verdict};
+
+/// A part of a page whose partitions have the same replicas.
+pub(super) struct ReplicatedRead<'r> {
+    pub(super) table: &'r Arc<Table>,
+    pub(super) deadline: Deadline,
+    quorum: Quorum,
+    /// Those that live, nearest first.
+    hosts: SmallVec<[HostId; 3]>,
+    /// Only reads by key take about the same time, so only they can tell a slow replica.
+    may_speculate: bool,
+}
+
+/// What a replica has to send at least.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    Rows,
+    Digest,
+}
+
+enum Content {
+    Rows(ReadResult),
+    Digest(u128),
+}
 
 impl Coordinator {
-    /// Reads a part of a page from the nearest node that answers.
-    pub(crate) async fn read_from_one(
-        &self,
+    /// Reads a part of a page whose partitions these nodes keep, from as many as the level needs.
+    pub(crate) async fn read_from_nodes(
+        self: &Rc<Self>,
         hosts: &[HostId],
+        table: &Arc<Table>,
         command: &ReadCommand,
+        level: Consistency,
         deadline: Deadline,
     ) -> Result<ReadResult, ReadError> {
-        let mut request = Vec::new();
-        command.encode(&mut request);
-        let mut last = ReadError::Failed {
-            why: "the partition has no replica".to_owned(),
+        let quorum = quorum(&self.state(), table, level, hosts.iter().copied());
+        let quorum = quorum.ok_or_else(|| ReadError::Refused {
+            why: format!("unconfigured table {}", table.name),
+        })?;
+        quorum
+            .check_alive(|host| self.nodes.is_up(host))
+            .map_err(ReadError::Unavailable)?;
+        let read = ReplicatedRead {
+            table,
+            deadline,
+            quorum,
+            hosts: self.nearest_first(hosts),
+            may_speculate: matches!(command.partitions, Partitions::Keys(_)),
         };
-        for host in self.nearest_first(hosts) {
-            match self
-                .ask_for_rows(host, &verb::READ, &request, deadline)
-                .await
-            {
-                Ok(answer) => {
-                    let result = ReadResult::decode(&answer);
-                    return result.map_err(|error| ReadError::Failed {
-                        why: format!("the answer of node {host} cannot be read: {error}"),
-                    });
+        let can_agree = read.quorum.required() == 1
+            || command.digests_suffice() && all_know(&self.state(), &verb::DIGEST);
+        if can_agree && let Some(rows) = self.agreed_rows(&read, command).await? {
+            return Ok(rows);
+        }
+        // Rare, and large: other reads need not have room for it.
+        Box::pin(self.reconciled_rows(&read, command)).await
+    }
+
+    /// The rows, if all replicas that answer have the same.
+    async fn agreed_rows(
+        self: &Rc<Self>,
+        read: &ReplicatedRead<'_>,
+        command: &ReadCommand,
+    ) -> Result<Option<ReadResult>, ReadError> {
+        let ReplicatedRead {
+            table, deadline, ..
+        } = *read;
+        let ask = |host, form| async move {
+            match form {
+                Form::Rows => self
+                    .read_from(host, table, command, deadline)
+                    .await
+                    .map(Content::Rows),
+                Form::Digest => self
+                    .digest_from(host, command, deadline)
+                    .await
+                    .map(Content::Digest),
+            }
+        };
+        let answers = self.ask_replicas(read, ask).await?;
+        if answers.len() > 1 {
+            let mut digests = answers.iter().map(|(_, content)| match content {
+                Content::Rows(rows) => rows.digest(),
+                Content::Digest(digest) => *digest,
+            });
+            let first = digests.next();
+            if digests.any(|digest| Some(digest) != first) {
+                self.counters.digest_mismatches.add(1);
+                return Ok(None);
+            }
+        }
+        Ok(answers.into_iter().find_map(|(_, content)| match content {
+            Content::Rows(rows) => Some(rows),
+            Content::Digest(_) => None,
+        }))
+    }
+
+    /// The answers of as many replicas as the level needs; the nearest are asked first.
+    pub(super) async fn ask_replicas<T, F: Future<Output = Result<T, ReadError>>>(
+        &self,
+        read: &ReplicatedRead<'_>,
+        ask: impl Fn(HostId, Form) -> F,
+    ) -> Result<Vec<(HostId, T)>, ReadError> {
+        let ask = |host, form| ask(host, form).map(move |answer| (host, form, answer));
+        let (mut quorum, began) = (read.quorum.clone(), self.clock.monotonic());
+        let mut asked = SmallVec::<[HostId; 3]>::new();
+        let mut pending = FuturesUnordered::new();
+        let (mut answers, mut errors, mut has_rows) = (Vec::new(), Vec::new(), false);
+        let mut delay = self.speculation_delay(read);
+        let mut is_slow = pin!(tokio::time::sleep(delay.unwrap_or_default()));
+        // Before the page gives up, which knows nothing of who has answered.
+        let mut is_late = pin!(tokio::time::sleep_until(read.deadline.instant()));
+        while quorum.verdict() != Verdict::Reached {
+            for host in &read.hosts {
+                if !asked.contains(host) && quorum.needs(*host, &asked) {
+                    // A substitute sends rows: it may stand in for the one replica that should have.
+                    let form = if asked.is_empty() || !errors.is_empty() {
+                        Form::Rows
+                    } else {
+                        Form::Digest
+                    };
+                    pending.push(ask(*host, form));
+                    asked.push(*host);
                 }
-                // Another one would say the same.
+            }
+            let next = tokio::select! {
+                biased;
+                next = pending.next() => next,
+                () = &mut is_late => None,
+                () = &mut is_slow, if delay.is_some() => {
+                    let is_always = delay.take() == Some(Duration::ZERO);
+                    let is_spare = |host: &&HostId| !asked.contains(host) && quorum.can_use(**host);
+                    if let Some(host) = read.hosts.iter().find(is_spare)
+                        && (is_always || self.nodes.speculation.borrow_mut().take_extra())
+                    {
+                        self.counters.speculative_reads.add(1);
+                        pending.push(ask(*host, Form::Rows));
+                        asked.push(*host);
+                    }
+                    continue;
+                }
+            };
+            let Some((host, form, answer)) = next else {
+                return Err(too_few(&quorum, &errors, has_rows));
+            };
+            quorum.count(host, answer.is_ok());
+            match answer {
+                Ok(answer) => {
+                    has_rows |= form == Form::Rows;
+                    answers.push((host, answer));
+                }
+                // Another replica would say the same.
                 Err(error @ (ReadError::Refused { .. } | ReadError::RowOutgrowsPage)) => {
                     return Err(error);
                 }
-                Err(error) => last = error,
+                Err(error) => errors.push(error),
             }
         }
-        Err(last)
+        if read.may_speculate {
+            self.nodes
+                .speculation
+                .borrow_mut()
+                .record(self.clock.monotonic() - began);
+        }
+        Ok(answers)
     }
 
-    /// This node first; nodes that live before those that may not, and those of this data center and rack before others.
-    pub(super) fn nearest_first(&self, hosts: &[HostId]) -> Vec<HostId> {
+    fn speculation_delay(&self, read: &ReplicatedRead<'_>) -> Option<Duration> {
+        if !read.may_speculate {
+            return None;
+        }
+        let speculation = self.nodes.speculation.borrow();
+        speculation_delay(&read.table.options.speculative_retry, |percent| {
+            speculation.percentile(percent)
+        })
+    }
+
+    /// The nodes that live: this one first, and those of this data center and rack before others.
+    fn nearest_first(&self, hosts: &[HostId]) -> SmallVec<[HostId; 3]> {
         let state = self.state();
         let local = &state.local;
-        let mut hosts = hosts.to_vec();
-        hosts.sort_by_cached_key(|host| {
+        let mut hosts: SmallVec<[HostId; 3]> = hosts
+            .iter()
+            .copied()
+            .filter(|host| self.nodes.is_up(*host))
+            .collect();
+        hosts.sort_by_key(|host| {
             let node = state.topology.nodes.get(host);
             let is_near = node.is_some_and(|node| node.data_center == local.data_center);
             let is_next = is_near && node.is_some_and(|node| node.rack == local.rack);
-            let is_other = *host != local.host_id;
-            (is_other, !self.nodes.is_up(*host), !is_near, !is_next)
+            (*host != local.host_id, !is_near, !is_next)
         });
         hosts
     }
+}
 
-    /// Asks a node for rows of one kind or the other.
-    pub(super) async fn ask_for_rows(
-        &self,
-        host: HostId,
-        verb: &'static Verb,
-        request: &[u8],
-        deadline: Deadline,
-    ) -> Result<Bytes, ReadError> {
-        let peer = self.nodes.peer(&self.state(), host);
-        let peer = peer.ok_or_else(|| ReadError::Failed {
-            why: format!("nobody knows where node {host} is"),
-        })?;
-        let answer = self.nodes.peers.call(peer, verb, request, deadline);
-        match answer.await {
-            Ok(answer) => to_read(&answer),
-            Err(error) => {
-                let why = format!("node {peer}: {error}");
-                Err(match error {
-                    CallError::Failed(Failure::Late) | CallError::Late => {
-                        ReadError::Timeout { why }
-                    }
-                    CallError::NotSent(_) | CallError::Failed(_) | CallError::Lost(_) => {
-                        ReadError::Failed { why }
-                    }
-                })
-            }
-        }
+fn too_few(quorum: &Quorum, errors: &[ReadError], has_rows: bool) -> ReadError {
+    let failed = errors
+        .iter()
+        .filter(|error| !matches!(error, ReadError::Timeout { .. }));
+    ReadError::TooFew {
+        answers: Answers {
+            required: quorum.required(),
+            received: quorum.received(),
+            failed: length_u32(failed.count()),
+        },
+        has_rows,
+        why: errors.last().map_or_else(
+            || "the others did not answer in time".to_owned(),
+            ToString::to_string,
+        ),
     }
 }

@@ -37,7 +37,12 @@ pub const VERSIONS: Versions = Versions {
     release: "5.0.0",
     cql: "3.4.7",
     protocol: Version::GREATEST.number(),
-    features: &["agreed_tables_by_difference"],
+    features: &[
+        "agreed_tables_by_difference",
+        "batch_log_copies",
+        "digest_reads",
+        "hints",
+    ],
 };
 
 impl Identity {

@@ -11,7 +11,8 @@ use cql_types::{HostId, ShardId, Space, TableId};
 use node_cluster::ClusterState;
 use node_config::Config;
 use node_coordinator::{
-    Coordinator, CoordinatorOptions, CoordinatorParts, LargeAnswers, Nodes, VirtualTables,
+    Coordinator, CoordinatorCounters, CoordinatorOptions, CoordinatorParts, HintBacklog,
+    LargeAnswers, Nodes, VirtualTables,
 };
 use node_env::{Env, Published, Setting, TaskGroup};
 use node_group0::{Group0Handle, Group0Task};
@@ -50,6 +51,10 @@ pub struct NodeShared {
     pub coordinator: Published<CoordinatorOptions>,
     /// Places for answers that outgrow their part of the memory.
     pub large_answers: LargeAnswers,
+    /// How far the hints of all shards are delivered.
+    pub hint_backlog: HintBacklog,
+    /// Hints, repairs and replays of all shards.
+    pub coordinator_counters: Arc<CoordinatorCounters>,
     /// The state kept for clients.
     pub clients: Clients,
     /// The request counters of each shard's connections.
@@ -227,10 +232,14 @@ impl ShardSeed {
             rng: env.rng(&format!("coordinator {}", inbox.number)),
             options: Setting::from(&shared.coordinator),
             large: shared.large_answers,
+            hint_backlog: shared.hint_backlog,
+            counters: shared.coordinator_counters,
+            injections: env.injections.clone(),
             virtual_tables,
         }));
         let batches = Rc::clone(&coordinator).keep_batches();
         spawn_until_stopped(&tasks, "logged batches", batches)?;
+        spawn_until_stopped(&tasks, "hints", Rc::clone(&coordinator).keep_hints())?;
         let answers = Handlers::default().with(&verb::SHARD_ECHO, echo);
         let answers = coordinator.answer_nodes(answers);
         let answering = peers::answer(shared.endpoint, answers, inbox.arrivals);

@@ -1,40 +1,8 @@
-//! What nodes ask each other about tables, and its bytes.
-//!
-//! ```text
-//! write    topology version i64   mutations, as in the batch log
-//! read     command
-//! answer   00, and what was asked for; or the kind of a failure, and why
-//! ```
+//! The answers of a replica: `00` and what was asked for, or the kind of a failure and its reason as text.
 
 use bytes::Bytes;
-use cql_mutation::Mutation;
 
-use crate::batch_log;
 use crate::error::{ReadError, WriteError};
-
-/// A write for another node.
-#[derive(Debug, PartialEq)]
-pub(super) struct WriteRequest {
-    /// The version of the topology by which the node was found.
-    pub(super) version: i64,
-    pub(super) mutations: Vec<Mutation>,
-}
-
-impl WriteRequest {
-    pub(super) fn encode(version: i64, mutations: &[Mutation]) -> Bytes {
-        let mut out = version.to_le_bytes().to_vec();
-        out.extend(batch_log::encode(mutations));
-        out.into()
-    }
-
-    pub(super) fn decode(bytes: &[u8]) -> Result<Self, String> {
-        let (version, mutations) = bytes.split_first_chunk().ok_or("it is too short")?;
-        Ok(Self {
-            version: i64::from_le_bytes(*version),
-            mutations: batch_log::decode(mutations)?,
-        })
-    }
-}
 
 /// The first byte of an answer that is what was asked for.
 const DONE: u8 = 0;
@@ -45,10 +13,6 @@ const REFUSED: u8 = 2;
 const UNKNOWN: u8 = 3;
 const FAILED: u8 = 4;
 const ROW_OUTGROWS_PAGE: u8 = 5;
-
-pub(super) fn done(content: &[u8]) -> Bytes {
-    [&[DONE], content].concat().into()
-}
 
 fn failed(kind: u8, why: &str) -> Bytes {
     [&[kind], why.as_bytes()].concat().into()
@@ -65,7 +29,7 @@ fn split(answer: &Bytes) -> Result<Bytes, (u8, String)> {
 
 pub(super) fn of_write(written: Result<(), WriteError>) -> Bytes {
     let Err(error) = written else {
-        return done(&[]);
+        return Bytes::from_static(&[DONE]);
     };
     let text = error.to_string();
     match error {
@@ -73,7 +37,9 @@ pub(super) fn of_write(written: Result<(), WriteError>) -> Bytes {
         WriteError::Refused { why } => failed(REFUSED, &why),
         WriteError::Unknown { why } => failed(UNKNOWN, &why),
         WriteError::Failed { why } => failed(FAILED, &why),
-        WriteError::Unavailable(_) | WriteError::TooFew { .. } => failed(UNKNOWN, &text),
+        WriteError::Unavailable(_) | WriteError::TooFew { .. } | WriteError::NotLogged { .. } => {
+            failed(UNKNOWN, &text)
+        }
     }
 }
 
@@ -91,7 +57,18 @@ pub(super) fn to_written(answer: &Bytes) -> Result<(), WriteError> {
     })
 }
 
-pub(super) fn of_failed_read(error: &ReadError) -> Bytes {
+pub(super) fn of_read<T>(
+    read: Result<T, ReadError>,
+    encode: impl FnOnce(&T, &mut Vec<u8>),
+) -> Bytes {
+    let error = match read {
+        Ok(content) => {
+            let mut out = vec![DONE];
+            encode(&content, &mut out);
+            return out.into();
+        }
+        Err(error) => error,
+    };
     let why = error.to_string();
     let kind = match error {
         ReadError::Overloaded { .. } => OVERLOADED,
@@ -136,18 +113,16 @@ mod tests {
             ReadError::Failed { why: why() },
             ReadError::RowOutgrowsPage,
         ] {
-            assert_eq!(to_read(&of_failed_read(&error)), Err(error));
+            assert_eq!(
+                to_read(&of_read(Err(error.clone()), |(), _| {})),
+                Err(error)
+            );
         }
-        assert_eq!(to_read(&done(b"rows")), Ok(Bytes::from("rows")));
+        assert_eq!(
+            to_read(&of_read(Ok(()), |(), out| out.extend(b"rows"))),
+            Ok(Bytes::from("rows"))
+        );
         let strange = to_written(&Bytes::from_static(&[200]));
         assert!(matches!(strange, Err(WriteError::Unknown { .. })));
-    }
-
-    #[test]
-    fn a_write_that_is_none_is_named() {
-        let empty = WriteRequest::decode(&WriteRequest::encode(7, &[])).unwrap();
-        assert_eq!((empty.version, empty.mutations.len()), (7, 0));
-        assert!(WriteRequest::decode(b"short").is_err());
-        assert!(WriteRequest::decode(&[9; 40]).is_err());
     }
 }

@@ -1,0 +1,204 @@
+//! Which missed writes become hints, and their way to the disk.
+
+use cql_mutation::Mutation;
+use cql_types::{HostId, WriteTime};
+use futures_util::future::try_join_all;
+use node_cluster::ClusterState;
+use node_env::Deadline;
+use node_rpc::verb;
+use system_tables::Stamp;
+use system_tables::system::messina_hints;
+use tokio::sync::oneshot;
+
+use super::UnstoredHint;
+use super::backlog::Queue;
+use crate::coordinator::Coordinator;
+use crate::error::WriteError;
+use crate::nodes::all_know;
+use crate::points::STORE_HINTS;
+use crate::truncation::agreed_truncation;
+
+/// The most hints, and about the most bytes, that go into the log in one turn.
+const FRAME_HINTS: usize = 512;
+const FRAME_BYTES: usize = 1 << 20;
+
+/// Tells when the hints of one write for one node are durable.
+pub(crate) type Receipt = Vec<oneshot::Receiver<()>>;
+
+impl Coordinator {
+    /// Whether a write that this node misses would be kept for it.
+    pub(crate) fn keeps_hints_for(&self, state: &ClusterState, target: HostId) -> bool {
+        let since = self.hints.down_since.borrow().get(&target).copied();
+        let downtime = since
+            .map(|since| self.clock.monotonic() - since)
+            .unwrap_or_default();
+        downtime < self.options.get().hints.window
+            && target != state.local.host_id
+            && all_know(state, &verb::HINTS)
+    }
+
+    /// Refuses a write to nodes whose hints come faster than the disk takes them.
+    pub(crate) fn check_hint_memory(
+        &self,
+        mut replicas: impl Iterator<Item = HostId>,
+    ) -> Result<(), WriteError> {
+        let unstored = self.hints.unstored_bytes.borrow();
+        let bytes: usize = unstored.values().sum();
+        if bytes <= self.options.get().hints.unstored_bytes
+            || !replicas.any(|host| unstored.contains_key(&host))
+        {
+            return Ok(());
+        }
+        self.counters.writes_refused_for_hints.add(1);
+        Err(WriteError::Overloaded {
+            why: format!(
+                "Too many in flight hints: {bytes} bytes; nothing was written, try again later"
+            ),
+        })
+    }
+
+    /// Keeps mutations for a node that has missed them; `state` is that in which they were written.
+    /// `None` if none is kept.
+    pub(crate) fn hint(
+        &self,
+        state: &ClusterState,
+        target: HostId,
+        mutations: Vec<Mutation>,
+    ) -> Option<Receipt> {
+        let options = self.options.get().hints;
+        // Writes that were under way when the limit was reached still come here.
+        let has_room = self.hints.unstored_bytes.borrow().values().sum::<usize>()
+            <= 2 * options.unstored_bytes;
+        if !has_room || !self.keeps_hints_for(state, target) {
+            self.counters.hints_dropped.add(mutations.len() as u64);
+            return None;
+        }
+        let Ok(shard) = i16::try_from(self.shard().0) else {
+            unreachable!("the options allow no shard {}", self.shard())
+        };
+        let queue = Queue { shard, target };
+        let receipt = mutations.into_iter().map(|mutation| {
+            let (stored, receipt) = oneshot::channel();
+            let grace_s = state
+                .schema
+                .table_by_id(mutation.table)
+                .map_or(0, |table| table.options.gc_grace_seconds);
+            let ttl_s = u32::try_from(options.window.as_secs())
+                .map_or(grace_s, |window_s| window_s.min(grace_s));
+            if ttl_s == 0 {
+                self.counters.hints_dropped.add(1);
+                return receipt;
+            }
+            let time = self.clock.write_time();
+            let mut row = messina_hints::Row {
+                written_at: time.0,
+                mutation: Vec::with_capacity(mutation.encoded_len()),
+                truncation: agreed_truncation(state, mutation.table).0,
+            };
+            mutation.encode(&mut row.mutation);
+            let hint = UnstoredHint {
+                queue,
+                row,
+                ttl_s,
+                stored,
+            };
+            *self
+                .hints
+                .unstored_bytes
+                .borrow_mut()
+                .entry(target)
+                .or_default() += hint.bytes();
+            self.hints.unstored.borrow_mut().push_back(hint);
+            self.hints.has_unstored.notify_one();
+            self.hints.open(queue, time);
+            receipt
+        });
+        Some(receipt.collect())
+    }
+
+    /// Whether a write is durable, whole, in the hints for at least one node.
+    pub(crate) async fn is_any_stored(&self, receipts: Vec<Receipt>) -> bool {
+        // The time of the write itself may have gone by in waiting for replicas.
+        let deadline = Deadline::after(self.options.get().write_timeout);
+        for receipt in receipts {
+            if let Ok(Ok(_)) = deadline.run(try_join_all(receipt)).await {
+                return true;
+            }
+        }
+        false
+    }
+
+    /// Writes hints in the order in which they came; never ends.
+    pub(super) async fn store_hints(&self) {
+        loop {
+            let frame = self.next_frame();
+            if frame.is_empty() {
+                self.hints.has_unstored.notified().await;
+                continue;
+            }
+            let written = self.write_hints(&frame).await;
+            if let Err(why) = &written {
+                tracing::warn!(
+                    why,
+                    hints = frame.len(),
+                    "hints are not stored; their nodes lag until reads repair them"
+                );
+            }
+            let mut unstored = self.hints.unstored_bytes.borrow_mut();
+            for hint in frame {
+                *unstored.entry(hint.queue.target).or_default() -= hint.bytes();
+                if written.is_ok() {
+                    self.counters.hints_written.add(1);
+                    // Most writes do not wait for it.
+                    let _ = hint.stored.send(());
+                } else {
+                    self.counters.hints_dropped.add(1);
+                }
+            }
+            unstored.retain(|_, bytes| *bytes > 0);
+        }
+    }
+
+    /// The oldest hints, as many as a frame of the log takes. A larger one comes alone, and fails alone.
+    fn next_frame(&self) -> Vec<UnstoredHint> {
+        let max = FRAME_BYTES.min(self.replica.store().batch_max());
+        let mut unstored = self.hints.unstored.borrow_mut();
+        let (mut frame, mut bytes) = (Vec::new(), 0);
+        while frame.len() < FRAME_HINTS
+            && let Some(hint) =
+                unstored.pop_front_if(|hint| bytes == 0 || bytes + hint.bytes() <= max)
+        {
+            bytes += hint.bytes();
+            frame.push(hint);
+        }
+        frame
+    }
+
+    async fn write_hints(&self, frame: &[UnstoredHint]) -> Result<(), String> {
+        self.injections
+            .pass(STORE_HINTS)
+            .await
+            .map_err(|injected| injected.to_string())?;
+        let rows = frame.iter().map(|hint| {
+            let stamp = Stamp::expiring(WriteTime(hint.row.written_at), hint.ttl_s);
+            messina_hints::insert(&hint.queue.key(), &hint.row, stamp)
+        });
+        self.write_own(rows)
+            .await
+            .map_err(|error| error.to_string())
+    }
+
+    /// Notes since when nodes are down; never ends.
+    pub(super) async fn follow_downtimes(&self) {
+        let mut down = self.nodes.down.borrow().clone();
+        loop {
+            let (before, now) = (self.hints.down_since.take(), self.clock.monotonic());
+            let since = down
+                .load()
+                .iter()
+                .map(|host| (*host, before.get(host).copied().unwrap_or(now)));
+            self.hints.down_since.replace(since.collect());
+            down.changed().await;
+        }
+    }
+}

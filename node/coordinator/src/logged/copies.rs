@@ -1,0 +1,210 @@
+//! Logged batches over several nodes: two other nodes keep the entry, so the batch is finished without its coordinator.
+//!
+//! ```text
+//!  batch ─► entry, durable on one of two other nodes ─► replicas, at the client's level ─► answer ─► the entries go
+//!             └ still there after twice the time of a write ─► its keeper writes it to all replicas, once a minute
+//! ```
+//!
+//! Nobody holds back tombstones on other nodes, so a mutation that is older than the grace of its table is not replayed.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use cql_mutation::Mutation;
+use cql_types::{Consistency, HostId, ShardId, WriteTime};
+use node_env::Deadline;
+use node_replica::ShardView;
+use system_tables::Timestamp;
+use system_tables::system::batchlog_v2;
+
+use super::EVERYTHING;
+use crate::coordinator::Coordinator;
+use crate::error::WriteError;
+use crate::nodes::{Group, Misses};
+use crate::points::{BATCH_LOGGED, REMOVE_BATCH, REPLAY_ROUND};
+use crate::quorum::{Quorum, Unavailable};
+
+/// Nodes with this feature look for the entries of others while they run.
+const FEATURE: &str = "batch_log_copies";
+
+/// Between two looks for batches that were left.
+const REPLAY_PERIOD: Duration = Duration::from_secs(60);
+
+impl Coordinator {
+    /// Writes a batch over several nodes whole.
+    pub(super) async fn write_with_copies(
+        self: &Rc<Self>,
+        (key, row): (batchlog_v2::Key, batchlog_v2::Row),
+        groups: Vec<Group>,
+        level: Consistency,
+        assigned: Option<WriteTime>,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        for group in &groups {
+            self.check_size(&group.mutations)?;
+        }
+        let keepers = Quorum::among(Consistency::One, &self.keepers(level)?);
+        let for_keepers = |mutations| {
+            vec![Group {
+                quorum: keepers.clone(),
+                mutations,
+            }]
+        };
+        let entry =
+            for_keepers(batchlog_v2::insert(&key, &row, self.clock.write_time()).into_mutations()?);
+        let removal = for_keepers(
+            batchlog_v2::delete_row(&key, &row.clustering(), self.clock.write_time())
+                .into_mutations()?,
+        );
+        drop(row);
+        match self
+            .write_groups(entry, None, Misses::Ignored, deadline)
+            .await
+        {
+            Err(error) if error.may_be_applied() => {
+                return Err(WriteError::NotLogged {
+                    why: error.to_string(),
+                });
+            }
+            logged => logged?,
+        }
+        let later = |why| format!("{why}; the batch is logged, and all of it will be written");
+        self.injections
+            .pass(BATCH_LOGGED)
+            .await
+            .map_err(|injected| WriteError::Unknown {
+                why: later(injected.to_string()),
+            })?;
+        self.write_groups(groups, assigned, Misses::Hinted, deadline)
+            .await
+            .map_err(|error| match error {
+                WriteError::TooFew { answers, why } => WriteError::TooFew {
+                    answers,
+                    why: later(why),
+                },
+                WriteError::Unknown { why } => WriteError::Unknown { why: later(why) },
+                other => WriteError::Unknown {
+                    why: later(other.to_string()),
+                },
+            })?;
+        let coordinator = Rc::clone(self);
+        self.nodes
+            .in_background("remove the entry of a batch", async move {
+                if coordinator.injections.check(REMOVE_BATCH).is_ok() {
+                    let deadline = Deadline::after(coordinator.options.get().write_timeout);
+                    // An entry that stays is replayed, which changes nothing.
+                    let _ = coordinator
+                        .write_groups(removal, None, Misses::Ignored, deadline)
+                        .await;
+                }
+            });
+        Ok(())
+    }
+
+    /// The nodes for an entry: two others of this data center, in other racks if possible. One that is alone there keeps it.
+    fn keepers(&self, level: Consistency) -> Result<Vec<HostId>, WriteError> {
+        let state = self.state();
+        let (local, topology) = (&state.local, &state.topology);
+        let others = topology.present().filter(|(host, node)| {
+            *host != local.host_id
+                && topology.is_normal(*host)
+                && node.data_center == local.data_center
+        });
+        let mut others: Vec<_> = others.collect();
+        if others.is_empty() || !topology.features.contains(FEATURE) {
+            return Ok(vec![local.host_id]);
+        }
+        others.retain(|(host, _)| self.nodes.is_up(*host));
+        let chance = u128::from(self.unique());
+        others.sort_by_key(|(host, node)| {
+            (
+                node.rack == local.rack,
+                host.0.as_u128().wrapping_mul(chance),
+            )
+        });
+        match others.split_first() {
+            Some(((first, node), rest)) => {
+                let apart = rest
+                    .iter()
+                    .min_by_key(|(_, other)| (other.rack == local.rack, other.rack == node.rack));
+                Ok([*first]
+                    .into_iter()
+                    .chain(apart.map(|(host, _)| *host))
+                    .collect())
+            }
+            None if level == Consistency::Any => Ok(vec![local.host_id]),
+            None => Err(WriteError::Unavailable(Unavailable {
+                level: Consistency::One,
+                required: 1,
+                alive: 0,
+            })),
+        }
+    }
+
+    /// Finishes the batches that their coordinators have left. One shard does it for all, and only in a cluster.
+    pub(super) async fn replay_copies(self: &Rc<Self>) {
+        if self.shard() != ShardId(0) {
+            return;
+        }
+        self.nodes
+            .await_state(|state| state.topology.nodes.len() > 1)
+            .await;
+        loop {
+            tokio::time::sleep(REPLAY_PERIOD).await;
+            if self.injections.pass(REPLAY_ROUND).await.is_err() {
+                continue;
+            }
+            // The coordinator of a younger one may still be at it.
+            let least_age = 2 * self.options.get().write_timeout;
+            match self
+                .finish_entries(EVERYTHING, |row, _| self.age(row.written_at) > least_age)
+                .await
+            {
+                Ok(0) => {}
+                Ok(batches) => tracing::info!(batches, "finished logged batches that were left"),
+                Err(why) => tracing::warn!(
+                    why,
+                    "not all replicas have the logged batches that were left; the node tries again"
+                ),
+            }
+        }
+    }
+
+    fn age(&self, written_at: Timestamp) -> Duration {
+        let millis = self
+            .clock
+            .newest_time()
+            .millis()
+            .saturating_sub(written_at.0);
+        // The clock of its coordinator may be ahead.
+        Duration::from_millis(millis.max(0).unsigned_abs())
+    }
+
+    /// Writes a batch to every replica that can be reached; fails unless all have it then.
+    pub(super) async fn replay_to_all(
+        self: &Rc<Self>,
+        state: &ShardView,
+        mutations: Vec<Mutation>,
+        written_at: Timestamp,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let mut groups = Vec::new();
+        for mutation in mutations {
+            let table = state
+                .schema
+                .table_by_id(mutation.table)
+                .zip(state.route(mutation.table));
+            let (table, route) = table.ok_or_else(|| WriteError::no_table(mutation.table))?;
+            if self.age(written_at).as_secs() < table.options.gc_grace_seconds.into() {
+                let hosts: Vec<HostId> = route.hosts(mutation.token).collect();
+                Group::add(
+                    &mut groups,
+                    Quorum::among(Consistency::All, &hosts),
+                    mutation,
+                );
+            }
+        }
+        self.write_groups(groups, None, Misses::Ignored, deadline)
+            .await
+    }
+}

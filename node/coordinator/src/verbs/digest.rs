@@ -1,0 +1,34 @@
+//! `digest`: as `read`, answered with 16 bytes, little-endian, that stand for the rows and for where they end.
+
+use std::rc::Rc;
+
+use bytes::Bytes;
+use cql_mutation::ReadCommand;
+use cql_types::HostId;
+use node_env::Deadline;
+use node_rpc::{Answer, Request, verb};
+
+use super::answer::of_read;
+use super::read::rows;
+use crate::coordinator::Coordinator;
+use crate::error::ReadError;
+
+impl Coordinator {
+    /// The digest of another node. This one is the nearest replica, so it is asked for rows.
+    pub(crate) async fn digest_from(
+        &self,
+        host: HostId,
+        command: &ReadCommand,
+        deadline: Deadline,
+    ) -> Result<u128, ReadError> {
+        let decode = |answer: &Bytes| answer[..].try_into().map(u128::from_le_bytes);
+        self.call_to_read(host, &verb::DIGEST, command, deadline, decode)
+            .await
+    }
+}
+
+pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> Answer {
+    Ok(of_read(rows(&coordinator, &request).await, |rows, out| {
+        out.extend(rows.digest().to_le_bytes())
+    }))
+}

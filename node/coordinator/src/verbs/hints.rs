@@ -1,0 +1,116 @@
+//! `hints`: a replica applies writes that it has missed, but for those that a truncation has overtaken.
+//!
+//! ```text
+//! count u32    for each mutation the truncation before it, i64    a request of `write`          little-endian
+//! ```
+//!
+//! The replica compares the truncations, not the sender: TRUNCATE is answered when all replicas know of it, and the node
+//! with the hints may not have heard of it then. No clock is asked.
+
+use std::cmp::Ordering;
+use std::rc::Rc;
+
+use cql_mutation::Mutation;
+use cql_types::{HostId, WriteTime, length_u32};
+use node_env::Deadline;
+use node_replica::WriteBatch;
+use node_rpc::{Answer, Request, verb};
+
+use super::answer::of_write;
+use super::write::WriteRequest;
+use crate::coordinator::Coordinator;
+use crate::error::WriteError;
+use crate::truncation::agreed_truncation;
+
+fn encode(truncations: &[WriteTime], write: &WriteRequest) -> Vec<u8> {
+    let mut out = length_u32(truncations.len()).to_le_bytes().to_vec();
+    out.extend(truncations.iter().flat_map(|time| time.0.to_le_bytes()));
+    out.extend(write.as_bytes());
+    out
+}
+
+fn decode(bytes: &[u8]) -> Option<(Vec<WriteTime>, &[u8])> {
+    let (count, rest) = bytes.split_first_chunk()?;
+    let (times, write) =
+        rest.split_at_checked((u32::from_le_bytes(*count) as usize).checked_mul(8)?)?;
+    let times = times.as_chunks().0.iter();
+    Some((
+        times
+            .map(|time| WriteTime(i64::from_le_bytes(*time)))
+            .collect(),
+        write,
+    ))
+}
+
+impl Coordinator {
+    /// Brings mutations to the node that has missed them, each with the last truncation of its table before it.
+    pub(crate) async fn send_hints(
+        &self,
+        host: HostId,
+        hints: Vec<(WriteTime, Mutation)>,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let (truncations, mutations): (Vec<_>, Vec<_>) = hints.into_iter().unzip();
+        let request = encode(
+            &truncations,
+            &WriteRequest::new(self.state().topology.version, &mutations),
+        );
+        drop(mutations);
+        self.call_to_write(host, &verb::HINTS, &request, deadline)
+            .await
+    }
+
+    async fn take_hints(&self, request: &Request) -> Result<(), WriteError> {
+        let damaged = || WriteError::Refused {
+            why: "hints do not have one truncation each".to_owned(),
+        };
+        let (truncations, write) = decode(&request.body).ok_or_else(damaged)?;
+        let mutations = self.admit_write(write, request.deadline).await?;
+        if truncations.len() != mutations.len() {
+            return Err(damaged());
+        }
+        let state = self.state();
+        let mut wanted = Vec::with_capacity(mutations.len());
+        for (truncation, mutation) in truncations.into_iter().zip(mutations) {
+            // Refusing what this node's log can never take would hold up all hints behind it.
+            let fits = WriteBatch::bytes_of([&mutation]) <= self.replica.store().batch_max();
+            match truncation.cmp(&agreed_truncation(&state, mutation.table)) {
+                Ordering::Equal if fits => wanted.push(mutation),
+                Ordering::Equal | Ordering::Less => self.counters.hints_discarded.add(1),
+                Ordering::Greater => {
+                    let why =
+                        "the node has yet to hear of a truncation, which would take the hints"
+                            .to_owned();
+                    return Err(WriteError::Failed { why });
+                }
+            }
+        }
+        drop(state);
+        self.write_in_frames(wanted, request.deadline).await
+    }
+}
+
+pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> Answer {
+    Ok(of_write(coordinator.take_hints(&request).await))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_bytes_stay_what_they_are() {
+        let write = WriteRequest::new(7, &[]);
+        let bytes = encode(&[WriteTime(0x0102)], &write);
+        assert_eq!(
+            bytes,
+            [1, 0, 0, 0, 2, 1, 0, 0, 0, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0, 0]
+        );
+        assert_eq!(
+            decode(&bytes),
+            Some((vec![WriteTime(0x0102)], write.as_bytes()))
+        );
+        assert!((0..12).all(|end| decode(&bytes[..end]).is_none()));
+        assert_eq!(decode(&[0xff; 64]), None);
+    }
+}

@@ -1,0 +1,76 @@
+//! `await_schema`: a change of the schema is answered when the other nodes know it, since its client may ask any of them next.
+//!
+//! The request is the version, 16 bytes; the answer is empty.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cql_schema::Table;
+use cql_types::{HostId, TableId, Uuid, timeuuid_micros};
+use futures_util::future::join_all;
+use node_env::Deadline;
+use node_rpc::{Answer, Request, verb};
+
+use crate::coordinator::Coordinator;
+
+/// How long a node that lives is given to hear of a change.
+const PATIENCE: Duration = Duration::from_secs(2);
+
+impl Coordinator {
+    /// Waits until all nodes that live know the schema that this one has, or for some seconds.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn tell_schema(self: &Rc<Self>) {
+        let state = self.state();
+        let (own, version) = (state.local.host_id, state.schema.version());
+        let others = state.topology.present().map(|(host, _)| host);
+        let others: Vec<HostId> = others
+            .filter(|host| *host != own && self.nodes.is_up(*host))
+            .collect();
+        drop(state);
+        let deadline = Deadline::after(PATIENCE);
+        let waiting = others.iter().map(|host| async {
+            let known = self.nodes.call(&self.state(), *host, &verb::AWAIT_SCHEMA, version.as_bytes(), deadline);
+            if let Err(error) = known.await {
+                tracing::debug!(node = %*host, %error, "a node may hear of a change of the schema late");
+            }
+        });
+        join_all(waiting).await;
+    }
+
+    /// A table that another node asks about, which may be ahead of this one by a change or two.
+    ///
+    /// # Errors
+    /// This node does not hear of it soon. It cannot tell whether it lags or the table is gone.
+    pub(super) async fn await_table(
+        &self,
+        table: TableId,
+        deadline: Deadline,
+    ) -> Result<Arc<Table>, String> {
+        let find = || self.state().schema.table_by_id(table).cloned();
+        if let Some(table) = find() {
+            return Ok(table);
+        }
+        let heard = self
+            .nodes
+            .await_state(|state| state.schema.table_by_id(table).is_some());
+        let _is_late = Deadline::after(PATIENCE)
+            .or_earlier(deadline)
+            .run(heard)
+            .await;
+        find().ok_or_else(|| format!("a replica does not know the table (id {table})"))
+    }
+}
+
+pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> Answer {
+    let version = Uuid::from_slice(&request.body).map_err(|_| "it is no version of a schema")?;
+    let wanted = timeuuid_micros(&version);
+    coordinator
+        .nodes
+        .await_state(|state| timeuuid_micros(&state.schema.version()) >= wanted)
+        .await;
+    Ok(Bytes::new())
+}

@@ -1,0 +1,175 @@
+//! Clusters of real processes on loopback, with a real driver: nodes are killed under load, and nothing acknowledged is lost.
+#![expect(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    clippy::print_stdout,
+    reason = "a test may stop at the first surprise and talks to who started it"
+)]
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cql_protocol::{Consistency, OutgoingParameters};
+use futures_util::future::join_all;
+use messina_tests::node::Node;
+use scylla::client::session_builder::SessionBuilder;
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+/// Nodes of several tests share the processors of a slow machine.
+const OPTIONS: [&str; 6] = [
+    "--memory",
+    "128MB",
+    "--commitlog-segment-size-in-mb",
+    "4",
+    "--write-request-timeout-in-ms",
+    "20000",
+];
+
+const WRITERS: i32 = 4;
+
+/// Writes between two things that happen to a node.
+const STEP: usize = 200;
+
+async fn cluster(shards: &[u32]) -> Vec<Node> {
+    let nodes = Node::start_cluster(env!("CARGO_BIN_EXE_messina-node"), shards, &OPTIONS).await;
+    until_all_are_up(&nodes).await;
+    let mut client = nodes[0].connect().await;
+    let keyspace = "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}";
+    client.query(keyspace).await.unwrap();
+    client
+        .query("CREATE TABLE k.t (p int PRIMARY KEY)")
+        .await
+        .unwrap();
+    nodes
+}
+
+async fn until_all_are_up(nodes: &[Node]) {
+    for node in nodes {
+        node.until_api_says(
+            "/failure_detector/count/endpoint/up",
+            &nodes.len().to_string(),
+        )
+        .await;
+    }
+}
+
+async fn keys(node: &Node, level: Consistency) -> BTreeSet<i32> {
+    let answer = node
+        .connect()
+        .await
+        .query_with("SELECT p FROM k.t", &OutgoingParameters::new(level))
+        .await;
+    let cells = answer.unwrap().cells().into_iter().flatten().flatten();
+    cells
+        .map(|cell| i32::from_be_bytes(cell.try_into().unwrap()))
+        .collect()
+}
+
+/// Kills and starts each node in turn while a driver writes at QUORUM, with nothing but its default policy for retries.
+async fn kill_each_under_load(shards: &[u32]) {
+    let mut nodes = cluster(shards).await;
+    let session = SessionBuilder::new()
+        .known_nodes_addr(nodes.iter().map(Node::address))
+        .build()
+        .await
+        .unwrap();
+    let mut insert = session
+        .prepare("INSERT INTO k.t (p) VALUES (?)")
+        .await
+        .unwrap();
+    insert.set_consistency(scylla::statement::Consistency::Quorum);
+    insert.set_is_idempotent(true);
+    let (journal, mut written) = watch::channel(BTreeSet::new());
+    let writer = async |first| {
+        for key in (0..).map(|round| first + round * WRITERS) {
+            session.execute_unpaged(&insert, (key,)).await.unwrap();
+            journal.send_modify(|keys| keys.extend([key]));
+        }
+    };
+    let mut some_writes = async || {
+        let goal = written.borrow().len() + STEP;
+        written.wait_for(|keys| keys.len() >= goal).await.unwrap();
+    };
+    let killing = async {
+        for (victim, shards) in shards.iter().enumerate() {
+            some_writes().await;
+            nodes[victim].kill();
+            some_writes().await;
+            nodes[victim].start_again(*shards).await;
+            until_all_are_up(&nodes).await;
+        }
+    };
+    tokio::select! {
+        _ = join_all((0..WRITERS).map(writer)) => unreachable!(),
+        killed = timeout(Duration::from_secs(240), killing) => killed.unwrap(),
+    }
+    let written = journal.borrow().clone();
+    println!("{} nodes, {} writes", nodes.len(), written.len());
+    assert!(
+        keys(&nodes[0], Consistency::All)
+            .await
+            .is_superset(&written)
+    );
+    for node in &nodes {
+        assert!(keys(node, Consistency::One).await.is_superset(&written));
+    }
+}
+
+#[tokio::test]
+async fn no_write_fails_or_is_lost_while_each_node_is_killed_in_turn() {
+    kill_each_under_load(&[1, 2, 1]).await;
+    kill_each_under_load(&[1; 5]).await;
+}
+
+#[tokio::test]
+async fn a_node_that_was_down_gets_its_hints_and_the_definitions_of_all_others() {
+    let mut nodes = cluster(&[1, 2, 1]).await;
+    // The founder leads.
+    assert!(nodes[0].terminate().await.success());
+    let work = async |node: &Node, keys: std::ops::Range<i32>| {
+        let mut client = node.connect().await;
+        for key in keys {
+            client
+                .query(&format!("INSERT INTO k.t (p) VALUES ({key})"))
+                .await
+                .unwrap();
+            client
+                .query(&format!("CREATE TABLE k.t{key} (p int PRIMARY KEY)"))
+                .await
+                .unwrap();
+        }
+    };
+    tokio::join!(work(&nodes[1], 0..50), work(&nodes[2], 50..100));
+    let mut questions = Vec::new();
+    for node in &nodes[1..] {
+        let (_, id) = node
+            .api("POST", "/hinted_handoff/sync_point")
+            .await
+            .unwrap();
+        let question = format!("/hinted_handoff/sync_point?id={}", id.trim_matches('"'));
+        node.until_api_says(&question, "\"IN_PROGRESS\"").await;
+        questions.push(question);
+    }
+    nodes[0].start_again(2).await;
+    for (node, question) in nodes[1..].iter().zip(questions) {
+        node.until_api_says(&question, "\"DONE\"").await;
+    }
+    assert_eq!(keys(&nodes[0], Consistency::One).await, (0..100).collect());
+    assert_eq!(
+        nodes[0].api("POST", "/raft/read_barrier").await.unwrap().0,
+        200
+    );
+    let tables = "SELECT table_name FROM system_schema.tables WHERE keyspace_name = 'k'";
+    assert_eq!(
+        nodes[0]
+            .connect()
+            .await
+            .query(tables)
+            .await
+            .unwrap()
+            .cells()
+            .len(),
+        101
+    );
+}

@@ -1,0 +1,189 @@
+//! A replica gets the writes that it has missed without anybody reading them, and gets nothing that is void by then.
+
+use std::time::Duration;
+
+use cql_protocol::ErrorCode;
+use cql_types::Consistency::{Any, One, Quorum};
+use node_env::files::Crash;
+use node_env::injection::Action;
+use node_env::{Rng as _, SeededRng};
+use tokio::time::{sleep, timeout};
+
+use super::{HEALING, Member, cluster, disturb, isolate, mend};
+use crate::machine::run;
+
+const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
+
+/// Whether the hints that a node has now are delivered soon.
+async fn are_delivered(member: &Member) -> bool {
+    let shared = &member.node.shared;
+    timeout(
+        HEALING * 3,
+        shared
+            .hint_backlog
+            .delivered(shared.env.clock.write_time(), &[]),
+    )
+    .await
+    .is_ok()
+}
+
+/// Writes at ONE while the network breaks and nodes die; gives whether every replica has all that was acknowledged.
+async fn converges(seed: u64, window: Duration) -> bool {
+    let mut chance = SeededRng::new(seed).fork("hints");
+    let (network, mut members) = cluster(seed, &[TABLE]).await;
+    let mut acknowledged = Vec::new();
+    for key in 0..100 {
+        let member = &members[chance.index(members.len())];
+        member.set_hints(|hints| hints.window = window);
+        acknowledged.extend(member.insert(One, "k.t", key).await.map(|()| key));
+        sleep(Duration::from_millis(chance.below(400))).await;
+        match chance.below(30) {
+            0..4 => disturb(&network, &mut chance),
+            4..7 => mend(&network),
+            7 => {
+                // A hint is made when the time of its write is over; a coordinator that dies before promises none.
+                sleep(Duration::from_secs(3)).await;
+                let member = members.remove(chance.index(members.len()));
+                members.push(member.crash_and_start(&mut chance).await);
+            }
+            _ => {}
+        }
+    }
+    assert!(acknowledged.len() > 90, "seed {seed}");
+    mend(&network);
+    sleep(HEALING).await;
+    for member in &members {
+        assert!(are_delivered(member).await, "seed {seed}");
+        assert_eq!(member.own_rows("messina_hints").await, 0, "seed {seed}");
+    }
+    let mut has_all = true;
+    for member in &members {
+        let keys = member.keys("k.t").await;
+        has_all &= acknowledged.iter().all(|key| keys.contains(key));
+    }
+    has_all
+}
+
+#[test]
+fn replicas_become_equal_without_a_read() {
+    for seed in crate::seeds(4) {
+        assert!(
+            run(seed, converges(seed, Duration::from_secs(3_600))),
+            "seed {seed}"
+        );
+    }
+    assert!(
+        !run(0, converges(0, Duration::ZERO)),
+        "they do without hints, too"
+    );
+}
+
+#[test]
+fn hints_outlive_a_power_cut_and_their_shard() {
+    run(1, async {
+        let (network, mut members) = cluster(1, &[TABLE]).await;
+        isolate(&network, 3);
+        sleep(HEALING).await;
+        for key in 0..600 {
+            members[0].insert(Quorum, "k.t", key).await.unwrap();
+        }
+        assert!(!are_delivered(&members[0]).await);
+        assert_eq!(members[0].node.shared.hint_backlog.queues(), 2);
+        let Member {
+            number,
+            mut machine,
+            node,
+        } = members.remove(0);
+        machine.crash(Some(node), Crash::Power { seed: 1 }, 1).await;
+        let node = machine.boot(1).await.unwrap();
+        let first = Member {
+            number,
+            machine,
+            node,
+        };
+        mend(&network);
+        assert!(are_delivered(&first).await);
+        assert_eq!(members[1].keys("k.t").await, Vec::from_iter(0..600));
+    });
+}
+
+#[test]
+fn hints_bring_nothing_back_that_was_truncated_dropped_or_may_be_purged() {
+    run(1, async {
+        let tables = [
+            TABLE,
+            "CREATE TABLE k.dropped (p int PRIMARY KEY)",
+            "CREATE TABLE k.brief (p int PRIMARY KEY) WITH gc_grace_seconds = 5",
+        ];
+        let (_network, members) = cluster(1, &tables).await;
+        members[2].inject("rpc_receive_write", Action::Fail);
+        members[2].inject("rpc_receive_hints", Action::Fail);
+        for table in ["k.t", "k.dropped", "k.brief"] {
+            members[0].insert(Quorum, table, 1).await.unwrap();
+        }
+        members[1].ask(One, "TRUNCATE k.t").await.unwrap();
+        members[1].ask(One, "DROP TABLE k.dropped").await.unwrap();
+        members[0].insert(Quorum, "k.t", 2).await.unwrap();
+        sleep(HEALING).await;
+        assert_eq!(members[0].counters().hints_written.get(), 4);
+        members[2].end_injections();
+        assert!(are_delivered(&members[0]).await);
+        assert_eq!(members[2].keys("k.t").await, [2]);
+        assert_eq!(members[2].keys("k.brief").await, [0; 0]);
+    });
+}
+
+#[test]
+fn a_hint_is_enough_at_any_as_long_as_the_window_is_open() {
+    run(1, async {
+        let single = [
+            "CREATE KEYSPACE single WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+            "CREATE TABLE single.t (p int PRIMARY KEY)",
+        ];
+        let (network, members) = cluster(1, &single).await;
+        isolate(&network, 1);
+        sleep(HEALING).await;
+        let mut elsewhere = Vec::new();
+        for key in 0..10 {
+            elsewhere.extend(
+                members[0]
+                    .insert(One, "single.t", key)
+                    .await
+                    .err()
+                    .map(|_| key),
+            );
+            members[0].insert(Any, "single.t", key).await.unwrap();
+        }
+        members[0].set_hints(|hints| hints.window = HEALING / 2);
+        let refused = members[0].insert(Any, "single.t", elsewhere[0]).await;
+        assert_eq!(refused.unwrap_err().code(), Some(ErrorCode::Unavailable));
+        mend(&network);
+        assert!(are_delivered(&members[0]).await);
+        sleep(HEALING).await;
+        assert_eq!(members[1].keys("single.t").await, Vec::from_iter(0..10));
+    });
+}
+
+#[test]
+fn writes_are_refused_while_too_many_hints_wait_for_the_disk() {
+    run(1, async {
+        let (network, members) = cluster(1, &[TABLE]).await;
+        isolate(&network, 3);
+        sleep(HEALING).await;
+        members[0].set_hints(|hints| hints.unstored_bytes = 3_000);
+        members[0].inject("hints_store", Action::Delay(HEALING));
+        let mut written = Vec::new();
+        for key in 0..50 {
+            match members[0].insert(One, "k.t", key).await {
+                Ok(()) => written.push(key),
+                Err(error) => assert_eq!(error.code(), Some(ErrorCode::Overloaded)),
+            }
+        }
+        assert!((10..30).contains(&written.len()), "{written:?}");
+        members[0].end_injections();
+        mend(&network);
+        assert!(are_delivered(&members[0]).await);
+        assert_eq!(members[2].keys("k.t").await, written);
+        members[0].insert(One, "k.t", 50).await.unwrap();
+    });
+}

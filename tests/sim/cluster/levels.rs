@@ -1,0 +1,146 @@
+//! Which replicas a request asks, what they send, and what the client is told when too few answer.
+
+use std::time::Duration;
+
+use cql_protocol::{ErrorCode, ErrorKind};
+use cql_types::Consistency::{All, EachQuorum, One, Quorum};
+use futures_util::future::join_all;
+use messina_tests::client::ClientError;
+use node_env::injection::Action;
+use tokio::time::{Instant, sleep};
+
+use super::{HEALING, Member, cluster, isolate};
+use crate::machine::{Machine, run};
+
+const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
+const SELECT: &str = "SELECT p FROM k.t WHERE p = 1";
+
+const SINGLE: [&str; 2] = [
+    "CREATE KEYSPACE single WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+    "CREATE TABLE single.t (p int PRIMARY KEY)",
+];
+
+#[test]
+fn replicas_send_digests_and_rows_only_if_they_differ() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[TABLE]).await;
+        members[0].set_hints(|hints| hints.window = Duration::ZERO);
+        members[2].inject("rpc_receive_write", Action::Fail);
+        members[0].insert(Quorum, "k.t", 1).await.unwrap();
+        sleep(HEALING).await;
+        assert_eq!(members[2].keys("k.t").await, [0; 0]);
+        assert_eq!(members[2].ask(Quorum, SELECT).await.unwrap(), [1]);
+        members[2].inject("rpc_send_read", Action::Fail);
+        members[2].inject("rpc_send_versions", Action::Fail);
+        for level in [Quorum, EachQuorum, All] {
+            assert_eq!(members[2].ask(level, SELECT).await.unwrap(), [1]);
+            assert_eq!(
+                members[2].ask(level, "SELECT p FROM k.t").await.unwrap(),
+                [1]
+            );
+        }
+        let counters = members[2].counters();
+        assert_eq!(
+            (
+                counters.digest_mismatches.get(),
+                counters.read_repairs.get()
+            ),
+            (1, 1)
+        );
+    });
+}
+
+#[test]
+fn a_read_waits_for_a_slow_replica_as_long_as_its_table_says() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[TABLE]).await;
+        members[0].insert(All, "k.t", 1).await.unwrap();
+        members[0].inject("rpc_send_digest", Action::Delay(Duration::from_secs(1)));
+        for (policy, millis) in [
+            ("ALWAYS", 0..30),
+            ("99p", 50..80),
+            ("200ms", 200..230),
+            ("NEVER", 1_000..1_030),
+        ] {
+            members[0]
+                .ask(
+                    One,
+                    &format!("ALTER TABLE k.t WITH speculative_retry = '{policy}'"),
+                )
+                .await
+                .unwrap();
+            let began = Instant::now();
+            assert_eq!(members[0].ask(Quorum, SELECT).await.unwrap(), [1]);
+            assert!(
+                millis.contains(&began.elapsed().as_millis()),
+                "{policy}: {:?}",
+                began.elapsed()
+            );
+        }
+    });
+}
+
+#[test]
+fn errors_count_the_replicas_that_have_answered() {
+    run(1, async {
+        let (network, members) = cluster(1, &[TABLE, SINGLE[0], SINGLE[1]]).await;
+        members[2].inject("rpc_receive_digest", Action::Delay(HEALING));
+        let Err(ClientError::Refused(refusal)) = members[0].ask(All, SELECT).await else {
+            panic!("it is not refused");
+        };
+        assert_eq!(
+            refusal.error.kind,
+            ErrorKind::ReadTimeout {
+                consistency: All,
+                received: 2,
+                block_for: 3,
+                data_present: true
+            }
+        );
+
+        // The level is lost before this node has written, and it does write.
+        members[0].inject("rpc_send_write", Action::Fail);
+        let failed = members[0].insert(Quorum, "k.t", 1).await.unwrap_err();
+        assert!(
+            failed
+                .to_string()
+                .contains("may have been applied: 1 of the 2"),
+            "{failed}"
+        );
+
+        isolate(&network, 1);
+        sleep(HEALING).await;
+        let refused = members[0]
+            .ask(One, "SELECT p FROM single.t")
+            .await
+            .unwrap_err();
+        assert_eq!(refused.code(), Some(ErrorCode::Unavailable));
+    });
+}
+
+#[test]
+fn nodes_that_read_from_each_other_do_not_wait_for_each_others_memory() {
+    run(1, async {
+        let (_network, members) = cluster(1, &SINGLE).await;
+        members[0].insert(One, "single.t", 1).await.unwrap();
+        let scans = members
+            .iter()
+            .cycle()
+            .take(90)
+            .map(|member| member.keys("single.t"));
+        assert!(join_all(scans).await.iter().all(|keys| *keys == [1]));
+    });
+}
+
+#[test]
+fn a_node_without_a_replica_truncates_a_table() {
+    run(1, async {
+        let (network, members) = cluster(1, &[TABLE]).await;
+        members[0].insert(All, "k.t", 1).await.unwrap();
+        let late = Member::start(4, Machine::in_network(&network, 4, 1)).await;
+        sleep(HEALING).await;
+        assert_eq!(late.keys("k.t").await, [1]);
+        late.ask(One, "TRUNCATE k.t").await.unwrap();
+        assert_eq!(late.ask(All, SELECT).await.unwrap(), [0; 0]);
+    });
+}
