@@ -173,3 +173,41 @@ async fn a_node_that_was_down_gets_its_hints_and_the_definitions_of_all_others()
         101
     );
 }
+
+#[tokio::test]
+async fn a_driver_learns_where_tablets_are() {
+    let nodes = cluster(&[2, 3, 1]).await;
+    let mut client = nodes[0].connect().await;
+    client.query("CREATE KEYSPACE single WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}").await.unwrap();
+    client
+        .query("CREATE TABLE single.t (p int PRIMARY KEY)")
+        .await
+        .unwrap();
+    let session = SessionBuilder::new()
+        .known_node_addr(nodes[0].address())
+        .build()
+        .await
+        .unwrap();
+    let select = session
+        .prepare("SELECT p FROM single.t WHERE p = ?")
+        .await
+        .unwrap();
+    for key in 0..20 {
+        let path = format!("/storage_service/natural_endpoints/single?cf=t&key={key}");
+        let (_, replicas) = nodes[0].api("GET", &path).await.unwrap();
+        // By chance it would meet one of six shards so often in a row once in years.
+        let learning = async {
+            let mut streak = Vec::new();
+            while streak.len() < 15 {
+                let answer = session.execute_unpaged(&select, (key,)).await.unwrap();
+                let asked = answer.request_coordinator();
+                streak.retain(|shard| *shard == asked.shard());
+                streak.push(asked.shard());
+                if replicas != format!("[\"{}\"]", asked.node().address.ip()) {
+                    streak.clear();
+                }
+            }
+        };
+        timeout(Duration::from_secs(60), learning).await.unwrap();
+    }
+}

@@ -1,11 +1,13 @@
 //! Several real nodes on one simulated network, which is cut, slow and one-way while they crash and come back.
 
 mod batches;
+mod definitions;
 mod echoes;
 mod hints;
 mod levels;
 mod registers;
 mod returned;
+mod truncations;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::time::Duration;
@@ -21,8 +23,10 @@ use node_rpc::simulation::{SimNetwork, Way};
 
 use crate::machine::{Machine, Node};
 
-/// Nodes of a story.
+/// Nodes of most stories.
 const NODES: u8 = 3;
+
+const NODES_MAX: u8 = 5;
 
 /// After everything is mended, nodes find each other within this time.
 const HEALING: Duration = Duration::from_secs(10);
@@ -128,9 +132,23 @@ impl Member {
 
 /// Three nodes with the keyspace `k` on all of them, and these definitions.
 async fn cluster(seed: u64, definitions: &[&str]) -> (SimNetwork, Vec<Member>) {
+    cluster_of(NODES, seed, definitions).await
+}
+
+/// Three nodes for even seeds, five for odd ones.
+fn nodes_of(seed: u64) -> u8 {
+    if seed.is_multiple_of(2) {
+        NODES
+    } else {
+        NODES_MAX
+    }
+}
+
+/// So many nodes with the keyspace `k`, which has three replicas, and these definitions.
+async fn cluster_of(nodes: u8, seed: u64, definitions: &[&str]) -> (SimNetwork, Vec<Member>) {
     let network = SimNetwork::new(SeededRng::new(seed).fork("network"));
     let mut members = Vec::new();
-    for number in 1..=NODES {
+    for number in 1..=nodes {
         let machine = Machine::in_network(&network, number, seed);
         members.push(Member::start(number, machine).await);
     }
@@ -145,17 +163,17 @@ async fn cluster(seed: u64, definitions: &[&str]) -> (SimNetwork, Vec<Member>) {
 
 /// A node reaches no other, and is reached by none.
 fn isolate(network: &SimNetwork, number: u8) {
-    let others = (1..=NODES).filter(|other| *other != number);
+    let others = (1..=NODES_MAX).filter(|other| *other != number);
     others.for_each(|other| network.set_cut(address(number), address(other), true));
 }
 
-/// Something goes wrong on the way between two nodes, or with all the ways of one.
-fn disturb(network: &SimNetwork, chance: &mut SeededRng) {
-    let one = 1 + u8::try_from(chance.below(NODES.into())).unwrap();
-    let other = 1 + one % NODES;
+/// Something goes wrong on the way between two nodes, with all the ways of one, or between two halves.
+fn disturb(network: &SimNetwork, nodes: u8, chance: &mut SeededRng) {
+    let one = 1 + u8::try_from(chance.below(nodes.into())).unwrap();
+    let other = 1 + one % nodes;
     let (from, to) = (address(one), address(other));
     let is_cut = true;
-    match chance.below(5) {
+    match chance.below(6) {
         0 => network.set_cut(from, to, true),
         1 => {
             let way = Way {
@@ -170,14 +188,21 @@ fn disturb(network: &SimNetwork, chance: &mut SeededRng) {
             network.set_way(from, to, Way { is_cut, delay });
         }
         3 => network.reset(from, to),
+        4 => {
+            for (near, far) in
+                (1..=one).flat_map(|near| (one + 1..=nodes).map(move |far| (near, far)))
+            {
+                network.set_cut(address(near), address(far), true);
+            }
+        }
         _ => isolate(network, one),
     }
 }
 
 /// All ways are as good as new.
 fn mend(network: &SimNetwork) {
-    for from in 1..=NODES {
-        for to in 1..=NODES {
+    for from in 1..=NODES_MAX {
+        for to in 1..=NODES_MAX {
             network.set_way(address(from), address(to), Way::default());
         }
     }

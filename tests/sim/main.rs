@@ -67,6 +67,10 @@ fn number(name: &str) -> Option<u64> {
 /// `1000..2000`.
 fn seeds(count: u64) -> std::ops::Range<u64> {
     if let Some(seed) = number("MESSINA_SIM_SEED") {
+        let _by_another_test = tracing_subscriber::fmt()
+            .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
+            .without_time()
+            .try_init();
         return seed..seed + 1;
     }
     let Ok(seeds) = std::env::var("MESSINA_SIM_SEEDS") else {
@@ -94,12 +98,6 @@ fn play_or_tell(plot: Plot) -> story::Played {
 #[test]
 fn nothing_is_lost_in_stories_of_crashes() {
     let seeds = seeds(SEEDS);
-    if number("MESSINA_SIM_SEED").is_some() {
-        tracing_subscriber::fmt()
-            .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
-            .without_time()
-            .init();
-    }
     let (mut answers, mut told) = (0, Told::default());
     for seed in seeds.clone() {
         let played = play_or_tell(Plot::new(seed));
@@ -158,4 +156,9 @@ fn the_same_seed_tells_the_same_story() {
     }
     let trace = |seed| play_or_tell(Plot::new(seed)).trace;
     assert_ne!(trace(3), trace(4));
+}
+
+#[test]
+fn a_batch_right_behind_a_truncation_is_finished() {
+    play_or_tell(Plot::new(599));
 }

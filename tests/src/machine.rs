@@ -129,6 +129,7 @@ fn options(seed: u64) -> NodeOptions {
             statement_bytes: 1 << 20,
             frame_bytes: 1 << 20,
             request_bytes: 4 << 20,
+            shard_awareness: None,
         },
     }
 }
@@ -161,6 +162,8 @@ impl Machine {
     pub fn in_network(network: &SimNetwork, number: u8, seed: u64) -> Self {
         let mut machine = Self::new(seed.wrapping_mul(256).wrapping_add(number.into()));
         machine.network = network.clone();
+        // The tablets of a table on five nodes must fit into a command.
+        machine.options.storage.local_segment_bytes = 256 << 10;
         let address = IpAddr::V4(Ipv4Addr::new(127, 0, 0, number));
         machine.options.identity.listen_address = address;
         machine.options.identity.rpc_address = address;

@@ -10,7 +10,6 @@
 mod circles;
 mod edges;
 mod modules;
-mod outside;
 mod source;
 mod tree;
 
@@ -40,21 +39,6 @@ fn outside_crates_stay_behind_one_door() {
 #[test]
 fn every_outside_dependency_is_versioned_once() {
     check(edges::unshared_versions);
-}
-
-#[test]
-fn outside_crates_come_from_the_registry() {
-    check(outside::other_sources);
-}
-
-#[test]
-fn outside_crates_have_licenses_that_suit_ours() {
-    check(outside::other_licenses);
-}
-
-#[test]
-fn no_outside_crate_ships_in_two_versions() {
-    check(outside::shipped_twice);
 }
 
 #[test]

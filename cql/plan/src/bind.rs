@@ -8,6 +8,7 @@ mod list;
 mod project;
 mod read;
 mod slices;
+mod timeout;
 mod token;
 mod write;
 

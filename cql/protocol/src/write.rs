@@ -10,10 +10,11 @@ use bytes::{BufMut, BytesMut};
 const SHORT: usize = 65_535;
 const INT: usize = 2_147_483_647;
 
+#[inline]
 pub(crate) fn string(out: &mut BytesMut, text: &str) {
     let text = cut(text, SHORT);
-    out.put_u16(u16::try_from(text.len()).unwrap_or(u16::MAX));
-    out.put_slice(text.as_bytes());
+    out.extend_from_slice(&u16::try_from(text.len()).unwrap_or(u16::MAX).to_be_bytes());
+    out.extend_from_slice(text.as_bytes());
 }
 
 pub(crate) fn long_string(out: &mut BytesMut, text: &str) {

@@ -18,6 +18,7 @@
 
 mod error;
 mod metrics;
+pub mod nodetool;
 mod operator;
 mod rest;
 mod serve;
@@ -26,7 +27,7 @@ mod status;
 pub use metrics::{metrics_markdown, metrics_router, metrics_text};
 pub use operator::{
     AgreedLogTask, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel, LogLevels,
-    Loggers, Operator, OperatorError, OptionKind, OptionRow, Placement, TabletMove, Target,
+    Loggers, Operator, OperatorError, OptionKind, OptionRow, Placement, Tablet, TabletMove, Target,
     UnknownLogger,
 };
 pub use rest::{Limits, Services, endpoints_markdown, router};

@@ -47,6 +47,18 @@ pub trait Operator: Send + Sync + 'static {
     /// [`OperatorError::Starting`] until there is a cluster.
     fn keyspaces(&self) -> Result<Vec<Keyspace>, OperatorError>;
 
+    /// The tablets of a table, ascending.
+    ///
+    /// # Errors
+    /// An unknown table, or one that each node has for itself.
+    fn tablets(&self, keyspace: &str, table: &str) -> Result<Vec<Tablet>, OperatorError>;
+
+    /// The token of a partition key, given as text with colons between its columns.
+    ///
+    /// # Errors
+    /// An unknown table, or a text that is no key of it.
+    fn token(&self, keyspace: &str, table: &str, key: &str) -> Result<Token, OperatorError>;
+
     /// The options that it runs with, by name.
     fn options(&self) -> Vec<OptionRow>;
 
@@ -103,8 +115,8 @@ pub trait Operator: Send + Sync + 'static {
         timeout: Duration,
     ) -> BoxFuture<'static, Result<(), OperatorError>>;
 
-    /// A time behind all hints that this node has now, and before all later ones.
-    fn hint_time(&self) -> WriteTime;
+    /// A time behind the hints of all writes that this node has answered so far.
+    fn hint_time(&self) -> BoxFuture<'static, WriteTime>;
 
     /// Waits until no hint up to that time is left for these nodes, or for any if none is named.
     fn hints_delivered(&self, until: WriteTime, targets: Vec<HostId>) -> BoxFuture<'static, ()>;
@@ -218,6 +230,23 @@ pub struct Endpoint {
     pub rack: String,
     /// Whether it answers.
     pub liveness: Liveness,
+    /// Whether it has yet to take part.
+    pub is_joining: bool,
+    /// The address that drivers know.
+    pub rpc_address: IpAddr,
+    /// Bytes of its engine's files; `None` while it is not heard.
+    pub disk_bytes: Option<u64>,
+    /// The version of its schema, a UUID; `None` while it is not heard.
+    pub schema_version: Option<String>,
+}
+
+/// A tablet; it owns the tokens behind those of the one before.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Tablet {
+    /// The last token that it owns.
+    pub last_token: Token,
+    /// The nodes that keep it.
+    pub hosts: Vec<HostId>,
 }
 
 /// Whether a node answers.

@@ -11,13 +11,14 @@
 mod arguments;
 mod config;
 mod endpoint;
-mod gossip;
+pub(crate) mod gossip;
 mod hints;
 mod injection;
 mod limits;
 mod listing;
 mod page;
 mod raft;
+pub(crate) mod ring;
 mod router;
 mod services;
 mod storage_service;

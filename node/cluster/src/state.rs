@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use cql_mutation::{ReadCommand, ReadResult};
 use cql_schema::{Schema, Table};
-use cql_types::{HostId, ShardId, Space, TableId, Token};
+use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime, timeuuid_micros};
+use system_tables::system::tablets;
 
 use crate::image::LocalImage;
 use crate::tablet::Tablets;
@@ -35,6 +36,22 @@ pub struct LocalNode {
     pub shards: u32,
     /// How many upper bits of a token do not count for the shard.
     pub ignore_msb: u8,
+}
+
+impl LocalNode {
+    /// How many [`ring_tokens`](Self::ring_tokens) there are.
+    pub const RING_TOKENS: u8 = 16;
+
+    /// The tokens that the node shows to drivers. They place no data, but a driver that knows no tablets chooses its
+    /// coordinators by them: so there is one in each sixteenth of the ring.
+    pub fn ring_tokens(&self) -> impl Iterator<Item = i64> {
+        (0..Self::RING_TOKENS).map(|part| {
+            let (chance, _) =
+                Uuid::from_u128(self.host_id.0.as_u128().rotate_left(8 * u32::from(part)))
+                    .as_u64_pair();
+            (u64::from(part) << 60 | chance >> 4).cast_signed()
+        })
+    }
 }
 
 /// A range of tokens, both ends included, and the number of the space that holds its data.
@@ -85,6 +102,17 @@ impl ClusterState {
     pub fn owner(&self, table: TableId, token: Token) -> Option<ShardId> {
         let map = self.tablets.get(table)?;
         map.shard_on(self.local.host_id, self.local.shards, token)
+    }
+
+    /// The time of the last truncation of a table, the same on every node; 0 if there was none.
+    #[must_use]
+    pub fn truncation(&self, table: TableId) -> WriteTime {
+        let Ok(statics) = tablets::read_static(&*self.image, &tablets::Key { table_id: table.0 })
+        else {
+            unreachable!("the state was loaded from the tablets of {table}")
+        };
+        let micros = statics.and_then(|row| timeuuid_micros(&row.truncated_by?));
+        micros.map_or(WriteTime(0), WriteTime)
     }
 
     /// The spaces of a table on this node.

@@ -268,7 +268,7 @@ fn describe(state: &ClusterState, id: TableId) -> String {
     let Some(table) = state.schema.table_by_id(id) else {
         return "\n  a table is gone".to_owned();
     };
-    let spaces = state.places(id).unwrap().iter().map(|place| place.space);
+    let spaces = state.places(id).unwrap().iter().map(|place| place.space.0);
     format!(
         "\n  {}.{}: v is {}, {} tablets, spaces {:?}",
         table.keyspace,

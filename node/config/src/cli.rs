@@ -42,7 +42,8 @@ fn command(arguments: &[OsString]) -> Command {
         .about("Messina, a database that speaks CQL")
         .after_help(
             "A flag wins over the environment variable of its name in capitals (MESSINA_API_PORT), \
-             which wins over the file, which wins over the default. No argument at all must do.",
+             which wins over the file, which wins over the default. No argument at all must do.\n\n\
+             `messina nodetool --help` lists the commands that show a running node and its cluster.",
         )
         .arg(file);
     for spec in TABLE {

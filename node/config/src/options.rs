@@ -202,8 +202,10 @@ options! {
         storage_port: u16 = 7000, AtStart, in 1..=65535;
         /// Port for drivers.
         native_transport_port: u16 = 9042, AtStart, in 1..=65535;
-        /// Port where a driver chooses the shard that serves its connection; nothing listens there yet.
+        /// Port where a driver chooses the shard that serves its connection, by its own port modulo the shards; 0 for none.
         native_shard_aware_transport_port: u16 = 19042, AtStart;
+        /// Whether drivers are told of shards and tablets, so that they can send each request to a shard that has its row.
+        enable_shard_aware_drivers: bool = true, AtStart;
         /// The largest frame of the native protocol that is accepted.
         /// Those above 64 KB share a tenth of `memory`.
         native_transport_max_frame_size: Bytes = Bytes(16 << 20), AtStart, in (1 << 16)..=(256 << 20);

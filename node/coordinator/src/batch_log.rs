@@ -23,8 +23,9 @@ use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
 use tokio::sync::Notify;
 
-/// How the mutations of an entry are encoded: each behind its length, four bytes.
-pub(crate) const VERSION: i32 = 1;
+/// The form of an entry: the last truncation of its tables, eight bytes, and each mutation behind its length, four bytes;
+/// big-endian. Form 1 has no truncation.
+pub(crate) const VERSION: i32 = 2;
 
 /// What one shard knows of its logged batches.
 #[derive(Default)]

@@ -39,6 +39,8 @@ pub enum WriteError {
         /// What the last of the others said.
         why: String,
     },
+    /// A replica knows of a truncation that the coordinator has yet to hear of. The write may be on others.
+    Truncated,
     /// No node has confirmed the entry of a logged batch. It will be written whole or not at all.
     NotLogged {
         /// What happened.
@@ -65,6 +67,7 @@ impl fmt::Display for WriteError {
                 f.write_str(why)
             }
             Self::Unknown { why } => write!(f, "the write may have been applied: {why}"),
+Self::Truncated => f.write_str("the write may have been applied: its table was truncated, and this node is behind the others; ask another one"),
             Self::NotLogged { why } => write!(
                 f,
                 "the batch may have been logged, and will then be written whole: {why}"
@@ -96,12 +99,20 @@ impl WriteError {
     /// Whether it may have been applied, or may be later.
     pub(crate) fn may_be_applied(&self) -> bool {
         match self {
-            Self::Unknown { .. } | Self::TooFew { .. } | Self::NotLogged { .. } => true,
+            Self::Unknown { .. }
+            | Self::TooFew { .. }
+            | Self::NotLogged { .. }
+            | Self::Truncated => true,
             Self::Unavailable(_)
             | Self::Refused { .. }
             | Self::Overloaded { .. }
             | Self::Failed { .. } => false,
         }
+    }
+
+    /// Whether the same write could succeed later.
+    pub(crate) fn may_pass(&self) -> bool {
+        !matches!(self, Self::Refused { .. })
     }
 
     /// The same, of a write whose other parts were done.

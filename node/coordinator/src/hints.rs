@@ -13,7 +13,7 @@
 //! where the last one ended. Without hints there is no timer and no read.
 //!
 //! # What can go wrong
-//! * The node dies before a hint is stored, or has no room for it: the replica lags until a read repairs it. Only a write
+//! * The node dies before a hint is stored, or its disk is full: the replica lags until a read repairs it. Only a write
 //!   at ANY that no replica took waits for its hint.
 //! * It dies before the tombstone is durable: the page is sent again, which changes nothing.
 //! * A hint could bring back a row whose tombstone is gone. So it expires with the grace of its table, if not earlier.
@@ -22,6 +22,7 @@
 mod backlog;
 mod deliver;
 mod store;
+mod stragglers;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -30,10 +31,12 @@ use std::time::Duration;
 use cql_types::{HostId, WriteTime};
 use system_tables::system::messina_hints;
 use tokio::sync::{Notify, oneshot};
+use tokio_util::sync::CancellationToken;
 
 use backlog::Queue;
 
 pub use backlog::HintBacklog;
+pub(crate) use stragglers::{Misses, Owed};
 
 /// The options of hints.
 #[derive(Debug, Clone, Copy)]
@@ -43,6 +46,7 @@ pub struct HintOptions {
     /// Bytes that a shard sends to one node in a second; 0 for no limit.
     pub bytes_per_second: u64,
     /// Bytes of one shard's hints that may wait for the disk. Beyond them, writes to their targets are refused.
+    /// Half as much may be on its way to replicas after the clients were answered.
     pub unstored_bytes: usize,
 }
 
@@ -71,6 +75,8 @@ pub(crate) struct Hints {
     /// By the clock that never jumps.
     down_since: RefCell<BTreeMap<HostId, Duration>>,
     backlog: HintBacklog,
+    /// Stragglers are not waited for any more.
+    stopping: CancellationToken,
 }
 
 /// A hint on its way to the disk.
@@ -101,6 +107,7 @@ impl Hints {
             has_opened: Notify::new(),
             down_since: RefCell::default(),
             backlog,
+            stopping: CancellationToken::new(),
         }
     }
 

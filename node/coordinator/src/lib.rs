@@ -28,6 +28,7 @@ mod points;
 mod quorum;
 mod read;
 mod split;
+mod terms;
 mod truncation;
 mod verbs;
 mod virtual_tables;
@@ -42,5 +43,6 @@ pub use node_replica::{Answer as ShardAnswer, Letter, LogPosition, Mailbox, Shar
 pub use nodes::Nodes;
 pub use quorum::Unavailable;
 pub use read::{PART_BYTES_MAX, PendingRead, ReadOutcome, ReadPage};
+pub use terms::Terms;
 pub use virtual_tables::{Turn, VirtualRead, VirtualTables};
 pub use write::{PendingWrite, WriteOutcome};

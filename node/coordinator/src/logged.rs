@@ -9,7 +9,7 @@ use std::time::Duration;
 use cql_mutation::{Mutation, Partitions, ReadCommand};
 use cql_types::{Consistency, Seconds, TableId, Uuid, WriteTime, timeuuid_micros};
 use node_env::Deadline;
-use node_replica::{AllPinned, LogError, ShardView, WriteBatch};
+use node_replica::{AllPinned, LogError, Origin, ShardView, WriteBatch};
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
 use system_tables::types::BatchStage;
@@ -18,7 +18,7 @@ use crate::batch_log::{EarlierBatches, Entry, UnderWay, VERSION, decode, encode}
 use crate::coordinator::Coordinator;
 use crate::error::WriteError;
 use crate::points::REPLAY_BATCH;
-use crate::truncation::is_truncated_since;
+use crate::truncation::{is_truncated_since, tables_of};
 use crate::write::Ways;
 
 const EVERYTHING: Partitions = Partitions::Range {
@@ -72,7 +72,11 @@ impl Coordinator {
         let entry = batchlog_v2::insert(&key, &row, at).into_mutations()?;
         drop(row);
         if let Err(error) = self
-            .write_here(entry, Some(self.clock.newest_time()), deadline)
+            .write_here(
+                entry,
+                Origin::local(Some(self.clock.newest_time())),
+                deadline,
+            )
             .await
         {
             if !matches!(error, WriteError::Unknown { .. }) {
@@ -81,7 +85,10 @@ impl Coordinator {
             }
             return Err(error);
         }
-        if let Err(error) = self.write_parts(parts, assigned, deadline).await {
+        if let Err(error) = self
+            .write_parts(parts, Origin::local(assigned), deadline)
+            .await
+        {
             let why = match error {
                 WriteError::Unknown { why } => why,
                 other => other.to_string(),
@@ -123,7 +130,12 @@ impl Coordinator {
         let mut row = batchlog_v2::Row {
             written_at: Timestamp::from(at),
             id: Uuid::from_u64_pair(self.unique(), self.unique()),
-            data: Vec::new(),
+            data: self
+                .state()
+                .last_truncation(tables_of(mutations))
+                .0
+                .to_be_bytes()
+                .to_vec(),
         };
         encode(mutations, &mut row.data);
         (key, row)
@@ -187,12 +199,13 @@ impl Coordinator {
             let page = self.read_own_page(table, &mut command).await?;
             for entries in batchlog_v2::scan(&page).map_err(|error| error.to_string())? {
                 for row in &entries.rows {
-                    let Some(mutations) = mutations_of(&entries.key, row)
+                    let state = self.state();
+                    let Some(mutations) = mutations_of(&state, &entries.key, row)
                         .filter(|mutations| is_asked(row, mutations))
                     else {
                         continue;
                     };
-                    match self.finish(&entries.key, row, mutations).await {
+                    match self.finish(&state, &entries.key, row, mutations).await {
                         Ok(()) => finished += 1,
                         Err(error) => failed = Some(error.to_string()),
                     }
@@ -204,12 +217,13 @@ impl Coordinator {
         }
     }
 
-    /// Applies a batch again, without what was dropped or truncated since, and removes its entry.
+    /// Applies a batch again, as it is in that state, and removes its entry.
     async fn finish(
         self: &Rc<Self>,
+        state: &Rc<ShardView>,
         key: &batchlog_v2::Key,
         row: &batchlog_v2::Row,
-        mut mutations: Vec<Mutation>,
+        mutations: Vec<Mutation>,
     ) -> Result<(), WriteError> {
         self.counters.batch_replays.add(1);
         self.injections
@@ -218,17 +232,16 @@ impl Coordinator {
             .map_err(|injected| WriteError::Failed {
                 why: injected.to_string(),
             })?;
-        let state = self.state();
-        mutations.retain(|mutation| {
-            !is_dropped(&state, mutation.table)
-                && !is_truncated_since(&state, mutation.table, row.written_at)
-        });
         let deadline = Deadline::after(self.options.get().write_timeout);
-        if is_replicated(&state, &mutations) {
-            self.replay_to_all(&state, mutations, row.written_at, deadline)
+        if is_replicated(state, &mutations) {
+            self.replay_to_all(state, mutations, row.written_at, deadline)
                 .await?;
         } else {
-            self.write_in_frames(mutations, deadline).await?;
+            let origin = Origin {
+                assigned: None,
+                truncation: Some(state.last_truncation(tables_of(&mutations))),
+            };
+            self.write_in_frames(mutations, origin, deadline).await?;
         }
         self.write_own([batchlog_v2::delete_row(
             key,
@@ -290,15 +303,35 @@ impl Coordinator {
     }
 }
 
-/// The mutations of an entry. One that cannot be read stays where somebody can look at it.
-fn mutations_of(key: &batchlog_v2::Key, row: &batchlog_v2::Row) -> Option<Vec<Mutation>> {
-    let mutations = match key.version {
-        VERSION => decode(&row.data),
-        other => Err(format!(
-            "a later version of the program has written it, in form {other}"
-        )),
+/// The mutations of an entry whose tables were not dropped or truncated since. One that cannot be read stays where somebody can
+/// look at it.
+fn mutations_of(
+    state: &ShardView,
+    key: &batchlog_v2::Key,
+    row: &batchlog_v2::Row,
+) -> Option<Vec<Mutation>> {
+    let (truncation, mutations) = match (key.version, row.data.split_first_chunk()) {
+        (1, _) => (None, decode(&row.data)),
+        (VERSION, Some((time, rest))) => (Some(WriteTime(i64::from_be_bytes(*time))), decode(rest)),
+        (VERSION, None) => (None, Err("it is too short".to_owned())),
+        (other, _) => (
+            None,
+            Err(format!(
+                "a later version of the program has written it, in form {other}"
+            )),
+        ),
     };
-    mutations.inspect_err(|why| tracing::error!(id = %row.id, why, "a logged batch cannot be read, and is not finished")).ok()
+    let tell = |why: &String| {
+        tracing::error!(id = %row.id, why, "a logged batch cannot be read, and is not finished");
+    };
+    let mut mutations = mutations.inspect_err(tell).ok()?;
+    let is_truncated = |table| match truncation {
+        Some(known) => known < state.last_truncation([table]),
+        None => is_truncated_since(state, table, row.written_at),
+    };
+    mutations
+        .retain(|mutation| !is_dropped(state, mutation.table) && !is_truncated(mutation.table));
+    Some(mutations)
 }
 
 /// Whether other nodes keep some of a batch, or may: this one may not have heard of a table yet.

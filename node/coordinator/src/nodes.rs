@@ -31,7 +31,7 @@ use node_rpc::{CallError, Peer, Peers, Verb};
 use crate::quorum::Quorum;
 use speculation::Speculation;
 
-pub(crate) use write::{Group, Misses};
+pub(crate) use write::Group;
 
 /// The way of a shard to the other nodes.
 pub struct Nodes {

@@ -9,12 +9,13 @@ use cql_schema::Table;
 use cql_types::Consistency;
 use node_cluster::LocalImage;
 use node_env::Deadline;
-use node_replica::{LogPosition, ShardView};
+use node_replica::{LogPosition, Origin, ShardView};
 use system_tables::{Change, ShardLocal};
 
 use crate::coordinator::Coordinator;
 use crate::error::{ReadError, WriteError};
 use crate::read::{PendingRead, ReadOutcome, ReadPage, read_image};
+use crate::terms::Terms;
 use crate::virtual_tables::Turn;
 
 impl Coordinator {
@@ -24,12 +25,13 @@ impl Coordinator {
         state: &ShardView,
         table: &Arc<Table>,
         command: &ReadCommand,
+        terms: Terms,
     ) -> Result<Option<ReadOutcome>, ReadError> {
         let Some(result) = read_image(state, table, command)? else {
             return Ok(None);
         };
         Ok(Some(if self.virtual_tables.has(table.id) {
-            ReadOutcome::Elsewhere(self.read_virtual(Arc::clone(table), command.clone()))
+            ReadOutcome::Elsewhere(self.read_virtual(Arc::clone(table), command.clone(), terms))
         } else {
             ReadOutcome::Here(result, LogPosition::NONE)
         }))
@@ -45,7 +47,7 @@ impl Coordinator {
             self.state(),
             Arc::clone(table),
             command.clone(),
-            Consistency::One,
+            Consistency::One.into(),
         );
         let page = page.await.map_err(|error| error.to_string())?;
         let mut image = LocalImage::default();
@@ -70,13 +72,19 @@ impl Coordinator {
             .iter()
             .filter_map(|one| one.update.max_timestamp())
             .max();
-        self.write_here(mutations, assigned, deadline).await
+        self.write_here(mutations, Origin::local(assigned), deadline)
+            .await
     }
 
-    fn read_virtual(self: &Rc<Self>, table: Arc<Table>, mut command: ReadCommand) -> PendingRead {
+    fn read_virtual(
+        self: &Rc<Self>,
+        table: Arc<Table>,
+        mut command: ReadCommand,
+        terms: Terms,
+    ) -> PendingRead {
         let coordinator = Rc::clone(self);
         Box::pin(async move {
-            let wait = coordinator.page_timeout(&command);
+            let wait = coordinator.page_timeout(&command, terms);
             let deadline = Deadline::after(wait);
             let late = |_| ReadError::Timeout {
                 why: format!("no answer within {} ms", wait.as_millis()),

@@ -181,6 +181,14 @@ impl Quorum {
         }
     }
 
+    /// The replicas that have not answered.
+    pub(crate) fn awaited(&self) -> impl Iterator<Item = HostId> {
+        self.replicas
+            .iter()
+            .filter(|replica| replica.vote == Vote::Awaited)
+            .map(|replica| replica.host)
+    }
+
     pub(crate) fn verdict(&self) -> Verdict {
         if self
             .short_sets(|voter| voter.vote == Vote::Yes)

@@ -25,6 +25,7 @@ use crate::coordinator::{Coordinator, check_alive, wants_one};
 use crate::error::ReadError;
 use crate::memory::ReadRoom;
 use crate::split::{Keeper, Part, Scope, split};
+use crate::terms::Terms;
 
 /// Rows and partitions that storage looks at before the coordinator looks at the time. Their answer is encoded in one turn.
 const VISITS_PER_ANSWER: u64 = 2_048;
@@ -151,15 +152,15 @@ impl Coordinator {
         state: &Rc<ShardView>,
         table: &Arc<Table>,
         command: &ReadCommand,
-        level: Consistency,
+        terms: Terms,
     ) -> Result<ReadOutcome, ReadError> {
-        if let Some(outcome) = self.read_own(state, table, command)? {
+        if let Some(outcome) = self.read_own(state, table, command, terms)? {
             return Ok(outcome);
         }
-        check_level(state, table, level)?;
+        check_level(state, table, terms.level)?;
         let owner = one_owner(table, command, |token| {
             // A replica here is the nearest one.
-            if wants_one(level) {
+            if wants_one(terms.level) {
                 state.owner(table.id, token)
             } else {
                 state.sole_owner(table.id, token)
@@ -180,7 +181,7 @@ impl Coordinator {
                 command: command.clone(),
                 moves: state.tablets.moves(),
             };
-            let deadline = Deadline::after(self.options.get().read_timeout);
+            let deadline = Deadline::after(self.page_timeout(command, terms));
             let request = ReplicaRequest::ReadNow(Box::new(read));
             if let Ok(ticket) = self.siblings.send(other, request, deadline) {
                 return Ok(ReadOutcome::Sent(ticket));
@@ -190,7 +191,7 @@ impl Coordinator {
             Rc::clone(state),
             Arc::clone(table),
             command.clone(),
-            level,
+            terms,
         )))
     }
 
@@ -201,7 +202,7 @@ impl Coordinator {
     pub fn read_there(
         self: &Rc<Self>,
         answer: Answer,
-        level: Consistency,
+        terms: Terms,
     ) -> Result<ReadOutcome, ReadError> {
         let answer =
             answer.map_err(|error| read_error(FetchError::NoAnswer(error), &PageLimit::NONE))?;
@@ -214,7 +215,7 @@ impl Coordinator {
             }
             Ok(None) => {
                 let Read { table, command, .. } = *read;
-                let page = self.read_later(self.state(), table, command, level);
+                let page = self.read_later(self.state(), table, command, terms);
                 Ok(ReadOutcome::Elsewhere(page))
             }
             Err(error) => Err(read_error(error, &read.command.page)),
@@ -231,13 +232,13 @@ impl Coordinator {
     pub async fn page(
         self: &Rc<Self>,
         mut outcome: ReadOutcome,
-        level: Consistency,
+        terms: Terms,
     ) -> Result<ReadPage, ReadError> {
         loop {
             outcome = match outcome {
                 ReadOutcome::Here(result, position) => return Ok(ReadPage::of(result, position)),
                 ReadOutcome::Sent(ticket) => {
-                    self.read_there(self.answer_to(ticket).await, level)?
+                    self.read_there(self.answer_to(ticket).await, terms)?
                 }
                 ReadOutcome::Elsewhere(page) => return page.await,
             }
@@ -260,29 +261,29 @@ impl Coordinator {
         state: Rc<ShardView>,
         table: Arc<Table>,
         command: ReadCommand,
-        level: Consistency,
+        terms: Terms,
     ) -> PendingRead {
         let coordinator = Rc::clone(self);
         Box::pin(async move {
-            if let Some(found) = coordinator.read_own(&state, &table, &command)? {
+            if let Some(found) = coordinator.read_own(&state, &table, &command, terms)? {
                 drop(state);
-                return coordinator.page(found, level).await;
+                return coordinator.page(found, terms).await;
             }
-            check_level(&state, &table, level)?;
+            check_level(&state, &table, terms.level)?;
             let reading = Reading {
-                scope: if wants_one(level) {
+                scope: if wants_one(terms.level) {
                     Scope::Nearest
                 } else {
                     Scope::Several
                 },
-                level,
+                level: terms.level,
                 // Without a limit of rows nobody could go on, so the answer is whole.
                 may_end: command.page.rows != u64::MAX,
             };
             let parts = route(&state, &table, &command, reading.scope)?;
             // A read may take long, and the state is large.
             drop(state);
-            let wait = coordinator.page_timeout(&command);
+            let wait = coordinator.page_timeout(&command, terms);
             let patience = Patience {
                 deadline: Deadline::after(wait),
                 wait,
@@ -301,11 +302,11 @@ impl Coordinator {
     }
 
     /// How long a page of a read may take, whatever table it is of.
-    pub(crate) fn page_timeout(&self, command: &ReadCommand) -> Duration {
-        match command.partitions {
+    pub(crate) fn page_timeout(&self, command: &ReadCommand, terms: Terms) -> Duration {
+        terms.timeout.unwrap_or_else(|| match command.partitions {
             Partitions::Keys(_) => self.options.get().read_timeout,
             Partitions::Range { .. } => self.options.get().range_timeout,
-        }
+        })
     }
 
     /// Reads a part of a page from what this node keeps, for a coordinator here or elsewhere, and waits until it is durable.

@@ -1,21 +1,67 @@
-//! When a table was emptied last: a write that comes again, as a hint or in a batch, must not bring back what was before.
+//! Nothing brings back what a truncation has taken: no late write, hint, repair or batch. No clock is asked.
+//!
+//! Nodes hear of a truncation one after the other. So a request names the last one of its tables that its coordinator knows:
+//!
+//! | the replica knows | a read | a write |
+//! |---|---|---|
+//! | an earlier one | waits until it has heard | waits until it has heard |
+//! | a later one | is answered | is refused, in the turn that would apply it |
+//!
+//! A coordinator that is refused waits until it has heard, too, and begins again, unless its client has an answer already.
+//! One time stands for several tables, since truncations are agreed on in one order.
 
-use cql_types::{TableId, WriteTime, timeuuid_micros};
+use cql_mutation::Mutation;
+use cql_types::{TableId, WriteTime};
 use node_cluster::ClusterState;
+use node_env::Deadline;
+use node_replica::ShardView;
 use system_tables::Timestamp;
-use system_tables::system::{tablets, truncated};
+use system_tables::system::truncated;
 
-/// The time of the last truncation that several nodes agreed on, the same on each of them; 0 if there was none.
-pub(crate) fn agreed_truncation(state: &ClusterState, table: TableId) -> WriteTime {
-    let Ok(statics) = tablets::read_static(&*state.image, &tablets::Key { table_id: table.0 })
-    else {
-        unreachable!("the state was loaded from the tablets of {table}")
-    };
-    let micros = statics.and_then(|row| timeuuid_micros(&row.truncated_by?));
-    micros.map_or(WriteTime(0), WriteTime)
+use crate::coordinator::Coordinator;
+
+/// Nodes with this feature understand requests that name a truncation.
+const FEATURE: &str = "truncation_fence";
+
+/// The truncation that a request for these tables names, if all nodes understand that.
+pub(crate) fn truncation_to_name(
+    state: &ShardView,
+    tables: impl IntoIterator<Item = TableId>,
+) -> Option<WriteTime> {
+    state
+        .topology
+        .features
+        .contains(FEATURE)
+        .then(|| state.last_truncation(tables))
 }
 
-/// Whether a table was emptied at that time or later, also by a node that was alone.
+pub(crate) fn tables_of(mutations: &[Mutation]) -> impl Iterator<Item = TableId> + Clone {
+    mutations.iter().map(|mutation| mutation.table)
+}
+
+impl Coordinator {
+    /// Waits until the last truncation of these tables is recent enough.
+    ///
+    /// # Errors
+    /// This node does not hear of one in time.
+    pub(crate) async fn await_truncation(
+        &self,
+        tables: impl IntoIterator<Item = TableId> + Clone,
+        is_enough: impl Fn(WriteTime) -> bool,
+        deadline: Deadline,
+    ) -> Result<(), String> {
+        let has_heard = || is_enough(self.state().last_truncation(tables.clone()));
+        if has_heard() {
+            return Ok(());
+        }
+        let heard = Box::pin(deadline.run(self.nodes.await_state(|_| has_heard())));
+        heard
+            .await
+            .map_err(|_| "a node has yet to hear that the table was truncated".to_owned())
+    }
+}
+
+/// Whether a table was emptied at that time or later, for batches of earlier versions, which name no truncation.
 pub(crate) fn is_truncated_since(state: &ClusterState, table: TableId, time: Timestamp) -> bool {
     let here = truncated::read_static(
         &*state.image,
@@ -25,6 +71,5 @@ pub(crate) fn is_truncated_since(state: &ClusterState, table: TableId, time: Tim
     )
     .ok()
     .flatten();
-    Some(time) <= here.and_then(|row| row.truncated_at)
-        || time <= agreed_truncation(state, table).into()
+    Some(time) <= here.and_then(|row| row.truncated_at) || time <= state.truncation(table).into()
 }

@@ -18,13 +18,15 @@ use cql_types::{Consistency, ShardId, WriteTime};
 use futures_util::future::join_all;
 use node_env::Deadline;
 use node_replica::{
-    Answer, ApplyError, LogError, LogPosition, NoAnswer, ReplicaRequest, ShardView,
+    Answer, ApplyError, LogError, LogPosition, NoAnswer, Origin, ReplicaRequest, ShardView,
     StorageWriteError, Ticket, Write, WriteBatch,
 };
 
 use crate::coordinator::{Coordinator, check_alive, wants_one};
 use crate::error::WriteError;
-use crate::nodes::{Group, Misses};
+use crate::hints::Misses;
+use crate::nodes::Group;
+use crate::terms::Terms;
 
 /// A write under way on other shards.
 pub type PendingWrite = Pin<Box<dyn Future<Output = Result<(), WriteError>>>>;
@@ -61,7 +63,7 @@ impl Coordinator {
         self: &Rc<Self>,
         state: &Rc<ShardView>,
         mutations: Vec<Mutation>,
-        level: Consistency,
+        Terms { level, timeout }: Terms,
         logged: bool,
     ) -> Result<WriteOutcome, WriteError> {
         let mut checked = None;
@@ -81,17 +83,17 @@ impl Coordinator {
         let assigned = Some(self.clock.newest_time());
         let mut mutations = mutations;
         if owner == Some(self.shard()) && self.replica.has_room(&mutations) {
-            mutations = match self.replica.apply(mutations, assigned) {
+            mutations = match self.replica.apply(mutations, Origin::local(assigned)) {
                 Ok(position) => return Ok(WriteOutcome::Here(position)),
                 Err(ApplyError::Moved(mutations)) => mutations,
                 Err(error) => return Err(write_error(error)),
             };
         }
-        let deadline = Deadline::after(self.options.get().write_timeout);
+        let deadline = Deadline::after(timeout.unwrap_or_else(|| self.options.get().write_timeout));
         if let Some(other) = owner.filter(|owner| *owner != self.shard()) {
             let write = Write {
                 mutations,
-                assigned,
+                origin: Origin::local(assigned),
             };
             match self.siblings.send_write(other, write, deadline) {
                 Ok(ticket) => return Ok(WriteOutcome::Sent(ticket)),
@@ -181,7 +183,7 @@ impl Coordinator {
                     .write_logged(mutations, level, assigned, deadline)
                     .await;
             };
-            let writing = self.write_part(shard, mutations, assigned, deadline);
+            let writing = self.write_part(shard, mutations, Origin::local(assigned), deadline);
             mutations = writing.await?;
             if mutations.is_empty() {
                 return Ok(());
@@ -214,9 +216,12 @@ impl Coordinator {
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         match ways {
-            Ways::Shards(parts) => self.write_parts(parts, assigned, deadline).await,
+            Ways::Shards(parts) => {
+                self.write_parts(parts, Origin::local(assigned), deadline)
+                    .await
+            }
             Ways::Nodes(groups) => {
-                self.write_groups(groups, assigned, Misses::Hinted, deadline)
+                self.write_groups(&self.state(), groups, assigned, Misses::Hinted, deadline)
                     .await
             }
         }
@@ -226,24 +231,25 @@ impl Coordinator {
     pub(crate) async fn write_here(
         &self,
         mutations: Vec<Mutation>,
-        assigned: Option<WriteTime>,
+        origin: Origin,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         let parts = by_owner(&self.state(), mutations)?;
-        self.write_parts(parts, assigned, deadline).await
+        self.write_parts(parts, origin, deadline).await
     }
 
     /// The same, in as many frames of the logs as they need, for mutations that need not become visible together.
     pub(crate) async fn write_in_frames(
         &self,
         mutations: Vec<Mutation>,
+        origin: Origin,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         let parts = in_frames(
             by_owner(&self.state(), mutations)?,
             self.replica.store().batch_max(),
         );
-        self.write_parts(parts, None, deadline).await
+        self.write_parts(parts, origin, deadline).await
     }
 
     /// Writes each part on its shard, and what has moved away from there on the shard where it is then.
@@ -252,7 +258,7 @@ impl Coordinator {
     pub(crate) async fn write_parts(
         &self,
         mut parts: Vec<Part>,
-        assigned: Option<WriteTime>,
+        origin: Origin,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         let mut has_begun = false;
@@ -263,11 +269,11 @@ impl Coordinator {
             };
             let results = match one {
                 Some((shard, mutations)) => {
-                    vec![self.write_part(shard, mutations, assigned, deadline).await]
+                    vec![self.write_part(shard, mutations, origin, deadline).await]
                 }
                 None => {
                     let writing = parts.into_iter().map(|(shard, mutations)| {
-                        self.write_part(shard, mutations, assigned, deadline)
+                        self.write_part(shard, mutations, origin, deadline)
                     });
                     join_all(writing).await
                 }
@@ -303,11 +309,11 @@ impl Coordinator {
         &self,
         shard: ShardId,
         mutations: Vec<Mutation>,
-        assigned: Option<WriteTime>,
+        origin: Origin,
         deadline: Deadline,
     ) -> Result<Vec<Mutation>, WriteError> {
         let written = if shard == self.shard() {
-            let writing = self.replica.write(mutations, assigned);
+            let writing = self.replica.write(mutations, origin);
             let Ok(applied) = deadline.run(writing).await else {
                 return Err(WriteError::Overloaded {
                     why: self.why_no_room(),
@@ -321,10 +327,7 @@ impl Coordinator {
                 Err(error) => Err(error),
             }
         } else {
-            let write = ReplicaRequest::Write(Write {
-                mutations,
-                assigned,
-            });
+            let write = ReplicaRequest::Write(Write { mutations, origin });
             let answer = self.siblings.ask(shard, write, deadline).await;
             answer.map_err(no_answer)?.written()
         };
@@ -426,6 +429,7 @@ fn write_error(error: ApplyError) -> WriteError {
     }
     match error {
         ApplyError::NoTable(_) => WriteError::Refused { why },
+        ApplyError::Truncated => WriteError::Truncated,
         // Those who can send it again do.
         ApplyError::Moved(_) => WriteError::Overloaded { why },
         ApplyError::Storage(StorageWriteError::Log(LogError::TooLarge { .. })) => {

@@ -76,7 +76,7 @@ async fn write_batch(
     batch: Vec<Mutation>,
 ) -> Result<(), WriteError> {
     let coordinator = coordinator(node);
-    let writing = coordinator.write(arrived, batch, Consistency::One, true)?;
+    let writing = coordinator.write(arrived, batch, Consistency::One.into(), true)?;
     coordinator.written(writing).await.map(drop)
 }
 
@@ -115,7 +115,7 @@ fn an_unlogged_batch_that_is_written_in_part_is_not_called_refused() {
         batch.push(row_of(table("u"), 1, 0));
         query(&node, "DROP TABLE k.u").await;
         let coordinator = coordinator(&node);
-        let writing = coordinator.write(&arrived, batch, Consistency::One, false);
+        let writing = coordinator.write(&arrived, batch, Consistency::One.into(), false);
         let failed = coordinator.written(writing.unwrap()).await.unwrap_err();
         // Who is told that nothing was written may send all of it again.
         assert!(matches!(failed, WriteError::Unknown { .. }), "{failed}");
@@ -187,7 +187,7 @@ async fn leave_entry(node: &Node, written_at: i64, mutation: &Mutation) {
     let coordinator = coordinator(node);
     let state = coordinator.state();
     let entry = entry.into_mutations().unwrap();
-    let writing = coordinator.write(&state, entry, Consistency::One, false);
+    let writing = coordinator.write(&state, entry, Consistency::One.into(), false);
     let position = coordinator.written(writing.unwrap()).await.unwrap();
     coordinator.durable_at(position).await.unwrap();
 }

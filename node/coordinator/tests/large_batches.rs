@@ -48,7 +48,7 @@ fn a_batch_that_does_not_fit_into_the_log_of_a_shard_is_refused() {
         for count in most / (usual + 10)..=most / usual + 1 {
             let rows = first.iter().take(count).chain(second.first());
             let rows = rows.cloned().collect();
-            let outcome = coordinator.write(&state, rows, Consistency::One, true);
+            let outcome = coordinator.write(&state, rows, Consistency::One.into(), true);
             match coordinator.written(outcome.unwrap()).await {
                 Ok(_) => written += 1,
                 Err(WriteError::Refused { .. }) => refused += 1,

@@ -40,7 +40,7 @@ async fn write(node: &Node, update: PartitionUpdate) {
     let state = coordinator.state();
     let table = state.schema.table("k", "t").unwrap();
     let mutation = Mutation::new(table, key(), update);
-    let written = coordinator.write(&state, vec![mutation], Consistency::One, false);
+    let written = coordinator.write(&state, vec![mutation], Consistency::One.into(), false);
     let position = coordinator.written(written.unwrap()).await.unwrap();
     coordinator.durable_at(position).await.unwrap();
 }
@@ -73,7 +73,7 @@ fn read(node: &Node, shard: usize) -> PendingRead {
     let table = Arc::clone(state.schema.table("k", "t").unwrap());
     let mut command = ReadCommand::all_of(&table, Partitions::Keys(vec![key()]), Seconds(0));
     command.slices = Slices::new(vec![Slice::row(&[])]);
-    coordinator.read_later(state, table, command, Consistency::One)
+    coordinator.read_later(state, table, command, Consistency::One.into())
 }
 
 fn is_whole(page: &ReadPage) -> bool {

@@ -139,9 +139,9 @@ impl Run {
         });
         let coordinator = self.coordinator(shard);
         let mutations = mutations.collect();
-        let written = self
-            .runtime
-            .block_on(async { coordinator.write(state, mutations, level_of(level), logged) });
+        let written = self.runtime.block_on(async {
+            coordinator.write(state, mutations, level_of(level).into(), logged)
+        });
         let (place, result) = match written {
             Ok(WriteOutcome::Here(position)) => {
                 let durable = self.runtime.block_on(coordinator.durable_at(position));
@@ -188,21 +188,25 @@ impl Run {
         let coordinator = self.coordinator(shard);
         let mut pages = Vec::new();
         loop {
-            let (place, result) = match coordinator.read(state, &table, &command, level_of(level)) {
-                Ok(ReadOutcome::Here(result, _)) => ("here", result),
-                Ok(outcome) => {
-                    let place = match outcome {
-                        ReadOutcome::Sent(_) => "there",
-                        ReadOutcome::Here(..) | ReadOutcome::Elsewhere(_) => "later",
-                    };
-                    let level = level_of(level);
-                    match self.runtime.block_on(coordinator.page(outcome, level)) {
-                        Ok(page) => (place, page.into_result()),
-                        Err(error) => return format!("! {error}"),
+            let (place, result) =
+                match coordinator.read(state, &table, &command, level_of(level).into()) {
+                    Ok(ReadOutcome::Here(result, _)) => ("here", result),
+                    Ok(outcome) => {
+                        let place = match outcome {
+                            ReadOutcome::Sent(_) => "there",
+                            ReadOutcome::Here(..) | ReadOutcome::Elsewhere(_) => "later",
+                        };
+                        let level = level_of(level);
+                        match self
+                            .runtime
+                            .block_on(coordinator.page(outcome, level.into()))
+                        {
+                            Ok(page) => (place, page.into_result()),
+                            Err(error) => return format!("! {error}"),
+                        }
                     }
-                }
-                Err(error) => return format!("! {error}"),
-            };
+                    Err(error) => return format!("! {error}"),
+                };
             let rows = result.iter();
             let rows = rows.map(|row| {
                 let number = <[u8; 4]>::try_from(row.partition.key).unwrap();

@@ -22,7 +22,7 @@ fn read(node: &Node, table: &str, partitions: Partitions) -> PendingRead {
     let state = coordinator(node).state();
     let table = Arc::clone(state.schema.table("system", table).unwrap());
     let command = ReadCommand::all_of(&table, partitions, Seconds(0));
-    coordinator(node).read_later(state, table, command, Consistency::One)
+    coordinator(node).read_later(state, table, command, Consistency::One.into())
 }
 
 fn everything() -> Partitions {

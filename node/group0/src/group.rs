@@ -69,7 +69,7 @@ pub(crate) enum Event {
     Discarded(DeadSpace),
     /// A tenth of a second has passed. A node alone needs none.
     Tick,
-    /// Messages of other nodes came: all that there are, because one frame takes all that they bring.
+    /// Messages of other nodes came: all that there are, so that they share a frame.
     Received(Vec<(HostId, Bytes)>),
 }
 
@@ -184,6 +184,8 @@ pub(crate) struct Group0 {
     spaces: Vec<Space>,
     /// The tick at which a number was asked for, until it comes.
     space_asked: Option<u64>,
+    /// Messages whose entries wait for a frame with room.
+    inbox: VecDeque<(HostId, Bytes)>,
     /// Entries that are agreed on and not applied.
     committed: VecDeque<LogEntry>,
     /// The next frame, with rows that are not worth one of their own.
@@ -204,6 +206,11 @@ pub(crate) struct Group0 {
     served: BTreeMap<HostId, Served>,
     effects: Vec<Effect>,
     broken: Option<BrokenRule>,
+}
+
+/// The bytes of entries behind which a message or a frame takes no more: the largest command must still fit beside them.
+pub(crate) fn entries_max(frame_max: usize) -> usize {
+    frame_max / 16
 }
 
 /// The state that an agreed log resumes from.
@@ -246,6 +253,7 @@ impl Group0 {
             schema_max: begin.schema_max,
             spaces: Vec::new(),
             space_asked: None,
+            inbox: VecDeque::new(),
             committed: VecDeque::new(),
             begun: begin.frame,
             write: None,
@@ -320,11 +328,7 @@ impl Group0 {
                 self.begun.write(rows)?;
             }
             Event::Tick => self.tick(now),
-            Event::Received(messages) => {
-                for (from, bytes) in messages {
-                    self.receive(from, &bytes, now)?;
-                }
-            }
+            Event::Received(messages) => self.inbox.extend(messages),
             Event::Kept => unreachable!("it was taken above"),
         }
         Ok(())
@@ -333,7 +337,12 @@ impl Group0 {
     /// Does what can be done until something has to come from outside.
     fn settle(&mut self, now: WriteTime) -> Result<(), Broken> {
         while self.keeping.is_none() {
+            self.receive_some(now)?;
             self.turn(now)?;
+            // A command is sure to fit into a frame with its own entry, not with those of others.
+            if self.write.is_some() && self.begun.bytes() > entries_max(self.frame_max) {
+                return self.keep(None, self.applied, None, now);
+            }
             if self.emptied_everywhere() || self.overtaken(now)? || self.next_change(now) {
                 continue;
             }
@@ -349,8 +358,21 @@ impl Group0 {
             match applied {
                 Some((next, index)) => self.keep(next, index, None, now)?,
                 None if self.write.is_some() => self.keep(None, self.applied, None, now)?,
-                None => return Ok(()),
+                None if self.inbox.is_empty() => return Ok(()),
+                None => {}
             }
+        }
+        Ok(())
+    }
+
+    /// Takes the next messages, as many as share a frame.
+    fn receive_some(&mut self, now: WriteTime) -> Result<(), Broken> {
+        let mut taken = 0;
+        while taken <= entries_max(self.frame_max)
+            && let Some((from, bytes)) = self.inbox.pop_front()
+        {
+            taken += bytes.len();
+            self.receive(from, &bytes, now)?;
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! How nodes join: what they say of themselves, why they are refused, and which step comes next. Pure.
 //!
 //! ```text
-//!  Join ─► none ─► bootstrapping ─► a learner, which gets the tables ─► normal ─► a voter, if one is wanted
+//!  Join ─► none ─► bootstrapping ─► a learner, which gets the tables ─► a voter, if one is wanted ─► normal
 //!            └───► left: what it lacks is in its request
 //! ```
 //!
@@ -214,8 +214,15 @@ pub(crate) fn next(topology: &Topology, facts: &Facts<'_>) -> Option<Step> {
             (NodeState::Bootstrapping, _) if !facts.members.contains(member) => {
                 return Some(Step::Members(vec![MemberStep::AddLearner(member)]));
             }
-            (NodeState::Bootstrapping, _) if facts.caught_up.contains(&member) => {
-                return Some(Step::Topology(TopologyStep::Welcome(host)));
+            (NodeState::Bootstrapping, _)
+                if facts.caught_up.contains(&member) || member == facts.leader =>
+            {
+                // Votes first: once three nodes have said that they are ready, any of them may fail.
+                if !facts.members.outgoing.is_empty() {
+                    return None;
+                }
+                let welcome = Step::Topology(TopologyStep::Welcome(host));
+                return Some(change_of_voters(topology, facts).map_or(welcome, Step::Members));
             }
             (
                 NodeState::None
@@ -240,8 +247,9 @@ pub(crate) fn next(topology: &Topology, facts: &Facts<'_>) -> Option<Step> {
 
 fn change_of_voters(topology: &Topology, facts: &Facts<'_>) -> Option<Vec<MemberStep>> {
     let present = topology.present();
-    let normal = present.filter(|(_, node)| node.state == NodeState::Normal);
-    let candidates = normal.filter_map(|(host, node)| {
+    let admitted = present
+        .filter(|(_, node)| matches!(node.state, NodeState::Bootstrapping | NodeState::Normal));
+    let candidates = admitted.filter_map(|(host, node)| {
         let member = member_of(host)?;
         let is_voter = facts.members.voters.contains(&member);
         // One that has yet to catch up would hold up every change.
@@ -552,7 +560,16 @@ mod tests {
         ];
         assert_eq!(
             step(&three, &[1], &[2, 3], &[2, 3]),
+            Some(Step::Members(both.clone()))
+        );
+        let third = [(1, Normal), (2, Normal), (3, Bootstrapping)];
+        assert_eq!(
+            step(&third, &[1], &[2, 3], &[2, 3]),
             Some(Step::Members(both))
+        );
+        assert_eq!(
+            step(&third, &[1, 2, 3], &[], &[2, 3]),
+            Some(Step::Topology(TopologyStep::Welcome(host(3, 1))))
         );
         assert_eq!(step(&[(1, Normal), (2, Left)], &[1], &[], &[]), None);
     }

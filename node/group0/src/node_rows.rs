@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use cql_types::{HostId, Partitioner, Uuid, WriteTime};
+use cql_types::{Partitioner, Uuid, WriteTime};
 use node_cluster::{ClusterState, LocalImage, LocalNode, topology_key};
 use system_tables::types::{BootstrapState, NodeState};
 use system_tables::{Change, Group0, Local, TableError, system};
@@ -40,7 +40,7 @@ pub(crate) fn local_rows(
         rpc_address: local.rpc_address,
         schema_version: kept.as_ref().map_or(Uuid::nil(), |row| row.schema_version),
         supported_features: None,
-        tokens: tokens(local.host_id),
+        tokens: local.ring_tokens().map(|token| token.to_string()).collect(),
         truncated_at: Default::default(),
         broadcast_port: Some(i32::from(local.storage_port)),
         listen_port: Some(i32::from(local.storage_port)),
@@ -73,7 +73,7 @@ pub(crate) fn topology_rows(
         ignore_msb: i32::from(local.ignore_msb),
         intended_storage_mode: None,
         node_state: NodeState::Normal,
-        num_tokens: 1,
+        num_tokens: LocalNode::RING_TOKENS.into(),
         rack: local.rack.clone(),
         rebuild_option: None,
         release_version: versions.release.to_owned(),
@@ -81,7 +81,7 @@ pub(crate) fn topology_rows(
         request_id: None,
         shard_count: int(local.shards),
         supported_features: features.clone(),
-        tokens: tokens(local.host_id),
+        tokens: local.ring_tokens().map(|token| token.to_string()).collect(),
         tokens_string: None,
         topology_request: None,
         broadcast_address: Some(local.listen_address),
@@ -101,10 +101,4 @@ pub(crate) fn topology_rows(
         rows.add(system::topology::set_enabled_features(&key, &features, at));
     }
     Ok(rows)
-}
-
-/// The one token of a node, as drivers want to see one: data is placed by tablets.
-fn tokens(host: HostId) -> BTreeSet<String> {
-    let (first, _) = host.0.as_u64_pair();
-    std::iter::once(first.cast_signed().to_string()).collect()
 }

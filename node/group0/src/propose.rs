@@ -112,7 +112,7 @@ pub(crate) fn propose(
                 None => return Ok(Proposal::NeedsSpace),
             };
             Draft {
-                rows: emptied_rows(state, *table, state_id),
+                rows: emptied_rows(*table, state_id),
                 spaces: vec![SpaceChange { live, ..emptied }],
                 ..Draft::default()
             }
@@ -212,12 +212,8 @@ fn gives_up(state: &ClusterState, table: TableId) -> SpaceChange {
     }
 }
 
-/// What tells a node that is given the tables, and not the command, that one was emptied meanwhile. A node alone sees every
-/// command.
-fn emptied_rows(state: &ClusterState, table: TableId, state_id: Uuid) -> Change<Group0> {
-    if state.topology.present().nth(1).is_none() {
-        return Change::new();
-    }
+/// Tells that a table was emptied: a node that is given the tables and not the command, and writes that come late or again.
+fn emptied_rows(table: TableId, state_id: Uuid) -> Change<Group0> {
     let key = system::tablets::Key { table_id: table.0 };
     system::tablets::set_truncated_by(&key, state_id, write_time(state_id))
 }

@@ -16,7 +16,7 @@ use system_tables::TableError;
 use system_tables::types::BootstrapState;
 
 use crate::change::{ChangeKind, Group0Error};
-use crate::group::{Absent, Begin, Effect, Group0, Next};
+use crate::group::{Absent, Begin, Effect, Group0, Next, entries_max};
 use crate::handle::Group0Handle;
 use crate::history;
 use crate::ids::{StateClock, state_id};
@@ -298,7 +298,7 @@ impl Start<'_> {
             log.push(entry.index, entry_bytes(entry));
         }
         let members = state.members.clone();
-        let mut driver = Driver::new(Settings::default(), self.rng.fork("raft"));
+        let mut driver = Driver::new(settings(self.frame_max), self.rng.fork("raft"));
         let started = driver.start(id, member, state);
         started.map_err(|error| StartError {
             why: error.to_string(),
@@ -363,7 +363,7 @@ impl Start<'_> {
         };
         let applied = old.as_ref().map_or(0, |old| old.applied);
         let begin = Begin {
-            driver: Driver::new(Settings::default(), self.rng.fork("raft")),
+            driver: Driver::new(settings(self.frame_max), self.rng.fork("raft")),
             group,
             versions: *versions,
             next: Next {
@@ -394,5 +394,12 @@ impl Start<'_> {
             broken: self.broken,
         };
         Ok(Group0::begin(begin, now)?)
+    }
+}
+
+fn settings(frame_max: usize) -> Settings {
+    Settings {
+        message_bytes: entries_max(frame_max) as u64,
+        ..Settings::default()
     }
 }

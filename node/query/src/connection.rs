@@ -40,6 +40,7 @@ use crate::held::HeldAnswers;
 use crate::inbound::{Inbound, Room};
 use crate::outbound::{Outbound, Taken};
 use crate::responder::Responder;
+use crate::routing::TABLETS_ROUTING;
 use crate::service::Service;
 use crate::session::{Session, Stage};
 use crate::turn::Turn;
@@ -354,7 +355,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         responder: Responder,
         request: &Request<'_>,
     ) -> Result<Outcome, ErrorBody> {
-        let Responder { encoder, stream } = responder;
+        let Responder {
+            encoder, stream, ..
+        } = responder;
         let (session, out) = (&mut self.session, &mut self.outbound.bytes);
         let executor = &self.service.executor;
         let ready = session.stage == Stage::Ready;
@@ -391,6 +394,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 let options = startup.options.iter();
                 self.client.introduce(encoder.version, options);
                 session.encoder.compression = compression;
+                session.knows_tablets = startup.options.get(TABLETS_ROUTING).is_some();
                 session.stage = Stage::Ready;
                 self.inbound.start(compression);
             }

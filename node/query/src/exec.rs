@@ -87,7 +87,7 @@ impl Executor {
     ) -> Result<Outcome, ErrorBody> {
         match reply {
             Reply::Rows(reply) => {
-                let read = self.coordinator.read_there(answer, reply.consistency);
+                let read = self.coordinator.read_there(answer, reply.terms);
                 self.reply_with(read, reply, out)
             }
             Reply::Write(reply) => reply.reply_with(self.coordinator.written_there(answer), out),
@@ -135,7 +135,9 @@ impl Executor {
         statement: Arc<Statement>,
         out: &mut BytesMut,
     ) -> Outcome {
-        let Responder { encoder, stream } = responder;
+        let Responder {
+            encoder, stream, ..
+        } = responder;
         encoder.prepared(out, stream, &statement.description(&id));
         self.statements.insert(id, statement);
         Outcome::READY
@@ -153,7 +155,9 @@ impl Executor {
             StatementKind::Read(select) => self.read(state, execution, select, out),
             StatementKind::Write(statement) => self.write(state, execution, statement, out),
             StatementKind::Use(name) => {
-                let Responder { encoder, stream } = execution.responder;
+                let Responder {
+                    encoder, stream, ..
+                } = execution.responder;
                 encoder.set_keyspace(out, stream, name);
                 *keyspace = Some(Arc::clone(name));
                 Ok(Outcome::READY)

@@ -43,7 +43,9 @@ fn unavailable(error: &Unavailable, consistency: Consistency) -> ErrorBody {
 pub(crate) fn write(error: &WriteError, consistency: Consistency, kind: WriteType) -> ErrorBody {
     match error {
         WriteError::Unavailable(error) => unavailable(error, consistency),
-        WriteError::Unknown { .. } => unknown_write(error.to_string(), consistency, kind),
+        WriteError::Unknown { .. } | WriteError::Truncated => {
+            unknown_write(error.to_string(), consistency, kind)
+        }
         WriteError::NotLogged { .. } => {
             unknown_write(error.to_string(), consistency, WriteType::BatchLog)
         }

@@ -28,6 +28,7 @@ mod latency;
 mod limits;
 mod outbound;
 mod responder;
+mod routing;
 mod service;
 mod session;
 mod statement;
@@ -42,6 +43,7 @@ pub use events::{EventHub, Events};
 pub use exec::Executor;
 pub use latency::Latencies;
 pub use limits::{QueryLimits, QueryOptions};
+pub use routing::ShardAwareness;
 pub use service::{Clients, Service};
 pub use statement_cache::StatementCache;
 

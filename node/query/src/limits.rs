@@ -1,5 +1,7 @@
 //! Limits on client requests, and on the resources held for clients.
 
+use crate::routing::ShardAwareness;
+
 /// The limits of a node's clients, and the memory for them.
 #[derive(Debug, Clone, Copy)]
 pub struct QueryOptions {
@@ -11,6 +13,8 @@ pub struct QueryOptions {
     pub frame_bytes: usize,
     /// Bytes of large requests under way, over all shards.
     pub request_bytes: u64,
+    /// `None` if drivers are told nothing of shards and tablets.
+    pub shard_awareness: Option<ShardAwareness>,
 }
 
 /// Limits of one request.

@@ -10,6 +10,8 @@ pub(crate) struct Responder {
     pub(crate) encoder: Encoder,
     /// The stream of the request.
     pub(crate) stream: i16,
+    /// Whether the client wants to hear where a tablet is when it has asked the wrong shard.
+    pub(crate) wants_routing: bool,
 }
 
 impl Responder {

@@ -16,6 +16,7 @@ use crate::events::EventHub;
 use crate::exec::Executor;
 use crate::inbound::RequestMemory;
 use crate::limits::{QueryLimits, QueryOptions};
+use crate::routing::ShardAwareness;
 use crate::statement_cache::StatementCache;
 
 /// A node's state for the clients of all its shards. Clones share it.
@@ -34,6 +35,7 @@ pub struct Clients {
     kept_bytes: usize,
     /// The version of CQL that the node says it speaks.
     cql_version: &'static str,
+    shard_awareness: Option<ShardAwareness>,
 }
 
 impl Clients {
@@ -50,10 +52,11 @@ impl Clients {
             frame_bytes: options.frame_bytes,
             kept_bytes: length_usize(kept_bytes),
             cql_version,
+            shard_awareness: options.shard_awareness,
         }
     }
 
-    /// The answer to OPTIONS. The keys of shard-aware drivers come all together or not at all, and not yet.
+    /// The part of the answer to OPTIONS that is the same on all shards.
     fn supported(&self) -> Vec<(String, Vec<String>)> {
         let versions = Version::ALL.iter().map(ToString::to_string);
         let compressions = Compression::ALL.iter().map(|one| one.name().to_owned());
@@ -101,6 +104,10 @@ impl Service {
         let Some(connected) = clients.connected.get(coordinator.shard().index()) else {
             unreachable!("there are clients for each shard");
         };
+        let mut supported = clients.supported();
+        if let Some(awareness) = clients.shard_awareness {
+            supported.extend(awareness.supported(&coordinator.state().local, coordinator.shard()));
+        }
         let executor = Executor::new(
             coordinator,
             clients.statements.clone(),
@@ -111,7 +118,7 @@ impl Service {
         Self {
             executor,
             events,
-            supported: clients.supported(),
+            supported,
             limits: Limits {
                 body: clients.frame_bytes,
                 ..Limits::default()

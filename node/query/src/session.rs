@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cql_protocol::{Encoder, EventTypes, Frame, Version};
+use cql_protocol::{Encoder, EventTypes, Frame, Opcode, Version};
 
 use crate::responder::Responder;
 use crate::statement_cache::Recent;
@@ -18,6 +18,8 @@ pub(crate) struct Session {
     pub(crate) encoder: Encoder,
     /// Whether STARTUP was answered.
     pub(crate) stage: Stage,
+    /// Whether the driver routes by tablets.
+    pub(crate) knows_tablets: bool,
     /// The keyspace set by USE.
     pub(crate) keyspace: Option<Arc<str>>,
     /// Events that the client registered for.
@@ -45,6 +47,8 @@ impl Session {
                 ..self.encoder
             },
             stream: frame.stream,
+            // Drivers know the table and the token of prepared statements only.
+            wants_routing: self.knows_tablets && frame.opcode == Opcode::Execute,
         }
     }
 }
@@ -54,6 +58,7 @@ impl Default for Session {
         Self {
             encoder: Encoder::new(Version::GREATEST),
             stage: Stage::Connected,
+            knows_tablets: false,
             keyspace: None,
             events: EventTypes::default(),
             recent: Recent::default(),

@@ -26,8 +26,29 @@ pub enum ReplicaRequest {
 pub struct Write {
     /// They become visible in one turn.
     pub mutations: Vec<Mutation>,
+    /// Where they come from.
+    pub origin: Origin,
+}
+
+/// What a replica must know of the past of a write.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Origin {
     /// The write time, if this node assigned it.
     pub assigned: Option<WriteTime>,
+    /// The last truncation of its tables that its coordinator knew of; after a later one it is refused.
+    /// `None` if this is the only replica: nobody was told of the write yet, so it may as well be the later of the two.
+    pub truncation: Option<WriteTime>,
+}
+
+impl Origin {
+    /// Of a write that does not leave its node.
+    #[must_use]
+    pub const fn local(assigned: Option<WriteTime>) -> Self {
+        Self {
+            assigned,
+            truncation: None,
+        }
+    }
 }
 
 /// A read of partitions that one shard owns.

@@ -293,7 +293,7 @@ mod tests {
     fn write() -> ReplicaRequest {
         ReplicaRequest::Write(Write {
             mutations: Vec::new(),
-            assigned: None,
+            origin: crate::Origin::default(),
         })
     }
 

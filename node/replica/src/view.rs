@@ -10,7 +10,7 @@ use std::ops::Deref;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_types::{HostId, ShardId, Space, TableId, Token};
+use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime};
 use node_cluster::{ClusterState, SpaceAssignment, TabletMap};
 
 /// A state of the cluster, and the ways to its tables.
@@ -28,6 +28,7 @@ pub struct Route {
     owners: Vec<Option<ShardId>>,
     /// Whether other nodes keep any of them, too.
     is_shared: bool,
+    truncation: WriteTime,
     places: Arc<[SpaceAssignment]>,
 }
 
@@ -133,6 +134,7 @@ impl ShardView {
         Some(Route {
             owners: owners.collect(),
             is_shared,
+            truncation: self.state.truncation(table),
             tablets: tablets.clone(),
             places,
         })
@@ -148,6 +150,15 @@ impl ShardView {
     #[must_use]
     pub fn sole_owner(&self, table: TableId, token: Token) -> Option<ShardId> {
         self.route(table)?.sole_owner(token)
+    }
+
+    /// The last [truncation](ClusterState::truncation) among these tables.
+    #[must_use]
+    pub fn last_truncation(&self, tables: impl IntoIterator<Item = TableId>) -> WriteTime {
+        let routes = tables.into_iter().filter_map(|table| self.route(table));
+        routes
+            .map(|route| route.truncation)
+            .fold(WriteTime(0), Ord::max)
     }
 
     /// Whether other nodes keep some of a table.

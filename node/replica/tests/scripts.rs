@@ -22,7 +22,7 @@ use node_cluster::{ClusterState, LocalNode, SpaceAssignment, TabletMap};
 use node_env::files::Crash;
 use node_env::spawn::SimSpawnOptions;
 use node_env::{Published, SimMachine, TaskGroup};
-use node_replica::Replica;
+use node_replica::{Origin, Replica};
 use node_storage::{LogOptions, Owner, SpaceRange, Storage, StorageOptions};
 use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 
@@ -193,7 +193,7 @@ impl Machine {
                 update.row(ClusteringKey::new(&[]), row);
                 let mutations = vec![Mutation::new(&self.table, key(*p), update.finish())];
                 let replica = &node.shards[*shard];
-                return outcome(replica.write(mutations, None).await);
+                return outcome(replica.write(mutations, Origin::default()).await);
             }
             Command::Read(shard, p) => {
                 let command =

@@ -21,7 +21,6 @@ mod shards;
 
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 
 use backend::Factory;
 use node_coordinator::HintBacklog;
@@ -32,6 +31,7 @@ use node_query::Clients;
 pub use error::BootError;
 pub(crate) use error::{BootContext, spawn_until_stopped};
 pub use identity::{PROGRAM, Program, VERSIONS};
+pub use liveness::{Phase, Report};
 pub use options::{Identity, NodeOptions};
 pub use peers::Wire;
 pub use shards::{NodeShared, Shard, ShardSeed};
@@ -80,13 +80,11 @@ pub async fn boot(
     } else {
         control.discover(&options.config, &env).await
     };
-    let down = Published::new(Default::default());
-    let serves_clients = Arc::new(AtomicBool::new(false));
-    let liveness = control.liveness(
-        &env,
-        Arc::clone(&serves_clients),
-        down.clone(),
-        outlets.events.clone(),
+    let liveness = control.liveness(&env, storage.clone(), outlets.events.clone());
+    let (phase, down, reports) = (
+        liveness.phase.clone(),
+        liveness.down.clone(),
+        liveness.reports.clone(),
     );
     spawn_until_stopped(&tasks, "liveness", liveness.watch())?;
     let others = control.into_others(seed);
@@ -113,7 +111,8 @@ pub async fn boot(
         requests: outlets.requests,
         endpoint,
         down,
-        serves_clients,
+        phase,
+        reports,
         coordinator: Published::new(options.coordinator),
         hint_backlog: HintBacklog::new(shards),
         coordinator_counters: Arc::default(),

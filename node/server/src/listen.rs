@@ -56,25 +56,34 @@ fn address_option(port: &str) -> &'static str {
     }
 }
 
-/// Gives each new connection to the next of `shards`.
+/// How a new connection finds its shard.
+#[derive(Clone, Copy)]
+pub(crate) enum Dealing {
+    InTurn,
+    /// By the client's port, modulo the number of shards.
+    ByPort,
+}
+
+/// Gives each new connection to one of `shards`.
 pub(crate) fn accept(
     listener: TcpListener,
     shards: Vec<mpsc::Sender<TcpStream>>,
+    dealing: Dealing,
     stop: CancellationToken,
 ) -> Result<impl Future<Output = ()>, BootError> {
     let listener = tokio::net::TcpListener::from_std(listener).doing("listen for CQL clients")?;
     Ok(async move {
-        for shard in shards.iter().cycle() {
+        for turn in (0..shards.len()).cycle() {
             let accepted = tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
                 accepted = listener.accept() => accepted,
             };
-            let socket = match accepted.and_then(|(socket, _)| {
+            let (socket, client) = match accepted.and_then(|(socket, client)| {
                 socket.set_nodelay(true)?;
-                socket.into_std()
+                Ok((socket.into_std()?, client))
             }) {
-                Ok(socket) => socket,
+                Ok(accepted) => accepted,
                 Err(error) => {
                     // Out of file descriptors, usually; the others go on, and this one tries again.
                     tracing::warn!(%error, "cannot accept a connection");
@@ -82,7 +91,13 @@ pub(crate) fn accept(
                     continue;
                 }
             };
-            if shard.send(socket).await.is_err() {
+            let number = match dealing {
+                Dealing::InTurn => turn,
+                Dealing::ByPort => usize::from(client.port()) % shards.len(),
+            };
+            if let Some(shard) = shards.get(number)
+                && shard.send(socket).await.is_err()
+            {
                 return;
             }
         }

@@ -1,20 +1,19 @@
 //! The node's administration interface: status, flush, compaction and tablets for REST and metrics.
 
 use std::net::IpAddr;
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use cql_schema::{KeyspaceKind, Replication};
-use cql_types::{HostId, Partitioner, WriteTime};
+use cql_schema::{KeyspaceKind, Replication, Table};
+use cql_types::{HostId, PartitionKey, Partitioner, Token, Uuid, WriteTime, parse_scalar};
 use node_api::{
     AgreedLogTask, KeyspaceOwner, Liveness, Mode, NodeStatus, Operator, OperatorError, OptionKind,
     OptionRow, Placement, TabletMove, Target,
 };
+use node_cluster::ClusterState;
 use node_config::Source;
 use node_env::Published;
 
-use crate::boot::{NodeShared, PROGRAM, VERSIONS};
+use crate::boot::{NodeShared, PROGRAM, Phase, VERSIONS};
 use crate::metrics::{LocalStatus, node_status};
 use crate::tablets::{move_tablet, not_agreed};
 
@@ -24,7 +23,6 @@ type Later<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;
 /// The state behind the operator's view of a node.
 pub(crate) struct NodeOperator {
     pub(crate) node: NodeShared,
-    pub(crate) stopping: Arc<AtomicBool>,
     /// The store of the node's own tables, as control saw it last.
     pub(crate) local_status: Published<LocalStatus>,
 }
@@ -33,7 +31,7 @@ impl Operator for NodeOperator {
     fn mode(&self) -> Mode {
         if self.node.env.fail_stop.is_ended() {
             Mode::Drained
-        } else if self.stopping.load(Ordering::Relaxed) {
+        } else if *self.node.phase.load() == Phase::Stopping {
             Mode::Draining
         } else {
             Mode::Normal
@@ -60,7 +58,6 @@ impl Operator for NodeOperator {
         let state = self.node.published.load();
         let config = self.node.config.load();
         let local = &state.local;
-        let (token, _) = local.host_id.0.as_u64_pair();
         Ok(node_api::Identity {
             host_id: local.host_id.0.to_string(),
             cluster_name: local.cluster_name.clone(),
@@ -72,21 +69,31 @@ impl Operator for NodeOperator {
             address: local.listen_address,
             native: (local.rpc_address, local.native_port),
             metrics: config.prometheus(),
-            tokens: vec![token.cast_signed()],
+            tokens: local.ring_tokens().collect(),
         })
     }
 
     fn endpoints(&self) -> Result<Vec<node_api::Endpoint>, OperatorError> {
         let state = self.node.published.load();
-        let (local, down) = (&state.local, self.node.down.load());
+        let (local, down, reports) = (
+            &state.local,
+            self.node.down.load(),
+            self.node.reports.load(),
+        );
         let others = state.topology.present();
         let others = others.filter(|(host, _)| *host != local.host_id);
         let others = others.filter_map(|(host, node)| {
+            let version = reports.get(&host).and_then(|report| report.schema_version);
             Some(node_api::Endpoint {
                 address: node.addresses?.internal,
                 host_id: host.0.to_string(),
                 data_center: node.data_center.clone(),
                 rack: node.rack.clone(),
+                is_joining: !state.topology.is_normal(host),
+                rpc_address: node.addresses?.clients,
+                disk_bytes: self.node.disk_bytes_of(host),
+                schema_version: version
+                    .map(|(high, low)| Uuid::from_u64_pair(high, low).to_string()),
                 liveness: if down.contains(&host) {
                     Liveness::Down
                 } else {
@@ -99,6 +106,10 @@ impl Operator for NodeOperator {
             host_id: local.host_id.0.to_string(),
             data_center: local.data_center.clone(),
             rack: local.rack.clone(),
+            is_joining: false,
+            rpc_address: local.rpc_address,
+            disk_bytes: Some(self.disk_bytes()),
+            schema_version: Some(state.schema.version().to_string()),
             liveness: Liveness::Up,
         };
         Ok(std::iter::once(here).chain(others).collect())
@@ -126,6 +137,28 @@ impl Operator for NodeOperator {
                 tables: keyspace.tables.keys().map(ToString::to_string).collect(),
             })
             .collect())
+    }
+
+    fn tablets(&self, keyspace: &str, table: &str) -> Result<Vec<node_api::Tablet>, OperatorError> {
+        let state = self.node.published.load();
+        let map = state.tablets.get(find_table(&state, keyspace, table)?.id);
+        let map = map.ok_or_else(|| OperatorError::Refused {
+            why: format!("{keyspace}.{table} has no tablets: every node has all of it"),
+        })?;
+        let tablets = map.tablets().iter().map(|tablet| node_api::Tablet {
+            last_token: tablet.last_token,
+            hosts: tablet.replicas.iter().map(|replica| replica.host).collect(),
+        });
+        Ok(tablets.collect())
+    }
+
+    fn token(&self, keyspace: &str, table: &str, key: &str) -> Result<Token, OperatorError> {
+        let state = self.node.published.load();
+        let table = find_table(&state, keyspace, table)?;
+        let key = parse_key(table, key).map_err(|error| OperatorError::Refused {
+            why: format!("`{key}` is no partition key of {}: {error}", table.name),
+        })?;
+        Ok(table.token(&key))
     }
 
     fn options(&self) -> Vec<OptionRow> {
@@ -204,8 +237,14 @@ impl Operator for NodeOperator {
         Box::pin(async move { move_tablet(&node, &wanted).await })
     }
 
-    fn hint_time(&self) -> WriteTime {
-        self.node.env.clock.write_time()
+    fn hint_time(&self) -> Later<WriteTime> {
+        let node = self.node.clone();
+        Box::pin(async move {
+            node.hint_backlog
+                .settled(node.coordinator.load().write_timeout)
+                .await;
+            node.env.clock.write_time()
+        })
     }
 
     fn hints_delivered(&self, until: WriteTime, targets: Vec<HostId>) -> Later<()> {
@@ -231,6 +270,34 @@ impl Operator for NodeOperator {
             done.map_err(not_agreed)
         })
     }
+}
+
+fn find_table<'s>(
+    state: &'s ClusterState,
+    keyspace: &str,
+    table: &str,
+) -> Result<&'s Table, OperatorError> {
+    let found = state.schema.table(keyspace, table).map(|table| &**table);
+    found.ok_or_else(|| OperatorError::UnknownTable {
+        keyspace: keyspace.to_owned(),
+        table: table.to_owned(),
+    })
+}
+
+/// A partition key with colons between its columns; the last one may have colons of its own.
+fn parse_key(table: &Table, text: &str) -> Result<PartitionKey, Box<dyn std::error::Error>> {
+    let columns = table.partition_key();
+    let values = columns
+        .iter()
+        .zip(text.splitn(columns.len(), ':'))
+        .map(|(column, text)| parse_scalar(&column.ty, text));
+    let values: Vec<Vec<u8>> = values.collect::<Result<_, _>>()?;
+    if values.len() < columns.len() {
+        return Err(format!("give {} values, with colons between them", columns.len()).into());
+    }
+    Ok(PartitionKey::from_components(&Vec::from_iter(
+        values.iter().map(Vec::as_slice),
+    ))?)
 }
 
 impl NodeOperator {

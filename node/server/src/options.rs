@@ -8,7 +8,7 @@ use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::Injections;
 use node_env::injection::{SETTINGS, read_settings};
 use node_group0::{ChangeTimeouts, Group0Options, LogLength};
-use node_query::{QueryLimits, QueryOptions};
+use node_query::{QueryLimits, QueryOptions, ShardAwareness};
 use node_storage::{LogId, LogOptions, StorageOptions, SyncMode};
 
 use crate::boot::{BootError, Identity, NodeOptions};
@@ -60,7 +60,9 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
                     Duration::ZERO
                 },
                 bytes_per_second: u64::from(options.hinted_handoff_throttle_in_kb) << 10,
-                ..HintOptions::default()
+                unstored_bytes: HintOptions::default().unstored_bytes.min(length_usize(
+                    config.memory().0 / 16 / u64::from(config.shards()),
+                )),
             },
         },
         large_answers: large_answers(config),
@@ -76,6 +78,9 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             statement_bytes: memory.requests / 4,
             frame_bytes: length_usize(options.native_transport_max_frame_size.0),
             request_bytes: memory.large_requests,
+            shard_awareness: options.enable_shard_aware_drivers.then(|| ShardAwareness {
+                port: config.shard_aware_port(),
+            }),
         },
     }
 }

@@ -26,6 +26,12 @@ const EXIT_FAIL_STOP: i32 = 3;
 /// `backend` names one of the `engines`.
 #[must_use]
 pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
+    if std::env::args_os()
+        .nth(1)
+        .is_some_and(|word| word == "nodetool")
+    {
+        return nodetool();
+    }
     let names: Vec<_> = engines.iter().map(|engine| engine.name()).collect();
     let config = match read_sources(&names) {
         Ok(Loaded::Run(config)) => config,
@@ -57,6 +63,22 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(_) => ExitCode::FAILURE,
+    }
+}
+
+fn nodetool() -> ExitCode {
+    let runtime = local_runtime().map_err(|error| error.to_string());
+    match runtime
+        .and_then(|runtime| runtime.block_on(node_api::nodetool::run(std::env::args_os().skip(1))))
+    {
+        Ok(text) => {
+            print(&text);
+            ExitCode::SUCCESS
+        }
+        Err(text) => {
+            complain(&text);
+            ExitCode::FAILURE
+        }
     }
 }
 

@@ -4,10 +4,9 @@
 //! ports ─► boot ─► shards ─► accept, REST, metrics ─► ... told to stop ... ─► shards ─► local store ─► storage
 //! ```
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use backend::Factory;
@@ -19,10 +18,11 @@ use node_storage::{ShardStore, StorageError};
 use tokio_util::sync::CancellationToken;
 
 use crate::boot::{
-    BootContext as _, BootError, Control, NodeShared, PROGRAM, Wire, boot, spawn_until_stopped,
+    BootContext as _, BootError, Control, NodeShared, PROGRAM, Phase, Wire, boot,
+    spawn_until_stopped,
 };
 use crate::hosts::look_up_hosts;
-use crate::listen::{accept, bind, listen};
+use crate::listen::{Dealing, accept, bind, listen};
 use crate::live::{ReadConfig, follow_log_level};
 use crate::log::NodeLogLevels;
 use crate::metrics::LocalStatus;
@@ -68,7 +68,6 @@ struct Serving {
     operators: LoopHandle,
     /// Cancelled when no new connection may begin.
     closing: CancellationToken,
-    stopping: Arc<AtomicBool>,
 }
 
 /// Runs a node until it is told to stop.
@@ -121,6 +120,10 @@ async fn start(
     // The port is taken first: a node that cannot be reached need not touch its data.
     let address = SocketAddr::from(config.native());
     let listener = bind(address, "native_transport_port", "listen for CQL clients")?;
+    let by_port = listen_for_shards(&config)?;
+    if let (Some(awareness), None) = (&mut options.query.shard_awareness, &by_port) {
+        awareness.port = None;
+    }
     let others = listen_for_others(&config)?;
     let api = listen("api_port", "listen for REST", config.api())?;
     let metrics = listen(
@@ -143,8 +146,6 @@ async fn start(
     }
     check_injections(&control.shared.env.injections)?;
     let closing = CancellationToken::new();
-    let queues = shards.iter().map(|shard| shard.connections.clone());
-    let accepting = accept(listener, queues.collect(), closing.clone())?;
     let Control {
         shared: node,
         running,
@@ -152,12 +153,15 @@ async fn start(
     } = control;
     let local = running.store().store().clone();
     spawn_until_stopped(&tasks, "group 0", running.run())?;
-    spawn_until_stopped(&tasks, "accept", accepting)?;
-    let stopping = Arc::new(AtomicBool::new(false));
+    let by_port = by_port.map(|listener| (listener, Dealing::ByPort));
+    for (listener, dealing) in [(listener, Dealing::InTurn)].into_iter().chain(by_port) {
+        let queues = shards.iter().map(|shard| shard.connections.clone());
+        let accepting = accept(listener, queues.collect(), dealing, closing.clone())?;
+        spawn_until_stopped(&tasks, "accept", accepting)?;
+    }
     let local_status = Published::new(LocalStatus::from(&local));
     let operator: Arc<dyn Operator> = Arc::new(NodeOperator {
         node: node.clone(),
-        stopping: Arc::clone(&stopping),
         local_status: local_status.clone(),
     });
     let logging = follow_log_level(&node.config, Arc::clone(&log_levels));
@@ -171,7 +175,7 @@ async fn start(
     let reporting = report(local.clone(), local_status);
     spawn_until_stopped(&tasks, "status of the local store", reporting)?;
     spawn_until_stopped(&tasks, "clock", follow_wall(node.env.clone()))?;
-    node.serves_clients.store(true, Ordering::Relaxed);
+    node.phase.publish(Phase::Serving);
     tracing::info!(%address, "listening for CQL clients");
     Ok(Serving {
         read_config,
@@ -181,8 +185,22 @@ async fn start(
         tasks,
         operators,
         closing,
-        stopping,
     })
+}
+
+/// The port where drivers choose their shard. They can do without, so a node goes on if the default one is taken.
+fn listen_for_shards(config: &Config) -> Result<Option<TcpListener>, BootError> {
+    const OPTION: &str = "native_shard_aware_transport_port";
+    let place = config
+        .shard_aware_port()
+        .map(|port| (config.native().0, port));
+    match listen(OPTION, "listen for drivers that choose a shard", place) {
+        Err(error) if config.source(OPTION) == Source::Default => {
+            tracing::warn!(%error, "drivers find their shards by the usual port");
+            Ok(None)
+        }
+        listener => listener,
+    }
 }
 
 /// The port for other nodes. Several nodes that are alone may share an address without a word about this port: the first
@@ -239,27 +257,19 @@ fn introduce(config: &Config) {
         workdir = %config.options.workdir.display(),
         shards = config.shards(),
         memory = %config.memory(),
+        backend = %config.options.backend,
         rest = place(config.api()),
         metrics = place(config.prometheus()),
         "Messina {}",
         PROGRAM.version
     );
-    if let Some(port) = config.shard_aware_port()
-        && config.source("native_shard_aware_transport_port") != Source::Default
-    {
-        tracing::warn!(
-            port,
-            "connections for a certain shard are not supported yet; this port is not opened"
-        );
-    }
 }
 
 impl Serving {
     /// The start, backwards: clients, shards, local store, storage. Each step has an end; a disk that hangs has none, and
     /// then the deadline of [`signals`] counts.
     async fn stop(self) {
-        self.stopping.store(true, Ordering::Relaxed);
-        self.node.serves_clients.store(false, Ordering::Relaxed);
+        self.node.phase.publish(Phase::Stopping);
         // Alone it leads nobody; of several, another one takes over, or is elected later.
         if self
             .node

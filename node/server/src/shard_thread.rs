@@ -108,6 +108,7 @@ async fn run(
     let _ = ready.send(Ok(()));
     take_connections(incoming, &service, &connections, &injections, &stop).await;
     connections.close(Deadline::after(FAREWELL)).await;
+    service.executor.coordinator().settle_hints().await;
     close(replica.store(), &name, FLUSH_PATIENCE).await;
     tasks.close(Deadline::after(TASK_PATIENCE)).await;
 }

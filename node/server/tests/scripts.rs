@@ -155,7 +155,8 @@ impl Operator {
         let before: Vec<u64> = counts().collect();
         let coordinator = node.shards.first().unwrap().service.executor.coordinator();
         self.runtime.block_on(async {
-            let written = coordinator.write(&coordinator.state(), rows, Consistency::One, false);
+            let written =
+                coordinator.write(&coordinator.state(), rows, Consistency::One.into(), false);
             let position = coordinator.written(written.unwrap()).await.unwrap();
             coordinator.durable_at(position).await.unwrap();
         });

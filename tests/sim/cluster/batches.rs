@@ -11,7 +11,7 @@ use node_env::injection::Action;
 use node_env::{Rng as _, SeededRng};
 use tokio::time::{sleep, timeout};
 
-use super::{HEALING, cluster, disturb, mend};
+use super::{HEALING, cluster, cluster_of, disturb, mend, nodes_of};
 use crate::machine::run;
 
 const ROWS: usize = 12;
@@ -120,11 +120,11 @@ fn an_entry_that_nobody_confirms_is_a_timeout_of_the_batch_log() {
 
 async fn play(seed: u64) {
     let mut chance = SeededRng::new(seed).fork("batches");
-    let (network, mut members) = cluster(seed, &PAIRS).await;
+    let (network, mut members) = cluster_of(nodes_of(seed), seed, &PAIRS).await;
     let mut acknowledged = Vec::new();
     for number in 0..20 {
         match chance.below(4) {
-            0 => disturb(&network, &mut chance),
+            0 => disturb(&network, nodes_of(seed), &mut chance),
             1 => mend(&network),
             _ => sleep(Duration::from_millis(chance.below(2_000))).await,
         }

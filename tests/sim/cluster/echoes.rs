@@ -72,7 +72,7 @@ async fn play(seed: u64) -> usize {
             drop(peers);
             speakers.push(member.crash_and_start(&mut chance).await.into());
         } else {
-            disturb(&network, &mut chance);
+            disturb(&network, NODES, &mut chance);
         }
         failed += failures(&speakers, &mut chance).await;
         if chance.one_in(2) {

@@ -9,7 +9,7 @@ use node_env::injection::Action;
 use node_env::{Rng as _, SeededRng};
 use tokio::time::{sleep, timeout};
 
-use super::{HEALING, Member, cluster, disturb, isolate, mend};
+use super::{HEALING, Member, NODES, cluster, disturb, isolate, mend};
 use crate::machine::run;
 
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
@@ -38,7 +38,7 @@ async fn converges(seed: u64, window: Duration) -> bool {
         acknowledged.extend(member.insert(One, "k.t", key).await.map(|()| key));
         sleep(Duration::from_millis(chance.below(400))).await;
         match chance.below(30) {
-            0..4 => disturb(&network, &mut chance),
+            0..4 => disturb(&network, NODES, &mut chance),
             4..7 => mend(&network),
             7 => {
                 // A hint is made when the time of its write is over; a coordinator that dies before promises none.
@@ -185,5 +185,44 @@ fn writes_are_refused_while_too_many_hints_wait_for_the_disk() {
         assert!(are_delivered(&members[0]).await);
         assert_eq!(members[2].keys("k.t").await, written);
         members[0].insert(One, "k.t", 50).await.unwrap();
+    });
+}
+
+#[test]
+fn a_replica_that_falls_silent_costs_no_write_and_no_hint() {
+    run(1, async {
+        let (network, members) = cluster(1, &[TABLE]).await;
+        members[0].set_hints(|hints| hints.unstored_bytes = 8_000);
+        isolate(&network, 3);
+        for key in 0..200 {
+            members[0].insert(Quorum, "k.t", key).await.unwrap();
+        }
+        sleep(HEALING).await;
+        assert_eq!(members[0].counters().hints_written.get(), 200);
+    });
+}
+
+#[test]
+fn sync_points_and_stops_wait_for_writes_that_are_no_hints_yet() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[TABLE]).await;
+        members[2].inject("rpc_receive_write", Action::Delay(HEALING));
+        members[2].inject("rpc_receive_hints", Action::Fail);
+        // It has one shard.
+        let (member, shared) = (&members[1], &members[1].node.shared);
+        member.insert(Quorum, "k.t", 1).await.unwrap();
+        shared
+            .hint_backlog
+            .settled(shared.coordinator.load().write_timeout)
+            .await;
+        assert_eq!(shared.hint_backlog.queues(), 1);
+        member.insert(Quorum, "k.t", 2).await.unwrap();
+        member.node.shards[0]
+            .service
+            .executor
+            .coordinator()
+            .settle_hints()
+            .await;
+        assert_eq!(member.own_rows("messina_hints").await, 2);
     });
 }

@@ -144,3 +144,60 @@ fn a_node_without_a_replica_truncates_a_table() {
         assert_eq!(late.ask(All, SELECT).await.unwrap(), [0; 0]);
     });
 }
+
+#[test]
+fn a_statement_says_how_long_it_may_take() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[TABLE]).await;
+        for point in ["rpc_receive_write", "rpc_receive_digest"] {
+            members[2].inject(point, Action::Delay(HEALING));
+        }
+        for (statement, code) in [
+            (
+                "INSERT INTO k.t (p) VALUES (1) USING TIMEOUT $",
+                ErrorCode::WriteTimeout,
+            ),
+            (
+                "BEGIN UNLOGGED BATCH USING TIMEOUT $ INSERT INTO k.t (p) VALUES (1) APPLY BATCH",
+                ErrorCode::WriteTimeout,
+            ),
+            (
+                "SELECT p FROM k.t WHERE p = 1 USING TIMEOUT $",
+                ErrorCode::ReadTimeout,
+            ),
+        ] {
+            let with = async |timeout| members[0].ask(All, &statement.replace('$', timeout)).await;
+            let began = Instant::now();
+            assert_eq!(with("100ms").await.unwrap_err().code(), Some(code));
+            assert!(
+                (99..130).contains(&began.elapsed().as_millis()),
+                "{statement}: {:?}",
+                began.elapsed()
+            );
+            with("1m").await.unwrap();
+            for wrong in ["1d", "2h", "1500us"] {
+                assert_eq!(
+                    with(wrong).await.unwrap_err().code(),
+                    Some(ErrorCode::Invalid)
+                );
+            }
+        }
+    });
+}
+
+#[test]
+fn a_node_that_stops_counts_as_down_at_once() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[TABLE]).await;
+        members[2]
+            .node
+            .shared
+            .phase
+            .publish(messina::boot::Phase::Stopping);
+        sleep(Duration::from_millis(20)).await;
+        assert_eq!(
+            members[0].insert(All, "k.t", 1).await.unwrap_err().code(),
+            Some(ErrorCode::Unavailable)
+        );
+    });
+}

@@ -13,7 +13,7 @@ use cql_types::Consistency;
 use messina_tests::client::{Answer, ClientError};
 use node_env::{Deadline, Rng as _, SeededRng, TaskGroup};
 
-use super::{HEALING, Member, cluster, disturb, mend};
+use super::{HEALING, Member, cluster_of, disturb, mend, nodes_of};
 use crate::machine::{Client, run};
 
 /// Registers of a story.
@@ -131,6 +131,8 @@ async fn live(world: Rc<RefCell<World>>, mut chance: SeededRng) {
         for _ in 0..20 {
             let acted = act(&world, &mut client, &mut chance);
             if !matches!(Deadline::after(PATIENCE).run(acted).await, Ok(Ok(()))) {
+                // UNAVAILABLE takes no time, and nothing would ever heal.
+                tokio::time::sleep(Duration::from_millis(100)).await;
                 break;
             }
             tokio::time::sleep(Duration::from_millis(chance.below(500))).await;
@@ -159,7 +161,8 @@ fn ways(members: &[Rc<Member>]) -> Vec<Rc<dyn Fn() -> Dial>> {
 /// Plays the story of a seed; gives how much was acknowledged and read.
 async fn play(seed: u64) -> (usize, usize) {
     let mut chance = SeededRng::new(seed).fork("registers");
-    let (network, members) = cluster(
+    let (network, members) = cluster_of(
+        nodes_of(seed),
         seed,
         &["CREATE TABLE k.registers (p int PRIMARY KEY, v bigint)"],
     )
@@ -188,7 +191,7 @@ async fn play(seed: u64) -> (usize, usize) {
             members.push(Rc::new(member.crash_and_start(&mut chance).await));
             world.borrow_mut().nodes = ways(&members);
         } else {
-            disturb(&network, &mut chance);
+            disturb(&network, nodes_of(seed), &mut chance);
         }
         if chance.one_in(2) {
             mend(&network);

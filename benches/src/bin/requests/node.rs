@@ -270,6 +270,7 @@ fn options(folder: &Path) -> Outcome<NodeOptions> {
             statement_bytes: 1 << 20,
             frame_bytes: 16 << 20,
             request_bytes: 64 << 20,
+            shard_awareness: None,
         },
     })
 }

@@ -10,6 +10,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_mutation::{Mutation, Partitions, ReadCommand, ReadResult, Slice, Slices, Statics};
 use cql_schema::Table;
@@ -28,6 +29,8 @@ pub struct Writes {
     pub mutations: Vec<Mutation>,
     /// Writes that need a read first. All of it is read before anything of the request is written.
     pub drafts: Vec<Draft>,
+    /// The longest `USING TIMEOUT` among the statements.
+    pub timeout: Option<Duration>,
     /// Bytes of changes that were made once and belong to several partitions.
     pub(crate) repeated_bytes: usize,
 }

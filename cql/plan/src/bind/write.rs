@@ -15,6 +15,7 @@ use crate::bind::cells::{CellStamp, Cells, PriorCells};
 use crate::bind::draft::{Draft, Writes};
 use crate::bind::keys::{partition_key, partition_keys, with_key};
 use crate::bind::slices::full_key;
+use crate::bind::timeout::timeout;
 use crate::error::PlanError;
 use crate::expr::{BindContext, BindValues, OwnedValues, Term};
 use crate::plan::{BatchPlan, Target, WritePlan};
@@ -34,6 +35,22 @@ fn too_much_repeated() -> PlanError {
     ))
 }
 
+impl Writes {
+    /// Notes the timeout of a statement, if it has one.
+    #[inline]
+    fn allow<V: BindValues + ?Sized>(
+        &mut self,
+        term: Option<&Term>,
+        values: &V,
+        ctx: &BindContext,
+    ) -> Result<(), PlanError> {
+        if let Some(term) = term {
+            self.timeout = self.timeout.max(timeout(term, values, ctx)?);
+        }
+        Ok(())
+    }
+}
+
 impl BatchPlan {
     /// The writes of all statements, in their order.
     ///
@@ -49,10 +66,12 @@ impl BatchPlan {
         if let Some(term) = &self.timestamp {
             ctx.timestamp = timestamp(term, values, &ctx)?;
         }
+        out.allow(self.timeout.as_ref(), values, &ctx)?;
         let mut kept = None;
         for (index, statement) in self.statements.iter().enumerate() {
             let ctx = ctx.of_statement(index)?;
             if statement.lists.is_some() {
+                out.allow(statement.timeout.as_ref(), values, &ctx)?;
                 // All statements share the values, so they are kept once.
                 let values = kept.get_or_insert_with(|| OwnedValues::of(values));
                 let draft = Draft::new(statement, Arc::clone(values), &ctx)?;
@@ -76,6 +95,7 @@ impl WritePlan {
         ctx: &BindContext,
         out: &mut Writes,
     ) -> Result<(), PlanError> {
+        out.allow(self.timeout.as_ref(), values, ctx)?;
         if self.lists.is_some() {
             out.drafts
                 .push(Draft::new(self, OwnedValues::of(values), ctx)?);

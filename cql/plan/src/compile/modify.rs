@@ -106,6 +106,7 @@ pub(crate) fn insert(
         operations,
         lists: None,
         timestamp: using.timestamp,
+        timeout: using.timeout,
         ttl: using.ttl,
     })
 }
@@ -208,6 +209,7 @@ pub(crate) fn update(
         operations,
         lists,
         timestamp: using.timestamp,
+        timeout: using.timeout,
         ttl: using.ttl,
     })
 }
@@ -272,6 +274,7 @@ pub(crate) fn delete(
         operations,
         lists,
         timestamp: using.timestamp,
+        timeout: using.timeout,
         ttl: None,
     })
 }
@@ -312,19 +315,22 @@ pub(crate) fn batch(
         logged: batch.kind == BatchKind::Logged,
         statements,
         timestamp: using.timestamp,
+        timeout: using.timeout,
     })
 }
 
 /// USING, compiled.
-struct Times {
+pub(super) struct Times {
     timestamp: Option<Term>,
     ttl: Option<Term>,
+    pub(super) timeout: Option<Term>,
 }
 
 impl Times {
-    fn compile(using: &Using, variables: &mut Variables) -> Result<Self, PlanError> {
+    pub(super) fn compile(using: &Using, variables: &mut Variables) -> Result<Self, PlanError> {
         let mut times = Self {
             timestamp: None,
+            timeout: None,
             ttl: None,
         };
         for parameter in &using.parameters {
@@ -344,7 +350,11 @@ impl Times {
                     times.ttl = Some(Term::compile(&parameter.value, to, variables)?);
                 }
                 UsingKind::Timeout => {
-                    return Err(PlanError::unsupported("USING TIMEOUT", parameter.span));
+                    let to = Receiver {
+                        name: "[timeout]",
+                        ty: &CqlType::Duration,
+                    };
+                    times.timeout = Some(Term::compile(&parameter.value, to, variables)?);
                 }
             }
         }

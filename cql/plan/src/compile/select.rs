@@ -7,6 +7,7 @@ use cql_schema::{Column, ColumnKind, Table};
 use cql_syntax::{OrderBy, OrderByColumn, Select, Selectors};
 use cql_types::{ComponentOrder, CqlType};
 
+use crate::compile::modify::Times;
 use crate::compile::relation::Filtering;
 use crate::compile::resolve::{Scope, column};
 use crate::error::PlanError;
@@ -108,6 +109,7 @@ pub(crate) fn select(
         ordered_across,
         limit,
         per_partition_limit,
+        timeout: Times::compile(&select.using, variables)?.timeout,
         warnings,
     };
     Ok((plan, result))
@@ -120,9 +122,6 @@ fn refuse_unsupported(select: &Select) -> Result<(), PlanError> {
     }
     if let Some(first) = select.group_by.first() {
         return Err(PlanError::unsupported("GROUP BY", first.span));
-    }
-    if let Some(parameter) = select.using.parameters.first() {
-        return Err(PlanError::unsupported("USING in SELECT", parameter.span));
     }
     Ok(())
 }

@@ -23,6 +23,7 @@ pub struct ReadPlan {
     pub(crate) ordered_across: Option<usize>,
     pub(crate) limit: Option<Term>,
     pub(crate) per_partition_limit: Option<Term>,
+    pub(crate) timeout: Option<Term>,
     pub(crate) warnings: Vec<String>,
 }
 

@@ -25,6 +25,7 @@ pub struct WritePlan {
     /// The lists that must be read before anything can be written.
     pub(crate) lists: Option<ColumnSet>,
     pub(crate) timestamp: Option<Term>,
+    pub(crate) timeout: Option<Term>,
     pub(crate) ttl: Option<Term>,
 }
 
@@ -66,6 +67,7 @@ pub struct BatchPlan {
     /// The plans of the batch's statements.
     pub statements: Vec<Arc<WritePlan>>,
     pub(crate) timestamp: Option<Term>,
+    pub(crate) timeout: Option<Term>,
 }
 
 /// One change to a column.

@@ -21,7 +21,7 @@ pub struct Values<'a> {
     count: u16,
     named: bool,
     version: Version,
-    /// Where each value (or its name) begins in `bytes`.
+    /// Where the length of each value is in `bytes`.
     inline: [u32; INLINE],
     /// The same for values beyond the first `INLINE`.
     more: Vec<u32>,
@@ -57,14 +57,14 @@ impl<'a> Values<'a> {
         };
         let start = reader.at();
         for index in 0..usize::from(count) {
+            if named {
+                reader.string("name of a value")?;
+            }
             // A frame has at most 2^31 bytes.
             let place = length_u32(reader.at() - start);
             match values.inline.get_mut(index) {
                 Some(slot) => *slot = place,
                 None => values.more.push(place),
-            }
-            if named {
-                reader.string("name of a value")?;
             }
             skip(reader, version)?;
         }
@@ -93,7 +93,20 @@ impl<'a> Values<'a> {
     #[must_use]
     #[inline]
     pub fn get(&self, index: usize) -> Option<Bound<&'a [u8]>> {
-        self.entry(index).map(|(_, value)| value)
+        if index >= self.len() {
+            return None;
+        }
+        let place = match self.inline.get(index) {
+            Some(place) => *place,
+            None => *self.more.get(index - INLINE)?,
+        };
+        let (length, rest) = self.bytes.get(place as usize..)?.split_first_chunk()?;
+        let length = i32::from_be_bytes(*length);
+        Some(match usize::try_from(length) {
+            Ok(length) => Bound::Value(rest.get(..length)?),
+            Err(_) if length == UNSET && self.version.has_v4() => Bound::Unset,
+            Err(_) => Bound::Null,
+        })
     }
 
     /// The value of that exact name; the first if there are several.
@@ -106,31 +119,16 @@ impl<'a> Values<'a> {
 
     /// All, with their names if they have such.
     pub fn iter(&self) -> impl Iterator<Item = (Option<&'a str>, Bound<&'a [u8]>)> + '_ {
-        (0..self.len()).filter_map(|index| self.entry(index))
-    }
-
-    #[inline]
-    fn entry(&self, index: usize) -> Option<(Option<&'a str>, Bound<&'a [u8]>)> {
-        if index >= self.len() {
-            return None;
-        }
-        let place = match self.inline.get(index) {
-            Some(place) => *place,
-            None => *self.more.get(index - INLINE)?,
-        };
-        let mut reader = Reader::new(self.bytes.get(usize::try_from(place).ok()?..)?);
-        let name = if self.named {
-            Some(reader.string("name of a value").ok()?)
-        } else {
-            None
-        };
-        let length = reader.int("value").ok()?;
-        let value = match usize::try_from(length) {
-            Ok(length) => Bound::Value(reader.take(length, "value").ok()?),
-            Err(_) if length == UNSET && self.version.has_v4() => Bound::Unset,
-            Err(_) => Bound::Null,
-        };
-        Some((name, value))
+        let mut reader = Reader::new(self.bytes);
+        (0..self.len()).map_while(move |index| {
+            let name = self
+                .named
+                .then(|| reader.string("name of a value"))
+                .transpose()
+                .ok()?;
+            skip(&mut reader, self.version).ok()?;
+            Some((name, self.get(index)?))
+        })
     }
 }
 

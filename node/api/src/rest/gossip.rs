@@ -1,6 +1,8 @@
 //! `/gossiper`, `/failure_detector`, `/snitch`: which nodes there are, where they are, and whether they answer.
 
-use serde::Serialize;
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
 
 use super::arguments::Arguments;
 use super::endpoint::{Answered, Endpoint as Line, Parameter, Run, json};
@@ -20,6 +22,24 @@ pub(super) const ENDPOINTS: &[Line] = &[
         "/gossiper/endpoint/down",
         "addresses of the nodes that do not answer",
         Run::Now(|services, _| json(addresses(services, Liveness::Down)?)),
+    ),
+    Line::get(
+        "/failure_detector/endpoints",
+        "every node: whether it answers, its state, load, schema version, place and id",
+        Run::Now(|services, _| {
+            json(Vec::from_iter(
+                services
+                    .operator
+                    .endpoints()?
+                    .into_iter()
+                    .map(EndpointState::of),
+            ))
+        }),
+    ),
+    Line::get(
+        "/storage_proxy/schema_versions",
+        "the addresses of the nodes, by the version of their schema",
+        Run::Now(schema_versions),
     ),
     Line::get(
         "/failure_detector/simple_states",
@@ -56,10 +76,88 @@ pub(super) const ENDPOINTS: &[Line] = &[
 ];
 
 /// An entry of a map, as tools read it.
-#[derive(Serialize)]
-pub(super) struct Pair<T> {
-    pub(super) key: String,
-    pub(super) value: T,
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Pair<T> {
+    pub(crate) key: String,
+    pub(crate) value: T,
+}
+
+/// The facts about a node, by the numbers and names that they have in Cassandra's gossip.
+pub(crate) const FACTS: [(u8, &str); 7] = [
+    (0, "STATUS"),
+    (1, "LOAD"),
+    (2, "SCHEMA"),
+    (3, "DC"),
+    (4, "RACK"),
+    (8, "RPC_ADDRESS"),
+    (12, "HOST_ID"),
+];
+
+/// A node, as tools read it.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct EndpointState {
+    pub(crate) addrs: String,
+    pub(crate) is_alive: bool,
+    application_state: Vec<Fact>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct Fact {
+    application_state: u8,
+    value: String,
+}
+
+impl EndpointState {
+    fn of(node: Endpoint) -> Self {
+        let values = [
+            Some(if node.is_joining { "BOOT" } else { "NORMAL" }.to_owned()),
+            node.disk_bytes.map(|bytes| bytes.to_string()),
+            node.schema_version,
+            Some(node.data_center),
+            Some(node.rack),
+            Some(node.rpc_address.to_string()),
+            Some(node.host_id),
+        ];
+        let facts = FACTS
+            .into_iter()
+            .zip(values)
+            .filter_map(|((number, _), value)| {
+                Some(Fact {
+                    application_state: number,
+                    value: value?,
+                })
+            });
+        Self {
+            addrs: node.address.to_string(),
+            is_alive: node.liveness == Liveness::Up,
+            application_state: facts.collect(),
+        }
+    }
+
+    /// One of [`FACTS`]; `?` if it is not known.
+    pub(crate) fn fact(&self, name: &str) -> &str {
+        let fact = self
+            .application_state
+            .iter()
+            .find(|fact| FACTS.contains(&(fact.application_state, name)));
+        fact.map_or("?", |fact| &fact.value)
+    }
+}
+
+fn schema_versions(services: &Services, _: &Arguments) -> Answered {
+    let mut nodes: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    for node in services.operator.endpoints()? {
+        let version = node
+            .schema_version
+            .unwrap_or_else(|| "UNREACHABLE".to_owned());
+        nodes
+            .entry(version)
+            .or_default()
+            .push(node.address.to_string());
+    }
+    json(Vec::from_iter(
+        nodes.into_iter().map(|(key, value)| Pair { key, value }),
+    ))
 }
 
 fn addresses(services: &Services, liveness: Liveness) -> Result<Vec<String>, ApiError> {

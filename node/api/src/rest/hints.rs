@@ -17,8 +17,8 @@ use crate::error::ApiError;
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::post(
         "/hinted_handoff/sync_point",
-        "an id for the hints that this node has now",
-        Run::Now(create),
+        "an id for the hints of the writes that this node has answered so far",
+        Run::Work(create),
     )
     .with(&[Parameter::optional(
         "target_hosts",
@@ -38,9 +38,19 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     ]),
 ];
 
-fn create(services: &Services, arguments: &Arguments) -> Answered {
+fn create(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Answered> {
+    let (targets, time) = (targets(services, arguments), services.operator.hint_time());
+    async move {
+        let targets = targets?;
+        json(format!("{}{targets}", time.await))
+    }
+    .boxed()
+}
+
+/// The end of an id.
+fn targets(services: &Services, arguments: &Arguments) -> Result<String, ApiError> {
     let nodes = services.operator.endpoints()?;
-    let mut id = services.operator.hint_time().to_string();
+    let mut id = String::new();
     for target in arguments
         .optional("target_hosts")
         .unwrap_or_default()
@@ -56,7 +66,7 @@ fn create(services: &Services, arguments: &Arguments) -> Answered {
         })?;
         id = format!("{id}_{}", node.host_id);
     }
-    json(id)
+    Ok(id)
 }
 
 fn wait(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Answered> {

@@ -5,7 +5,7 @@ use std::fmt::Write;
 use serde::Serialize;
 
 use super::endpoint::{Answered, Endpoint, Need, Run, json};
-use super::{config, gossip, hints, injection, limits, page, raft, storage_service, system};
+use super::{config, gossip, hints, injection, limits, page, raft, ring, storage_service, system};
 
 /// The listing itself.
 const ENDPOINTS: &[Endpoint] = &[Endpoint::get(
@@ -21,6 +21,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         limits::ENDPOINTS,
         ENDPOINTS,
         storage_service::ENDPOINTS,
+        ring::ENDPOINTS,
         gossip::ENDPOINTS,
         hints::ENDPOINTS,
         raft::ENDPOINTS,

@@ -97,7 +97,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     ),
     Endpoint::get(
         "/storage_service/load_map",
-        "address and bytes of the engine's files of this node",
+        "address and bytes of the engine's files of every node that is heard",
         Run::Now(load_map),
     ),
     Endpoint::get(
@@ -149,7 +149,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         Parameter::required("dst_shard", "the shard that gets it"),
         Parameter::optional(
             "force",
-            "`true` or `false`: whether data center and rack may change, which they cannot in a cluster of one node",
+            "`true` or `false`: whether data center and rack may change, which they cannot while tablets stay on their node",
         ),
     ]),
 ];
@@ -184,9 +184,14 @@ fn tokens_of(services: &Services, arguments: &Arguments) -> Answered {
 }
 
 fn load_map(services: &Services, _: &Arguments) -> Answered {
-    let key = services.operator.identity()?.address.to_string();
-    let value = services.operator.disk_bytes();
-    json([Pair { key, value }])
+    let nodes = services.operator.endpoints()?.into_iter();
+    let loads = nodes.filter_map(|node| {
+        Some(Pair {
+            key: node.address.to_string(),
+            value: node.disk_bytes?,
+        })
+    });
+    json(loads.collect::<Vec<_>>())
 }
 
 fn keyspaces(services: &Services, arguments: &Arguments) -> Answered {

@@ -5,13 +5,13 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cql_types::{HostId, WriteTime};
+use cql_types::{HostId, Token, WriteTime};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, pending, ready};
 use node_api::{
     AgreedLogTask, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel, LogLevels,
     Loggers, Mode, NodeStatus, Operator, OperatorError, OptionKind, OptionRow, Placement, Services,
-    ShardStatus, TabletMove, Target, UnknownLogger,
+    ShardStatus, Tablet, TabletMove, Target, UnknownLogger,
 };
 use node_env::injection::Point;
 use node_env::metrics::Histogram;
@@ -106,6 +106,14 @@ impl Operator for FakeNode {
             data_center: "datacenter1".to_owned(),
             rack: format!("rack{last}"),
             liveness,
+            is_joining: false,
+            rpc_address: IpAddr::V4(Ipv4Addr::new(10, 0, 0, last)),
+            disk_bytes: (liveness == Liveness::Up).then(|| self.disk_bytes()),
+            schema_version: self
+                .identity()
+                .ok()
+                .filter(|_| liveness == Liveness::Up)
+                .map(|node| node.schema_version),
         };
         self.known(vec![
             endpoint(1, Liveness::Up, "11111111-2222-4333-8444-555555555555"),
@@ -126,6 +134,28 @@ impl Operator for FakeNode {
             keyspace("system", system, Placement::Local, &["local", "peers"]),
             keyspace("system_shared", system, Placement::Everywhere, &["roles"]),
         ])
+    }
+
+    /// The first node has all tokens, the second the positive ones.
+    fn tablets(&self, keyspace: &str, _: &str) -> Result<Vec<Tablet>, OperatorError> {
+        if keyspace != "shop" {
+            return Err(OperatorError::UnknownKeyspace(keyspace.to_owned()));
+        }
+        let nodes = self.endpoints()?;
+        let hosts = nodes
+            .iter()
+            .map(|node| HostId(node.host_id.parse().unwrap()));
+        let tablet = |last_token, replicas| Tablet {
+            last_token,
+            hosts: hosts.clone().take(replicas).collect(),
+        };
+        Ok(vec![tablet(Token(0), 1), tablet(Token::MAX, 2)])
+    }
+
+    fn token(&self, _: &str, _: &str, key: &str) -> Result<Token, OperatorError> {
+        key.parse().map(Token).map_err(|_| OperatorError::Refused {
+            why: format!("`{key}` is no number"),
+        })
     }
 
     fn options(&self) -> Vec<OptionRow> {
@@ -221,8 +251,8 @@ impl Operator for FakeNode {
         self.work(format!("{task:?} within {timeout:?}"))
     }
 
-    fn hint_time(&self) -> WriteTime {
-        WriteTime(100)
+    fn hint_time(&self) -> BoxFuture<'static, WriteTime> {
+        Box::pin(async { WriteTime(100) })
     }
 
     /// Those before the present time are.

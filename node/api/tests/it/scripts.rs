@@ -14,9 +14,12 @@ use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use goldenfile::Mint;
 use goldenscript::{Command, Context, Runner};
-use node_api::{Limits, router};
+use node_api::{Limits, nodetool, router, serve};
 use node_env::simulation::run;
+use node_env::spawn::local_runtime;
 use serde::Deserialize;
+use tokio::net::TcpListener;
+use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
 use crate::fake::{FakeNode, Mood, services};
@@ -58,6 +61,15 @@ impl Conversation {
         *self = Self::new(mood);
     }
 
+    async fn nodetool(&self, line: &str) -> String {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let line = format!("{line} --port {}", listener.local_addr().unwrap().port());
+        tokio::select! {
+            () = serve("api", listener, self.router.clone(), CancellationToken::new()) => unreachable!(),
+            said = nodetool::run(line.split(' ').map(Into::into)) => said.unwrap_or_else(|error| format!("fails: {error}")),
+        }
+    }
+
     async fn say(&self, line: &str) -> String {
         let mut words = line.splitn(3, ' ');
         let (method, path) = (words.next().unwrap(), words.next().unwrap());
@@ -77,6 +89,9 @@ impl Runner for Conversation {
         if let Some(mood) = command.name.strip_prefix("restart ") {
             self.restart(mood);
             return Ok(String::new());
+        }
+        if command.name.starts_with("nodetool") {
+            return Ok(local_runtime()?.block_on(self.nodetool(&command.name)));
         }
         Ok(run(self.say(&command.name)))
     }

@@ -112,7 +112,8 @@ impl Config {
     /// Port where drivers choose the shard.
     #[must_use]
     pub fn shard_aware_port(&self) -> Option<u16> {
-        Some(self.options.native_shard_aware_transport_port).filter(|port| *port != 0)
+        Some(self.options.native_shard_aware_transport_port)
+            .filter(|port| *port != 0 && self.options.enable_shard_aware_drivers)
     }
 
     /// Where the REST interface listens.

@@ -2,10 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicUsize;
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
-use cql_types::{HostId, WriteTime};
-use node_env::Published;
+use cql_types::{HostId, ShardId, WriteTime};
+use node_env::{Deadline, Published};
 use system_tables::system::messina_hints;
+
+const POLL: Duration = Duration::from_millis(10);
 
 /// The hints that one shard has written for one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -26,7 +31,15 @@ impl Queue {
 
 /// The queues of a node that have hints; a clone is the same.
 #[derive(Debug, Clone)]
-pub struct HintBacklog(Published<Backlog>);
+pub struct HintBacklog {
+    backlog: Published<Backlog>,
+    stragglers: Arc<[StragglerBytes]>,
+}
+
+/// Of one shard, in a cache line of their own: every write changes them.
+#[derive(Debug, Default)]
+#[repr(align(64))]
+struct StragglerBytes(AtomicUsize);
 
 #[derive(Debug, Clone)]
 struct Backlog {
@@ -39,16 +52,40 @@ impl HintBacklog {
     /// For a node that starts with so many shards.
     #[must_use]
     pub fn new(shards: u32) -> Self {
-        Self(Published::new(Backlog {
-            unknown_shards: shards,
-            delivered_until: BTreeMap::new(),
-        }))
+        Self {
+            stragglers: (0..shards).map(|_| StragglerBytes::default()).collect(),
+            backlog: Published::new(Backlog {
+                unknown_shards: shards,
+                delivered_until: BTreeMap::new(),
+            }),
+        }
     }
 
     /// How many pairs of a shard and another node have hints.
     #[must_use]
     pub fn queues(&self) -> usize {
-        self.0.load().delivered_until.len()
+        self.backlog.load().delivered_until.len()
+    }
+
+    /// Waits until the writes that were answered so far have reached their replicas or become hints.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn settled(&self, write_timeout: Duration) {
+        // Under load there are always some, but none is older than this.
+        poll_until(write_timeout + 10 * POLL, || {
+            self.stragglers
+                .iter()
+                .all(|bytes| bytes.0.load(Relaxed) == 0)
+        })
+        .await;
+    }
+
+    pub(super) fn straggler_bytes(&self, shard: ShardId) -> &AtomicUsize {
+        let Some(StragglerBytes(bytes)) = self.stragglers.get(shard.index()) else {
+            unreachable!("the node has no shard {shard}")
+        };
+        bytes
     }
 
     /// Waits until no hint up to that time is left for these nodes, or for any if none is named.
@@ -59,7 +96,7 @@ impl HintBacklog {
         let lags = |(queue, delivered): (&Queue, &WriteTime)| {
             *delivered < until && (targets.is_empty() || targets.contains(&queue.target))
         };
-        let mut backlog = self.0.subscribe();
+        let mut backlog = self.backlog.subscribe();
         while backlog.seen().unknown_shards > 0 || backlog.seen().delivered_until.iter().any(lags) {
             backlog.changed().await;
         }
@@ -81,10 +118,21 @@ impl HintBacklog {
     }
 
     fn change(&self, change: impl FnOnce(&mut Backlog)) {
-        self.0.publish_with(|old| {
+        self.backlog.publish_with(|old| {
             let mut new = Backlog::clone(old);
             change(&mut new);
             Arc::new(new)
         });
     }
+}
+
+/// Waits for something for so long at most. Those who wait are rare, and look, so that writes need not tell anybody.
+pub(super) async fn poll_until(patience: Duration, holds: impl Fn() -> bool) {
+    let _in_time = Deadline::after(patience)
+        .run(async {
+            while !holds() {
+                tokio::time::sleep(POLL).await;
+            }
+        })
+        .await;
 }

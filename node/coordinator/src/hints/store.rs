@@ -16,7 +16,6 @@ use crate::coordinator::Coordinator;
 use crate::error::WriteError;
 use crate::nodes::all_know;
 use crate::points::STORE_HINTS;
-use crate::truncation::agreed_truncation;
 
 /// The most hints, and about the most bytes, that go into the log in one turn.
 const FRAME_HINTS: usize = 512;
@@ -32,9 +31,7 @@ impl Coordinator {
         let downtime = since
             .map(|since| self.clock.monotonic() - since)
             .unwrap_or_default();
-        downtime < self.options.get().hints.window
-            && target != state.local.host_id
-            && all_know(state, &verb::HINTS)
+        downtime < self.options.get().hints.window && all_know(state, &verb::HINTS)
     }
 
     /// Refuses a write to nodes whose hints come faster than the disk takes them.
@@ -66,10 +63,8 @@ impl Coordinator {
         mutations: Vec<Mutation>,
     ) -> Option<Receipt> {
         let options = self.options.get().hints;
-        // Writes that were under way when the limit was reached still come here.
-        let has_room = self.hints.unstored_bytes.borrow().values().sum::<usize>()
-            <= 2 * options.unstored_bytes;
-        if !has_room || !self.keeps_hints_for(state, target) {
+        // The limit of memory refuses new writes. Those under way have had theirs all along.
+        if !self.keeps_hints_for(state, target) {
             self.counters.hints_dropped.add(mutations.len() as u64);
             return None;
         }
@@ -93,7 +88,7 @@ impl Coordinator {
             let mut row = messina_hints::Row {
                 written_at: time.0,
                 mutation: Vec::with_capacity(mutation.encoded_len()),
-                truncation: agreed_truncation(state, mutation.table).0,
+                truncation: state.truncation(mutation.table).0,
             };
             mutation.encode(&mut row.mutation);
             let hint = UnstoredHint {

@@ -20,7 +20,8 @@ use system_tables::system::batchlog_v2;
 use super::EVERYTHING;
 use crate::coordinator::Coordinator;
 use crate::error::WriteError;
-use crate::nodes::{Group, Misses};
+use crate::hints::Misses;
+use crate::nodes::Group;
 use crate::points::{BATCH_LOGGED, REMOVE_BATCH, REPLAY_ROUND};
 use crate::quorum::{Quorum, Unavailable};
 
@@ -58,7 +59,7 @@ impl Coordinator {
         );
         drop(row);
         match self
-            .write_groups(entry, None, Misses::Ignored, deadline)
+            .write_groups(&self.state(), entry, None, Misses::Ignored, deadline)
             .await
         {
             Err(error) if error.may_be_applied() => {
@@ -75,7 +76,7 @@ impl Coordinator {
             .map_err(|injected| WriteError::Unknown {
                 why: later(injected.to_string()),
             })?;
-        self.write_groups(groups, assigned, Misses::Hinted, deadline)
+        self.write_groups(&self.state(), groups, assigned, Misses::Hinted, deadline)
             .await
             .map_err(|error| match error {
                 WriteError::TooFew { answers, why } => WriteError::TooFew {
@@ -94,7 +95,13 @@ impl Coordinator {
                     let deadline = Deadline::after(coordinator.options.get().write_timeout);
                     // An entry that stays is replayed, which changes nothing.
                     let _ = coordinator
-                        .write_groups(removal, None, Misses::Ignored, deadline)
+                        .write_groups(
+                            &coordinator.state(),
+                            removal,
+                            None,
+                            Misses::Ignored,
+                            deadline,
+                        )
                         .await;
                 }
             });
@@ -183,7 +190,7 @@ impl Coordinator {
     /// Writes a batch to every replica that can be reached; fails unless all have it then.
     pub(super) async fn replay_to_all(
         self: &Rc<Self>,
-        state: &ShardView,
+        state: &Rc<ShardView>,
         mutations: Vec<Mutation>,
         written_at: Timestamp,
         deadline: Deadline,
@@ -204,7 +211,7 @@ impl Coordinator {
                 );
             }
         }
-        self.write_groups(groups, None, Misses::Ignored, deadline)
+        self.write_groups(state, groups, None, Misses::Ignored, deadline)
             .await
     }
 }

@@ -17,7 +17,8 @@ use futures_util::future::try_join_all;
 
 use super::read::ReplicatedRead;
 use crate::coordinator::Coordinator;
-use crate::error::ReadError;
+use crate::error::{ReadError, WriteError};
+use crate::truncation::truncation_to_name;
 
 /// What repairs a replica goes in messages of about so many bytes, which the smallest commit log takes.
 const REPAIR_BYTES: usize = 1 << 18;
@@ -50,7 +51,9 @@ impl Coordinator {
         let (mut command, mut reach) = (command.clone(), 1_u64);
         let mut stats = ReadStats::default();
         loop {
-            let mut result = self.compare(read, &command, reach).await?;
+            let Some(mut result) = self.compare(read, &command, reach).await? else {
+                continue;
+            };
             stats.add(result.stats);
             match command.page.behind(&result) {
                 Some(left) if result.row_count() == 0 && result.more.is_some() => {
@@ -66,16 +69,17 @@ impl Coordinator {
         }
     }
 
-    /// Merges what replicas have of a part of a page, and repairs those that were asked.
+    /// Merges what replicas have of a part of a page, and repairs those that were asked; `None` if a truncation came between.
     async fn compare(
         self: &Rc<Self>,
         read: &ReplicatedRead<'_>,
         command: &ReadCommand,
         reach: u64,
-    ) -> Result<ReadResult, ReadError> {
+    ) -> Result<Option<ReadResult>, ReadError> {
         let ReplicatedRead {
             table, deadline, ..
         } = *read;
+        let truncation = truncation_to_name(&self.state(), [table.id]);
         let wide = widened(command, reach);
         let answers = self.ask_replicas(read, |host, _| {
             self.versions_from(host, table, &wide, deadline)
@@ -89,14 +93,21 @@ impl Coordinator {
                 self.counters.read_repairs.add(missing.len() as u64);
                 missing
                     .into_iter()
-                    .map(|mutation| self.write_to(*host, vec![mutation], deadline))
+                    .map(|mutation| self.write_to(*host, vec![mutation], truncation, deadline))
             });
-            try_join_all(repairs)
-                .await
-                .map_err(|error| ReadError::Timeout {
-                    why: format!("a replica that lacks rows did not take them: {error}"),
-                })?;
+            let repaired = try_join_all(repairs).await;
+            if repaired == Err(WriteError::Truncated) {
+                let heard =
+                    self.await_truncation([table.id], |known| Some(known) > truncation, deadline);
+                return heard
+                    .await
+                    .map(|()| None)
+                    .map_err(|why| ReadError::Timeout { why });
+            }
+            repaired.map_err(|error| ReadError::Timeout {
+                why: format!("a replica that lacks rows did not take them: {error}"),
+            })?;
         }
-        Ok(reconciled.result)
+        Ok(Some(reconciled.result))
     }
 }

@@ -3,16 +3,18 @@
 use std::rc::Rc;
 
 use cql_mutation::Mutation;
-use cql_types::{Consistency, WriteTime, length_u32};
+use cql_types::{Consistency, HostId, WriteTime, length_u32};
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_env::Deadline;
-use node_replica::ShardView;
+use node_replica::{Origin, ShardView};
 
 use super::quorum;
 use crate::coordinator::Coordinator;
 use crate::error::{Answers, WriteError};
+use crate::hints::{Misses, Owed};
 use crate::quorum::{Quorum, Verdict};
+use crate::truncation::{tables_of, truncation_to_name};
 use crate::verbs::WriteRequest;
 
 /// Mutations of partitions that the same nodes keep, and what their level asks of these.
@@ -33,15 +35,6 @@ impl Group {
             }),
         }
     }
-}
-
-/// What becomes of a write for the replicas that miss it.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Misses {
-    /// It is kept for them.
-    Hinted,
-    /// The caller writes it again, or can do without.
-    Ignored,
 }
 
 impl Coordinator {
@@ -81,50 +74,80 @@ impl Coordinator {
         Ok(groups)
     }
 
-    /// Writes each group to its nodes.
+    /// Writes each group to its nodes, as a write that comes after the truncations of `state`.
     pub(crate) async fn write_groups(
         self: &Rc<Self>,
-        groups: Vec<Group>,
+        state: &Rc<ShardView>,
+        mut groups: Vec<Group>,
         assigned: Option<WriteTime>,
         misses: Misses,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
-        let writing = groups
-            .into_iter()
-            .map(|group| self.write_group(group, assigned, misses, deadline));
-        let results = join_all(writing).await;
-        let has_begun = results.iter().any(may_be_applied);
-        match results.into_iter().find_map(Result::err) {
-            Some(error) if has_begun => Err(error.of_half()),
-            Some(error) => Err(error),
-            None => Ok(()),
+        let mut state = Rc::clone(state);
+        let mut has_begun = false;
+        loop {
+            let tables = groups.iter().flat_map(|group| tables_of(&group.mutations));
+            let origin = Origin {
+                assigned,
+                truncation: truncation_to_name(&state, tables),
+            };
+            let writing = groups.iter_mut().map(async |group| {
+                let truncation = truncation_to_name(&state, tables_of(&group.mutations));
+                let request =
+                    WriteRequest::new(state.topology.version, truncation, &group.mutations);
+                (
+                    self.write_group(&state, group, &request, origin, misses, deadline)
+                        .await,
+                    request,
+                )
+            });
+            let results = join_all(writing).await;
+            has_begun |= results.iter().any(|(written, _)| may_be_applied(written));
+            if misses == Misses::Ignored
+                || results
+                    .iter()
+                    .all(|(written, _)| *written != Err(WriteError::Truncated))
+            {
+                let written = results.into_iter().try_for_each(|(written, _)| written);
+                return written.map_err(|error| if has_begun { error.of_half() } else { error });
+            }
+            // Its client still waits, so the write may as well come after the truncation: all of it, or a batch would be half there.
+            for (group, (_, request)) in groups.iter_mut().zip(results) {
+                group.mutations = request.mutations();
+            }
+            let tables: Vec<_> = groups
+                .iter()
+                .flat_map(|group| tables_of(&group.mutations))
+                .collect();
+            let heard =
+                self.await_truncation(tables, |known| Some(known) > origin.truncation, deadline);
+            heard.await.map_err(|_| WriteError::Truncated)?;
+            state = self.state();
         }
     }
 
+    /// Takes the mutations out of the group; `request` has them, too.
     async fn write_group(
         self: &Rc<Self>,
-        group: Group,
-        assigned: Option<WriteTime>,
+        state: &Rc<ShardView>,
+        group: &mut Group,
+        request: &WriteRequest,
+        origin: Origin,
         misses: Misses,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
-        let Group {
-            mut quorum,
-            mut mutations,
-        } = group;
-        // Held until the last replica has answered: a hint names the truncation that came before the write, not before the miss.
-        let state = self.state();
-        let request = WriteRequest::new(state.topology.version, &mutations);
+        let (mut quorum, mut mutations) =
+            (group.quorum.clone(), std::mem::take(&mut group.mutations));
         let writes = quorum.hosts().map(|host| {
             let (coordinator, request) = (Rc::clone(self), request.clone());
             let own = (host == state.local.host_id).then(|| std::mem::take(&mut mutations));
             // Without a hint it is tried all the same: a node that is not heard may still hear.
             let is_spared = misses == Misses::Hinted
                 && !self.nodes.is_up(host)
-                && self.keeps_hints_for(&state, host);
+                && self.keeps_hints_for(state, host);
             async move {
                 let written = match own {
-                    Some(mutations) => coordinator.write_here(mutations, assigned, deadline).await,
+                    Some(mutations) => coordinator.write_here(mutations, origin, deadline).await,
                     None if is_spared => Err(WriteError::Failed {
                         why: format!("node {host} is down"),
                     }),
@@ -143,29 +166,46 @@ impl Coordinator {
             is_begun |= may_be_applied(&written);
             errors.extend(written.err().map(|error| (host, error)));
         }
-        let coordinator = Rc::clone(self);
-        let hint = move |host, error: &WriteError| {
-            let can_help = misses == Misses::Hinted && !matches!(error, WriteError::Refused { .. });
-            can_help.then(|| coordinator.hint(&state, host, request.mutations()))?
-        };
         let is_any = quorum.level() == Consistency::Any;
+        let owed = Owed {
+            state: Rc::clone(state),
+            request: request.clone(),
+            misses,
+        };
         // A client that is told that nothing was written must not find it later.
-        let hinted = errors.iter().filter(|_| is_begun || is_any);
+        let hinted = errors
+            .iter()
+            .filter(|(_, error)| (is_begun || is_any) && error.may_pass());
         let hints: Vec<_> = hinted
-            .filter_map(|(host, error)| hint(*host, error))
+            .filter_map(|(host, _)| owed.hint(self, *host))
             .collect();
         is_begun |= !hints.is_empty();
         if !writes.is_empty() {
-            self.nodes
-                .in_background("write to the other replicas", async move {
-                    while let Some((host, written)) = writes.next().await {
-                        drop(written.map_err(|error| hint(host, &error)));
-                    }
-                });
+            self.follow_stragglers(owed, quorum.clone(), writes).await;
         }
-        if quorum.verdict() == Verdict::Reached || is_any && self.is_any_stored(hints).await {
+        if quorum.verdict() == Verdict::Reached {
             return Ok(());
         }
+        // Its hints are from before the truncation, and will be thrown away.
+        if errors
+            .iter()
+            .any(|(_, error)| *error == WriteError::Truncated)
+        {
+            return Err(WriteError::Truncated);
+        }
+        if is_any && self.is_any_stored(hints).await {
+            return Ok(());
+        }
+        Err(self.failure_of(&quorum, errors, is_begun))
+    }
+
+    /// What the client is told of a level that was not reached.
+    fn failure_of(
+        &self,
+        quorum: &Quorum,
+        mut errors: Vec<(HostId, WriteError)>,
+        is_begun: bool,
+    ) -> WriteError {
         // The failures of nodes that are known to be down say nothing new.
         errors.sort_by_key(|(host, error)| {
             (
@@ -181,14 +221,15 @@ impl Coordinator {
             received: quorum.received(),
             failed: length_u32(failed.count()),
         };
-        Err(match errors.pop() {
+        match errors.pop() {
+            Some((_, WriteError::Unknown { why })) => WriteError::TooFew { answers, why },
             Some((_, error)) if is_begun => WriteError::TooFew {
                 answers,
                 why: error.to_string(),
             },
             Some((_, error)) => error,
             None => unreachable!("a level that the replicas can reach was lost without a failure"),
-        })
+        }
     }
 }
 

@@ -13,6 +13,7 @@ const REFUSED: u8 = 2;
 const UNKNOWN: u8 = 3;
 const FAILED: u8 = 4;
 const ROW_OUTGROWS_PAGE: u8 = 5;
+const TRUNCATED: u8 = 6;
 
 fn failed(kind: u8, why: &str) -> Bytes {
     [&[kind], why.as_bytes()].concat().into()
@@ -37,6 +38,7 @@ pub(super) fn of_write(written: Result<(), WriteError>) -> Bytes {
         WriteError::Refused { why } => failed(REFUSED, &why),
         WriteError::Unknown { why } => failed(UNKNOWN, &why),
         WriteError::Failed { why } => failed(FAILED, &why),
+        WriteError::Truncated => failed(TRUNCATED, &text),
         WriteError::Unavailable(_) | WriteError::TooFew { .. } | WriteError::NotLogged { .. } => {
             failed(UNKNOWN, &text)
         }
@@ -52,6 +54,7 @@ pub(super) fn to_written(answer: &Bytes) -> Result<(), WriteError> {
         OVERLOADED => WriteError::Overloaded { why },
         REFUSED => WriteError::Refused { why },
         FAILED => WriteError::Failed { why },
+        TRUNCATED => WriteError::Truncated,
         // Also what only later versions know: it promises least.
         _ => WriteError::Unknown { why },
     })
@@ -102,6 +105,7 @@ mod tests {
             WriteError::Refused { why: why() },
             WriteError::Unknown { why: why() },
             WriteError::Failed { why: why() },
+            WriteError::Truncated,
         ] {
             assert_eq!(to_written(&of_write(Err(error.clone()))), Err(error));
         }

@@ -7,20 +7,19 @@
 //! The replica compares the truncations, not the sender: TRUNCATE is answered when all replicas know of it, and the node
 //! with the hints may not have heard of it then. No clock is asked.
 
-use std::cmp::Ordering;
 use std::rc::Rc;
 
 use cql_mutation::Mutation;
 use cql_types::{HostId, WriteTime, length_u32};
 use node_env::Deadline;
-use node_replica::WriteBatch;
+use node_replica::{Origin, WriteBatch};
 use node_rpc::{Answer, Request, verb};
 
 use super::answer::of_write;
 use super::write::WriteRequest;
 use crate::coordinator::Coordinator;
 use crate::error::WriteError;
-use crate::truncation::agreed_truncation;
+use crate::truncation::tables_of;
 
 fn encode(truncations: &[WriteTime], write: &WriteRequest) -> Vec<u8> {
     let mut out = length_u32(truncations.len()).to_le_bytes().to_vec();
@@ -53,19 +52,26 @@ impl Coordinator {
         let (truncations, mutations): (Vec<_>, Vec<_>) = hints.into_iter().unzip();
         let request = encode(
             &truncations,
-            &WriteRequest::new(self.state().topology.version, &mutations),
+            &WriteRequest::new(
+                self.state().topology.version,
+                truncations.iter().copied().max(),
+                &mutations,
+            ),
         );
         drop(mutations);
+        if host == self.state().local.host_id {
+            return self.take_hints(&request, deadline).await;
+        }
         self.call_to_write(host, &verb::HINTS, &request, deadline)
             .await
     }
 
-    async fn take_hints(&self, request: &Request) -> Result<(), WriteError> {
+    async fn take_hints(&self, body: &[u8], deadline: Deadline) -> Result<(), WriteError> {
         let damaged = || WriteError::Refused {
             why: "hints do not have one truncation each".to_owned(),
         };
-        let (truncations, write) = decode(&request.body).ok_or_else(damaged)?;
-        let mutations = self.admit_write(write, request.deadline).await?;
+        let (truncations, write) = decode(body).ok_or_else(damaged)?;
+        let mutations = self.admit_write(write, deadline).await?.mutations;
         if truncations.len() != mutations.len() {
             return Err(damaged());
         }
@@ -74,24 +80,27 @@ impl Coordinator {
         for (truncation, mutation) in truncations.into_iter().zip(mutations) {
             // Refusing what this node's log can never take would hold up all hints behind it.
             let fits = WriteBatch::bytes_of([&mutation]) <= self.replica.store().batch_max();
-            match truncation.cmp(&agreed_truncation(&state, mutation.table)) {
-                Ordering::Equal if fits => wanted.push(mutation),
-                Ordering::Equal | Ordering::Less => self.counters.hints_discarded.add(1),
-                Ordering::Greater => {
-                    let why =
-                        "the node has yet to hear of a truncation, which would take the hints"
-                            .to_owned();
-                    return Err(WriteError::Failed { why });
-                }
+            if fits && truncation == state.last_truncation([mutation.table]) {
+                wanted.push(mutation);
+            } else {
+                self.counters.hints_discarded.add(1);
             }
         }
+        let origin = Origin {
+            assigned: None,
+            truncation: Some(state.last_truncation(tables_of(&wanted))),
+        };
         drop(state);
-        self.write_in_frames(wanted, request.deadline).await
+        self.write_in_frames(wanted, origin, deadline).await
     }
 }
 
 pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> Answer {
-    Ok(of_write(coordinator.take_hints(&request).await))
+    Ok(of_write(
+        coordinator
+            .take_hints(&request.body, request.deadline)
+            .await,
+    ))
 }
 
 #[cfg(test)]
@@ -100,7 +109,7 @@ mod tests {
 
     #[test]
     fn the_bytes_stay_what_they_are() {
-        let write = WriteRequest::new(7, &[]);
+        let write = WriteRequest::new(7, None, &[]);
         let bytes = encode(&[WriteTime(0x0102)], &write);
         assert_eq!(
             bytes,

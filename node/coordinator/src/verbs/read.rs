@@ -1,4 +1,7 @@
 //! `read`: a replica answers a `ReadCommand` with a `ReadResult`, the live rows of a part of a page.
+//!
+//! The command of a table that was truncated follows `00` and the time of that, an i64, little-endian; so also in `digest` and
+//! `versions`.
 
 use std::fmt::Display;
 use std::rc::Rc;
@@ -7,13 +10,17 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cql_mutation::{ReadCommand, ReadResult};
 use cql_schema::Table;
-use cql_types::HostId;
+use cql_types::{HostId, WriteTime};
 use node_env::Deadline;
 use node_rpc::{Answer, Request, Verb, verb};
 
 use super::answer::{of_read, to_read};
 use crate::coordinator::Coordinator;
 use crate::error::ReadError;
+use crate::truncation::truncation_to_name;
+
+/// No command begins with this.
+const NAMES_TRUNCATION: u8 = 0;
 
 /// Enough for most commands.
 const COMMAND_BYTES: usize = 128;
@@ -43,6 +50,10 @@ impl Coordinator {
         decode: impl FnOnce(&Bytes) -> Result<T, E>,
     ) -> Result<T, ReadError> {
         let mut request = Vec::with_capacity(COMMAND_BYTES);
+        if let Some(WriteTime(time @ 1..)) = truncation_to_name(&self.state(), [command.table]) {
+            request.push(NAMES_TRUNCATION);
+            request.extend(time.to_le_bytes());
+        }
         command.encode(&mut request);
         let answer = self
             .nodes
@@ -62,12 +73,21 @@ impl Coordinator {
         request: &Request,
     ) -> Result<(Arc<Table>, ReadCommand), ReadError> {
         let failed = |why| ReadError::Failed { why };
-        let command =
-            ReadCommand::decode(&request.body).map_err(|error| failed(error.to_string()))?;
+        let (named, command) = match request.body.split_first_chunk::<9>() {
+            Some(([NAMES_TRUNCATION, time @ ..], rest)) => (i64::from_le_bytes(*time), rest),
+            Some(_) | None => (0, &request.body[..]),
+        };
+        let command = ReadCommand::decode(command).map_err(|error| failed(error.to_string()))?;
         let table = self
             .await_table(command.table, request.deadline)
             .await
             .map_err(failed)?;
+        let heard = self.await_truncation(
+            [table.id],
+            |known| known >= WriteTime(named),
+            request.deadline,
+        );
+        heard.await.map_err(|why| ReadError::Timeout { why })?;
         Ok((table, command))
     }
 }

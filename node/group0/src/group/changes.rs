@@ -383,7 +383,14 @@ impl Group0 {
         else {
             return false;
         };
-        let holders = self.holders(*table);
+        // The others coordinate: a hint that they make before they know would count as older.
+        let (mut holders, silent) = (self.holders(*table), self.silent(DEAD_TICKS));
+        let present = self.state.topology.present().map(|(host, _)| host);
+        holders.extend(present.filter(|host| {
+            *host != self.state.local.host_id
+                && self.state.topology.is_normal(*host)
+                && !silent.contains(host)
+        }));
         if *index > self.applied
             || holders
                 .iter()

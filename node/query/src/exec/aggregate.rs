@@ -52,7 +52,7 @@ impl Aggregation {
             Err(error) => Err(self.reply.failure(&error)),
         };
         self.reply.check_written(written, &mut bytes);
-        let hold = Hold::read(self.position, self.reply.consistency);
+        let hold = Hold::read(self.position, self.reply.terms.level);
         Ok(Answer::new(bytes, hold))
     }
 
@@ -64,11 +64,13 @@ impl Aggregation {
         mut state: Rc<ShardView>,
     ) -> Result<Result<Totals, PlanError>, ErrorBody> {
         let table = Arc::clone(self.reply.select.plan.table());
-        let level = self.reply.consistency;
+        let level = self.reply.terms.level;
         let mut totals = Totals::default();
         loop {
             let (table, command) = (Arc::clone(&table), self.command.clone());
-            let page = self.coordinator.read_later(state, table, command, level);
+            let page = self
+                .coordinator
+                .read_later(state, table, command, self.reply.terms);
             let mut page = page.await.map_err(|error| failure::read(&error, level))?;
             // Each page counts for itself, as in Cassandra: the worst one decides whether the client is warned.
             if page.stats.tombstones > self.summary.stats.tombstones {

@@ -63,6 +63,7 @@ impl Binding {
         MarkerValues::new(&one.values, &statement.markers)
             .and_then(|values| plan.bind(&values, &context.of_statement(index)?, writes))
             .map_err(|error| failure::plan(&error, &statement.text))?;
+        self.writing.reply.terms.timeout = writes.timeout;
         let drafts = std::mem::take(&mut writes.drafts);
         self.drafts
             .extend(StatementDraft::all_of(&statement.text, drafts));

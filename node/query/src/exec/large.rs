@@ -107,13 +107,11 @@ impl Parser {
                 let command = execution
                     .command(select, &self.limits)
                     .map_err(|error| failure::plan(&error, &select.text))?;
-                let across = execution.across(select)?;
-                let reply = RowsReply::new(&execution, select, across, &self.limits);
+                let reply = RowsReply::new(&execution, select, &self.limits)?;
                 Ok(Parsed::Read(Box::new((command, reply))))
             }
             StatementKind::Write(write) => {
-                let (kind, writes) = execution.writes(write)?;
-                let reply = WriteReply::new(responder, parameters.consistency, kind);
+                let (reply, writes) = execution.writes(write)?;
                 Ok(Parsed::Write(Arc::clone(&statement.text), reply, writes))
             }
             // Others of the connection may have gone on meanwhile.

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use cql_mutation::{Across, ReadCommand};
+use cql_mutation::{Partitions, ReadCommand};
 use cql_plan::{Paging, PlanError};
 use cql_protocol::ErrorBody;
 use node_coordinator::{ReadError, ReadOutcome, ReadPage, ShardView};
@@ -17,6 +17,7 @@ use crate::exec::outcome::{Outcome, Reply};
 use crate::exec::rows::RowsReply;
 use crate::failure;
 use crate::limits::QueryLimits;
+use crate::routing::Routing;
 use crate::statement::Select;
 
 impl Execution<'_> {
@@ -39,12 +40,6 @@ impl Execution<'_> {
         };
         select.plan.bind(&self.values, &self.context, &paging)
     }
-
-    /// How the rows of several partitions are ordered together.
-    pub(super) fn across(&self, select: &Select) -> Result<Option<Across>, ErrorBody> {
-        let across = select.plan.across(&self.values, &self.context);
-        across.map_err(|error| failure::plan(&error, &select.text))
-    }
 }
 
 impl Executor {
@@ -61,8 +56,7 @@ impl Executor {
         let command = execution.command(select, &limits);
         let command = command.as_ref();
         let command = command.map_err(|error| failure::plan(error, &select.text))?;
-        let across = execution.across(select)?;
-        let reply = RowsReply::new(&execution, select, across, &limits);
+        let reply = RowsReply::new(&execution, select, &limits)?;
         self.fetch(state, command, reply, out)
     }
 
@@ -75,14 +69,23 @@ impl Executor {
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         reply.limit_body(self.coordinator.read_memory().largest_row_bytes());
-        let (responder, level) = (reply.responder, reply.consistency);
+        let responder = reply.responder;
+        if responder.wants_routing
+            && let Partitions::Keys(keys) = &command.partitions
+            && let [key] = &keys[..]
+        {
+            reply.routing =
+                Routing::unless_at(self.coordinator.shard(), &state, command.table, || {
+                    reply.select.plan.table().token(key)
+                });
+        }
         if reply.select.plan.is_aggregate() {
             let (coordinator, offload) = (Rc::clone(&self.coordinator), Rc::clone(&self.offload));
             let pages = Aggregation::new(coordinator, offload, command.clone(), reply);
             return Ok(Outcome::later(responder, pages.answer(state)));
         }
         let table = reply.select.plan.table();
-        let read = self.coordinator.read(&state, table, command, level);
+        let read = self.coordinator.read(&state, table, command, reply.terms);
         self.reply_with(read, reply, out)
     }
 
@@ -93,7 +96,7 @@ impl Executor {
         reply: RowsReply,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
-        let (responder, level) = (reply.responder, reply.consistency);
+        let (responder, level) = (reply.responder, reply.terms.level);
         let offload = || Rc::clone(&self.offload);
         match read {
             Ok(ReadOutcome::Here(result, position)) if reply.takes_long(&result) => {

@@ -6,10 +6,10 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use cql_mutation::{Across, AcrossParts, Position, ReadResult, ReadStats};
 use cql_plan::{PlanError, RowContext, RowSink, Totals};
-use cql_protocol::{Consistency, ErrorBody, RowsMetadata, RowsWriter};
+use cql_protocol::{ErrorBody, Head, RowsMetadata, RowsWriter};
 use cql_schema::Table;
 use cql_types::length_usize;
-use node_coordinator::{PART_BYTES_MAX, ReadPage};
+use node_coordinator::{PART_BYTES_MAX, ReadPage, Terms};
 use tokio::task::yield_now;
 
 use crate::answer::{Answer, Hold};
@@ -18,6 +18,7 @@ use crate::exec::offload::OffloadQueue;
 use crate::failure;
 use crate::limits::QueryLimits;
 use crate::responder::Responder;
+use crate::routing::Routing;
 use crate::statement::Select;
 
 /// A part of a page with more bytes than this is encoded in a turn of its own.
@@ -27,7 +28,9 @@ const READ_BYTES_PER_TURN: usize = 256 << 10;
 pub(crate) struct RowsReply {
     pub(super) responder: Responder,
     pub(super) select: Arc<Select>,
-    pub(super) consistency: Consistency,
+    pub(super) terms: Terms,
+    /// For a driver that has asked the wrong shard.
+    pub(super) routing: Option<Routing>,
     /// The context for computing the result's cells.
     pub(super) context: RowContext,
     /// How the rows of several partitions are ordered together.
@@ -51,29 +54,34 @@ pub(super) struct Summary<'a> {
 
 impl RowsReply {
     /// The reply to an execution of a SELECT.
+    #[inline]
     pub(super) fn new(
         execution: &Execution<'_>,
         select: &Arc<Select>,
-        across: Option<Across>,
         limits: &QueryLimits,
-    ) -> Self {
+    ) -> Result<Self, ErrorBody> {
         let Execution {
             parameters,
             values,
             context,
             ..
         } = execution;
-        Self {
+        let failed = |error| failure::plan(&error, &select.text);
+        Ok(Self {
             responder: execution.responder,
             select: Arc::clone(select),
-            consistency: parameters.consistency,
+            terms: Terms {
+                level: parameters.consistency,
+                timeout: select.plan.timeout(values, context).map_err(failed)?,
+            },
+            routing: None,
             context: select.plan.row_context(values, context),
-            across,
+            across: select.plan.across(values, context).map_err(failed)?,
             skip_metadata: parameters.skip_metadata,
             is_paged: select.is_paged(parameters),
             unpaged_bytes: limits.unpaged_bytes,
             tombstone_warn: limits.tombstone_warn,
-        }
+        })
     }
 
     /// Bounds the answer: what was read is bounded, but a statement can name a large value many times.
@@ -132,7 +140,7 @@ impl RowsReply {
         mut page: ReadPage,
         offload: &OffloadQueue,
     ) -> Result<Answer, ErrorBody> {
-        let hold = Hold::read(page.depends_on, self.consistency);
+        let hold = Hold::read(page.depends_on, self.terms.level);
         let writing = offload.run(move || {
             let room = page.room.take();
             let mut bytes = frame_for(page.byte_count());
@@ -148,7 +156,7 @@ impl RowsReply {
         let mut bytes = frame_for(page.byte_count());
         let written = self.write_parts(&mut page, &mut bytes).await;
         self.check_written(written, &mut bytes);
-        let hold = Hold::read(page.depends_on, self.consistency);
+        let hold = Hold::read(page.depends_on, self.terms.level);
         let room = page.room.map(|room| Box::new(room.of_answer(bytes.len())));
         Answer { bytes, hold, room }
     }
@@ -224,8 +232,12 @@ impl RowsReply {
             skip: self.skip_metadata,
             paging_state: paging_state.as_deref(),
         };
-        let Responder { encoder, .. } = &self.responder;
-        Ok(encoder.rows(out, self.responder.head(&warnings), &metadata))
+        let payload = self.routing.as_ref().map(Routing::payload);
+        let head = Head {
+            payload: payload.as_slice(),
+            ..self.responder.head(&warnings)
+        };
+        Ok(self.responder.encoder.rows(out, head, &metadata))
     }
 
     fn write_rows(

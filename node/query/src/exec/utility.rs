@@ -49,7 +49,9 @@ fn write_text_rows<'t>(
         skip: false,
         paging_state: None,
     };
-    let Responder { encoder, stream } = responder;
+    let Responder {
+        encoder, stream, ..
+    } = responder;
     let mut writer = encoder.rows(out, stream, &metadata);
     for row in rows {
         for cell in row {

@@ -13,7 +13,9 @@ use bytes::BytesMut;
 use cql_mutation::{Mutation, PageLimit, ReadCommand, ReadResult};
 use cql_plan::{Draft, Writes};
 use cql_protocol::{ErrorBody, WriteType};
-use node_coordinator::{Coordinator, LogPosition, ReadError, ShardView, WriteError, WriteOutcome};
+use node_coordinator::{
+    Coordinator, LogPosition, ReadError, ShardView, Terms, WriteError, WriteOutcome,
+};
 use tokio::task::yield_now;
 
 use crate::answer::{Answer, Hold, Work};
@@ -23,6 +25,7 @@ use crate::exec::outcome::Outcome;
 use crate::exec::written::WriteReply;
 use crate::failure;
 use crate::limits::QueryLimits;
+use crate::routing::Routing;
 use crate::statement::WriteStatement;
 
 /// Drafts of one request that are read for before others of the shard have their turn.
@@ -56,7 +59,7 @@ impl Execution<'_> {
     pub(super) fn writes(
         &self,
         statement: &WriteStatement,
-    ) -> Result<(WriteType, Writes), ErrorBody> {
+    ) -> Result<(WriteReply, Writes), ErrorBody> {
         let mut writes = Writes::default();
         let (bound, kind) = match statement {
             WriteStatement::One(plan) => {
@@ -75,7 +78,9 @@ impl Execution<'_> {
             }
         };
         bound.map_err(|error| failure::plan(&error, &self.statement.text))?;
-        Ok((kind, writes))
+        let mut reply = WriteReply::new(self.responder, self.parameters.consistency, kind);
+        reply.terms.timeout = writes.timeout;
+        Ok((reply, writes))
     }
 }
 
@@ -88,9 +93,8 @@ impl Executor {
         statement: &WriteStatement,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
-        let (kind, writes) = execution.writes(statement)?;
+        let (reply, writes) = execution.writes(statement)?;
         let drafts = StatementDraft::all_of(&execution.statement.text, writes.drafts).collect();
-        let reply = WriteReply::new(execution.responder, execution.parameters.consistency, kind);
         let writing = self.writing(state, reply);
         writing.run(writes.mutations, drafts, out)
     }
@@ -111,7 +115,7 @@ pub(super) struct WriteExecution {
     coordinator: Rc<Coordinator>,
     pub(super) state: Rc<ShardView>,
     limits: QueryLimits,
-    reply: WriteReply,
+    pub(super) reply: WriteReply,
 }
 
 impl WriteExecution {
@@ -157,14 +161,14 @@ impl WriteExecution {
         } else {
             PARTITIONS_PER_TURN
         };
-        let level = self.reply.consistency;
+        let terms = self.reply.terms;
         let mut position = LogPosition::NONE;
         let mut written = 0;
         let mut rest = mutations.into_iter();
         while rest.len() > 0 {
             let some: Vec<Mutation> = rest.by_ref().take(at_once).collect();
             let count = some.len();
-            let writing = self.coordinator.write(&self.state, some, level, logged);
+            let writing = self.coordinator.write(&self.state, some, terms, logged);
             let last = match writing {
                 Ok(writing) => self.coordinator.written(writing).await,
                 Err(error) => Err(error),
@@ -205,7 +209,7 @@ impl WriteExecution {
     ) -> Answer {
         let WriteReply {
             responder,
-            consistency: level,
+            terms: Terms { level, .. },
             kind,
             ..
         } = self.reply;
@@ -255,13 +259,13 @@ impl WriteExecution {
             },
             ..draft.command().clone()
         };
-        let level = self.reply.consistency;
-        let failed = |error: &ReadError| failure::read_first(error, level);
+        let terms = self.reply.terms;
+        let failed = |error: &ReadError| failure::read_first(error, terms.level);
         let reading = self
             .coordinator
-            .read(&self.state, draft.table(), &command, level);
+            .read(&self.state, draft.table(), &command, terms);
         let reading = reading.map_err(|error| failed(&error))?;
-        let page = self.coordinator.page(reading, level).await;
+        let page = self.coordinator.page(reading, terms).await;
         let page = page.map_err(|error| failed(&error))?;
         let position = page.depends_on;
         let found = page.into_result();
@@ -292,15 +296,23 @@ impl WriteExecution {
         &mut self,
         mutations: Vec<Mutation>,
     ) -> Result<Result<WriteOutcome, WriteError>, ErrorBody> {
+        if self.reply.responder.wants_routing
+            && let [one] = &mutations[..]
+        {
+            self.reply.routing =
+                Routing::unless_at(self.coordinator.shard(), &self.state, one.table, || {
+                    one.token
+                });
+        }
         if self.reply.kind != WriteType::Simple {
             let bytes = mutations.iter().map(Mutation::encoded_len).sum();
             self.reply.warning = self.check_size(bytes)?;
         }
         let logged = self.reply.kind == WriteType::Batch;
-        let level = self.reply.consistency;
+        let terms = self.reply.terms;
         Ok(self
             .coordinator
-            .write(&self.state, mutations, level, logged))
+            .write(&self.state, mutations, terms, logged))
     }
 }
 

@@ -1,19 +1,22 @@
 //! From a write that is done to the answer that the client gets.
 
 use bytes::BytesMut;
-use cql_protocol::{Consistency, ErrorBody, WriteType};
-use node_coordinator::{LogPosition, WriteError, WriteOutcome};
+use cql_protocol::{Consistency, ErrorBody, Head, WriteType};
+use node_coordinator::{LogPosition, Terms, WriteError, WriteOutcome};
 
 use crate::answer::{Answer, Hold, Work};
 use crate::exec::outcome::{Outcome, Reply};
 use crate::failure;
 use crate::responder::Responder;
+use crate::routing::Routing;
 
 /// All that it takes to answer a write once it is done, now or later.
 #[derive(Debug)]
 pub(crate) struct WriteReply {
     pub(super) responder: Responder,
-    pub(super) consistency: Consistency,
+    pub(super) terms: Terms,
+    /// For a driver that has asked the wrong shard.
+    pub(super) routing: Option<Routing>,
     pub(super) kind: WriteType,
     /// For a batch that is large, but not too large.
     pub(super) warning: Option<String>,
@@ -23,7 +26,8 @@ impl WriteReply {
     pub(super) fn new(responder: Responder, consistency: Consistency, kind: WriteType) -> Self {
         Self {
             responder,
-            consistency,
+            terms: consistency.into(),
+            routing: None,
             kind,
             warning: None,
         }
@@ -31,10 +35,15 @@ impl WriteReply {
 
     /// Answers a write that becomes durable with this position of the shard's log.
     pub(super) fn write(&self, position: LogPosition, out: &mut BytesMut) -> Hold {
-        self.responder.void(self.warning.as_slice(), out);
+        let payload = self.routing.as_ref().map(Routing::payload);
+        let head = Head {
+            payload: payload.as_slice(),
+            ..self.responder.head(self.warning.as_slice())
+        };
+        self.responder.encoder.void(out, head);
         Hold {
             until: position,
-            work: Work::Write(self.consistency, self.kind),
+            work: Work::Write(self.terms.level, self.kind),
         }
     }
 
@@ -50,7 +59,7 @@ impl WriteReply {
     }
 
     pub(super) fn failure(&self, error: &WriteError) -> ErrorBody {
-        failure::write(error, self.consistency, self.kind)
+        failure::write(error, self.terms.level, self.kind)
     }
 
     /// Answers with what became of a write.

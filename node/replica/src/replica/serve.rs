@@ -123,7 +123,7 @@ impl Serving {
         let replica = Rc::clone(&self.replica);
         match asked.request {
             ReplicaRequest::Write(write) if replica.has_room(&write.mutations) => {
-                match replica.apply(write.mutations, write.assigned) {
+                match replica.apply(write.mutations, write.origin) {
                     Ok(position) => self.hold(position, asker, ReplicaAnswer::Written(Ok(()))),
                     Err(error) => asker.answer(ReplicaAnswer::Written(Err(error))),
                 }

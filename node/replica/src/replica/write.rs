@@ -9,7 +9,7 @@ use node_storage::{LogPosition, WriteBatch};
 
 use super::Replica;
 use crate::error::ApplyError;
-use crate::request::Write;
+use crate::request::{Origin, Write};
 use crate::view::ShardView;
 
 impl Replica {
@@ -20,11 +20,18 @@ impl Replica {
     pub fn apply(
         &self,
         mutations: Vec<Mutation>,
-        assigned: Option<WriteTime>,
+        origin: Origin,
     ) -> Result<LogPosition, ApplyError> {
         let view = self.state();
         if !self.holds(&view, &mutations) {
             return Err(ApplyError::Moved(mutations));
+        }
+        let tables = mutations.iter().map(|mutation| mutation.table);
+        if origin
+            .truncation
+            .is_some_and(|known| known < view.last_truncation(tables))
+        {
+            return Err(ApplyError::Truncated);
         }
         let mut placed = Vec::with_capacity(mutations.len());
         for mutation in mutations {
@@ -36,7 +43,7 @@ impl Replica {
         drop(view);
         let batch = WriteBatch {
             mutations: placed,
-            assigned,
+            assigned: origin.assigned,
         };
         Ok(self.store.apply(batch)?)
     }
@@ -68,13 +75,13 @@ impl Replica {
     pub async fn write(
         &self,
         mutations: Vec<Mutation>,
-        assigned: Option<WriteTime>,
+        origin: Origin,
     ) -> Result<LogPosition, ApplyError> {
         self.store.admit(WriteBatch::bytes_of(&mutations)).await?;
         loop {
             let arrived = self.arrived.notified();
             if !self.awaits(&mutations) {
-                return self.apply(mutations, assigned);
+                return self.apply(mutations, origin);
             }
             arrived.await;
         }
@@ -110,7 +117,7 @@ impl Replica {
 
     /// As [`Replica::write`], until it is durable.
     pub(super) async fn write_durable(&self, write: Write) -> Result<(), ApplyError> {
-        let position = self.write(write.mutations, write.assigned).await?;
+        let position = self.write(write.mutations, write.origin).await?;
         self.store.durable(position).await.map_err(ApplyError::Log)
     }
 }

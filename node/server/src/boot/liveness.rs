@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use cql_protocol::{Event, StatusChange, TopologyChange};
@@ -17,8 +16,10 @@ use node_cluster::{ClusterNode, ClusterState};
 use node_env::{NodeClock, Published};
 use node_query::Events;
 use node_rpc::{Peers, body, verb};
+use node_storage::Storage;
 use serde::{Deserialize, Serialize};
-use tokio::sync::mpsc;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::timeout;
 
 use super::peers::Places;
 
@@ -28,32 +29,54 @@ const BEAT: Duration = Duration::from_millis(500);
 /// After this silence a node counts as down.
 const SILENCE: Duration = Duration::from_secs(2);
 
-/// A node's heartbeat.
-#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
-struct Alive {
-    /// Whether clients can connect.
-    serves_clients: bool,
+/// Where a node is in its run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Phase {
+    /// Clients cannot connect yet.
+    Starting,
+    /// They can.
+    Serving,
+    /// It was told to stop; other nodes send it nothing new.
+    Stopping,
 }
 
-/// The latest news from each of the other nodes.
+/// A node's heartbeat. Older versions leave fields out.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Report {
+    serves_clients: bool,
+    is_stopping: bool,
+    /// Bytes of its engine's files.
+    pub disk_bytes: Option<u64>,
+    /// The version of its schema, in two halves.
+    pub schema_version: Option<(u64, u64)>,
+}
+
+/// The last heartbeat of each other node, and when it came.
 #[derive(Default)]
 pub(super) struct Heard {
-    nodes: RefCell<BTreeMap<HostId, (Duration, Alive)>>,
+    nodes: RefCell<BTreeMap<HostId, (Duration, Report)>>,
+    /// A node is back, or is in another phase.
+    has_news: Notify,
 }
 
 impl Heard {
     /// Takes what a node says.
     pub(super) fn note(&self, host: HostId, says: &[u8], now: Duration) -> Result<(), String> {
-        let alive = body::from_bytes(says).map_err(|bad| bad.to_string())?;
-        self.nodes.borrow_mut().insert(host, (now, alive));
+        let report: Report = body::from_bytes(says).map_err(|bad| bad.to_string())?;
+        let phase = |report: &Report| (report.serves_clients, report.is_stopping);
+        if self.latest(host, now).as_ref().map(phase) != Some(phase(&report)) {
+            self.has_news.notify_one();
+        }
+        self.nodes.borrow_mut().insert(host, (now, report));
         Ok(())
     }
 
     /// Whether somebody was heard of lately, and what it said.
-    fn latest(&self, host: HostId, now: Duration) -> Option<Alive> {
+    fn latest(&self, host: HostId, now: Duration) -> Option<Report> {
         let nodes = self.nodes.borrow();
-        let (at, alive) = nodes.get(&host)?;
-        (now - *at <= SILENCE).then_some(*alive)
+        let (at, report) = nodes.get(&host)?;
+        (now - *at <= SILENCE).then(|| report.clone())
     }
 }
 
@@ -64,69 +87,96 @@ pub(super) struct Liveness {
     pub(super) places: Rc<Places>,
     pub(super) clock: Arc<NodeClock>,
     pub(super) published: Arc<Published<ClusterState>>,
-    /// Whether this node serves clients.
-    pub(super) serves_clients: Arc<AtomicBool>,
-    /// The nodes that have been silent for too long.
+    pub(super) storage: Storage,
+    pub(super) phase: Published<Phase>,
+    /// The nodes that stop, or have been silent for too long.
     pub(super) down: Published<BTreeSet<HostId>>,
+    /// Of the nodes that are heard.
+    pub(super) reports: Published<BTreeMap<HostId, Report>>,
     /// To the clients of all shards.
     pub(super) events: Vec<mpsc::Sender<Events>>,
 }
 
-/// The nodes that clients know of, and those that they can connect with.
+/// The nodes that clients know of, and those that they can connect with. Clients know a node by its address.
 #[derive(Default)]
 struct Shown {
-    nodes: BTreeMap<HostId, SocketAddr>,
-    up: BTreeSet<HostId>,
+    nodes: BTreeSet<SocketAddr>,
+    up: BTreeSet<SocketAddr>,
 }
 
 impl Liveness {
     /// Says that this node lives, and publishes who else does; never ends.
     pub(super) async fn watch(self) {
-        let start = self.clock.monotonic();
-        let mut shown: Option<Shown> = None;
+        tokio::join!(self.speak(), self.listen());
+    }
+
+    async fn speak(&self) {
+        let mut phase = self.phase.subscribe();
         loop {
-            let state = self.published.load();
-            let own = state.local.host_id;
-            let others = state.topology.present().filter(|(host, _)| *host != own);
-            let others: Vec<(HostId, &ClusterNode)> = others.collect();
-            let now = self.clock.monotonic();
-            self.speak(&others);
-            let mut silent = BTreeSet::new();
-            let mut new = Shown::default();
-            for (host, node) in others {
-                let latest = self.heard.latest(host, now);
-                // Of one that never said anything, this life counts.
-                if latest.is_none() && now - start > SILENCE {
-                    silent.insert(host);
-                }
-                if let Some(address) = address(node).filter(|_| state.topology.is_normal(host)) {
-                    new.nodes.insert(host, address);
-                    if latest.is_some_and(|alive| alive.serves_clients) {
-                        new.up.insert(host);
-                    }
-                }
-            }
-            if silent != *self.down.load() {
-                tracing::info!(nodes = ?silent, "the nodes that are down have changed");
-                self.down.publish(silent);
-            }
-            if let Some(old) = &shown {
-                self.tell(&changes(old, &new));
-            }
-            shown = Some(new);
-            tokio::time::sleep(BEAT).await;
+            self.beat(**phase.load());
+            let _is_time = timeout(BEAT, phase.changed()).await;
         }
     }
 
-    fn speak(&self, others: &[(HostId, &ClusterNode)]) {
-        let says = body::to_bytes(&Alive {
-            serves_clients: self.serves_clients.load(Ordering::Relaxed),
-        });
-        for (host, _) in others {
-            if let Some(peer) = self.places.peer(*host) {
-                self.peers.notify(peer, &verb::ALIVE, &says);
-            }
+    fn beat(&self, phase: Phase) {
+        let state = self.published.load();
+        let mut says = None;
+        for peer in others(&state).filter_map(|(host, _)| self.places.peer(host)) {
+            let says = says.get_or_insert_with(|| {
+                body::to_bytes(&Report {
+                    serves_clients: phase == Phase::Serving,
+                    is_stopping: phase == Phase::Stopping,
+                    disk_bytes: Some(self.storage.engine().stats().disk_bytes),
+                    schema_version: Some(state.schema.version().as_u64_pair()),
+                })
+            });
+            self.peers.notify(peer, &verb::ALIVE, says);
         }
+    }
+
+    async fn listen(&self) {
+        let mut known_since = BTreeMap::new();
+        let mut shown = self.judge(&mut known_since);
+        loop {
+            let _is_time = timeout(BEAT, self.heard.has_news.notified()).await;
+            let new = self.judge(&mut known_since);
+            self.tell(&changes(&shown, &new));
+            shown = new;
+        }
+    }
+
+    /// Publishes who is down.
+    fn judge(&self, known_since: &mut BTreeMap<HostId, Duration>) -> Shown {
+        let (state, now) = (self.published.load(), self.clock.monotonic());
+        let (mut down, mut reports, mut shown) =
+            (BTreeSet::new(), BTreeMap::new(), Shown::default());
+        for (host, node) in others(&state) {
+            let latest = self.heard.latest(host, now);
+            // One that has just joined, or that this one has just come to know, had no time to say anything.
+            let had_time = now - *known_since.entry(host).or_insert(now) > SILENCE;
+            if latest
+                .as_ref()
+                .map_or(had_time, |report| report.is_stopping)
+            {
+                down.insert(host);
+            }
+            if let Some(address) = address(node).filter(|_| state.topology.is_normal(host)) {
+                shown.nodes.insert(address);
+                if latest.as_ref().is_some_and(|report| report.serves_clients) {
+                    shown.up.insert(address);
+                }
+            }
+            reports.extend(latest.map(|report| (host, report)));
+        }
+        if down != *self.down.load() {
+            let addresses = down
+                .iter()
+                .filter_map(|host| Some(state.topology.nodes.get(host)?.addresses?.internal));
+            tracing::info!(down = ?Vec::from_iter(addresses), "the nodes that are down have changed");
+            self.down.publish(down);
+        }
+        self.reports.publish(reports);
+        shown
     }
 
     fn tell(&self, events: &Events) {
@@ -135,6 +185,13 @@ impl Liveness {
             let _ = shard.try_send(Arc::clone(events));
         }
     }
+}
+
+fn others(state: &ClusterState) -> impl Iterator<Item = (HostId, &ClusterNode)> {
+    state
+        .topology
+        .present()
+        .filter(|(host, _)| *host != state.local.host_id)
 }
 
 /// Where clients reach a node.
@@ -153,34 +210,27 @@ fn changes(old: &Shown, new: &Shown) -> Events {
         change,
         node: *node,
     };
-    let only = |here: &BTreeSet<HostId>, there: &BTreeSet<HostId>, nodes: &Shown| {
-        let hosts = here.difference(there);
-        let nodes: Vec<SocketAddr> = hosts
-            .filter_map(|host| nodes.nodes.get(host).copied())
-            .collect();
-        nodes
-    };
-    let hosts = |shown: &Shown| shown.nodes.keys().copied().collect::<BTreeSet<HostId>>();
-    let (before, after) = (hosts(old), hosts(new));
-    let down = only(&old.up, &new.up, old);
-    let came = only(&after, &before, new);
-    let up = only(&new.up, &old.up, new);
-    let went = only(&before, &after, old);
-    let down = down.iter().map(|node| status(StatusChange::Down, node));
-    let came = came
-        .iter()
+    let down = old
+        .up
+        .difference(&new.up)
+        .map(|node| status(StatusChange::Down, node));
+    let came = new
+        .nodes
+        .difference(&old.nodes)
         .map(|node| topology(TopologyChange::NewNode, node));
-    let up = up.iter().map(|node| status(StatusChange::Up, node));
-    let went = went
-        .iter()
+    let up = new
+        .up
+        .difference(&old.up)
+        .map(|node| status(StatusChange::Up, node));
+    let went = old
+        .nodes
+        .difference(&new.nodes)
         .map(|node| topology(TopologyChange::RemovedNode, node));
     down.chain(came).chain(up).chain(went).collect()
 }
 
 #[cfg(test)]
 mod tests {
-    use cql_types::Uuid;
-
     use super::*;
 
     /// Nodes by number; those with `*` are up.
@@ -188,10 +238,10 @@ mod tests {
         let mut shown = Shown::default();
         for node in nodes.split_whitespace() {
             let number: u8 = node.trim_end_matches('*').parse().unwrap();
-            let host = HostId(Uuid::from_u128(number.into()));
-            shown.nodes.insert(host, ([10, 0, 0, number], 9042).into());
+            let address = ([10, 0, 0, number], 9042).into();
+            shown.nodes.insert(address);
             if node.ends_with('*') {
-                shown.up.insert(host);
+                shown.up.insert(address);
             }
         }
         shown

@@ -12,7 +12,6 @@ use std::fmt;
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -26,10 +25,11 @@ use node_query::Events;
 use node_rpc::{
     Arrival, Endpoint, Handlers, Hello, Listener, Network, Peer, Peers, Reply, Threads, echo, verb,
 };
+use node_storage::Storage;
 use tokio::sync::mpsc;
 
 use super::error::{BootError, spawn_until_stopped};
-use super::liveness::{Heard, Liveness};
+use super::liveness::{Heard, Liveness, Phase};
 use super::options::NodeOptions;
 
 /// Connections of other nodes that may wait for one thread to take them.
@@ -280,8 +280,7 @@ impl Control {
     pub(super) fn liveness(
         &self,
         env: &Env,
-        serves_clients: Arc<AtomicBool>,
-        down: Published<BTreeSet<HostId>>,
+        storage: Storage,
         events: Vec<mpsc::Sender<Events>>,
     ) -> Liveness {
         Liveness {
@@ -290,8 +289,10 @@ impl Control {
             places: Rc::clone(&self.places),
             clock: Arc::clone(&env.clock),
             published: Arc::clone(&self.places.published),
-            serves_clients,
-            down,
+            storage,
+            phase: Published::new(Phase::Starting),
+            down: Published::new(BTreeSet::new()),
+            reports: Published::new(BTreeMap::new()),
             events,
         }
     }

@@ -4,7 +4,6 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 use cql_types::{HostId, ShardId, Space, TableId};
@@ -23,6 +22,7 @@ use node_storage::{Owner, Replayed, Storage};
 use tokio::sync::mpsc;
 
 use super::error::{BootContext, BootError, spawn_until_stopped};
+use super::liveness::{Phase, Report};
 use super::peers;
 
 /// Schema changes, with all their events, that may wait for one shard.
@@ -45,8 +45,10 @@ pub struct NodeShared {
     pub endpoint: Endpoint,
     /// Other nodes that have been silent for too long.
     pub down: Published<BTreeSet<HostId>>,
-    /// Whether clients can connect; the other nodes are told.
-    pub serves_clients: Arc<AtomicBool>,
+    /// Whether it starts, serves or stops; the other nodes are told.
+    pub phase: Published<Phase>,
+    /// What the other nodes have last said of themselves.
+    pub reports: Published<BTreeMap<HostId, Report>>,
     /// How long requests may take; new values count for the next request.
     pub coordinator: Published<CoordinatorOptions>,
     /// Places for answers that outgrow their part of the memory.
@@ -84,6 +86,16 @@ pub struct Shard {
     /// Its tasks.
     pub tasks: Rc<TaskGroup>,
     earlier_batches: Cell<Option<AllPinned>>,
+}
+
+impl NodeShared {
+    /// Bytes of the engine's files on any node that is heard.
+    pub(crate) fn disk_bytes_of(&self, host: HostId) -> Option<u64> {
+        if host == self.published.load().local.host_id {
+            return Some(self.storage.engine().stats().disk_bytes);
+        }
+        self.reports.load().get(&host)?.disk_bytes
+    }
 }
 
 impl Shard {

@@ -20,18 +20,15 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
         };
         let tokens = members.clone().find(|member| member.host_id == host.0);
         let key = system::cluster_status::Key { peer };
-        let disk_bytes = view.node.storage.engine().stats().disk_bytes;
+        let disk_bytes = view.node.disk_bytes_of(host);
         let row = system::cluster_status::Row {
             dc: node.data_center.clone(),
             draining: false,
             excluded: false,
             host_id: host.0,
-            // Every node knows its own.
-            load: if is_own {
-                disk_bytes.to_string()
-            } else {
-                String::new()
-            },
+            load: disk_bytes
+                .map(|bytes| bytes.to_string())
+                .unwrap_or_default(),
             owns: 1.0 / count as f32,
             rack: node.rack.clone(),
             status: node.state.to_string().to_uppercase(),

@@ -1,0 +1,54 @@
+//! `USING TIMEOUT`: how long a statement may take, in the place of the node's option.
+
+use std::time::Duration;
+
+use cql_types::{Bound, CqlDuration};
+
+use crate::error::PlanError;
+use crate::expr::{BindContext, BindValues, Term};
+use crate::plan::ReadPlan;
+
+/// As long as the options for timeouts may be.
+const TIMEOUT_MAX: Duration = Duration::from_secs(3_600);
+
+impl ReadPlan {
+    /// The time that the statement gives each page, if it names one.
+    ///
+    /// # Errors
+    /// `INVALID` if it is null, negative, finer than milliseconds or above an hour.
+    #[inline]
+    pub fn timeout<V: BindValues + ?Sized>(
+        &self,
+        values: &V,
+        ctx: &BindContext,
+    ) -> Result<Option<Duration>, PlanError> {
+        self.timeout
+            .as_ref()
+            .map_or(Ok(None), |term| timeout(term, values, ctx))
+    }
+}
+
+/// `None` if the value is unset.
+pub(super) fn timeout<V: BindValues + ?Sized>(
+    term: &Term,
+    values: &V,
+    ctx: &BindContext,
+) -> Result<Option<Duration>, PlanError> {
+    let nanos = match term.evaluate(values, ctx)? {
+        Bound::Unset => return Ok(None),
+        Bound::Null => None,
+        Bound::Value(bytes) => match CqlDuration::from_bytes(&bytes) {
+            Ok(CqlDuration {
+                months: 0,
+                days: 0,
+                nanos,
+            }) if nanos % 1_000_000 == 0 => u64::try_from(nanos).ok(),
+            Ok(_) | Err(_) => None,
+        },
+    };
+    match nanos.map(Duration::from_nanos) {
+        Some(timeout) if timeout <= TIMEOUT_MAX => Ok(Some(timeout)),
+        Some(_) | None => Err(PlanError::invalid("Invalid timeout value")
+            .help("give whole milliseconds up to an hour, such as 500ms or 30s")),
+    }
+}

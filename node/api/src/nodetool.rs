@@ -1,0 +1,262 @@
+//! `messina nodetool`: asks a node's REST interface, and prints the answers for people.
+
+mod client;
+
+use std::collections::BTreeSet;
+use std::ffi::OsString;
+
+use clap::{Arg, ArgMatches, Command, value_parser};
+
+use crate::rest::gossip::{EndpointState, FACTS, Pair};
+use crate::rest::ring::TokenRange;
+use client::{Client, escaped};
+
+fn command() -> Command {
+    let of_table = |name, about| {
+        Command::new(name)
+            .about(about)
+            .args(["keyspace", "table"].map(|name| Arg::new(name).required(true)))
+    };
+    Command::new("nodetool")
+        .bin_name("messina nodetool")
+        .about("Shows a node and its cluster")
+        .subcommand_required(true)
+        // As with other tools of this name, `-h` is the host.
+        .disable_help_flag(true)
+        .arg(
+            Arg::new("help")
+                .long("help")
+                .action(clap::ArgAction::Help)
+                .global(true)
+                .help("Print help"),
+        )
+        .arg(
+            Arg::new("host")
+                .short('h')
+                .long("host")
+                .default_value("127.0.0.1")
+                .global(true)
+                .help("The node's REST address"),
+        )
+        .arg(
+            Arg::new("port")
+                .short('p')
+                .long("port")
+                .default_value("10000")
+                .value_parser(value_parser!(u16))
+                .global(true)
+                .help("Its REST port"),
+        )
+        .subcommands([
+            Command::new("status")
+                .about("All nodes; with a table, their share of it")
+                .args([Arg::new("keyspace").requires("table"), Arg::new("table")]),
+            Command::new("info").about("This node"),
+            Command::new("gossipinfo").about("What this node knows of each"),
+            Command::new("describecluster").about("Name, leader and schema versions"),
+            of_table(
+                "ring",
+                "Each replica of a table's tablets, with their last tokens",
+            ),
+            of_table(
+                "describering",
+                "Tokens and replicas of each tablet of a table",
+            ),
+            of_table("getendpoints", "The replicas of a partition").arg(
+                Arg::new("key")
+                    .required(true)
+                    .allow_hyphen_values(true)
+                    .help("With colons between its columns"),
+            ),
+        ])
+}
+
+/// Carries out a command line, `nodetool` first; gives the text to print.
+///
+/// # Errors
+/// For standard error: the arguments are wrong, or the node does not answer or refuses.
+///
+/// # Cancel safety
+/// Safe: no command changes anything.
+pub async fn run(arguments: impl IntoIterator<Item = OsString>) -> Result<String, String> {
+    let matches = match command().try_get_matches_from(arguments) {
+        Ok(matches) => matches,
+        Err(error) if error.use_stderr() => return Err(error.to_string()),
+        Err(help) => return Ok(help.to_string()),
+    };
+    let (Some((name, given)), Some(port)) = (matches.subcommand(), matches.get_one("port")) else {
+        unreachable!("a command is required, and the port has a default")
+    };
+    let node = Client {
+        host: text(&matches, "host"),
+        port: *port,
+    };
+    let [keyspace, table, key] =
+        ["keyspace", "table", "key"].map(|name| escaped(text(given, name)));
+    let ring_path = format!("/storage_service/describe_ring/{keyspace}?table={table}");
+    let lines = match name {
+        "status" if table.is_empty() => status(&nodes(&node).await?, &[]),
+        "status" => {
+            let shares: Vec<_> = node
+                .get(&format!("/storage_service/ownership/{keyspace}?cf={table}"))
+                .await?;
+            status(&nodes(&node).await?, &shares)
+        }
+        "info" => info(&node).await?,
+        "gossipinfo" => nodes(&node).await?.iter().flat_map(gossip_info).collect(),
+        "describecluster" => describe_cluster(&node).await?,
+        "ring" => ring(node.get(&ring_path).await?),
+        "describering" => describe_ring(node.get(&ring_path).await?),
+        "getendpoints" => {
+            node.get(&format!(
+                "/storage_service/natural_endpoints/{keyspace}?cf={table}&key={key}"
+            ))
+            .await?
+        }
+        other => unreachable!("`{other}` is no command"),
+    };
+    Ok(lines.join("\n"))
+}
+
+/// An argument; empty if the command has none of that name, or it was not given.
+fn text<'m>(matches: &'m ArgMatches, name: &str) -> &'m str {
+    matches
+        .try_get_one::<String>(name)
+        .ok()
+        .flatten()
+        .map_or("", String::as_str)
+}
+
+async fn nodes(node: &Client<'_>) -> Result<Vec<EndpointState>, String> {
+    let mut nodes: Vec<EndpointState> = node.get("/failure_detector/endpoints").await?;
+    nodes.sort_by_key(|node| node.addrs.parse::<std::net::IpAddr>().ok());
+    Ok(nodes)
+}
+
+fn status(nodes: &[EndpointState], shares: &[Pair<f64>]) -> Vec<String> {
+    let row = |[state, address, load, owns, id, rack]: [&str; 6]| {
+        format!("{state}  {address:15}  {load:11}  {owns:6}  {id:36}  {rack}")
+    };
+    let mut lines = Vec::new();
+    for center in BTreeSet::from_iter(nodes.iter().map(|node| node.fact("DC"))) {
+        lines.push(format!(
+            "Datacenter: {center}\nStatus=Up/Down\n|/ State=Normal/Joining"
+        ));
+        lines.push(row(["--", "Address", "Load", "Owns", "Host ID", "Rack"]));
+        for node in nodes.iter().filter(|node| node.fact("DC") == center) {
+            let state = [
+                if node.is_alive { "U" } else { "D" },
+                if node.fact("STATUS") == "NORMAL" {
+                    "N"
+                } else {
+                    "J"
+                },
+            ];
+            let load = node.fact("LOAD").parse().map_or("?".to_owned(), size);
+            let share = shares.iter().find(|share| share.key == node.addrs);
+            let owns = share.map_or("?".to_owned(), |share| {
+                format!("{:.1}%", share.value * 100.0)
+            });
+            lines.push(row([
+                &state.concat(),
+                &node.addrs,
+                &load,
+                &owns,
+                node.fact("HOST_ID"),
+                node.fact("RACK"),
+            ]));
+        }
+    }
+    if shares.is_empty() {
+        lines.push(
+            "Each table has its own tablets: name a keyspace and a table to see Owns.".to_owned(),
+        );
+    }
+    lines
+}
+
+fn size(bytes: u64) -> String {
+    let unit = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")]
+        .into_iter()
+        .find(|(bits, _)| bytes >> bits > 0);
+    unit.map_or(format!("{bytes} bytes"), |(bits, name)| {
+        format!("{:.2} {name}", bytes as f64 / 2_f64.powi(bits))
+    })
+}
+
+async fn info(node: &Client<'_>) -> Result<Vec<String>, String> {
+    let facts = [
+        ("ID", node.get("/storage_service/hostid/local").await?),
+        ("Mode", node.get("/storage_service/operation_mode").await?),
+        (
+            "Native Transport active",
+            node.get::<bool>("/storage_service/native_transport")
+                .await?
+                .to_string(),
+        ),
+        ("Load", size(node.get("/storage_service/load").await?)),
+        (
+            "Uptime (seconds)",
+            (node.get::<u64>("/system/uptime_ms").await? / 1_000).to_string(),
+        ),
+        ("Data Center", node.get("/snitch/datacenter").await?),
+        ("Rack", node.get("/snitch/rack").await?),
+    ];
+    Ok(facts
+        .map(|(name, value)| format!("{name:23}: {value}"))
+        .into())
+}
+
+fn gossip_info(node: &EndpointState) -> impl Iterator<Item = String> {
+    let facts = FACTS.map(|(_, name)| format!("  {name}:{}", node.fact(name)));
+    [format!("/{}", node.addrs)].into_iter().chain(facts)
+}
+
+async fn describe_cluster(node: &Client<'_>) -> Result<Vec<String>, String> {
+    let mut lines = vec!["Cluster Information:".to_owned()];
+    for (name, path) in [
+        ("Name", "/storage_service/cluster_name"),
+        ("Snitch", "/snitch/name"),
+        ("Partitioner", "/storage_service/partitioner_name"),
+        ("Leader", "/raft/leader_host"),
+    ] {
+        lines.push(format!("\t{name}: {}", node.get::<String>(path).await?));
+    }
+    lines.push("\tSchema versions:".to_owned());
+    let versions: Vec<Pair<Vec<String>>> = node.get("/storage_proxy/schema_versions").await?;
+    lines.extend(
+        versions
+            .iter()
+            .map(|Pair { key, value }| format!("\t\t{key}: [{}]", value.join(", "))),
+    );
+    Ok(lines)
+}
+
+fn ring(ranges: Vec<TokenRange>) -> Vec<String> {
+    let row = |[address, center, rack, token]: [&str; 4]| {
+        format!("{address:15}  {center:12}  {rack:8}  {token}")
+    };
+    let mut lines = vec![row(["Address", "Datacenter", "Rack", "Token"])];
+    for range in ranges {
+        lines.extend(
+            range
+                .endpoint_details
+                .iter()
+                .map(|node| row([&node.host, &node.datacenter, &node.rack, &range.end_token])),
+        );
+    }
+    lines
+}
+
+fn describe_ring(ranges: Vec<TokenRange>) -> Vec<String> {
+    let line = |range: TokenRange| {
+        format!(
+            "TokenRange(start_token:{}, end_token:{}, endpoints:[{}], rpc_endpoints:[{}])",
+            range.start_token,
+            range.end_token,
+            range.endpoints.join(", "),
+            range.rpc_endpoints.join(", ")
+        )
+    };
+    ranges.into_iter().map(line).collect()
+}

@@ -1,0 +1,76 @@
+//! Questions to a node's REST interface.
+
+use std::error::Error;
+use std::time::Duration;
+
+use axum::Json;
+use axum::body::{Body, Bytes, to_bytes};
+use axum::http::header::{CONNECTION, HOST};
+use axum::http::{Request, StatusCode};
+use hyper::client::conn::http1::handshake;
+use hyper_util::rt::TokioIo;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use tokio::net::TcpStream;
+use tokio::time::timeout;
+
+/// The node answers all these questions from its memory.
+const PATIENCE: Duration = Duration::from_secs(10);
+
+const ANSWER_BYTES_MAX: usize = 256 << 20;
+
+/// The way to one node.
+pub(super) struct Client<'h> {
+    pub(super) host: &'h str,
+    pub(super) port: u16,
+}
+
+#[derive(Deserialize)]
+struct Refusal {
+    message: String,
+}
+
+impl Client<'_> {
+    /// The answer at a path, or what to tell the operator.
+    pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
+        let Self { host, port } = self;
+        let no_node = |why: &dyn Error| {
+            format!(
+                "no node answers at {host}:{port}: {why}; name its REST address with --host and --port"
+            )
+        };
+        let answer = timeout(PATIENCE, self.exchange(path))
+            .await
+            .map_err(|late| no_node(&late))?;
+        let (status, body) = answer.map_err(|error| no_node(&*error))?;
+        if !status.is_success() {
+            let Json(Refusal { message }) =
+                Json::from_bytes(&body).map_err(|error| no_node(&error))?;
+            return Err(message);
+        }
+        Ok(Json::from_bytes(&body).map_err(|error| no_node(&error))?.0)
+    }
+
+    async fn exchange(&self, path: &str) -> Result<(StatusCode, Bytes), Box<dyn Error>> {
+        let stream = TcpStream::connect((self.host, self.port)).await?;
+        let request = Request::get(path)
+            .header(HOST, stream.peer_addr()?.to_string())
+            .header(CONNECTION, "close")
+            .body(Body::empty())?;
+        let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
+        let answer = async move {
+            let (head, body) = sender.send_request(request).await?.into_parts();
+            Ok((
+                head.status,
+                to_bytes(Body::new(body), ANSWER_BYTES_MAX).await?,
+            ))
+        };
+        // A connection that fails makes the answer fail.
+        tokio::join!(answer, connection).0
+    }
+}
+
+/// A text as it may stand in a URL.
+pub(super) fn escaped(text: &str) -> String {
+    form_urlencoded::byte_serialize(text.as_bytes()).collect()
+}

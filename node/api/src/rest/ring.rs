@@ -1,0 +1,123 @@
+//! Which nodes keep which tokens. Each table has tablets of its own, so these questions name one.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use super::arguments::Arguments;
+use super::endpoint::{Answered, Endpoint, Parameter, Run, json};
+use super::gossip::Pair;
+use super::services::Services;
+use crate::error::ApiError;
+
+const TABLE: Parameter = Parameter::required("cf", "the table");
+
+pub(super) const ENDPOINTS: &[Endpoint] = &[
+    Endpoint::get(
+        "/storage_service/describe_ring/{keyspace}",
+        "tokens and replicas of each tablet of a table",
+        Run::Now(|services, arguments| json(ranges(services, arguments, "table")?)),
+    )
+    .with(&[Parameter::required("table", "the table")]),
+    Endpoint::get(
+        "/storage_service/ownership/{keyspace}",
+        "the share of a table's tokens that each node keeps, from 0 to 1",
+        Run::Now(ownership),
+    )
+    .with(&[TABLE]),
+    Endpoint::get(
+        "/storage_service/natural_endpoints/{keyspace}",
+        "addresses of the replicas of a partition",
+        Run::Now(natural_endpoints),
+    )
+    .with(&[
+        TABLE,
+        Parameter::required("key", "the partition key, with colons between its columns"),
+    ]),
+];
+
+/// A tablet, as tools read it: the tokens behind the start, up to the end.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct TokenRange {
+    pub(crate) start_token: String,
+    pub(crate) end_token: String,
+    pub(crate) endpoints: Vec<String>,
+    pub(crate) rpc_endpoints: Vec<String>,
+    pub(crate) endpoint_details: Vec<EndpointDetail>,
+    #[serde(skip)]
+    tokens: (i64, i64),
+}
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct EndpointDetail {
+    pub(crate) host: String,
+    pub(crate) datacenter: String,
+    pub(crate) rack: String,
+}
+
+/// The tablets of the table that this parameter names.
+fn ranges(
+    services: &Services,
+    arguments: &Arguments,
+    parameter: &str,
+) -> Result<Vec<TokenRange>, ApiError> {
+    let tablets = services.operator.tablets(
+        arguments.required("keyspace")?,
+        arguments.required(parameter)?,
+    )?;
+    let nodes = services.operator.endpoints()?;
+    let nodes: BTreeMap<_, _> = nodes.iter().map(|node| (&node.host_id, node)).collect();
+    let mut before = i64::MIN;
+    let ranges = tablets.iter().map(|tablet| {
+        let end = tablet.last_token.0;
+        let start = std::mem::replace(&mut before, end);
+        let replicas = tablet
+            .hosts
+            .iter()
+            .filter_map(|host| nodes.get(&host.to_string()).copied());
+        let details = replicas.clone().map(|node| EndpointDetail {
+            host: node.address.to_string(),
+            datacenter: node.data_center.clone(),
+            rack: node.rack.clone(),
+        });
+        TokenRange {
+            start_token: start.to_string(),
+            end_token: end.to_string(),
+            endpoints: replicas
+                .clone()
+                .map(|node| node.address.to_string())
+                .collect(),
+            rpc_endpoints: replicas.map(|node| node.rpc_address.to_string()).collect(),
+            endpoint_details: details.collect(),
+            tokens: (start, end),
+        }
+    });
+    Ok(ranges.collect())
+}
+
+fn ownership(services: &Services, arguments: &Arguments) -> Answered {
+    let nodes = services.operator.endpoints()?.into_iter();
+    let mut tokens: BTreeMap<String, u64> =
+        nodes.map(|node| (node.address.to_string(), 0)).collect();
+    for range in ranges(services, arguments, "cf")? {
+        let (start, end) = range.tokens;
+        for address in range.endpoints {
+            *tokens.entry(address).or_default() += end.abs_diff(start);
+        }
+    }
+    json(Vec::from_iter(tokens.into_iter().map(|(key, tokens)| {
+        Pair {
+            key,
+            value: tokens as f64 / u64::MAX as f64,
+        }
+    })))
+}
+
+fn natural_endpoints(services: &Services, arguments: &Arguments) -> Answered {
+    let [keyspace, table, key] = ["keyspace", "cf", "key"].map(|name| arguments.required(name));
+    let token = services.operator.token(keyspace?, table?, key?)?;
+    let range = ranges(services, arguments, "cf")?
+        .into_iter()
+        .find(|range| token.0 <= range.tokens.1);
+    json(range.map(|range| range.endpoints))
+}

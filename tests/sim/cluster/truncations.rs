@@ -1,0 +1,137 @@
+//! What was written before TRUNCATE never comes back, and what is written after it stays: beside slow writes, hints and repairs.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cql_types::Consistency::{All, One, Quorum};
+use futures_util::future::join_all;
+use node_env::injection::Action;
+use node_env::{Rng as _, SeededRng};
+use node_rpc::simulation::Way;
+use tokio::time::sleep;
+
+use super::{HEALING, address, cluster, cluster_of, disturb, mend, nodes_of};
+use crate::machine::run;
+
+const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
+
+#[test]
+fn a_write_that_reaches_a_replica_late_does_not_outlive_a_truncation() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[TABLE]).await;
+        members[2].inject(
+            "rpc_receive_write",
+            Action::Delay(Duration::from_millis(1_500)),
+        );
+        members[0].insert(Quorum, "k.t", 1).await.unwrap();
+        // The client of this one still waits, and is not failed.
+        let (slow, truncated) = tokio::join!(
+            members[0].ask(All, "INSERT INTO k.t (p) VALUES (2) USING TIMEOUT 9s"),
+            members[1].ask(One, "TRUNCATE k.t")
+        );
+        slow.and(truncated).unwrap();
+        sleep(HEALING).await;
+        for member in &members {
+            assert_eq!(member.keys("k.t").await, [2]);
+        }
+    });
+}
+
+#[test]
+fn a_replica_that_hears_of_a_truncation_late_repairs_nobody() {
+    run(1, async {
+        let (network, members) = cluster(1, &[TABLE]).await;
+        members[0].insert(All, "k.t", 1).await.unwrap();
+        let delay = Duration::from_millis(600)..Duration::from_millis(601);
+        network.set_way(
+            address(1),
+            address(3),
+            Way {
+                is_cut: false,
+                delay,
+            },
+        );
+        let readers = members[1..].iter().map(async |member| {
+            for _ in 0..10 {
+                member
+                    .ask(Quorum, "SELECT p FROM k.t WHERE p = 1")
+                    .await
+                    .unwrap();
+                sleep(Duration::from_millis(50)).await;
+            }
+        });
+        tokio::join!(members[0].ask(One, "TRUNCATE k.t"), join_all(readers))
+            .0
+            .unwrap();
+        assert_eq!(
+            members[0].ask(All, "SELECT p FROM k.t").await.unwrap(),
+            [0; 0]
+        );
+    });
+}
+
+async fn play(seed: u64) {
+    let mut chance = SeededRng::new(seed).fork("truncations");
+    let (network, members) = cluster_of(nodes_of(seed), seed, &[TABLE]).await;
+    let written = RefCell::new(BTreeSet::new());
+    let clients = members.iter().map(async |member| {
+        let mut chance = SeededRng::new(seed).fork(&format!("client {}", member.number));
+        for key in i32::from(member.number) << 20.. {
+            if member.insert(One, "k.t", key).await.is_ok() {
+                written.borrow_mut().insert(key);
+            }
+            sleep(Duration::from_millis(chance.below(500))).await;
+            let _only_repairs = member
+                .ask(Quorum, &format!("SELECT p FROM k.t WHERE p = {key}"))
+                .await;
+        }
+    });
+    let (mut gone, mut kept) = (BTreeSet::new(), BTreeSet::new());
+    let operator = async {
+        for round in 0..3 {
+            mend(&network);
+            disturb(&network, nodes_of(seed), &mut chance);
+            sleep(Duration::from_millis(chance.below(1_500))).await;
+            let before = written.borrow().clone();
+            let member = &members[chance.index(members.len())];
+            let healing = async {
+                sleep(Duration::from_millis(chance.below(3_000))).await;
+                mend(&network);
+            };
+            kept.clear();
+            if tokio::join!(member.ask(One, "TRUNCATE k.t"), healing)
+                .0
+                .is_err()
+            {
+                continue;
+            }
+            gone = before;
+            for (key, member) in (round * 10..).zip(&members) {
+                kept.extend(member.insert(Quorum, "k.t", key).await.map(|()| key));
+            }
+        }
+    };
+    tokio::select! {
+        _ = join_all(clients) => unreachable!(),
+        () = operator => sleep(HEALING).await,
+    }
+    let left = BTreeSet::from_iter(members[0].ask(All, "SELECT p FROM k.t").await.unwrap());
+    assert!(
+        left.is_disjoint(&gone),
+        "seed {seed}: {:?} are back",
+        &left & &gone
+    );
+    assert!(
+        left.is_superset(&kept),
+        "seed {seed}: {:?} are lost",
+        &kept - &left
+    );
+}
+
+#[test]
+fn truncations_take_what_was_before_and_nothing_else() {
+    for seed in crate::seeds(4) {
+        run(seed, play(seed));
+    }
+}
