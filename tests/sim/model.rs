@@ -138,6 +138,8 @@ impl Wanted {
 /// What was certain when a read began, and when that was.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Before {
+    /// A column that is added meanwhile is not in the answer, though a value of it keeps its row alive.
+    columns: Vec<Column>,
     made: BTreeSet<(u64, i32)>,
     now: i64,
 }
@@ -275,7 +277,11 @@ impl Table {
                 .map(|(pk, _)| (*number, *pk))
         });
         let made = made.collect();
-        Before { made, now }
+        Before {
+            made,
+            now,
+            columns: self.columns.clone(),
+        }
     }
 
     /// Whether some write to a partition was open, or has expired, at any time from `before` to now.
@@ -316,6 +322,7 @@ impl Table {
         &self,
         pk: i32,
         wanted: &Wanted,
+        shown: &[Column],
         made: &dyn Fn(u64) -> bool,
         has_expired: &dyn Fn(u64, Expiry) -> bool,
     ) -> Vec<Row> {
@@ -334,7 +341,7 @@ impl Table {
                 .into_iter()
                 .map(|key| key.map(Value::Int))
                 .take(1 + usize::from(self.shape.has_rows));
-            let values = self.columns.iter().map(|column| content.value(ck, column));
+            let values = shown.iter().map(|column| content.value(ck, column));
             keys.chain(values).collect()
         };
         let live = content.rows(&self.columns);
@@ -385,7 +392,7 @@ impl Table {
                 Some(place) => chosen_at(*chosen, open.len() + place),
                 None => expiry.last <= before.now,
             };
-            self.answer(pk, wanted, &made, &has_expired) == got
+            self.answer(pk, wanted, &before.columns, &made, &has_expired) == got
         };
         let fitting: Vec<usize> = (0..1_usize << bits).filter(fits).collect();
         if fitting.is_empty() {
@@ -446,13 +453,15 @@ impl Table {
         let expected = self.answer(
             pk,
             wanted,
+            &before.columns,
             &|number| before.has(number, pk),
             &|_, expiry| expiry.last <= before.now,
         );
         let mut text = format!(
             "partition {pk} at {}, {wanted:?}\n  columns  {:?}\n  expected {expected:?}\n  got      {got:?}\n  open     {open:?}\n  writes of this partition:\n",
             before.now,
-            self.columns
+            before
+                .columns
                 .iter()
                 .map(|column| column.name)
                 .collect::<Vec<_>>()

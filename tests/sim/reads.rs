@@ -57,10 +57,7 @@ impl Actor {
         let rows = rows_of(&self.must(&text, &one()).await?, &copy);
         let mut world = self.world.borrow_mut();
         let model = world.tables[table].table.as_mut().unwrap();
-        // A column that was added meanwhile is not in the answer.
-        let columns = std::mem::replace(&mut model.columns, copy.columns);
         let compared = model.compare(pk, &wanted, &before, self.now(), &rows);
-        model.columns = columns;
         compared.map_err(|why| Stop::Failed(format!("{text}\n{why}")))
     }
 
@@ -79,9 +76,7 @@ impl Actor {
         let partitions = self.fetch(TABLES[table], &copy, None, page).await?;
         let mut world = self.world.borrow_mut();
         let model = world.tables[table].table.as_mut().unwrap();
-        let columns = std::mem::replace(&mut model.columns, copy.columns);
         let compared = compare_all(model, &before, self.now(), &partitions, page);
-        model.columns = columns;
         compared.map_err(|why| Stop::Failed(format!("a scan of {}\n{why}", TABLES[table])))?;
         Ok(partitions.values().map(|rows| rows.len() as u64).sum())
     }
@@ -100,12 +95,10 @@ impl Actor {
         let partitions = self.fetch(TABLES[table], &copy, Some(&pks), None).await?;
         let mut world = self.world.borrow_mut();
         let model = world.tables[table].table.as_mut().unwrap();
-        let columns = std::mem::replace(&mut model.columns, copy.columns);
         let compared = pks.iter().try_for_each(|pk| {
             let rows = partitions.get(pk).map_or(&[][..], Vec::as_slice);
             model.compare(*pk, &Wanted::ALL, &before, self.now(), rows)
         });
-        model.columns = columns;
         compared.map_err(|why| Stop::Failed(format!("partitions {pks:?} of t{table}\n{why}")))?;
         match partitions.keys().find(|pk| !pks.contains(pk)) {
             None => Ok(()),

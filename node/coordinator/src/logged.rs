@@ -63,7 +63,7 @@ impl Coordinator {
         let mut under_way = UnderWay {
             log: &self.batches,
             entry: Some(Entry::new(
-                key.clone(),
+                key,
                 row.clustering(),
                 batchlog_v2::TABLE.key(&key)?,
                 pins,

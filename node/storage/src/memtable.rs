@@ -17,7 +17,7 @@ mod rows;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use cql_mutation::{LongCell, PartitionUpdate};
 use cql_types::{PartitionKey, Space, Token, WriteTime};
@@ -25,7 +25,11 @@ use cql_types::{PartitionKey, Space, Token, WriteTime};
 pub(crate) use partition::Partition;
 pub(crate) use row::{Row, large_row_bytes};
 
+use crate::error::StorageError;
+use crate::layout::cut::Reader;
 use crate::layout::key::SpaceToken;
+use crate::layout::store_keys::StoreKey;
+use crate::layout::value::decode_number;
 use crate::log::{LogId, LogPosition};
 use crate::purge::floor::{FloorPin, Floors};
 use crate::space::SpaceRange;
@@ -44,6 +48,8 @@ pub(crate) struct Memtable {
     durable: AtomicU64,
     /// The first segment that its log needs once it is flushed.
     first_segment: AtomicU64,
+    /// Its flush drops tombstones, and may be in the engine.
+    flush_purges: AtomicBool,
     /// The largest write time that this node assigned.
     assigned: WriteTime,
     floors: Arc<Floors>,
@@ -89,6 +95,7 @@ impl Memtable {
             last: LogPosition::NONE,
             durable: AtomicU64::new(0),
             first_segment: AtomicU64::new(0),
+            flush_purges: AtomicBool::new(false),
             assigned: WriteTime::MIN,
             floors,
             pins: BTreeMap::new(),
@@ -263,6 +270,22 @@ impl Memtable {
 
     pub(crate) fn origin(&self) -> Origin {
         self.origin
+    }
+
+    /// Notes, before it is installed, that its flush drops tombstones.
+    pub(crate) fn note_purge(&self) {
+        self.flush_purges.store(true, Ordering::SeqCst);
+    }
+
+    /// Whether it must not be read beside a snapshot: that has its flush, and may lack a tombstone that hid a write of it.
+    #[inline]
+    pub(crate) fn is_outdated_by(&self, snapshot: &Reader) -> Result<bool, StorageError> {
+        let (true, Origin::Log(log)) = (self.flush_purges.load(Ordering::SeqCst), self.origin)
+        else {
+            return Ok(false);
+        };
+        let flushed = snapshot.get(&StoreKey::Flushed(log).encode())?;
+        Ok(flushed.as_deref().map(decode_number).transpose()? >= Some(self.last.0))
     }
 
     /// The replay floor of a space once this memtable is flushed.

@@ -28,7 +28,7 @@ use cql_mutation::{Partitions, ReadCommand, ReadResult};
 use cql_types::{Space, Token};
 
 pub(crate) use copy::{CopyBudget, copy};
-pub(crate) use single::read_single_rows;
+pub(crate) use single::{keys_of_single_rows, read_single_rows};
 pub(crate) use walk::{Walk, WalkEnd, WalkTurn};
 
 use crate::log::LogPosition;

@@ -273,9 +273,12 @@ impl ShardStore {
         command: &ReadCommand,
         places: &[SpaceRange],
     ) -> Result<Option<ReadAnswer>, StorageError> {
+        let Some(keys) = read::keys_of_single_rows(command) else {
+            return Ok(None);
+        };
         let shard = &self.shard;
-        let answer = shard.with_memtables(|memtables| {
-            read::read_single_rows(table, command, places, memtables, &shard.node.engine)
+        let answer = shard.with_memtables(|memtables, reader| {
+            read::read_single_rows(table, command, keys, places, memtables, reader)
         })?;
         if let Some(answer) = &answer {
             shard.counters.reads.add(1);

@@ -252,6 +252,9 @@ impl Flush {
             self.start_again(context);
             return Ok(Step::More);
         }
+        if self.sink.has_purged() {
+            self.memtable.note_purge();
+        }
         let rows = self.sink.tally.rows;
         self.sink.finish(context)?;
         context.counters.merges.add(1);

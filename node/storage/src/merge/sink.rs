@@ -257,6 +257,10 @@ impl Sink {
         *newest = time.max(*newest);
     }
 
+    pub(super) fn has_purged(&self) -> bool {
+        !self.purged.is_empty()
+    }
+
     /// Whether writes older than what was purged have arrived since: then nothing may be purged this time.
     pub(super) fn purged_too_much(&self, floor_of: impl Fn(Space) -> WriteTime) -> bool {
         self.purged

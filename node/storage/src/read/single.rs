@@ -2,9 +2,7 @@
 //! together, are left to the walk.
 
 use std::borrow::Cow;
-use std::sync::Arc;
 
-use backend::Engine;
 use cql_mutation::{
     Begin, Order, PartitionHead, Partitions, Progress, RangeChunks, RangeTombstone, ReadCommand,
     Reconciler, RowRef, Slice, merge,
@@ -28,26 +26,32 @@ const LOOKUPS_MAX: usize = 16;
 /// The most work that the rows before another one may have been; half a megabyte.
 const WORK_MAX: u64 = 128;
 
-/// Answers the command now if it asks for a few single rows or static rows; `None` if it asks for more.
-pub(crate) fn read_single_rows(
-    table: &Table,
-    command: &ReadCommand,
-    places: &[SpaceRange],
-    memtables: &[&Memtable],
-    engine: &Arc<dyn Engine>,
-) -> Result<Option<ReadAnswer>, StorageError> {
+/// The partitions of a command that asks for a few single rows or static rows.
+#[inline]
+pub(crate) fn keys_of_single_rows(command: &ReadCommand) -> Option<&[PartitionKey]> {
     let Partitions::Keys(keys) = &command.partitions else {
-        return Ok(None);
+        return None;
     };
     let slices = command.slices.as_slice();
     let is_single = slices.iter().all(|slice| slice.single_row().is_some());
-    if !is_single || keys.len() * slices.len().max(1) > LOOKUPS_MAX || command.resume.is_some() {
-        return Ok(None);
-    }
+    (is_single && keys.len() * slices.len().max(1) <= LOOKUPS_MAX && command.resume.is_none())
+        .then_some(keys)
+}
+
+/// Answers such a command now; `None` if its rows are large.
+pub(crate) fn read_single_rows(
+    table: &Table,
+    command: &ReadCommand,
+    keys: &[PartitionKey],
+    places: &[SpaceRange],
+    memtables: &[&Memtable],
+    reader: Reader,
+) -> Result<Option<ReadAnswer>, StorageError> {
+    let slices = command.slices.as_slice();
     let mut read = SingleRows {
         table,
         memtables,
-        reader: Reader::new(&**engine),
+        reader,
         reconciler: Reconciler::new(command, table),
         order: command.order,
         depends_on: LogPosition::NONE,

@@ -167,16 +167,28 @@ impl Shard {
         }
     }
 
-    /// Calls `body` with the memtables, newest first.
-    pub(super) fn with_memtables<T>(&self, body: impl FnOnce(&[&Memtable]) -> T) -> T {
+    /// Calls `body` with the memtables, newest first, and the snapshot of the engine that goes with them.
+    pub(super) fn with_memtables<T>(
+        &self,
+        body: impl FnOnce(&[&Memtable], Reader) -> Result<T, StorageError>,
+    ) -> Result<T, StorageError> {
         let taken_over = self.alive();
         let done = {
+            let snapshot = Reader::new(&*self.node.engine);
             let (active, sealed) = (self.active.borrow(), self.sealed.borrow());
             let mut memtables: SmallVec<[&Memtable; 4]> = SmallVec::new();
             memtables.push(&active);
-            memtables.extend(sealed.iter().rev().map(|one| &*one.memtable));
-            memtables.extend(taken_over.iter().map(|memtable| &**memtable));
-            body(&memtables)
+            for memtable in sealed
+                .iter()
+                .rev()
+                .map(|one| &one.memtable)
+                .chain(&taken_over)
+            {
+                if !memtable.is_outdated_by(&snapshot)? {
+                    memtables.push(memtable);
+                }
+            }
+            body(&memtables, snapshot)
         };
         for memtable in taken_over {
             // The last holder frees it, and that takes long.
@@ -243,9 +255,12 @@ impl Shard {
         reconciler: Reconciler<'c>,
     ) -> Result<(Walk<'c>, LogPosition), StorageError> {
         let budget = CopyBudget::for_turn(command, turn);
-        let copied =
-            self.with_memtables(|memtables| read::copy(table, command, places, memtables, budget))?;
-        let reader = Reader::new(&*self.node.engine);
+        let (copied, reader) = self.with_memtables(|memtables, reader| {
+            Ok((
+                read::copy(table, command, places, memtables, budget)?,
+                reader,
+            ))
+        })?;
         let depends_on = copied.depends_on;
         let mut walk = Walk::new(command, reconciler, copied, reader);
         while walk.turn()? == WalkTurn::Over {

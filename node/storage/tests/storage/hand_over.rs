@@ -3,7 +3,7 @@
 use cql_mutation::{Partitions, ReadCommand};
 use cql_types::{Seconds, Space, Token};
 use node_env::simulation::run;
-use node_storage::{LogPosition, ShardStore, SpaceRange};
+use node_storage::{LogPosition, ShardStore, SpaceOptions, SpaceRange};
 
 use crate::model::{Batch, Col, Write};
 use crate::rules::both;
@@ -117,4 +117,35 @@ fn tablets_move_no_quicker_than_flushes() {
         assert!(most <= 4, "{most} memtables wait for their flush");
         assert_eq!(found_by_another(&life).await, 200);
     });
+}
+
+#[test]
+fn a_memtable_is_not_read_beside_the_flush_that_purged_what_hid_it() {
+    for seed in 0..20 {
+        run(async {
+            let mut world = World::new(seed);
+            world.gc_grace_s = u32::MAX;
+            let life = world.boot(2).await.unwrap();
+            let (first, second) = (
+                &life.shards[life.owner(PK)],
+                &life.shards[1 - life.owner(PK)],
+            );
+            let deletion = Batch {
+                time: 10,
+                writes: vec![(PK, Write::DeleteRow { ck: 1 })],
+            };
+            first.apply(write_batch(&life.table, &deletion, 0)).unwrap();
+            first.flush().await.unwrap();
+            let late = first.apply(write_batch(&life.table, &insert(5, 1), 0));
+            first.durable(late.unwrap()).await.unwrap();
+            life.storage
+                .set_space_options([(SPACE, SpaceOptions::with_grace(0))]);
+            second.take_over(first.hand_over(&life.places(life.owner(PK))).await.unwrap());
+            for _ in 0..50 {
+                assert_eq!(found_by_another(&life).await, 0);
+                tokio::time::sleep(std::time::Duration::from_millis(1)).await;
+            }
+            assert_eq!(life.storage.counters().rows_dropped.get(), 1);
+        });
+    }
 }
