@@ -35,12 +35,14 @@ pub struct Route {
 impl Route {
     /// The shard of this node that owns a token, if one does.
     #[must_use]
+    #[inline]
     pub fn owner(&self, token: Token) -> Option<ShardId> {
         *self.owners.get(self.tablets.index(token))?
     }
 
     /// The shard that owns a token, if no other node has anything of the table.
     #[must_use]
+    #[inline]
     pub fn sole_owner(&self, token: Token) -> Option<ShardId> {
         if self.is_shared {
             return None;
@@ -69,6 +71,7 @@ impl Route {
 
     /// The number of the space that holds a token.
     #[must_use]
+    #[inline]
     pub fn space(&self, token: Token) -> Option<Space> {
         let holds = |place: &&SpaceAssignment| place.first <= token && token <= place.last;
         self.places.iter().find(holds).map(|place| place.space)
@@ -96,13 +99,18 @@ impl ShardView {
 
     /// The ways to a table; `None` if it is not kept in shards, or is gone.
     #[must_use]
+    #[inline]
     pub fn route(&self, table: TableId) -> Option<Rc<Route>> {
-        let mut last = self.last.borrow_mut();
-        if let Some((known, route)) = &*last
+        if let Some((known, route)) = &*self.last.borrow()
             && *known == table
         {
             return Some(Rc::clone(route));
         }
+        self.other_route(table)
+    }
+
+    #[inline(never)]
+    fn other_route(&self, table: TableId) -> Option<Rc<Route>> {
         let mut routes = self.routes.borrow_mut();
         let route = match routes.get(&table) {
             Some(route) => Rc::clone(route),
@@ -112,7 +120,7 @@ impl ShardView {
                 route
             }
         };
-        *last = Some((table, Rc::clone(&route)));
+        self.last.replace(Some((table, Rc::clone(&route))));
         Some(route)
     }
 
@@ -142,12 +150,14 @@ impl ShardView {
 
     /// The shard of this node that owns a token of a table; `None` if no shard here does, or the table is gone.
     #[must_use]
+    #[inline]
     pub fn owner(&self, table: TableId, token: Token) -> Option<ShardId> {
         self.route(table)?.owner(token)
     }
 
     /// The shard that owns a token of a table which no other node has anything of.
     #[must_use]
+    #[inline]
     pub fn sole_owner(&self, table: TableId, token: Token) -> Option<ShardId> {
         self.route(table)?.sole_owner(token)
     }

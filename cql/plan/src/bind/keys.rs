@@ -41,12 +41,17 @@ const USUAL_COLUMNS: usize = 6;
 
 /// Evaluates one term a column and hands all values over, on the stack for the usual number of columns.
 pub(crate) fn with_key<'v, V: BindValues + ?Sized, R>(
-    terms: impl ExactSizeIterator<Item = (&'v Term, &'v Column)>,
+    mut terms: impl ExactSizeIterator<Item = (&'v Term, &'v Column)>,
     values: &'v V,
     ctx: &BindContext,
     then: impl FnOnce(&[&[u8]]) -> Result<R, PlanError>,
 ) -> Result<R, PlanError> {
     let width = terms.len();
+    if width == 1
+        && let Some((term, column)) = terms.next()
+    {
+        return then(&[&key_value(term, &column.name, values, ctx)?]);
+    }
     let mut few: [KeyValue<'v>; USUAL_COLUMNS] = [const { Cow::Borrowed(&[]) }; USUAL_COLUMNS];
     let mut slices: [&[u8]; USUAL_COLUMNS] = [&[]; USUAL_COLUMNS];
     let (Some(few), Some(slices)) = (few.get_mut(..width), slices.get_mut(..width)) else {
