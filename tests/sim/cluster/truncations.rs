@@ -14,6 +14,9 @@ use tokio::time::sleep;
 use super::{HEALING, address, cluster, cluster_of, disturb, mend, nodes_of};
 use crate::machine::run;
 
+/// The seed in which a node is given the agreed tables after the next truncation was made.
+const GETS_TABLES_LATE: u64 = 84;
+
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
 
 #[test]
@@ -131,7 +134,7 @@ async fn play(seed: u64) {
 
 #[test]
 fn truncations_take_what_was_before_and_nothing_else() {
-    for seed in crate::seeds(4) {
+    for seed in crate::seeds(4).chain([GETS_TABLES_LATE]) {
         run(seed, play(seed));
     }
 }

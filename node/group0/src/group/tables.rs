@@ -244,8 +244,11 @@ impl Group0 {
             Err(Void::NoNumber) => return Ok(None),
             Err(error) => return Err(Broken(error.to_string())),
         };
+        let newest = history::newest(frame.image())?;
+        // Not now: commands behind these tables may have been made already, and their rows must win over these.
+        let agreed_at = newest.map_or(at, write_time);
         for change in &spaces {
-            frame.write(space_rows(change, at))?;
+            frame.write(space_rows(change, agreed_at))?;
         }
         let taken = spaces.iter().filter(|change| change.live.is_some());
         drop(self.spaces.drain(..taken.count()));
@@ -265,7 +268,6 @@ impl Group0 {
         self.members = snapshot.members.clone();
         let mut state = made(frame.image())?;
         state.version = self.state.version + 1;
-        let newest = history::newest(frame.image())?;
         if let Some(newest) = newest {
             self.clock.follow(newest);
         }
