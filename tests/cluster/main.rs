@@ -96,6 +96,19 @@ async fn kill_each_under_load(shards: &[u32]) {
             some_writes().await;
             nodes[victim].kill();
             some_writes().await;
+            // Or the last heartbeat of its former life would pass for a sign that it is back.
+            for (_, other) in nodes
+                .iter()
+                .enumerate()
+                .filter(|(number, _)| *number != victim)
+            {
+                other
+                    .until_api_says(
+                        "/failure_detector/count/endpoint/up",
+                        &(nodes.len() - 1).to_string(),
+                    )
+                    .await;
+            }
             nodes[victim].start_again(*shards).await;
             until_all_are_up(&nodes).await;
         }

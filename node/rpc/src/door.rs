@@ -80,6 +80,8 @@ impl Endpoint {
                     if let Err(why) = hand_over(from, opened, &threads) {
                         self.counters().connections_refused.add(1);
                         tracing::info!(%from, why, "a connection to the port for other nodes is closed");
+                    } else {
+                        self.shared.arrivals.add(1);
                     }
                 }
                 accepted = poll_fn(|context| listener.poll_accept(context)), if openings.len() < OPENINGS => {

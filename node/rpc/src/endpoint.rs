@@ -49,6 +49,8 @@ pub(crate) struct Shared {
     pub(crate) injections: Injections,
     pub(crate) chance: SeededRng,
     pub(crate) counters: RpcCounters,
+    /// How many connections other nodes have opened.
+    pub(crate) arrivals: node_env::Counter,
     cuts: broadcast::Sender<IpAddr>,
 }
 
@@ -73,6 +75,7 @@ impl Endpoint {
             injections: env.injections.clone(),
             chance: env.rng("connections to other nodes"),
             counters: RpcCounters::default(),
+            arrivals: node_env::Counter::default(),
             cuts,
         };
         Self {

@@ -5,7 +5,7 @@
 //!                   └─────► resting: calls fail at once, until it is worth another try
 //! ```
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::rc::Rc;
 use std::task::{Context, Poll};
 use std::time::Duration;
@@ -36,6 +36,8 @@ pub(crate) struct Link {
     peer: Peer,
     opening: Opening,
     state: RefCell<State>,
+    /// Those of the endpoint when it last began to dial.
+    arrivals: Cell<u64>,
     changed: Notify,
     /// Of the task that reads and writes.
     waker: AtomicWaker,
@@ -65,6 +67,7 @@ impl Link {
             peer,
             opening,
             state: RefCell::new(State::Ended),
+            arrivals: Cell::new(0),
             changed: Notify::new(),
             waker: AtomicWaker::new(),
             chance: RefCell::new(chance),
@@ -74,13 +77,16 @@ impl Link {
     /// Whether somebody has to [`Link::run`] it now, which is up to the caller if so.
     pub(crate) fn begins_to_dial(&self) -> bool {
         let mut state = self.state.borrow_mut();
+        let arrivals = self.endpoint.shared.arrivals.get();
         let failures = match &*state {
             State::Ended => 0,
+            // A node that is back calls all others first, so whoever has called may be the peer.
             State::Resting {
                 failures, until, ..
-            } if until.has_passed() => *failures,
+            } if until.has_passed() || arrivals != self.arrivals.get() => *failures,
             State::Dialing { .. } | State::Open(_) | State::Resting { .. } => return false,
         };
+        self.arrivals.set(arrivals);
         *state = State::Dialing { failures };
         true
     }

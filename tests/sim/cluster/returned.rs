@@ -4,9 +4,10 @@ use std::time::Duration;
 
 use cql_protocol::OutgoingParameters;
 use cql_types::Consistency;
-use tokio::time::Instant;
+use node_env::files::Crash;
+use tokio::time::{Instant, sleep};
 
-use super::{HEALING, cluster, isolate, mend};
+use super::{HEALING, Member, cluster, isolate, mend};
 use crate::machine::{Client, run};
 
 /// Rows that were deleted while one node was away.
@@ -40,9 +41,9 @@ async fn play(seed: u64) {
             ask(&mut first, &insert).await;
         }
     }
-    tokio::time::sleep(HEALING).await;
+    sleep(HEALING).await;
     isolate(&network, 3);
-    tokio::time::sleep(HEALING).await;
+    sleep(HEALING).await;
     for table in ["repaired", "left"] {
         let delete = format!("DELETE FROM k.{table} WHERE p = 1 AND c < {DELETED}");
         ask(&mut first, &delete).await;
@@ -56,10 +57,10 @@ async fn play(seed: u64) {
         }
     }
     // Nothing is on its way to it any more.
-    tokio::time::sleep(HEALING).await;
+    sleep(HEALING).await;
     mend(&network);
     isolate(&network, 2);
-    tokio::time::sleep(HEALING).await;
+    sleep(HEALING).await;
     let mut third = members[2].node.connect(0).await.unwrap();
     for table in ["left", "repaired"] {
         let begun = Instant::now();
@@ -83,5 +84,31 @@ async fn play(seed: u64) {
 fn a_node_that_was_away_hides_nothing() {
     for seed in crate::seeds(1) {
         run(seed, play(seed));
+    }
+}
+
+#[test]
+fn a_node_that_is_back_is_reached_at_once() {
+    for seed in 0..3 {
+        run(seed, async {
+            let (_network, mut members) =
+                cluster(seed, &["CREATE TABLE k.t (p int PRIMARY KEY)"]).await;
+            let mut last = members.pop().unwrap();
+            last.machine
+                .crash(Some(last.node), Crash::Process, seed)
+                .await;
+            // Without hints every write tries to reach it, so the link rests as long as it can.
+            members[1].set_hints(|hints| hints.window = Duration::ZERO);
+            for key in 0..60 {
+                members[1]
+                    .insert(Consistency::Quorum, "k.t", key)
+                    .await
+                    .unwrap();
+                sleep(SOON).await;
+            }
+            let _back = Member::start(last.number, last.machine).await;
+            sleep(SOON).await;
+            members[1].insert(Consistency::All, "k.t", 0).await.unwrap();
+        });
     }
 }
