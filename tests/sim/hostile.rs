@@ -1,5 +1,4 @@
-//! A hostile engine: it panics, fails and is slow at every call, and no acknowledged write is lost by it. The node goes on,
-//! or it ends with a reason.
+//! A hostile engine: it panics, fails and is slow at every call, and no acknowledged write is lost by it. The node goes on.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -62,7 +61,7 @@ async fn work(node: &Node) -> BTreeSet<i32> {
         }
         if row % 6 == 5 {
             let store = node.shards[0].replica.store();
-            // A flush that fails is tried again until it works, or the node ends.
+            // A flush that fails is tried again until it works.
             drop(tokio::time::timeout(Duration::from_secs(5), store.flush()).await);
         }
         if row % 20 == 19 {
@@ -94,25 +93,20 @@ async fn play(misdeed: Misdeed, first: u64, count: u64) -> bool {
     machine.mood = Some(Arc::clone(&mood));
     let node = begin(&mut machine).await;
     mood.turn(misdeed, first, count);
-    let ended = node.shared.env.fail_stop.clone();
     let acknowledged = tokio::select! {
         acknowledged = work(&node) => Some(acknowledged),
         () = tokio::time::sleep(PATIENCE) => panic!("{what}: the node hangs"),
     };
     let was_hostile = mood.calm();
-    if !ended.is_ended() {
-        let serves = async {
-            let mut client = node.connect(0).await.unwrap();
-            client.query("SELECT v FROM k.t WHERE p = 1").await.unwrap();
-            node.shards[0].replica.store().flush().await.unwrap();
-        };
-        let serves = tokio::time::timeout(PATIENCE, serves).await;
-        // It may also have ended just now.
-        assert!(
-            serves.is_ok() || ended.is_ended(),
-            "{what}: a node that goes on does not serve"
-        );
-    }
+    let serves = async {
+        let mut client = node.connect(0).await.unwrap();
+        client.query("SELECT v FROM k.t WHERE p = 1").await.unwrap();
+        node.shards[0].replica.store().flush().await.unwrap();
+    };
+    let serves = tokio::time::timeout(PATIENCE, serves).await;
+    assert_eq!(node.shared.env.fail_stop.reason(), None, "{what}");
+    assert_eq!(node.panicked().await, None, "{what}");
+    assert!(serves.is_ok(), "{what}: the node does not serve");
     machine
         .crash(Some(node), Crash::Power { seed: first }, first)
         .await;
@@ -141,10 +135,9 @@ fn an_engine_that_panics_or_fails_at_any_call_loses_nothing() {
     }
 }
 
-/// A panic at a start ends the process, as any on its main thread, so only errors are played.
 #[test]
 fn a_start_on_a_failing_engine_fails_or_works_and_loses_nothing() {
-    for misdeed in [Misdeed::FailFirst, Misdeed::FailLast] {
+    for misdeed in Misdeed::ALL {
         for first in 0..20 {
             run(first, async {
                 let mut machine = Machine::new(first);

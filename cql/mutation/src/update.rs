@@ -106,29 +106,30 @@ impl PartitionUpdate {
     /// The smallest write time in it; `None` if it is empty. What a log segment's replay floor needs.
     #[must_use]
     pub fn min_timestamp(&self) -> Option<WriteTime> {
-        self.timestamps(|row| row.as_ref().min_timestamp()).min()
+        self.fold_timestamps(Ord::min)
     }
 
     /// The largest write time in it; `None` if it is empty.
     #[must_use]
     pub fn max_timestamp(&self) -> Option<WriteTime> {
-        self.timestamps(|row| row.as_ref().max_timestamp()).max()
+        self.fold_timestamps(Ord::max)
     }
 
-    fn timestamps(
+    fn fold_timestamps(
         &self,
-        of_row: fn(&RowBuf) -> Option<WriteTime>,
-    ) -> impl Iterator<Item = WriteTime> {
-        let rows = self
-            .static_row
-            .iter()
-            .chain(self.rows.iter().map(|(_, row)| row));
-        let deletion = self.deletion.map(|deletion| deletion.timestamp);
-        let ranges = self.tombstones.iter().map(|range| range.deletion.timestamp);
-        deletion
-            .into_iter()
-            .chain(ranges)
-            .chain(rows.filter_map(of_row))
+        pick: impl Fn(WriteTime, WriteTime) -> WriteTime + Copy,
+    ) -> Option<WriteTime> {
+        let mut found = self.deletion.map(|deletion| deletion.timestamp);
+        let mut add = |time| found = Some(found.map_or(time, |other| pick(other, time)));
+        for range in self.tombstones.iter() {
+            add(range.deletion.timestamp);
+        }
+        for row in self.rows.iter().map(|(_, row)| row).chain(&self.static_row) {
+            if let Some(time) = row.as_ref().fold_timestamps(pick) {
+                add(time);
+            }
+        }
+        found
     }
 
     /// Takes out of rows of more than `row_bytes` the values that make up most of them. They are not copied.

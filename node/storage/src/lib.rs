@@ -28,6 +28,7 @@
 mod batch;
 mod budget;
 mod compactor;
+mod contained;
 mod directories;
 mod directory_id;
 mod error;

@@ -12,6 +12,7 @@ use node_env::{Env, FileError, Files, LoopHandle, Urgency, offload};
 
 use crate::budget::Backlog;
 use crate::compactor::Compactor;
+use crate::contained::{Contained, contain};
 use crate::directories::{self, Directories};
 use crate::directory_id::DirectoryId;
 use crate::error::StorageError;
@@ -92,7 +93,8 @@ impl Node {
             directory: options.engine_directory(),
             cache_bytes: options.cache_bytes,
         };
-        let engine = factory.open(&engine_options, Arc::clone(&hooks) as Arc<_>)?;
+        let engine = contain(|| factory.open(&engine_options, Arc::clone(&hooks) as Arc<_>))?;
+        let engine: Arc<dyn Engine> = Arc::new(Contained(engine));
         let found = read_entries(&Reader::new(&*engine))?;
         let logs = list_logs(&*env.files, &options.log_directory)?;
         let aside = list_logs_aside(&*env.files, &options.log_directory)?;

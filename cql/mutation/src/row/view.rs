@@ -136,7 +136,10 @@ impl<'a> RowRef<'a> {
         self.fold_timestamps(Ord::min)
     }
 
-    fn fold_timestamps(self, pick: fn(WriteTime, WriteTime) -> WriteTime) -> Option<WriteTime> {
+    pub(crate) fn fold_timestamps(
+        self,
+        pick: impl Fn(WriteTime, WriteTime) -> WriteTime,
+    ) -> Option<WriteTime> {
         let front = self.front()?;
         let mut found = None;
         let mut add = |time: WriteTime| found = Some(found.map_or(time, |other| pick(other, time)));

@@ -18,6 +18,7 @@ use backend::{Direction, Engine, Entry, Ingest, Ingested, Scan, Snapshot};
 use bytes::Bytes;
 
 use super::value::{CUT_LIST, put_bytes, take_bytes};
+use crate::contained::contain;
 use crate::error::StorageError;
 use crate::log::frame::u32_at;
 
@@ -89,7 +90,7 @@ impl Reader {
         if is_cut(key) {
             self.get_cut(key)
         } else {
-            Ok(self.snapshot.get(key)?)
+            Ok(contain(|| self.snapshot.get(key))?)
         }
     }
 
@@ -106,16 +107,18 @@ impl Reader {
     }
 
     fn piece(&self, cut: &[u8], piece: u32) -> Result<Option<Bytes>, StorageError> {
-        Ok(match self.snapshot.get(&piece_key(cut, piece))? {
-            // Older versions stored the entry whose key is exactly `cut` by itself.
-            Some(value) if piece == 0 && value.first() != Some(&CUT_LIST) => {
-                let mut list = vec![CUT_LIST, 1, 0, 0, 0];
-                put_bytes(&[], &mut list);
-                put_bytes(&value, &mut list);
-                Some(list.into())
-            }
-            found => found,
-        })
+        Ok(
+            match contain(|| self.snapshot.get(&piece_key(cut, piece)))? {
+                // Older versions stored the entry whose key is exactly `cut` by itself.
+                Some(value) if piece == 0 && value.first() != Some(&CUT_LIST) => {
+                    let mut list = vec![CUT_LIST, 1, 0, 0, 0];
+                    put_bytes(&[], &mut list);
+                    put_bytes(&value, &mut list);
+                    Some(list.into())
+                }
+                found => found,
+            },
+        )
     }
 
     /// The last piece that begins at or before an entry, or the first one; `None` if there is no list.
@@ -170,7 +173,7 @@ impl Reader {
             Bound::Excluded(last.as_slice())
         };
         let lower = Bound::Included(first.as_slice());
-        let scan = self.snapshot.scan(lower, upper, direction)?;
+        let scan = contain(|| self.snapshot.scan(lower, upper, direction))?;
         Ok(CutScan {
             scan,
             wider: is_cut(&start) || is_cut(&end),
@@ -200,7 +203,7 @@ impl CutScan {
             if let Some(entry) = self.list.pop() {
                 return Ok(Some(entry));
             }
-            let Some((key, value)) = self.scan.next()? else {
+            let Some((key, value)) = contain(|| self.scan.next())? else {
                 return Ok(None);
             };
             if key.len() >= CUT && value.first() == Some(&CUT_LIST) {
