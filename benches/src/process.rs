@@ -33,6 +33,7 @@ pub struct Node {
     program: PathBuf,
     arguments: Vec<String>,
     folder: TempDir,
+    ip: Ipv4Addr,
     cql: u16,
     metrics: u16,
     child: Child,
@@ -44,10 +45,32 @@ impl Node {
     /// # Errors
     /// There is no such program, no folder or no port.
     pub fn spawn(program: &Path, arguments: &[&str]) -> Outcome<Self> {
+        Self::spawn_at(Ipv4Addr::LOCALHOST, free_port()?, program, arguments)
+    }
+
+    /// Starts the nodes of a cluster at once, on 127.0.0.1 and the addresses behind it.
+    ///
+    /// # Errors
+    /// As [`Node::spawn`].
+    pub fn spawn_cluster(nodes: u8, program: &Path, arguments: &[&str]) -> Outcome<Vec<Self>> {
+        let storage = free_port()?;
+        (1..=nodes)
+            .map(|number| {
+                Self::spawn_at(
+                    Ipv4Addr::new(127, 0, 0, number),
+                    storage,
+                    program,
+                    arguments,
+                )
+            })
+            .collect()
+    }
+
+    fn spawn_at(ip: Ipv4Addr, storage: u16, program: &Path, arguments: &[&str]) -> Outcome<Self> {
         let folder = tempfile::Builder::new()
             .prefix("messina-bench-")
             .tempdir()?;
-        let (cql, metrics, storage) = (free_port()?, free_port()?, free_port()?);
+        let (cql, metrics) = (free_port()?, free_port()?);
         let mut all: Vec<String> = Vec::new();
         for (name, value) in [
             (
@@ -57,6 +80,9 @@ impl Node {
             ("--native-transport-port", cql.to_string()),
             ("--native-shard-aware-transport-port", "0".to_owned()),
             ("--prometheus-port", metrics.to_string()),
+            ("--listen-address", ip.to_string()),
+            ("--rpc-address", ip.to_string()),
+            ("--seeds", Ipv4Addr::LOCALHOST.to_string()),
             ("--api-port", "0".to_owned()),
             ("--storage-port", storage.to_string()),
         ] {
@@ -68,6 +94,7 @@ impl Node {
             program: program.to_owned(),
             arguments: all,
             folder,
+            ip,
             cql,
             metrics,
             child,
@@ -118,7 +145,7 @@ impl Node {
     /// Where it listens.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
-        (Ipv4Addr::LOCALHOST, self.cql).into()
+        (self.ip, self.cql).into()
     }
 
     /// The first connection to a node that starts: tries until it answers.
@@ -151,7 +178,7 @@ impl Node {
     /// # Errors
     /// The node does not answer, or has no such metric.
     pub fn metric(&self, name: &str) -> Outcome<f64> {
-        let mut stream = TcpStream::connect((Ipv4Addr::LOCALHOST, self.metrics))?;
+        let mut stream = TcpStream::connect((self.ip, self.metrics))?;
         stream
             .write_all(b"GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n")?;
         let mut text = String::new();

@@ -669,7 +669,10 @@ fn all_tables_make_schema_objects() {
     let keyspaces = catalog::keyspaces();
     let names: Vec<&str> = keyspaces.iter().map(|keyspace| &*keyspace.name).collect();
     assert_eq!(names, ["system", "system_schema", "system_virtual_schema"]);
-    let in_keyspaces: usize = keyspaces.iter().map(|keyspace| keyspace.tables.len()).sum();
+    let in_keyspaces: usize = keyspaces
+        .iter()
+        .map(|keyspace| keyspace.tables.size())
+        .sum();
     assert_eq!(in_keyspaces, all.len());
     assert!(keyspaces[0].types.contains_key("tablet_task_info"));
     assert_eq!(keyspaces[2].kind, cql_schema::KeyspaceKind::Virtual);

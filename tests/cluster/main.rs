@@ -7,12 +7,14 @@
 )]
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_protocol::{Consistency, OutgoingParameters};
 use futures_util::future::join_all;
 use messina_tests::node::Node;
 use scylla::client::session_builder::SessionBuilder;
+use scylla::observability::history::HistoryCollector;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -31,8 +33,13 @@ const WRITERS: i32 = 4;
 /// Writes between two things that happen to a node.
 const STEP: usize = 200;
 
-async fn cluster(shards: &[u32]) -> Vec<Node> {
-    let nodes = Node::start_cluster(env!("CARGO_BIN_EXE_messina-node"), shards, &OPTIONS).await;
+async fn cluster(shards: &[u32], more: &[&str]) -> Vec<Node> {
+    let nodes = Node::start_cluster(
+        env!("CARGO_BIN_EXE_messina-node"),
+        shards,
+        &[&OPTIONS, more].concat(),
+    )
+    .await;
     until_all_are_up(&nodes).await;
     let mut client = nodes[0].connect().await;
     let keyspace = "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}";
@@ -67,8 +74,8 @@ async fn keys(node: &Node, level: Consistency) -> BTreeSet<i32> {
 }
 
 /// Kills and starts each node in turn while a driver writes at QUORUM, with nothing but its default policy for retries.
-async fn kill_each_under_load(shards: &[u32]) {
-    let mut nodes = cluster(shards).await;
+async fn kill_each_under_load(shards: &[u32], options: &[&str]) {
+    let mut nodes = cluster(shards, options).await;
     let session = SessionBuilder::new()
         .known_nodes_addr(nodes.iter().map(Node::address))
         .build()
@@ -80,6 +87,8 @@ async fn kill_each_under_load(shards: &[u32]) {
         .unwrap();
     insert.set_consistency(scylla::statement::Consistency::Quorum);
     insert.set_is_idempotent(true);
+    let history = Arc::new(HistoryCollector::new());
+    insert.set_history_listener(history.clone());
     let (journal, mut written) = watch::channel(BTreeSet::new());
     let writer = async |first| {
         for key in (0..).map(|round| first + round * WRITERS) {
@@ -118,7 +127,20 @@ async fn kill_each_under_load(shards: &[u32]) {
         killed = timeout(Duration::from_secs(240), killing) => killed.unwrap(),
     }
     let written = journal.borrow().clone();
-    println!("{} nodes, {} writes", nodes.len(), written.len());
+    let requests = history.take_structured_history().requests;
+    let with_attempts = |least| {
+        requests
+            .iter()
+            .filter(|request| request.non_speculative_fiber.attempts.len() >= least)
+            .count()
+    };
+    println!(
+        "{} nodes, {} writes, {} retries",
+        nodes.len(),
+        written.len(),
+        with_attempts(2)
+    );
+    assert_eq!(with_attempts(3), 0, "one retry is not enough");
     assert!(
         keys(&nodes[0], Consistency::All)
             .await
@@ -131,13 +153,27 @@ async fn kill_each_under_load(shards: &[u32]) {
 
 #[tokio::test]
 async fn no_write_fails_or_is_lost_while_each_node_is_killed_in_turn() {
-    kill_each_under_load(&[1, 2, 1]).await;
-    kill_each_under_load(&[1; 5]).await;
+    let [certificate, key, authority] = ["node.pem", "node.key", "authority.pem"]
+        .map(|name| format!("{}/../node/rpc/testdata/{name}", env!("CARGO_MANIFEST_DIR")));
+    let tls = format!(
+        "{{internode_encryption: all, certificate: {certificate:?}, keyfile: {key:?}, truststore: {authority:?}}}"
+    );
+    kill_each_under_load(
+        &[1, 2, 1],
+        &[
+            "--server-encryption-options",
+            &tls,
+            "--internode-compression",
+            "all",
+        ],
+    )
+    .await;
+    kill_each_under_load(&[1; 5], &[]).await;
 }
 
 #[tokio::test]
 async fn a_node_that_was_down_gets_its_hints_and_the_definitions_of_all_others() {
-    let mut nodes = cluster(&[1, 2, 1]).await;
+    let mut nodes = cluster(&[1, 2, 1], &[]).await;
     // The founder leads.
     assert!(nodes[0].terminate().await.success());
     let work = async |node: &Node, keys: std::ops::Range<i32>| {
@@ -163,6 +199,14 @@ async fn a_node_that_was_down_gets_its_hints_and_the_definitions_of_all_others()
         let question = format!("/hinted_handoff/sync_point?id={}", id.trim_matches('"'));
         node.until_api_says(&question, "\"IN_PROGRESS\"").await;
         questions.push(question);
+        // So that it is given the tables, and not the entries.
+        assert_eq!(
+            node.api("POST", "/raft/trigger_snapshot/0")
+                .await
+                .unwrap()
+                .0,
+            200
+        );
     }
     nodes[0].start_again(2).await;
     for (node, question) in nodes[1..].iter().zip(questions) {
@@ -189,7 +233,7 @@ async fn a_node_that_was_down_gets_its_hints_and_the_definitions_of_all_others()
 
 #[tokio::test]
 async fn a_driver_learns_where_tablets_are() {
-    let nodes = cluster(&[2, 3, 1]).await;
+    let nodes = cluster(&[2, 3, 1], &[]).await;
     let mut client = nodes[0].connect().await;
     client.query("CREATE KEYSPACE single WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}").await.unwrap();
     client
@@ -223,4 +267,139 @@ async fn a_driver_learns_where_tablets_are() {
         };
         timeout(Duration::from_secs(60), learning).await.unwrap();
     }
+}
+
+async fn inject(node: &Node, point: &str) {
+    assert_eq!(
+        node.api("POST", &format!("/v2/error_injection/injection/{point}"))
+            .await
+            .unwrap()
+            .0,
+        200
+    );
+}
+
+async fn ask(node: &Node, level: Consistency, statement: &str) -> Result<usize, String> {
+    let answer = node
+        .connect()
+        .await
+        .query_with(statement, &OutgoingParameters::new(level))
+        .await;
+    answer
+        .map(|rows| rows.cells().len())
+        .map_err(|error| error.to_string())
+}
+
+async fn until_rows(node: &Node, select: &str, rows: usize) {
+    let mut looks = tokio::time::interval(Duration::from_millis(50));
+    let looking = async {
+        while ask(node, Consistency::One, select).await != Ok(rows) {
+            looks.tick().await;
+        }
+    };
+    timeout(Duration::from_secs(150), looking).await.unwrap();
+}
+
+#[tokio::test]
+async fn a_change_outlives_its_leader_and_a_lost_quorum_is_named() {
+    let mut nodes = cluster(&[1; 3], &[]).await;
+    inject(&nodes[0], "group0_keep_after?action=await_message").await;
+    let mut client = nodes[1].connect().await;
+    let killing = async {
+        // It has the entry on its disk.
+        nodes[0]
+            .until_api_says(
+                "/v2/error_injection/injection/group0_keep_after/enters",
+                "1",
+            )
+            .await;
+        nodes[0].kill();
+    };
+    tokio::join!(
+        client.query("CREATE TABLE k.one (p int PRIMARY KEY)"),
+        killing
+    )
+    .0
+    .unwrap();
+
+    nodes[2].kill();
+    client
+        .query(
+            "UPDATE system.config SET value = '4000' WHERE name = 'group0_raft_op_timeout_in_ms'",
+        )
+        .await
+        .unwrap();
+    let create = "CREATE TABLE k.two (p int PRIMARY KEY)";
+    let refused = client.query(create).await.unwrap_err().to_string();
+    let (_, barrier) = nodes[1]
+        .api("POST", "/raft/read_barrier?timeout=1")
+        .await
+        .unwrap();
+    for text in [refused, barrier] {
+        assert!(
+            text.contains("there is no raft quorum, total voters count 3"),
+            "{text}"
+        );
+    }
+    client
+        .query("INSERT INTO k.one (p) VALUES (1)")
+        .await
+        .unwrap();
+
+    nodes[0].start_again(1).await;
+    ask(&nodes[0], Consistency::One, create).await.unwrap();
+    assert_eq!(
+        ask(&nodes[0], Consistency::Quorum, "SELECT p FROM k.one").await,
+        Ok(1)
+    );
+}
+
+#[tokio::test]
+async fn the_batch_of_a_killed_coordinator_is_replayed() {
+    let mut nodes = cluster(&[1, 2, 1], &[]).await;
+    inject(&nodes[0], "batch_logged").await;
+    let batch =
+        "BEGIN BATCH INSERT INTO k.t (p) VALUES (1); INSERT INTO k.t (p) VALUES (2) APPLY BATCH";
+    ask(&nodes[0], Consistency::Quorum, batch)
+        .await
+        .unwrap_err();
+    nodes[0].kill();
+    for node in &nodes[1..] {
+        until_rows(node, "SELECT p FROM k.t", 2).await;
+    }
+}
+
+#[tokio::test]
+async fn a_feature_is_used_when_the_last_node_has_it() {
+    const FLAG: &str = "--error-injections-at-startup";
+    // An older node would not understand the verb; this one refuses it.
+    let mut nodes = cluster(
+        &[1; 3],
+        &[
+            FLAG,
+            "[{name: suppress_features, value: digest_reads}, rpc_receive_digest]",
+        ],
+    )
+    .await;
+    let select = "SELECT p FROM k.t WHERE p = 1";
+    ask(
+        &nodes[0],
+        Consistency::All,
+        "INSERT INTO k.t (p) VALUES (1)",
+    )
+    .await
+    .unwrap();
+    for upgraded in 0..nodes.len() {
+        assert!(nodes[upgraded].terminate().await.success());
+        nodes[upgraded].forget_option(FLAG);
+        nodes[upgraded].start_again(1).await;
+        until_all_are_up(&nodes).await;
+        for node in &nodes {
+            assert_eq!(ask(node, Consistency::All, select).await, Ok(1));
+        }
+    }
+    until_rows(&nodes[0], "SELECT host_id FROM system.topology WHERE enabled_features CONTAINS 'digest_reads' ALLOW FILTERING", 3).await;
+    inject(&nodes[2], "rpc_receive_digest").await;
+    ask(&nodes[0], Consistency::All, select).await.unwrap_err();
+    until_rows(&nodes[1], "SELECT ip_addr FROM system.discovery", 1).await;
 }

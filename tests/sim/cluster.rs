@@ -1,11 +1,12 @@
-//! Several real nodes on one simulated network, which is cut, slow and one-way while they crash and come back.
+//! Several real nodes on one simulated network, in stories that aim at one thing each.
+//!
+//! Those that leave everything to chance are played by the program `sim`.
 
 mod batches;
 mod definitions;
 mod echoes;
 mod hints;
 mod levels;
-mod registers;
 mod returned;
 mod truncations;
 
@@ -196,14 +197,5 @@ fn disturb(network: &SimNetwork, nodes: u8, chance: &mut SeededRng) {
             }
         }
         _ => isolate(network, one),
-    }
-}
-
-/// All ways are as good as new.
-fn mend(network: &SimNetwork) {
-    for from in 1..=NODES_MAX {
-        for to in 1..=NODES_MAX {
-            network.set_way(address(from), address(to), Way::default());
-        }
     }
 }

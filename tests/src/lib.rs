@@ -8,6 +8,8 @@
 //!  crash/    writers, kill -9, an oracle ───────┼─► client ─► node (a real process)
 //!  drivers/  dialogues of real drivers ─────────┘
 //!  sim/      single nodes and clusters on simulated files, clock and network
+//!  bin/sim   clusters under all faults, as a program
+//!  fuzz/     any bytes from another node
 //!  tidy/     the house rules
 //! ```
 

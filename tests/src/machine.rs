@@ -25,7 +25,7 @@ use node_config::{Config, Host, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
-use node_env::{Deadline, SeededRng, SimMachine, TaskGroup};
+use node_env::{BrokenRule, Deadline, Pause, SeededRng, SimMachine, TaskGroup};
 use node_group0::{ChangeTimeouts, Group0Options, LogLength};
 use node_query::{QueryLimits, QueryOptions};
 use node_rpc::simulation::SimNetwork;
@@ -54,6 +54,10 @@ pub struct Machine {
     pub options: NodeOptions,
     /// What connects it with others; alone there if it is not replaced.
     pub network: SimNetwork,
+    /// Makes its disk hang.
+    pub stall: Pause,
+    /// A rule that its nodes do not keep.
+    pub broken: Option<BrokenRule>,
 }
 
 /// A node on it: what does not.
@@ -114,13 +118,13 @@ fn options(seed: u64) -> NodeOptions {
                 ..LogLength::default()
             },
             schema_max: usize::MAX,
-            broken: None,
         },
         coordinator: CoordinatorOptions {
             write_timeout: Duration::from_secs(2),
             read_timeout: Duration::from_secs(5),
             range_timeout: Duration::from_secs(10),
             read_bytes: 4 << 20,
+            replays_per_cleanup: 1,
             hints: HintOptions::default(),
         },
         large_answers: LargeAnswers::new(1, 64 << 20),
@@ -148,6 +152,8 @@ impl Machine {
     /// As [`Machine::new`], with threads that are so slow.
     pub fn with_delays(seed: u64, delays: SimSpawnOptions) -> Self {
         Self {
+            stall: delays.stall.clone(),
+            broken: None,
             sim: SimMachine::new(seed, delays),
             disk: MemoryDisk::new(),
             mood: None,
@@ -191,7 +197,8 @@ impl Machine {
     /// # Cancel safety
     /// None: crash the machine.
     pub async fn boot(&mut self, shards: u32) -> Result<Node, BootError> {
-        let env = self.sim.boot();
+        let mut env = self.sim.boot();
+        env.broken = self.broken;
         env.clock.set_patience(self.clock_patience);
         let honest = MemoryFactory::new(self.disk.clone());
         let factory: Box<dyn Factory> = match &self.mood {

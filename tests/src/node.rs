@@ -220,6 +220,13 @@ impl Node {
         panic!("no free port in {STARTS_MAX} attempts\n{}", self.log_tail());
     }
 
+    /// Leaves an option out from the next start on.
+    pub fn forget_option(&mut self, flag: &str) {
+        if let Some(place) = self.arguments.iter().position(|word| word == flag) {
+            self.arguments.drain(place..place + 2);
+        }
+    }
+
     /// Starts the node and kills it while it is starting.
     ///
     /// # Panics

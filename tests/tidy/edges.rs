@@ -23,7 +23,7 @@ const ONE_DOOR: &[(&str, &str)] = &[
     ("raft", "node/raft"),
     ("axum", "node/api"),
     ("prometheus-client", "node/api"),
-    ("lz4_flex", "cql/protocol"),
+    ("tokio-rustls", "node/rpc"),
     ("moka", "node/query"),
     ("ciborium", "node/rpc"),
 ];

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cql_types::UdtType;
+use rpds::RedBlackTreeMapSync;
 
 use crate::replication::Replication;
 use crate::table::Table;
@@ -22,7 +23,7 @@ pub struct Keyspace {
     /// Whether tables are cut into tablets; `None` if the statement said nothing.
     pub tablets: Option<Tablets>,
     /// Tables by name.
-    pub tables: BTreeMap<Arc<str>, Arc<Table>>,
+    pub tables: RedBlackTreeMapSync<Arc<str>, Arc<Table>>,
     /// User types by name.
     pub types: BTreeMap<Arc<str>, Arc<UdtType>>,
 }
@@ -57,7 +58,7 @@ impl Keyspace {
             replication,
             durable_writes: true,
             tablets: None,
-            tables: BTreeMap::new(),
+            tables: Default::default(),
             types: BTreeMap::new(),
         }
     }
@@ -66,7 +67,7 @@ impl Keyspace {
     #[must_use]
     pub fn with_table(mut self, table: impl Into<Arc<Table>>) -> Self {
         let table = table.into();
-        self.tables.insert(Arc::clone(&table.name), table);
+        self.tables.insert_mut(Arc::clone(&table.name), table);
         self
     }
 

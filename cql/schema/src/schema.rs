@@ -5,6 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use cql_types::{TableId, UdtType, Uuid};
+use rpds::RedBlackTreeMapSync;
 
 use crate::keyspace::Keyspace;
 use crate::table::Table;
@@ -19,7 +20,7 @@ pub struct Schema {
 
 struct Inner {
     keyspaces: BTreeMap<Arc<str>, Arc<Keyspace>>,
-    by_id: BTreeMap<TableId, Arc<Table>>,
+    by_id: RedBlackTreeMapSync<TableId, Arc<Table>>,
     version: Uuid,
 }
 
@@ -101,9 +102,39 @@ impl Schema {
     #[must_use]
     pub fn with_keyspace(&self, keyspace: impl Into<Arc<Keyspace>>, version: Uuid) -> Self {
         let keyspace = keyspace.into();
-        let mut keyspaces = self.inner.keyspaces.clone();
+        let both = self.keyspace(&keyspace.name).into_iter().chain([&keyspace]);
+        self.with_tables(
+            Arc::clone(&keyspace),
+            both.flat_map(|one| one.tables.keys()),
+            version,
+        )
+    }
+
+    /// As [`Schema::with_keyspace`], if only the tables of these names are new, changed or gone; costs nothing for the others.
+    #[must_use]
+    pub fn with_tables(
+        &self,
+        keyspace: Arc<Keyspace>,
+        names: impl IntoIterator<Item: AsRef<str>>,
+        version: Uuid,
+    ) -> Self {
+        let (mut keyspaces, mut by_id) = (self.inner.keyspaces.clone(), self.inner.by_id.clone());
+        for name in names {
+            if let Some(old) = self.table(&keyspace.name, name.as_ref()) {
+                by_id.remove_mut(&old.id);
+            }
+            if let Some(new) = keyspace.tables.get(name.as_ref()) {
+                by_id.insert_mut(new.id, Arc::clone(new));
+            }
+        }
         keyspaces.insert(Arc::clone(&keyspace.name), keyspace);
-        Self::from_map(keyspaces, version)
+        Self {
+            inner: Arc::new(Inner {
+                keyspaces,
+                by_id,
+                version,
+            }),
+        }
     }
 
     /// This schema without the keyspace of that name.
@@ -121,7 +152,7 @@ impl fmt::Debug for Schema {
         f.debug_struct("Schema")
             .field("version", &self.inner.version)
             .field("keyspaces", &self.inner.keyspaces.keys())
-            .field("tables", &self.inner.by_id.len())
+            .field("tables", &self.inner.by_id.size())
             .finish()
     }
 }

@@ -234,7 +234,7 @@ impl Session {
             self.schema.tables().count(),
             self.schema
                 .keyspaces()
-                .map(|keyspace| keyspace.tables.len())
+                .map(|keyspace| keyspace.tables.size())
                 .sum::<usize>()
         );
     }

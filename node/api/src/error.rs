@@ -17,6 +17,13 @@ pub(crate) struct ApiError {
 }
 
 impl ApiError {
+    pub(crate) fn starting() -> Self {
+        Self::new(
+            StatusCode::SERVICE_UNAVAILABLE,
+            "the node is starting, or waits for its cluster; its log says which".to_owned(),
+        )
+    }
+
     /// 400: the request makes no sense; it names something that does not exist, or a value that is not one.
     pub(crate) fn bad(message: impl Into<String>) -> Self {
         Self::new(StatusCode::BAD_REQUEST, message)

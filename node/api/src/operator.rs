@@ -129,6 +129,8 @@ pub enum AgreedLogTask {
     ReadBarrier,
     /// Another node leads, if this one does.
     StepDown,
+    /// This node keeps no entry that it has applied.
+    Snapshot,
 }
 
 /// A tablet that is to go to another shard.

@@ -1,27 +1,39 @@
 //! The events that tell clients how the schema changed.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cql_schema::{ChangeKind, ChangeTarget, Keyspace, KeyspaceKind, Schema, SchemaChange, Table};
-use cql_types::UdtType;
+use cql_types::{TableId, UdtType};
 
 /// Everything that users have changed, in the order in which it can be read again: what is gone goes from the inside out,
 /// what is new comes from the outside in.
 ///
-/// Costs a look at each keyspace, and at the objects of those that are not shared.
+/// Costs a look at each keyspace, at the types of those that are not shared, and at `tables`: no other may have changed.
 #[must_use]
-pub fn schema_events(before: &Schema, after: &Schema) -> Vec<SchemaChange> {
+pub fn schema_events(
+    before: &Schema,
+    after: &Schema,
+    tables: &BTreeSet<TableId>,
+) -> Vec<SchemaChange> {
+    let tables_in = |schema: &Schema, keyspace: &Keyspace| -> Objects<Table> {
+        let tables = tables
+            .iter()
+            .filter_map(|id| schema.table_by_id(*id))
+            .filter(|table| table.keyspace == keyspace.name);
+        tables
+            .map(|table| (Arc::clone(&table.name), Arc::clone(table)))
+            .collect()
+    };
     let mut events = Vec::new();
     for old in before.keyspaces().filter(of_user) {
         let new = after.keyspace(&old.name);
         if new.is_some_and(|new| Arc::ptr_eq(old, new)) {
             continue;
         }
-        let tables = new.map(|new| &new.tables);
+        let [had, has] = [before, after].map(|schema| tables_in(schema, old));
         let types = new.map(|new| &new.types);
-        events
-            .extend(lost(&old.tables, tables).map(|name| dropped(old, ChangeTarget::Table, name)));
+        events.extend(lost(&had, Some(&has)).map(|name| dropped(old, ChangeTarget::Table, name)));
         events.extend(lost(&old.types, types).map(|name| dropped(old, ChangeTarget::Type, name)));
         if new.is_none() {
             events.push(event(
@@ -48,7 +60,8 @@ pub fn schema_events(before: &Schema, after: &Schema) -> Vec<SchemaChange> {
             changed::<UdtType>(old.map(|old| &old.types), &new.types).collect();
         let types = changes.into_iter();
         events.extend(types.map(|(kind, name)| event(kind, ChangeTarget::Type, new, Some(name))));
-        let tables = changed::<Table>(old.map(|old| &old.tables), &new.tables);
+        let [had, has] = [before, after].map(|schema| tables_in(schema, new));
+        let tables = changed(Some(&had), &has);
         events.extend(tables.map(|(kind, name)| event(kind, ChangeTarget::Table, new, Some(name))));
     }
     events

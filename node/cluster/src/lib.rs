@@ -8,6 +8,7 @@
 //!
 //! A request loads the state once and uses it to its end; nothing here waits, locks or asks a clock.
 
+mod drain;
 mod events;
 mod image;
 mod kept;
@@ -20,6 +21,7 @@ mod state;
 mod tablet;
 mod topology;
 
+pub use drain::{Drain, VersionHold};
 pub use events::schema_events;
 pub use image::LocalImage;
 pub use kept::KeptNode;

@@ -15,6 +15,7 @@ use cql_types::{
     ComponentOrder, HostId, Partitioner, ShardId, Space, TableId, Token, UdtType, Uuid, WriteTime,
     parse_type,
 };
+use rpds::RedBlackTreeMapSync;
 use system_tables::types::{
     ClusteringOrder, ColumnRole, SpaceState, TabletReplica as TabletReplicaRow,
 };
@@ -85,19 +86,19 @@ pub fn load(image: Arc<LocalImage>, local: Arc<LocalNode>) -> Result<ClusterStat
     keyspaces.extend(own);
     let schema = Schema::from_parts(keyspaces, schema_version(&image)?);
     let mut tablets = Vec::new();
-    let mut spaces = BTreeMap::new();
+    let mut spaces = RedBlackTreeMapSync::default();
     let users = schema
         .keyspaces()
         .filter(|keyspace| keyspace.kind == KeyspaceKind::User);
     for table in users.flat_map(|keyspace| keyspace.tables.values()) {
         tablets.push((table.id, load_tablets(&image, table)?));
-        spaces.insert(table.id, load_spaces(&image, table)?);
+        spaces.insert_mut(table.id, load_spaces(&image, table)?);
     }
     for (space, table) in shard_tables() {
         let partitioner = table.schema().partitioner;
         let map = TabletMap::of_shards(partitioner, local.host_id, local.shards);
         tablets.push((table.id(), map));
-        spaces.insert(table.id(), Arc::from([SpaceAssignment::whole(space)]));
+        spaces.insert_mut(table.id(), Arc::from([SpaceAssignment::whole(space)]));
     }
     Ok(ClusterState {
         version: 1,
@@ -467,6 +468,7 @@ pub(crate) fn load_topology(image: &LocalImage) -> Result<Arc<Topology>, LoadErr
     Ok(Arc::new(Topology {
         version: statics.version,
         fence_version: statics.fence_version,
+        requests: statics.global_requests,
         features: statics.enabled_features,
         nodes: nodes.collect::<Result<_, LoadError>>()?,
     }))

@@ -1,7 +1,6 @@
 //! The state after a change, made of the state before it and of the rows that changed.
 //!
 //! Only what these rows speak of is read again; the rest is shared with the state before.
-//! What is left is a copy of three maps with a pointer for each table.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,7 +50,10 @@ pub fn reload<'m>(
             tables.extend(parts.tables_of(keyspace));
         }
         schema = match new {
-            Some(keyspace) => schema.with_keyspace(keyspace, version),
+            Some(keyspace) if parts.whole || old.is_none() => {
+                schema.with_keyspace(keyspace, version)
+            }
+            Some(keyspace) => schema.with_tables(keyspace, &parts.tables, version),
             None => schema.without_keyspace(name, version),
         };
     }
@@ -74,11 +76,11 @@ pub fn reload<'m>(
         match schema.table_by_id(id) {
             Some(table) => {
                 tablets.set(id, Some(load_tablets(&image, table)?));
-                spaces.insert(id, load_spaces(&image, table)?);
+                spaces.insert_mut(id, load_spaces(&image, table)?);
             }
             None => {
                 tablets.set(id, None);
-                spaces.remove(&id);
+                spaces.remove_mut(&id);
             }
         }
     }
@@ -137,7 +139,7 @@ fn reload_keyspace(
                 keyspace = keyspace.with_table(table);
             }
             None => {
-                keyspace.tables.remove(table.as_str());
+                keyspace.tables.remove_mut(table.as_str());
             }
         }
     }
@@ -169,10 +171,12 @@ struct ChangedParts {
 
 impl ChangedParts {
     fn tables_of(&self, keyspace: &Keyspace) -> Vec<TableId> {
-        let tables = keyspace.tables.iter();
-        tables
-            .filter(|(name, _)| self.whole || self.tables.contains(&***name))
-            .map(|(_, table)| table.id)
+        if self.whole {
+            return keyspace.tables.values().map(|table| table.id).collect();
+        }
+        self.tables
+            .iter()
+            .filter_map(|name| Some(keyspace.tables.get(name.as_str())?.id))
             .collect()
     }
 }

@@ -1,12 +1,12 @@
 //! The cluster at one moment: what a request needs to know, loaded once and used to its end.
 
-use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 
 use cql_mutation::{ReadCommand, ReadResult};
 use cql_schema::{Schema, Table};
 use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime, timeuuid_micros};
+use rpds::RedBlackTreeMapSync;
 use system_tables::system::tablets;
 
 use crate::image::LocalImage;
@@ -91,7 +91,7 @@ pub struct ClusterState {
     /// Which shard owns which tokens, of each table that is kept in shards: those of users, and some of the node's own.
     pub tablets: Tablets,
     /// Which spaces hold the data of these tables on this node, by token.
-    pub spaces: BTreeMap<TableId, Arc<[SpaceAssignment]>>,
+    pub spaces: RedBlackTreeMapSync<TableId, Arc<[SpaceAssignment]>>,
     /// The content of the local and agreed tables.
     pub image: Arc<LocalImage>,
 }

@@ -4,10 +4,10 @@
 //! token.
 //! The map is read from the table of tablets and never changed in place.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cql_types::{HostId, Partitioner, ShardId, TableId, Token, length_usize};
+use rpds::RedBlackTreeMapSync;
 
 /// A place for a tablet: a shard of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -273,7 +273,7 @@ fn halved(tablets: &[Tablet]) -> Vec<Tablet> {
 /// The tablets of all user tables at one moment.
 #[derive(Debug, Clone, Default)]
 pub struct Tablets {
-    maps: Arc<BTreeMap<TableId, TabletMap>>,
+    maps: RedBlackTreeMapSync<TableId, TabletMap>,
     /// How often tablets have moved while this process runs.
     moves: u64,
 }
@@ -307,21 +307,17 @@ impl Tablets {
     /// Whether both are the same in memory.
     #[must_use]
     pub fn is(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.maps, &other.maps)
+        self.maps.ptr_eq(&other.maps)
     }
 
     /// Other tablets for a table, or none any more.
     pub(crate) fn set(&mut self, table: TableId, map: Option<TabletMap>) {
-        let maps = Arc::make_mut(&mut self.maps);
-        let old = match &map {
-            Some(map) => maps.insert(table, map.clone()),
-            None => maps.remove(&table),
+        let Some(map) = map else {
+            self.maps.remove_mut(&table);
+            return;
         };
-        if let (Some(old), Some(new)) = (old, map)
-            && old != new
-        {
-            self.moves += 1;
-        }
+        self.moves += u64::from(self.get(table).is_some_and(|old| *old != map));
+        self.maps.insert_mut(table, map);
     }
 
     /// As if all of them had moved since `before`.
@@ -334,7 +330,7 @@ impl Tablets {
 impl FromIterator<(TableId, TabletMap)> for Tablets {
     fn from_iter<I: IntoIterator<Item = (TableId, TabletMap)>>(maps: I) -> Self {
         Self {
-            maps: Arc::new(maps.into_iter().collect()),
+            maps: maps.into_iter().collect(),
             moves: 0,
         }
     }

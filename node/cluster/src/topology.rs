@@ -14,6 +14,8 @@ pub struct Topology {
     pub version: i64,
     /// Requests that were sent under an older version are refused.
     pub fence_version: i64,
+    /// The requests of the whole cluster that wait for its coordinators to drain, by their ids in `system.topology_requests`.
+    pub requests: BTreeSet<Uuid>,
     /// The features that all nodes support; the set never shrinks.
     pub features: BTreeSet<String>,
     /// The nodes, those that have left among them.

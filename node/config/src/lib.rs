@@ -20,6 +20,7 @@
 
 mod cli;
 mod config;
+mod encryption;
 mod host;
 mod injections;
 mod load;
@@ -41,6 +42,7 @@ mod tests;
 pub const PREFIX: &str = "MESSINA_";
 
 pub use config::{Config, ConfigRow, OptionChange};
+pub use encryption::ServerEncryption;
 pub use host::{Host, Seed, Seeds};
 pub use injections::{StartupInjection, StartupInjections};
 pub use load::{Loaded, Sources, load};
@@ -49,5 +51,6 @@ pub use memory::{LEAST_MEMORY, Machine, MemorySplit, default_memory, usable_memo
 pub use options::{Live, OptionSpec, Options, TABLE, spec};
 pub use problem::{ConfigError, Problem, Source};
 pub use value::{
-    Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, LogLevel, Partitioner, Snitch,
+    Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, InternodeCompression,
+    InternodeEncryption, LogLevel, Partitioner, Snitch,
 };

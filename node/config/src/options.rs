@@ -6,11 +6,12 @@
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
+use crate::encryption::ServerEncryption;
 use crate::host::{Host, Seeds};
 use crate::injections::StartupInjections;
 use crate::value::{
-    Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, LogLevel, OptionValue,
-    Partitioner, Snitch,
+    Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, InternodeCompression, LogLevel,
+    OptionValue, Partitioner, Snitch,
 };
 use crate::yaml::Node;
 
@@ -200,6 +201,11 @@ options! {
         broadcast_rpc_address: Option<Host> = None, AtStart;
         /// Port for other nodes, the same in the whole cluster.
         storage_port: u16 = 7000, AtStart, in 1..=65535;
+        /// TLS between nodes: `internode_encryption` (`none` or `all`), the files `certificate`, `keyfile` and `truststore` in PEM, `optional` and `require_endpoint_verification`.
+        /// The page on clusters, `cluster.md`, has an example.
+        server_encryption_options: ServerEncryption = ServerEncryption::default(), AtStart;
+        /// To which nodes messages are compressed with LZ4; `dc` is those of other data centers.
+        internode_compression: InternodeCompression = InternodeCompression::None, AtStart;
         /// Port for drivers.
         native_transport_port: u16 = 9042, AtStart, in 1..=65535;
         /// Port where a driver chooses the shard that serves its connection, by its own port modulo the shards; 0 for none.
@@ -271,6 +277,8 @@ options! {
         max_hint_window_in_ms: u64 = 10_800_000, Yes, in 0..=2_592_000_000;
         /// How much of its hints a shard sends to one node in a second; 0 for as much as that node takes.
         hinted_handoff_throttle_in_kb: u32 = 10_240, Yes, in 0..=1_048_576;
+        /// After so many looks for logged batches that were left, one a minute, the batch log is cleaned up.
+        batchlog_replay_cleanup_after_replays: u32 = 1, Yes, in 1..=1_000_000;
     }
     "Data placement" {
         /// Bits of the token, from the left, that do not decide about the shard.

@@ -199,7 +199,7 @@ fn the_file_takes(#[case] file: &str, #[case] name: &str, #[case] value: &str) {
 #[case::thresholds("tombstone_warn_threshold: 200000", &[], "must not be above tombstone_failure_threshold")]
 #[case::small_segments("commitlog_segment_size_in_mb: 1", &[], "a batch must fit into half a segment")]
 #[case::an_unknown_flag("", &["--native-transport-prt", "1"], "--native-transport-port")]
-#[case::a_flag_not_served("", &["--replace-address", "1.2.3.4"], "a cluster has one node for now")]
+#[case::a_flag_not_served("", &["--replace-address", "1.2.3.4"], "nodes cannot be replaced or recovered yet")]
 #[case::a_point_without_name("error_injections_at_startup: [{one_shot: true}]", &[], "a mapping needs the `name` of the point")]
 #[case::a_list_as_parameter("error_injections_at_startup: [{name: a, rows: [1]}]", &[], "`rows` needs a single value, not a list")]
 #[case::no_yaml("a: [", &[], "cannot use the options file m.yaml")]

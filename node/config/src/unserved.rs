@@ -43,10 +43,6 @@ const REFUSED: &[(&str, &str)] = &[
         "encryption of client connections is not supported yet: set its `enabled` to false, and use a network that you trust",
     ),
     (
-        "server_encryption_options",
-        "encryption between nodes is not supported yet: set its `internode_encryption` to none",
-    ),
-    (
         "transparent_data_encryption_options",
         "encryption of stored data is not supported: encrypt the file system",
     ),
@@ -80,7 +76,7 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "internode_authenticator",
-        "a cluster has one node for now: use AllowAllInternodeAuthenticator",
+        "nodes prove who they are by server_encryption_options: use AllowAllInternodeAuthenticator",
     ),
     (
         "auth_superuser_name",
@@ -92,23 +88,23 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "replace_address",
-        "a cluster has one node for now: leave it out",
+        "nodes cannot be replaced or recovered yet: leave it out",
     ),
     (
         "replace_address_first_boot",
-        "a cluster has one node for now: leave it out",
+        "nodes cannot be replaced or recovered yet: leave it out",
     ),
     (
         "replace_node_first_boot",
-        "a cluster has one node for now: leave it out",
+        "nodes cannot be replaced or recovered yet: leave it out",
     ),
     (
         "ignore_dead_nodes_for_replace",
-        "a cluster has one node for now: leave it out",
+        "nodes cannot be replaced or recovered yet: leave it out",
     ),
     (
         "recovery_leader",
-        "a cluster has one node for now: leave it out",
+        "nodes cannot be replaced or recovered yet: leave it out",
     ),
     (
         "maintenance_mode",
@@ -131,7 +127,7 @@ fn asks_for_nothing(value: &Node) -> bool {
         Node::List(items) => items.is_empty(),
         Node::Map(entries) => {
             entries.is_empty()
-                || ["enabled", "internode_encryption", "class_name"]
+                || ["enabled", "class_name"]
                     .into_iter()
                     .filter_map(|key| value.get(key))
                     .any(asks_for_nothing)

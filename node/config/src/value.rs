@@ -334,6 +334,28 @@ choices! {
     refuses "RandomPartitioner" | "ByteOrderedPartitioner" | "OrderPreservingPartitioner":
         "this partitioner is not supported: use Murmur3Partitioner"
 
+    /// To which nodes messages are compressed.
+    InternodeCompression {
+        /// To none.
+        None = "none",
+        /// To those of other data centers.
+        DataCenters = "dc",
+        /// To all.
+        All = "all",
+    }
+
+    /// Between which nodes connections must be encrypted. If any, all are.
+    InternodeEncryption {
+        /// None.
+        None = "none",
+        /// All.
+        All = "all",
+        /// Those of different data centers.
+        DataCenters = "dc",
+        /// Those of different racks.
+        Racks = "rack",
+    }
+
     /// How much is logged.
     LogLevel {
         /// Errors only.

@@ -11,7 +11,7 @@ use std::time::Duration;
 use cql_schema::Table;
 use cql_types::{Consistency, ShardId};
 use node_cluster::ClusterState;
-use node_env::{Injections, NodeClock, Rng, SeededRng, Setting};
+use node_env::{BrokenRule, Injections, NodeClock, Rng, SeededRng, Setting};
 use node_replica::{Answer, LogError, LogPosition, Mailbox, Replica, ShardView, Siblings, Ticket};
 
 use crate::batch_log::BatchLog;
@@ -36,6 +36,8 @@ pub struct CoordinatorOptions {
     pub read_bytes: u64,
     /// Whether hints are kept, how long, and how fast they are sent.
     pub hints: HintOptions,
+    /// The batch log is cleaned up after so many rounds of replays.
+    pub replays_per_cleanup: u32,
 }
 
 /// What a coordinator is made of.
@@ -62,6 +64,8 @@ pub struct CoordinatorParts {
     pub counters: Arc<CoordinatorCounters>,
     /// The node's injection points.
     pub injections: Injections,
+    /// For simulations only.
+    pub broken: Option<BrokenRule>,
 }
 
 /// Coordinates the requests that arrive on one shard.
@@ -80,6 +84,7 @@ pub struct Coordinator {
     pub(crate) hints: Hints,
     pub(crate) counters: Arc<CoordinatorCounters>,
     pub(crate) injections: Injections,
+    pub(crate) broken: Option<BrokenRule>,
     pub(crate) virtual_tables: Box<dyn VirtualTables>,
     pub(crate) nodes: Nodes,
 }
@@ -106,6 +111,7 @@ impl Coordinator {
             hint_backlog,
             counters,
             injections,
+            broken,
         } = parts;
         injections.register(&points::ALL);
         let read_bytes = options.get().read_bytes;
@@ -120,6 +126,7 @@ impl Coordinator {
             hints: Hints::new(hint_backlog),
             counters,
             injections,
+            broken,
             virtual_memory: ReadMemory::new(virtual_bytes, large),
             batches: BatchLog::default(),
             options,

@@ -9,6 +9,8 @@ node_env::counters! {
         read_repairs: node_env::Counter = "messina_read_repairs_total",
         /// Reads that asked one more replica because another was slow.
         speculative_reads: node_env::Counter = "messina_speculative_reads_total",
+        /// Answers of other nodes that could not be read, or had rows that nobody asked for.
+        bad_answers: node_env::Counter = "messina_read_bad_answers_total",
         /// Hints that were stored.
         hints_written: node_env::Counter = "messina_hints_written_total",
         /// Hints that their node has taken.
@@ -21,6 +23,8 @@ node_env::counters! {
         hints_discarded: node_env::Counter = "messina_hints_discarded_total",
         /// Writes that were refused because too many hints waited for the disk.
         writes_refused_for_hints: node_env::Counter = "scylla_storage_proxy_coordinator_writes_failed_due_to_too_many_in_flight_hints",
+        /// Rows of the batch log, dead or alive, that rounds of replays have looked at.
+        batch_rows_visited: node_env::Counter = "messina_batchlog_rows_visited_total",
         /// Attempts to finish a logged batch that its coordinator has left.
         batch_replays: node_env::Counter = "scylla_batchlog_manager_total_write_replay_attempts",
     }

@@ -39,8 +39,8 @@ pub enum WriteError {
         /// What the last of the others said.
         why: String,
     },
-    /// A replica knows of a truncation that the coordinator has yet to hear of. The write may be on others.
-    Truncated,
+    /// A replica knows of a truncation or a topology that the coordinator has yet to hear of. The write may be on others.
+    Stale,
     /// No node has confirmed the entry of a logged batch. It will be written whole or not at all.
     NotLogged {
         /// What happened.
@@ -67,7 +67,7 @@ impl fmt::Display for WriteError {
                 f.write_str(why)
             }
             Self::Unknown { why } => write!(f, "the write may have been applied: {why}"),
-Self::Truncated => f.write_str("the write may have been applied: its table was truncated, and this node is behind the others; ask another one"),
+Self::Stale => f.write_str("the write may have been applied: this node has yet to hear of a truncation or a change of the cluster; ask another one"),
             Self::NotLogged { why } => write!(
                 f,
                 "the batch may have been logged, and will then be written whole: {why}"
@@ -99,10 +99,9 @@ impl WriteError {
     /// Whether it may have been applied, or may be later.
     pub(crate) fn may_be_applied(&self) -> bool {
         match self {
-            Self::Unknown { .. }
-            | Self::TooFew { .. }
-            | Self::NotLogged { .. }
-            | Self::Truncated => true,
+            Self::Unknown { .. } | Self::TooFew { .. } | Self::NotLogged { .. } | Self::Stale => {
+                true
+            }
             Self::Unavailable(_)
             | Self::Refused { .. }
             | Self::Overloaded { .. }

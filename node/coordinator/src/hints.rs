@@ -22,7 +22,6 @@
 mod backlog;
 mod deliver;
 mod store;
-mod stragglers;
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -31,12 +30,10 @@ use std::time::Duration;
 use cql_types::{HostId, WriteTime};
 use system_tables::system::messina_hints;
 use tokio::sync::{Notify, oneshot};
-use tokio_util::sync::CancellationToken;
 
 use backlog::Queue;
 
 pub use backlog::HintBacklog;
-pub(crate) use stragglers::{Misses, Owed};
 
 /// The options of hints.
 #[derive(Debug, Clone, Copy)]
@@ -74,9 +71,7 @@ pub(crate) struct Hints {
     has_opened: Notify,
     /// By the clock that never jumps.
     down_since: RefCell<BTreeMap<HostId, Duration>>,
-    backlog: HintBacklog,
-    /// Stragglers are not waited for any more.
-    stopping: CancellationToken,
+    pub(crate) backlog: HintBacklog,
 }
 
 /// A hint on its way to the disk.
@@ -107,7 +102,6 @@ impl Hints {
             has_opened: Notify::new(),
             down_since: RefCell::default(),
             backlog,
-            stopping: CancellationToken::new(),
         }
     }
 
@@ -130,3 +124,6 @@ impl Hints {
             .filter(|_| is_settled)
     }
 }
+
+/// Tells when the hints of one write for one node are durable.
+pub(crate) type Receipt = Vec<oneshot::Receiver<()>>;

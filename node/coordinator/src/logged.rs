@@ -1,6 +1,7 @@
 //! Logged batches over several shards: written, and finished when something came between; see [`crate::batch_log`].
 
 mod copies;
+mod rounds;
 
 use std::ops::Bound;
 use std::rc::Rc;
@@ -9,7 +10,7 @@ use std::time::Duration;
 use cql_mutation::{Mutation, Partitions, ReadCommand};
 use cql_types::{Consistency, Seconds, TableId, Uuid, WriteTime, timeuuid_micros};
 use node_env::Deadline;
-use node_replica::{AllPinned, LogError, Origin, ShardView, WriteBatch};
+use node_replica::{AllPinned, Fence, LogError, Origin, ShardView, WriteBatch};
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
 use system_tables::types::BatchStage;
@@ -34,6 +35,29 @@ const START_PATIENCE: Duration = Duration::from_secs(10);
 
 /// Entries that are read at a time.
 const ENTRIES_PER_PAGE: u64 = 128;
+
+fn entries_in(partitions: Partitions) -> ReadCommand {
+    let mut command = ReadCommand::all_of(batchlog_v2::TABLE.schema(), partitions, Seconds(0));
+    command.page.rows = ENTRIES_PER_PAGE;
+    command
+}
+
+/// What came of a walk over entries.
+#[derive(Default)]
+struct Replayed {
+    /// Rows of the log, dead or alive.
+    visited: u64,
+    finished: u64,
+    failure: Option<String>,
+    /// Of the entries that stay in the first stage.
+    oldest_left: Option<Timestamp>,
+}
+
+impl Replayed {
+    fn into_result(self) -> Result<u64, String> {
+        self.failure.map_or(Ok(self.finished), Err)
+    }
+}
 
 impl Coordinator {
     /// Writes a batch over several shards whole.
@@ -170,10 +194,10 @@ impl Coordinator {
             return Ok(());
         };
         // Batches over several nodes wait for the next round: a start must not depend on those nodes.
-        let finished = self.finish_entries(EVERYTHING, |row, mutations| {
+        let finished = self.finish_entries(entries_in(EVERYTHING), |row, mutations| {
             row.written_at <= until && !is_replicated(&self.state(), mutations)
         });
-        let finished = finished.await?;
+        let finished = finished.await?.into_result()?;
         if finished > 0 {
             tracing::info!(
                 batches = finished,
@@ -188,31 +212,44 @@ impl Coordinator {
     /// no other from it.
     async fn finish_entries(
         self: &Rc<Self>,
-        partitions: Partitions,
+        mut command: ReadCommand,
         is_asked: impl Fn(&batchlog_v2::Row, &[Mutation]) -> bool,
-    ) -> Result<u64, String> {
+    ) -> Result<Replayed, String> {
         let table = batchlog_v2::TABLE.schema();
-        let mut command = ReadCommand::all_of(table, partitions, Seconds(0));
-        command.page.rows = ENTRIES_PER_PAGE;
-        let (mut finished, mut failed) = (0, None);
+        let mut replayed = Replayed::default();
         loop {
-            let page = self.read_own_page(table, &mut command).await?;
+            let (page, stats) = self.read_own_page(table, &mut command).await?;
+            replayed.visited += stats.rows_scanned;
             for entries in batchlog_v2::scan(&page).map_err(|error| error.to_string())? {
                 for row in &entries.rows {
-                    let state = self.state();
-                    let Some(mutations) = mutations_of(&state, &entries.key, row)
-                        .filter(|mutations| is_asked(row, mutations))
-                    else {
-                        continue;
-                    };
-                    match self.finish(&state, &entries.key, row, mutations).await {
-                        Ok(()) => finished += 1,
-                        Err(error) => failed = Some(error.to_string()),
+                    let (state, key) = (self.state(), &entries.key);
+                    if let Some(mutations) =
+                        mutations_of(&state, key, row).filter(|mutations| is_asked(row, mutations))
+                    {
+                        // The shard that began a batch of this node alone looks for its entry where it has put it.
+                        let may_move = is_replicated(&state, &mutations);
+                        match self.finish(&state, key, row, mutations).await {
+                            Ok(()) => {
+                                replayed.finished += 1;
+                                continue;
+                            }
+                            Err(error) => replayed.failure = Some(error.to_string()),
+                        }
+                        if may_move && self.set_aside(key, row).await {
+                            continue;
+                        }
+                    }
+                    if key.stage == BatchStage::Initial {
+                        replayed.oldest_left = replayed
+                            .oldest_left
+                            .into_iter()
+                            .chain([row.written_at])
+                            .min();
                     }
                 }
             }
             if command.resume.is_none() {
-                return failed.map_or(Ok(finished), Err);
+                return Ok(replayed);
             }
         }
     }
@@ -237,11 +274,12 @@ impl Coordinator {
             self.replay_to_all(state, mutations, row.written_at, deadline)
                 .await?;
         } else {
-            let origin = Origin {
-                assigned: None,
+            let fence = Fence {
+                version: state.topology.version,
                 truncation: Some(state.last_truncation(tables_of(&mutations))),
             };
-            self.write_in_frames(mutations, origin, deadline).await?;
+            self.write_in_frames(mutations, fence.into(), deadline)
+                .await?;
         }
         self.write_own([batchlog_v2::delete_row(
             key,
@@ -259,7 +297,7 @@ impl Coordinator {
         tokio::join!(
             self.remove_applied(),
             self.finish_left(),
-            self.replay_copies()
+            self.replay_in_rounds()
         );
     }
 
@@ -286,8 +324,9 @@ impl Coordinator {
             let left = std::mem::take(&mut *self.batches.left.borrow_mut());
             for entry in left {
                 let partition = Partitions::Keys(vec![entry.partition.clone()]);
-                let finished = self.finish_entries(partition, |row, _| row.id == entry.place.id);
-                if let Err(why) = finished.await {
+                let finished =
+                    self.finish_entries(entries_in(partition), |row, _| row.id == entry.place.id);
+                if let Err(why) = finished.await.and_then(Replayed::into_result) {
                     tracing::warn!(
                         why,
                         "a logged batch is not finished yet; the node tries again"

@@ -14,6 +14,8 @@
 
 mod compare;
 mod read;
+mod replicate;
+mod slots;
 mod speculation;
 mod write;
 
@@ -29,8 +31,10 @@ use node_env::{Deadline, Published, Reader, TaskGroup};
 use node_rpc::{CallError, Peer, Peers, Verb};
 
 use crate::quorum::Quorum;
+use slots::Slots;
 use speculation::Speculation;
 
+pub(crate) use slots::Misses;
 pub(crate) use write::Group;
 
 /// The way of a shard to the other nodes.
@@ -40,6 +44,7 @@ pub struct Nodes {
     pub(crate) down: RefCell<Reader<BTreeSet<HostId>>>,
     states: Arc<Published<ClusterState>>,
     speculation: RefCell<Speculation>,
+    slots: Slots,
     /// What goes on after the client was answered.
     tasks: TaskGroup,
 }
@@ -57,6 +62,7 @@ impl Nodes {
             down: RefCell::new(down.subscribe()),
             states,
             speculation: RefCell::default(),
+            slots: Slots::default(),
             tasks: TaskGroup::new("writes to other nodes"),
         }
     }
@@ -75,15 +81,7 @@ impl Nodes {
             "some node does not know `{}`",
             verb.name
         );
-        let addresses = state
-            .topology
-            .nodes
-            .get(&host)
-            .and_then(|node| node.addresses);
-        let peer = addresses.map(|addresses| Peer {
-            address: (addresses.internal, state.local.storage_port).into(),
-            host_id: Some(host),
-        });
+        let peer = peer(state, host);
         async move {
             let peer =
                 peer.ok_or_else(|| CallError::NotSent("nobody knows its address".to_owned()))?;
@@ -139,4 +137,12 @@ fn quorum(
         &state.local.data_center,
         replicas,
     ))
+}
+
+fn peer(state: &ClusterState, host: HostId) -> Option<Peer> {
+    let addresses = state.topology.nodes.get(&host)?.addresses?;
+    Some(Peer {
+        address: (addresses.internal, state.local.storage_port).into(),
+        host_id: Some(host),
+    })
 }

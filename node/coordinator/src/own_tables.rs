@@ -4,7 +4,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{Mutation, ReadCommand};
+use cql_mutation::{Mutation, ReadCommand, ReadStats};
 use cql_schema::Table;
 use cql_types::Consistency;
 use node_cluster::LocalImage;
@@ -42,7 +42,7 @@ impl Coordinator {
         self: &Rc<Self>,
         table: &Arc<Table>,
         command: &mut ReadCommand,
-    ) -> Result<LocalImage, String> {
+    ) -> Result<(LocalImage, ReadStats), String> {
         let page = self.read_later(
             self.state(),
             Arc::clone(table),
@@ -55,7 +55,7 @@ impl Coordinator {
             image.load(table.id, part);
         }
         command.resume = page.more;
-        Ok(image)
+        Ok((image, page.stats))
     }
 
     /// Writes to the node's tables that shards keep. The next start goes on behind the times of these rows.
@@ -72,7 +72,7 @@ impl Coordinator {
             .iter()
             .filter_map(|one| one.update.max_timestamp())
             .max();
-        self.write_here(mutations, Origin::local(assigned), deadline)
+        self.write_in_frames(mutations, Origin::local(assigned), deadline)
             .await
     }
 

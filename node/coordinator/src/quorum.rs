@@ -52,16 +52,18 @@ pub(crate) enum Verdict {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Quorum {
     level: Consistency,
-    /// The answers that are needed of each set of replicas. Only `EACH_QUORUM` has several: its data centers.
+    /// The answers that are needed of each set of replicas. `EACH_QUORUM` has one for each data center.
     required: SmallVec<[u32; 2]>,
+    /// Where the sets of the old replicas end, and those of the new ones begin.
+    old_sets: usize,
     replicas: SmallVec<[Voter; 3]>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Voter {
     host: HostId,
-    /// `None` in a data center that the level does not look at.
-    set: Option<usize>,
+    /// Among the old and among the new replicas; `None` where it is none, or the level does not look at its data center.
+    sets: [Option<usize>; 2],
     vote: Vote,
 }
 
@@ -111,14 +113,17 @@ impl Quorum {
         };
         let replicas = replicas.into_iter().map(|(host, center)| Voter {
             host,
-            set: sets
-                .iter()
-                .position(|(name, _)| name.is_none_or(|name| name == center)),
+            sets: [
+                sets.iter()
+                    .position(|(name, _)| name.is_none_or(|name| name == center)),
+                None,
+            ],
             vote: Vote::Awaited,
         });
         Self {
             level,
             replicas: replicas.collect(),
+            old_sets: sets.len(),
             required: sets.iter().map(|(_, count)| *count).collect(),
         }
     }
@@ -134,6 +139,32 @@ impl Quorum {
             "",
             hosts.iter().map(|host| (*host, "")),
         )
+    }
+
+    /// For a tablet between two places: the old and the new replicas must each reach the level by themselves.
+    #[cfg_attr(
+        not(test),
+        expect(dead_code, reason = "no tablet changes its nodes yet")
+    )]
+    pub(crate) fn and(mut self, new: Self) -> Self {
+        for Voter {
+            host,
+            sets: [set, _],
+            vote,
+        } in new.replicas
+        {
+            let set = set.map(|set| self.old_sets + set);
+            match self.replicas.iter_mut().find(|old| old.host == host) {
+                Some(old) => old.sets[1] = set,
+                None => self.replicas.push(Voter {
+                    host,
+                    sets: [None, set],
+                    vote,
+                }),
+            }
+        }
+        self.required.extend(new.required);
+        self
     }
 
     pub(crate) fn level(&self) -> Consistency {
@@ -209,22 +240,40 @@ impl Quorum {
 
     /// How many answers it takes.
     pub(crate) fn required(&self) -> u32 {
-        self.required.iter().sum()
+        self.told_sets().map(|(_, required)| required).sum()
     }
 
     /// How many of those have come.
     pub(crate) fn received(&self) -> u32 {
-        let short = self.short_sets(|voter| voter.vote == Vote::Yes);
-        self.required()
-            - short
-                .map(|(_, required, found)| required - found)
-                .sum::<u32>()
+        let done = |set| {
+            length_u32(
+                self.set(set)
+                    .filter(|voter| voter.vote == Vote::Yes)
+                    .count(),
+            )
+        };
+        self.told_sets()
+            .map(|(set, required)| required.min(done(set)))
+            .sum()
+    }
+
+    /// The sets of which a client is told: those of the new replicas if only they fall short.
+    fn told_sets(&self) -> impl Iterator<Item = (usize, u32)> {
+        let is_new = self
+            .short_sets(|voter| voter.vote == Vote::Yes)
+            .next()
+            .is_some_and(|(set, ..)| set >= self.old_sets);
+        self.required
+            .iter()
+            .copied()
+            .enumerate()
+            .filter(move |(set, _)| (*set >= self.old_sets) == is_new)
     }
 
     fn set(&self, set: usize) -> impl Iterator<Item = &Voter> {
         self.replicas
             .iter()
-            .filter(move |voter| voter.set == Some(set))
+            .filter(move |voter| voter.sets.contains(&Some(set)))
     }
 
     /// The sets in which too few voters count, each with how many must and how many do.
@@ -296,6 +345,42 @@ mod tests {
             }
         }
         assert_eq!(votes.verdict(), verdict);
+    }
+
+    /// Every sequence of five answers of the four replicas and a stranger, twice the same among them.
+    #[test]
+    fn old_and_new_replicas_each_reach_the_level() {
+        let sets = [[1, 2, 3], [2, 3, 4]];
+        let [old, new] = sets.map(|set| Quorum::among(Consistency::Quorum, &set.map(host)));
+        let both = old.and(new);
+        assert_eq!(both.hosts().count(), 4);
+        for sequence in 0..100_000_u128 {
+            let (mut quorum, mut first) = (both.clone(), BTreeMap::new());
+            for digit in (0..5).map(|place| sequence / 10_u128.pow(place) % 10) {
+                quorum.count(host(digit / 2), digit % 2 == 0);
+                first.entry(digit / 2).or_insert(digit % 2 == 0);
+            }
+            let most_say = |said| {
+                sets.map(|set| {
+                    set.iter()
+                        .filter(|one| first.get(one) == Some(&said))
+                        .count()
+                        >= 2
+                })
+            };
+            assert_eq!(
+                quorum.verdict() == Verdict::Reached,
+                most_say(true) == [true; 2]
+            );
+            assert_eq!(
+                quorum.verdict() == Verdict::Lost,
+                most_say(false) != [false; 2]
+            );
+            assert_eq!(
+                (quorum.required(), quorum.received() == 2),
+                (2, most_say(true) == [true; 2])
+            );
+        }
     }
 
     #[test]

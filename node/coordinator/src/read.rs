@@ -13,13 +13,14 @@ use std::time::Duration;
 
 use cql_mutation::{PageLimit, Partitions, Position, ReadCommand, ReadResult, ReadStats};
 use cql_schema::{KeyspaceKind, Table};
-use cql_types::{Consistency, ShardId, Token};
+use cql_types::{Consistency, HostId, PartitionKey, ShardId, Token};
 use futures_util::FutureExt as _;
 use node_env::Deadline;
 use node_replica::{
     Answer, FetchError, LogPosition, NoAnswer, Read, ReplicaRequest, ShardView, StorageError,
     Ticket,
 };
+use smallvec::SmallVec;
 
 use crate::coordinator::{Coordinator, check_alive, wants_one};
 use crate::error::ReadError;
@@ -32,6 +33,9 @@ const VISITS_PER_ANSWER: u64 = 2_048;
 
 /// Bytes with which a part of a page ends; only its last row may make it longer.
 pub const PART_BYTES_MAX: u64 = 1 << 20;
+
+/// Rows up to this length are read from other nodes without room for a page.
+const SHORT_ROW_BYTES: u64 = 16 << 10;
 
 /// A read under way.
 pub type PendingRead = Pin<Box<dyn Future<Output = Result<ReadPage, ReadError>>>>;
@@ -187,6 +191,18 @@ impl Coordinator {
                 return Ok(ReadOutcome::Sent(ticket));
             }
         }
+        if owner.is_none()
+            && let Some(key) = key_of_one_row(command)
+            && let Some(route) = state.route(table.id)
+        {
+            let hosts = route.hosts(table.token(key)).collect();
+            return Ok(ReadOutcome::Elsewhere(self.read_short_row(
+                hosts,
+                Arc::clone(table),
+                command.clone(),
+                terms,
+            )));
+        }
         Ok(ReadOutcome::Elsewhere(self.read_later(
             Rc::clone(state),
             Arc::clone(table),
@@ -320,39 +336,13 @@ impl Coordinator {
         command: &ReadCommand,
         deadline: Deadline,
     ) -> Result<ReadResult, ReadError> {
-        let state = self.state();
-        let is_own =
-            one_owner(table, command, |token| state.owner(table.id, token)) == Some(self.shard());
-        let now = if is_own {
-            self.replica.read_now(table, command, state.tablets.moves())
-        } else {
-            Ok(None)
-        };
-        drop(state);
-        let (result, depends_on) = match now.map_err(|error| read_error(error, &command.page))? {
-            Some(answer) => (answer.result, answer.depends_on),
+        let (result, depends_on) = match self.read_here_now(table, command)? {
+            Some(answer) => answer,
+            // On the heap, so that the reads that need none of it stay small.
             None => {
-                let reading = Reading {
-                    scope: Scope::Node,
-                    level: Consistency::One,
-                    may_end: true,
-                };
-                let parts = route(&self.state(), table, command, reading.scope)?;
-                let patience = Patience {
-                    deadline,
-                    wait: deadline.remaining(),
-                };
-                let room = self
-                    .served_memory
-                    .room(command.page.bytes, deadline)
-                    .await?;
-                let page = self.read_parts(table, command.clone(), parts, reading, patience, room);
-                let page = deadline
-                    .run(page.boxed_local())
-                    .await
-                    .map_err(|_| patience.late())??;
-                let depends_on = page.depends_on;
-                (page.into_result(), depends_on)
+                self.read_shards(table, command, deadline)
+                    .boxed_local()
+                    .await?
             }
         };
         let durable = self.durable_at(depends_on).await;
@@ -360,6 +350,84 @@ impl Coordinator {
             why: error.to_string(),
         })?;
         Ok(result)
+    }
+
+    /// As [`Coordinator::read_here`], if this shard can do it by a few look-ups.
+    pub(crate) fn read_here_now(
+        &self,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+    ) -> Result<Option<(ReadResult, LogPosition)>, ReadError> {
+        let state = self.state();
+        if one_owner(table, command, |token| state.owner(table.id, token)) != Some(self.shard()) {
+            return Ok(None);
+        }
+        let answer = self.replica.read_now(table, command, state.tablets.moves());
+        let answer = answer.map_err(|error| read_error(error, &command.page))?;
+        answer
+            .map(|answer| Ok((fitting(answer.result, &command.page)?, answer.depends_on)))
+            .transpose()
+    }
+
+    async fn read_shards(
+        self: &Rc<Self>,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        deadline: Deadline,
+    ) -> Result<(ReadResult, LogPosition), ReadError> {
+        let reading = Reading {
+            scope: Scope::Node,
+            level: Consistency::One,
+            may_end: true,
+        };
+        let parts = route(&self.state(), table, command, reading.scope)?;
+        let patience = Patience {
+            deadline,
+            wait: deadline.remaining(),
+        };
+        let room = self
+            .served_memory
+            .room(command.page.bytes, deadline)
+            .await?;
+        let page = self.read_parts(table, command.clone(), parts, reading, patience, room);
+        let page = deadline.run(page).await.map_err(|_| patience.late())??;
+        let depends_on = page.depends_on;
+        Ok((fitting(page.into_result(), &command.page)?, depends_on))
+    }
+
+    /// Reads one row from its replicas, in the hope that it is short. There is room for a few pages at a time only, and
+    /// so few would be on their way between nodes; a short row takes no more than its request, which is counted.
+    fn read_short_row(
+        self: &Rc<Self>,
+        hosts: SmallVec<[HostId; 3]>,
+        table: Arc<Table>,
+        mut command: ReadCommand,
+        terms: Terms,
+    ) -> PendingRead {
+        let (coordinator, limit) = (Rc::clone(self), command.page);
+        let deadline = Deadline::after(self.page_timeout(&command, terms));
+        command.page.bytes = limit.bytes.min(2 * SHORT_ROW_BYTES);
+        command.page.row_bytes = limit.row_bytes.min(SHORT_ROW_BYTES);
+        Box::pin(async move {
+            match coordinator
+                .read_from_nodes(&hosts, &table, &command, terms.level, deadline)
+                .await
+            {
+                Ok(row) if row.more.is_none() => {
+                    check_tombstones(&row.stats, &limit)?;
+                    return Ok(ReadPage::of(row, LogPosition::NONE));
+                }
+                Ok(_) | Err(ReadError::RowOutgrowsPage) => command.page = limit,
+                Err(error) => return Err(error),
+            }
+            let terms = Terms {
+                timeout: Some(deadline.remaining()),
+                ..terms
+            };
+            coordinator
+                .read_later(coordinator.state(), table, command, terms)
+                .await
+        })
     }
 
     /// Asks one part after the other until the page is full.
@@ -514,6 +582,24 @@ impl Coordinator {
         // The other shard answers when what it read is durable there.
         Ok((rows, LogPosition::NONE))
     }
+}
+
+fn key_of_one_row(command: &ReadCommand) -> Option<&PartitionKey> {
+    let Partitions::Keys(keys) = &command.partitions else {
+        return None;
+    };
+    match (&keys[..], command.slices.as_slice()) {
+        ([key], [slice]) if slice.single_row().is_some() && command.resume.is_none() => Some(key),
+        _ => None,
+    }
+}
+
+/// Storage measures only the rows that it keeps in parts, and a coordinator may want a shorter one.
+fn fitting(result: ReadResult, limit: &PageLimit) -> Result<ReadResult, ReadError> {
+    if limit.row_bytes == SHORT_ROW_BYTES && result.byte_count() as u64 > SHORT_ROW_BYTES {
+        return Err(ReadError::RowOutgrowsPage);
+    }
+    Ok(result)
 }
 
 /// The shard that owns all partitions that a read names, if one does.

@@ -14,11 +14,12 @@ use cql_mutation::Mutation;
 use cql_types::{TableId, WriteTime};
 use node_cluster::ClusterState;
 use node_env::Deadline;
-use node_replica::ShardView;
+use node_replica::{Fence, ShardView};
 use system_tables::Timestamp;
 use system_tables::system::truncated;
 
 use crate::coordinator::Coordinator;
+use crate::error::WriteError;
 
 /// Nodes with this feature understand requests that name a truncation.
 const FEATURE: &str = "truncation_fence";
@@ -35,11 +36,35 @@ pub(crate) fn truncation_to_name(
         .then(|| state.last_truncation(tables))
 }
 
+/// What a write to these tables carries if it begins in this state.
+pub(crate) fn fence_of(state: &ShardView, tables: impl IntoIterator<Item = TableId>) -> Fence {
+    Fence {
+        version: state.topology.version,
+        truncation: truncation_to_name(state, tables),
+    }
+}
+
 pub(crate) fn tables_of(mutations: &[Mutation]) -> impl Iterator<Item = TableId> + Clone {
     mutations.iter().map(|mutation| mutation.table)
 }
 
 impl Coordinator {
+    /// After a write was refused as stale: waits until this node knows more than it did.
+    ///
+    /// # Errors
+    /// It does not in time.
+    pub(crate) async fn await_newer(
+        &self,
+        tables: &[TableId],
+        stale: Fence,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let newer = self
+            .nodes
+            .await_state(|_| fence_of(&self.state(), tables.iter().copied()) != stale);
+        deadline.run(newer).await.map_err(|_| WriteError::Stale)
+    }
+
     /// Waits until the last truncation of these tables is recent enough.
     ///
     /// # Errors

@@ -24,8 +24,7 @@ use node_replica::{
 
 use crate::coordinator::{Coordinator, check_alive, wants_one};
 use crate::error::WriteError;
-use crate::hints::Misses;
-use crate::nodes::Group;
+use crate::nodes::{Group, Misses};
 use crate::terms::Terms;
 
 /// A write under way on other shards.
@@ -100,17 +99,17 @@ impl Coordinator {
                 Err(write) => mutations = write.mutations,
             }
         }
-        let coordinator = Rc::clone(self);
         if logged {
+            let coordinator = Rc::clone(self);
             return Ok(WriteOutcome::Elsewhere(Box::pin(async move {
                 let writing = coordinator.write_batch(mutations, level, assigned, deadline);
                 writing.await
             })));
         }
         let ways = self.ways(state, mutations, level)?;
-        Ok(WriteOutcome::Elsewhere(Box::pin(async move {
-            coordinator.write_ways(ways, assigned, deadline).await
-        })))
+        Ok(WriteOutcome::Elsewhere(
+            self.write_ways(state, ways, assigned, deadline),
+        ))
     }
 
     /// What became of a write that another shard was sent.
@@ -174,8 +173,9 @@ impl Coordinator {
                 {
                     // One partition is whole on each replica, whatever happens.
                     let ways = self.ways(&state, mutations, level)?;
+                    let writing = self.write_ways(&state, ways, assigned, deadline);
                     drop(state);
-                    return self.write_ways(ways, assigned, deadline).await;
+                    return writing.await;
                 }
                 drop(state);
                 // Also when their tablets have parted since they were sent to one shard.
@@ -209,20 +209,24 @@ impl Coordinator {
     }
 
     /// Writes mutations where they belong.
-    pub(crate) async fn write_ways(
+    pub(crate) fn write_ways(
         self: &Rc<Self>,
+        state: &Rc<ShardView>,
         ways: Ways,
         assigned: Option<WriteTime>,
         deadline: Deadline,
-    ) -> Result<(), WriteError> {
+    ) -> PendingWrite {
         match ways {
             Ways::Shards(parts) => {
-                self.write_parts(parts, Origin::local(assigned), deadline)
-                    .await
+                let coordinator = Rc::clone(self);
+                Box::pin(async move {
+                    coordinator
+                        .write_parts(parts, Origin::local(assigned), deadline)
+                        .await
+                })
             }
             Ways::Nodes(groups) => {
-                self.write_groups(&self.state(), groups, assigned, Misses::Hinted, deadline)
-                    .await
+                self.write_groups(state, groups, assigned, Misses::Hinted, deadline)
             }
         }
     }
@@ -349,11 +353,25 @@ impl Coordinator {
     }
 }
 
-/// The shard that owns all of these partitions, if one does.
+/// The shard that owns all of these partitions, if one does and no other node keeps their tables.
 fn one_owner(state: &ShardView, mutations: &[Mutation]) -> Option<ShardId> {
-    let mut owners = mutations
-        .iter()
-        .map(|mutation| state.sole_owner(mutation.table, mutation.token));
+    the_same(
+        mutations
+            .iter()
+            .map(|one| state.sole_owner(one.table, one.token)),
+    )
+}
+
+/// The shard of this node that owns all of these partitions, whoever else keeps them.
+pub(crate) fn owner_here(state: &ShardView, mutations: &[Mutation]) -> Option<ShardId> {
+    the_same(
+        mutations
+            .iter()
+            .map(|one| state.owner(one.table, one.token)),
+    )
+}
+
+fn the_same(mut owners: impl Iterator<Item = Option<ShardId>>) -> Option<ShardId> {
     let first = owners.next()??;
     owners.all(|owner| owner == Some(first)).then_some(first)
 }
@@ -422,14 +440,14 @@ fn check_level(
     }
 }
 
-fn write_error(error: ApplyError) -> WriteError {
+pub(crate) fn write_error(error: ApplyError) -> WriteError {
     let why = error.to_string();
     if error.is_unknown() {
         return WriteError::Unknown { why };
     }
     match error {
         ApplyError::NoTable(_) => WriteError::Refused { why },
-        ApplyError::Truncated => WriteError::Truncated,
+        ApplyError::Stale => WriteError::Stale,
         // Those who can send it again do.
         ApplyError::Moved(_) => WriteError::Overloaded { why },
         ApplyError::Storage(StorageWriteError::Log(LogError::TooLarge { .. })) => {
@@ -440,7 +458,7 @@ fn write_error(error: ApplyError) -> WriteError {
     }
 }
 
-fn no_answer(error: NoAnswer) -> WriteError {
+pub(crate) fn no_answer(error: NoAnswer) -> WriteError {
     let why = error.to_string();
     match error {
         NoAnswer::NotSent => WriteError::Overloaded { why },

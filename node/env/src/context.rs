@@ -5,6 +5,7 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use crate::broken::BrokenRule;
 use crate::chance::{Rng, SeededRng};
 use crate::clock::{Clock, SimClock, SystemClock};
 use crate::deadline::Deadline;
@@ -30,6 +31,8 @@ pub struct Env {
     pub injections: Injections,
     /// Ends the node when it cannot keep a promise.
     pub fail_stop: FailStop,
+    /// For simulations only.
+    pub broken: Option<BrokenRule>,
     chance: SeededRng,
 }
 
@@ -65,6 +68,7 @@ impl Env {
             fail_stop: spawn.fail_stop().clone(),
             spawn,
             injections: Injections::new(),
+            broken: None,
             chance,
         }
     }

@@ -16,6 +16,7 @@
 //! to be disturbed on purpose ([`Injections`]) and to end the node when a promise cannot be kept ([`FailStop`]).
 //! Nothing here is global: many nodes live in one process when simulated.
 
+mod broken;
 pub mod chance;
 pub mod clock;
 mod context;
@@ -26,12 +27,14 @@ mod hosts;
 pub mod injection;
 pub mod metrics;
 mod node_clock;
+mod pause;
 mod published;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 pub mod spawn;
 mod tasks;
 
+pub use broken::BrokenRule;
 pub use chance::{Rng, SeededRng};
 pub use clock::{Clock, SimClock, SystemClock};
 pub use context::{Env, SimMachine};
@@ -42,6 +45,7 @@ pub use hosts::{Hosts, SimHosts, SystemHosts};
 pub use injection::{Injected, Injections, Point};
 pub use metrics::{Counter, Metric};
 pub use node_clock::NodeClock;
+pub use pause::Pause;
 pub use published::{Published, Reader, Setting};
 pub use spawn::{Loop, LoopHandle, Phase, Spawn, Turn, Urgency, Waker, offload};
 pub use tasks::{GroupClosed, TaskGroup, TaskPanic};

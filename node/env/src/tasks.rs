@@ -127,6 +127,8 @@ impl TaskGroup {
             shared: self.shared.clone(),
             number,
         };
+        #[cfg(feature = "simulation")]
+        let future = crate::pause::Pause::current().govern(future);
         let task = tokio::task::spawn_local(async move {
             let mut future = pin!(future);
             let ended = poll_fn(|context| {

@@ -47,6 +47,8 @@ pub(crate) enum ChangeKind {
     MoveTablet(TabletMove),
     /// Nothing but to see what is agreed on now.
     Barrier,
+    /// This node keeps no entry that it has applied.
+    Snapshot,
     /// Another node leads, if this one does.
     StepDown,
     /// A node asks to be let in.

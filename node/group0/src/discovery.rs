@@ -254,4 +254,18 @@ mod tests {
                 .is_err()
         );
     }
+
+    #[test]
+    fn a_question_has_these_bytes() {
+        let (_, question) = Discovery::new(
+            ([127, 0, 0, 1], 7000).into(),
+            HostId(Uuid::from_u128(1)),
+            [],
+        )
+        .questions();
+        assert_eq!(
+            question.escape_ascii().to_string(),
+            r"\xa3dhost\x01iis_member\xf4eknown\x81\xa1bV4\x82\x84\x18\x7f\x00\x00\x01\x19\x1bX"
+        );
+    }
 }

@@ -36,21 +36,25 @@ use cql_mutation::Mutation;
 use cql_schema::SchemaChange;
 use cql_types::{HostId, Space, TableId, Uuid, WriteTime};
 use node_cluster::{ClusterState, schema_events};
-use node_env::SeededRng;
+use node_env::{BrokenRule, SeededRng};
 use node_local::LocalFrame;
 use node_raft::{Driver, GroupId, GroupState, LogEntry, Members, Payload, Snapshot};
+use system_tables::types::NodeState;
 
 use crate::change::{Asked, ChangeOutcome, Group0Error};
 use crate::ids::StateClock;
 use crate::kept_log::KeptLog;
 use crate::machine::{Applied, DeadSpace, forget_rows};
+use crate::marks::clock_rows;
 use crate::message::{Body, Message};
-use crate::operation::Operation;
-use crate::options::BrokenRule;
+use crate::operation::{Emptying, Operation};
 use crate::peers::Peers;
 use crate::pull::{Pulling, Served, SnapshotPoint};
 use crate::raft_rows::{Broken, add_write, applied_rows, entry_bytes, member_rows, snapshot_rows};
 use crate::versions::Versions;
+
+/// Times of states that are so far ahead of the node, in µs, come from the clock of another.
+const FOREIGN_MICROS: i64 = 100_000;
 
 /// An input event for the agreed log. After [`Effect::Keep`] only [`Event::Kept`] may come.
 #[derive(Debug)]
@@ -67,6 +71,8 @@ pub(crate) enum Event {
     Kept,
     /// A dead space was given up.
     Discarded(DeadSpace),
+    /// No shard works under a version of the topology before this one any more.
+    Drained(i64),
     /// A tenth of a second has passed. A node alone needs none.
     Tick,
     /// Messages of other nodes came: all that there are, so that they share a frame.
@@ -197,10 +203,18 @@ pub(crate) struct Group0 {
     /// Changes that wait for their turn, and the one under way.
     queue: VecDeque<Asked>,
     operation: Option<Operation>,
+    /// A truncation that is agreed on. It holds up no other change: the leader needs one to end it.
+    emptying: Option<Emptying>,
     ticks: u64,
     peers: Peers,
+    /// The oldest version of the topology under which a shard may still work.
+    oldest_version: i64,
+    /// Whether a leader should look for its next step.
+    has_news: bool,
     snapshot_wanted: bool,
     absent: Option<Absent>,
+    /// How often it has asked for the tables. A question with the number of the last gets the tables of that moment.
+    pulls: u64,
     pulling: Option<Pulling>,
     installing: Option<Installing>,
     served: BTreeMap<HostId, Served>,
@@ -263,9 +277,13 @@ impl Group0 {
             operation: None,
             ticks: 0,
             peers: begin.peers,
+            oldest_version: 0,
+            has_news: false,
             snapshot_wanted: false,
             absent: begin.absent,
+            pulls: 0,
             pulling: None,
+            emptying: None,
             installing: None,
             served: BTreeMap::new(),
             effects: Vec::new(),
@@ -327,6 +345,13 @@ impl Group0 {
                 let rows = forget_rows(dead, self.clock.next(now));
                 self.begun.write(rows)?;
             }
+            Event::Drained(version) => {
+                self.oldest_version = version;
+                if self.absent.is_none() && !self.state.topology.requests.is_empty() {
+                    self.has_news = true;
+                    self.tell_status();
+                }
+            }
             Event::Tick => self.tick(now),
             Event::Received(messages) => self.inbox.extend(messages),
             Event::Kept => unreachable!("it was taken above"),
@@ -338,12 +363,16 @@ impl Group0 {
     fn settle(&mut self, now: WriteTime) -> Result<(), Broken> {
         while self.keeping.is_none() {
             self.receive_some(now)?;
+            if std::mem::take(&mut self.has_news) && self.has_peers() {
+                self.lead(now);
+            }
             self.turn(now)?;
             // A command is sure to fit into a frame with its own entry, not with those of others.
             if self.write.is_some() && self.begun.bytes() > entries_max(self.frame_max) {
                 return self.keep(None, self.applied, None, now);
             }
-            if self.emptied_everywhere() || self.overtaken(now)? || self.next_change(now) {
+            self.answer_truncation();
+            if self.overtaken(now)? || self.next_change(now)? {
                 continue;
             }
             if self.snapshot_wanted && self.snapshot().is_some() {
@@ -353,7 +382,7 @@ impl Group0 {
             let applied = if self.installing.is_some() {
                 self.install(now)?
             } else {
-                self.apply_committed()?
+                self.apply_committed(now)?
             };
             match applied {
                 Some((next, index)) => self.keep(next, index, None, now)?,
@@ -467,6 +496,11 @@ impl Group0 {
                 self.begun.write(rows)?;
             }
         }
+        // The next start goes on behind these rows, and the node's clock will not tell it where that is.
+        if at.0 > now.0 + FOREIGN_MICROS && self.broken != Some(BrokenRule::ClocksStayApart) {
+            self.begun.write(clock_rows(at))?;
+            self.begun.assigned = Some(now);
+        }
         let following = LocalFrame::on(self.begun.image());
         let frame = std::mem::replace(&mut self.begun, following);
         if let Some(next) = &mut next {
@@ -492,6 +526,7 @@ impl Group0 {
         };
         let is_more = index > self.applied;
         self.applied = index;
+        self.has_news |= is_more;
         let given = next.and_then(|next| self.take_over(next));
         if let Some(number) = write {
             self.driver.persisted(self.group, number);
@@ -506,7 +541,12 @@ impl Group0 {
             None => {}
         }
         self.turn(now)?;
-        self.shorten_log(now)
+        if self.absent.is_none()
+            && let Some(end) = self.log.shorten(self.applied)
+        {
+            self.shorten_log(end, now)?;
+        }
+        Ok(())
     }
 
     /// Makes a state the newest one; returns where its tables are, if they were given.
@@ -518,9 +558,20 @@ impl Group0 {
             given,
         } = next;
         let state = Arc::new(applied.state);
-        let events = schema_events(&self.state.schema, &state.schema);
-        for (host, _) in state.topology.present() {
+        let events = schema_events(&self.state.schema, &state.schema, &applied.tables);
+        for (host, node) in state.topology.present() {
             self.peers.introduce(host);
+            let before = self.state.topology.nodes.get(&host).map(|node| node.state);
+            match (before, node.state) {
+                // It would hear of it when it asks again.
+                (Some(NodeState::None), NodeState::Bootstrapping) => {
+                    self.send(host, Body::Admitted)
+                }
+                (Some(NodeState::Bootstrapping), NodeState::Normal) => {
+                    tracing::info!(node = %host, address = node.addresses.map(|at| tracing::field::display(at.internal)), "a node has joined the cluster")
+                }
+                _ => {}
+            }
         }
         self.state = Arc::clone(&state);
         self.newest = newest;
@@ -543,14 +594,8 @@ impl Group0 {
         self.driver.snapshot_taken(self.group, index, data)
     }
 
-    /// Keeps the log short. The rows go with the next frame: until then the log is longer by one change.
-    fn shorten_log(&mut self, now: WriteTime) -> Result<(), Broken> {
-        if self.absent.is_some() {
-            return Ok(());
-        }
-        let Some(end) = self.log.shorten(self.applied) else {
-            return Ok(());
-        };
+    /// Lets the entries up to `end` go. The rows go with the next frame: until then the log is longer by one change.
+    fn shorten_log(&mut self, end: u64, now: WriteTime) -> Result<(), Broken> {
         let Some(snapshot) = self.snapshot() else {
             return Ok(());
         };

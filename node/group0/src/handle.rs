@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cql_schema::Change;
 use cql_types::{HostId, TableId};
+use node_cluster::Drain;
 use node_env::{Deadline, Published};
 use tokio::sync::{mpsc, oneshot};
 
@@ -32,6 +33,7 @@ pub struct Group0Handle {
     queue: mpsc::Sender<Request>,
     timeouts: Published<ChangeTimeouts>,
     leader: Published<HostId>,
+    drain: Drain,
 }
 
 impl Group0Handle {
@@ -44,6 +46,7 @@ impl Group0Handle {
             queue,
             timeouts,
             leader,
+            drain: Drain::default(),
         };
         (handle, requests)
     }
@@ -58,6 +61,12 @@ impl Group0Handle {
     #[must_use]
     pub fn leader(&self) -> HostId {
         *self.leader.load()
+    }
+
+    /// Where shards note the versions of the topology that they work under; barriers wait for it.
+    #[must_use]
+    pub fn drain(&self) -> &Drain {
+        &self.drain
     }
 
     pub(crate) fn leader_place(&self) -> &Published<HostId> {
@@ -140,6 +149,19 @@ impl Group0Handle {
     pub async fn step_down(&self, timeout: Duration) -> Result<(), Group0Error> {
         let done = self.ask(ChangeKind::StepDown, "step down", timeout).await;
         done.map(drop)
+    }
+
+    /// Lets this node forget all entries that it has applied: a node that lacks one is given the tables.
+    ///
+    /// # Errors
+    /// Other changes take too long, or the node stops.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn snapshot(&self, timeout: Duration) -> Result<(), Group0Error> {
+        self.ask(ChangeKind::Snapshot, "snapshot", timeout)
+            .await
+            .map(drop)
     }
 
     async fn ask(

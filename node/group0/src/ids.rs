@@ -22,6 +22,11 @@ impl StateClock {
         self.last = self.last.max(write_time(state));
     }
 
+    /// Makes the next time one of another millisecond than all before.
+    pub(crate) fn skip_millisecond(&mut self) {
+        self.last = WriteTime(self.last.millis() * 1_000 + 999);
+    }
+
     /// The next time, at `now` by the node's clock.
     pub(crate) fn next(&mut self, now: WriteTime) -> WriteTime {
         self.last = now.max(WriteTime(self.last.0 + 1));

@@ -15,17 +15,15 @@ use node_cluster::{ClusterNode, ClusterState, LocalNode, NodeAddresses, Topology
 use node_raft::{MemberId, MemberStep, Members};
 use serde::{Deserialize, Serialize};
 use system_tables::types::{NodeRequest, NodeState};
-use system_tables::{Change, Group0, TableError, Timestamp, system};
+use system_tables::{Change, Group0, TableError, system};
 
 use crate::raft_rows::member_of;
+use crate::requests;
 use crate::versions::Versions;
 use crate::voters::{Candidate, voters};
 
 /// Clocks may differ by so much when a node joins: its writes compete with those of the others by their times.
 const CLOCKS_MICROS: u64 = 10_000_000;
-
-/// A request is remembered for so long after it was done.
-const REQUEST_MILLIS: i64 = 30 * 86_400_000;
 
 /// A node's description of itself when it asks to join.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -111,6 +109,18 @@ pub(crate) fn standing(
             "its host id begins like that of node {other}; start it with an empty data directory to get another one"
         ));
     }
+    let is_there = |node: &ClusterNode| {
+        node.state == NodeState::Normal
+            && node
+                .addresses
+                .is_some_and(|at| at.internal == request.internal)
+    };
+    if let Some((other, _)) = state.topology.present().find(|(_, node)| is_there(node)) {
+        return refused(format!(
+            "its address {} belongs to node {other}; start it with the data directory of that node, or at another address",
+            request.internal
+        ));
+    }
     if request.shards < 1 {
         return refused(format!("it says that it has {} shards", request.shards));
     }
@@ -156,7 +166,7 @@ fn known(node: &ClusterNode, request: &JoinRequest) -> Standing {
     }
 }
 
-fn lacking(topology: &Topology, features: &BTreeSet<String>) -> Option<String> {
+pub(crate) fn lacking(topology: &Topology, features: &BTreeSet<String>) -> Option<String> {
     let lacking: Vec<&str> = topology
         .features
         .difference(features)
@@ -176,6 +186,8 @@ pub(crate) struct Facts<'a> {
     pub(crate) caught_up: BTreeSet<MemberId>,
     /// Nodes that have been silent for long.
     pub(crate) silent: BTreeSet<HostId>,
+    /// The oldest version of the topology under which a node that is heard may still work.
+    pub(crate) oldest_version: i64,
 }
 
 /// The next step of the cluster towards what was asked for.
@@ -198,10 +210,18 @@ pub(crate) enum TopologyStep {
     Welcome(HostId),
     /// All nodes are able to do this.
     Enable(BTreeSet<String>),
+    /// All that are heard have drained the versions before this one, for which these requests have waited.
+    Fence(i64, BTreeSet<Uuid>),
 }
 
 /// The next step; `None` if all is as it should be, or somebody must come first.
 pub(crate) fn next(topology: &Topology, facts: &Facts<'_>) -> Option<Step> {
+    if !topology.requests.is_empty() && facts.oldest_version >= topology.version {
+        return Some(Step::Topology(TopologyStep::Fence(
+            topology.version,
+            topology.requests.clone(),
+        )));
+    }
     for (host, node) in topology.present() {
         let member = member_of(host)?;
         match (node.state, node.request) {
@@ -288,7 +308,6 @@ pub(crate) fn request_rows(
     id: Uuid,
     at: WriteTime,
 ) -> Result<Change<Group0>, TableError> {
-    let millis = at.0.div_euclid(1_000);
     let row = system::topology::Row {
         host_id: host.0,
         broadcast_address: Some(request.internal),
@@ -312,25 +331,12 @@ pub(crate) fn request_rows(
         topology_request: Some(NodeRequest::Join),
     };
     let mut rows = system::topology::upsert(&topology_key(), &row, at);
-    let key = system::topology_requests::Key { id };
-    let done = system::topology_requests::set_done(&key, false, at);
-    rows.add(done);
-    let kind = NodeRequest::Join.stored();
-    rows.add(system::topology_requests::set_request_type(&key, kind, at));
-    rows.add(system::topology_requests::set_initiating_host(
-        &key, host.0, at,
-    ));
-    rows.add(system::topology_requests::set_start_time(
-        &key,
-        Timestamp(millis),
-        at,
-    ));
-    for (key, row) in system::topology_requests::scan(&*state.image)? {
-        let is_old = |end: Timestamp| end.0 < millis - REQUEST_MILLIS;
-        if row.end_time.is_some_and(is_old) {
-            rows.add(system::topology_requests::delete_partition(&key, at));
-        }
-    }
+    rows.add(requests::opened(
+        state,
+        id,
+        NodeRequest::Join.stored(),
+        host,
+    )?);
     Ok(rows)
 }
 
@@ -344,6 +350,9 @@ pub(crate) fn step_rows(topology: &Topology, step: &TopologyStep, at: WriteTime)
             (host, NodeState::None, NodeState::Left, Some(why.as_str()))
         }
         TopologyStep::Welcome(host) => (host, NodeState::Bootstrapping, NodeState::Normal, None),
+        TopologyStep::Fence(version, done) => {
+            return requests::fenced(topology, *version, done, at);
+        }
         TopologyStep::Enable(features) => {
             let mut nodes = topology.present();
             if !nodes.all(|(_, node)| features.is_subset(&node.features)) {
@@ -372,13 +381,7 @@ pub(crate) fn step_rows(topology: &Topology, step: &TopologyStep, at: WriteTime)
         let place = place(*host);
         rows.add(system::topology::clear_topology_request(&key, &place, at));
         rows.add(system::topology::clear_request_id(&key, &place, at));
-        let request = system::topology_requests::Key { id };
-        let end = Timestamp::from(at);
-        rows.add(system::topology_requests::set_done(&request, true, at));
-        rows.add(system::topology_requests::set_end_time(&request, end, at));
-        if let Some(error) = error {
-            rows.add(system::topology_requests::set_error(&request, error, at));
-        }
+        rows.add(requests::closed(id, error, at));
     }
     rows
 }
@@ -433,6 +436,7 @@ mod tests {
     fn topology(nodes: &[(u64, NodeState)]) -> Topology {
         let nodes = nodes.iter().map(|(id, state)| (host(*id, 1), node(*state)));
         Topology {
+            requests: BTreeSet::new(),
             version: 1,
             fence_version: 1,
             features: BTreeSet::from(["one".to_owned(), "two".to_owned()]),
@@ -473,7 +477,16 @@ mod tests {
 
     #[test]
     fn joiners_are_told_what_to_do() {
-        let new = |change: fn(&mut JoinRequest)| told(host(3, 1), NodeState::Normal, change);
+        let new = |change: fn(&mut JoinRequest)| {
+            told(host(3, 1), NodeState::Normal, |request| {
+                request.internal = Ipv4Addr::new(127, 0, 0, 3).into();
+                change(request);
+            })
+        };
+        assert!(
+            told(host(3, 1), NodeState::Normal, |_| {})
+                .starts_with("its address 127.0.0.2 belongs to node")
+        );
         assert_eq!(new(|_| {}), "New");
         assert_eq!(
             new(|request| request.cluster_name = "other".to_owned()),
@@ -526,6 +539,7 @@ mod tests {
                     ..Members::default()
                 };
                 let facts = Facts {
+                    oldest_version: 0,
                     members: &members,
                     leader: MemberId::new(1).unwrap(),
                     caught_up: set(caught_up),

@@ -41,6 +41,12 @@ impl KeptLog {
         *self = Self::after(snapshot, self.length);
     }
 
+    /// Takes a snapshot at `applied`, and keeps nothing up to there.
+    pub(crate) fn cut(&mut self, applied: u64) {
+        self.snapshot = applied;
+        self.entries.retain(|(index, _)| *index > applied);
+    }
+
     /// Takes a snapshot at `applied` if it is time for one; returns the last entry that goes with it.
     pub(crate) fn shorten(&mut self, applied: u64) -> Option<u64> {
         let is_applied = |(index, _): &&(u64, usize)| *index <= applied;

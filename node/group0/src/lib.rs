@@ -28,6 +28,8 @@
 mod change;
 mod command;
 mod discovery;
+#[doc(hidden)]
+pub mod fuzz;
 mod group;
 mod handle;
 mod history;
@@ -45,6 +47,7 @@ mod peers;
 mod propose;
 mod pull;
 mod raft_rows;
+mod requests;
 mod start;
 mod tablets;
 mod task;
@@ -59,7 +62,7 @@ mod tests;
 pub use change::{ChangeOutcome, Group0Error, TabletMove};
 pub use discovery::{Discovery, DiscoveryOutcome};
 pub use handle::Group0Handle;
-pub use options::{BrokenRule, ChangeTimeouts, Group0Options, LogLength};
+pub use options::{ChangeTimeouts, Group0Options, LogLength};
 pub use start::{StartError, belongs_to_cluster, new_host_id, start};
 pub use task::{Group0Deps, Group0Task, OtherNodes, Outbox, SchemaListener};
 pub use versions::Versions;

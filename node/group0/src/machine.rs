@@ -87,11 +87,14 @@ impl From<LoadError> for Void {
 ///
 /// `newest` is the id of the state `before`, and `numbers` are those that no space ever had. The rows are in `frame` whatever
 /// the answer: drop it if that is an error.
+///
+/// `here` is a time behind all rows that this node has written for itself; the command may be older than its start.
 pub(crate) fn apply(
     command: &Command,
     newest: Option<Uuid>,
     before: &ClusterState,
     numbers: &[Space],
+    here: WriteTime,
     frame: &mut LocalFrame,
 ) -> Result<Applied, Void> {
     if command.prev_state_id != newest {
@@ -112,7 +115,7 @@ pub(crate) fn apply(
         frame.write(space_rows(change, at))?;
     }
     if changes_schema(&command.rows) {
-        frame.write(version_rows(command.new_state_id, at))?;
+        frame.write(version_rows(command.new_state_id, here))?;
     }
     // A node alone has nobody to show.
     if command
@@ -122,7 +125,7 @@ pub(crate) fn apply(
         .any(|row| row.table == system::topology::TABLE.schema().id)
         || before.topology.present().nth(1).is_some()
     {
-        frame.write(peer_rows(frame.image(), &before.local, at)?)?;
+        frame.write(peer_rows(frame.image(), &before.local, here)?)?;
     }
     let image = Arc::new(frame.image().clone());
     let changed = frame.mutations().iter().skip(first);
@@ -304,16 +307,20 @@ pub(crate) fn space_rows(change: &SpaceChange, at: WriteTime) -> Change<Local> {
     };
     rows.add(system::messina_spaces::upsert(&key, &row, at));
     if !change.dead.is_empty() {
-        let key = system::truncated::Key {
-            table_uuid: change.table.0,
-        };
-        rows.add(system::truncated::set_truncated_at(
-            &key,
-            Timestamp::from(at),
-            at,
-        ));
+        rows.add(truncated_rows(change.table, at));
     }
     rows
+}
+
+/// The space of a table has nothing from before this time.
+pub(crate) fn truncated_rows(table: TableId, at: WriteTime) -> Change<Local> {
+    system::truncated::set_truncated_at(
+        &system::truncated::Key {
+            table_uuid: table.0,
+        },
+        Timestamp::from(at),
+        at,
+    )
 }
 
 /// The rows of a dead space that is given up.

@@ -1,5 +1,8 @@
 //! Markers that a node keeps outside its agreed log: the id of the group, and whether the agreed tables are whole.
 
+use std::fmt::Display;
+use std::str::FromStr;
+
 use cql_types::{Uuid, WriteTime};
 use node_cluster::LocalImage;
 use node_raft::GroupId;
@@ -13,6 +16,8 @@ const GROUP_KEY: &str = "raft_group0_id";
 
 /// The key of a row that is there while the agreed tables are not, or not whole: the entry that they must have at least.
 const MISSING_KEY: &str = "group0_tables_missing";
+
+const CLOCK_KEY: &str = "group0_clock";
 
 fn key(name: &str) -> system::scylla_local::Key {
     system::scylla_local::Key {
@@ -34,16 +39,7 @@ pub(crate) fn group_rows(group: GroupId, at: WriteTime) -> Change<Local> {
 
 /// The group of a node; `None` if it has none yet.
 pub(crate) fn kept_group(image: &LocalImage) -> Result<Option<GroupId>, Broken> {
-    let Some(row) = system::scylla_local::read(image, &key(GROUP_KEY))? else {
-        return Ok(None);
-    };
-    let id = Uuid::parse_str(&row.value).map_err(|error| {
-        Broken(format!(
-            "the id of group 0 is kept as {:?}: {error}",
-            row.value
-        ))
-    })?;
-    Ok(Some(GroupId(id.as_u128())))
+    Ok(read(image, GROUP_KEY)?.map(|id: Uuid| GroupId(id.as_u128())))
 }
 
 /// From now on the agreed tables are missing, or half there.
@@ -58,14 +54,25 @@ pub(crate) fn unmark_rows(at: WriteTime) -> Change<Local> {
 
 /// The entry that tables must have that take the place of missing ones; `None` if none are missing.
 pub(crate) fn missing(image: &LocalImage) -> Result<Option<u64>, Broken> {
-    let Some(row) = system::scylla_local::read(image, &key(MISSING_KEY))? else {
-        return Ok(None);
-    };
-    let index = row.value.parse().map_err(|error| {
-        Broken(format!(
-            "the entry that the agreed tables need is kept as {:?}: {error}",
-            row.value
-        ))
-    })?;
-    Ok(Some(index))
+    read(image, MISSING_KEY)
+}
+
+/// The clock of the agreed log is ahead of the node's, at this time.
+pub(crate) fn clock_rows(at: WriteTime) -> Change<Local> {
+    system::scylla_local::set_value(&key(CLOCK_KEY), &at.0.to_string(), at)
+}
+
+/// The last time of [`clock_rows`], in µs.
+pub(crate) fn kept_clock(image: &LocalImage) -> Result<Option<i64>, Broken> {
+    read(image, CLOCK_KEY)
+}
+
+fn read<T: FromStr<Err: Display>>(image: &LocalImage, name: &str) -> Result<Option<T>, Broken> {
+    let row = system::scylla_local::read(image, &key(name))?;
+    row.map(|row| {
+        row.value
+            .parse()
+            .map_err(|error| Broken(format!("{name} is kept as {:?}: {error}", row.value)))
+    })
+    .transpose()
 }

@@ -65,6 +65,9 @@ pub(crate) struct Status {
     pub(crate) state: u128,
     /// The digest of its agreed tables then.
     pub(crate) digest: u128,
+    /// The oldest version of the topology under which it may still work.
+    #[serde(default)]
+    pub(crate) oldest_version: i64,
 }
 
 /// Asks for rows.

@@ -41,8 +41,6 @@ pub(crate) enum Stage {
     Room(Box<Prepared>),
     /// That its command is applied here, or another one in its place.
     Decision(Submitted),
-    /// That all nodes that keep a part of an emptied table have applied this entry: rows that are written from then on stay.
-    Holders { table: TableId, index: u64 },
     /// That another member leads.
     Successor,
 }
@@ -74,4 +72,15 @@ pub(crate) struct Submitted {
     pub(crate) agreed: ChangeOutcome,
     /// The tick of the last time.
     pub(crate) at: u64,
+}
+
+/// A truncation that waits until its request is done, and all nodes that keep a part of its table have applied its entry: rows
+/// that are written from then on stay.
+#[derive(Debug)]
+pub(crate) struct Emptying {
+    pub(crate) table: TableId,
+    pub(crate) index: u64,
+    pub(crate) request: Uuid,
+    /// The tick at which it is answered anyway.
+    pub(crate) until: u64,
 }

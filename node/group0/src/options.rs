@@ -11,22 +11,6 @@ pub struct Group0Options {
     pub log_length: LogLength,
     /// The most bytes of rows in `system_schema`. It binds proposals, and nothing that is agreed already.
     pub schema_max: usize,
-    /// A rule that is switched off, to show in tests what it protects.
-    #[doc(hidden)]
-    pub broken: Option<BrokenRule>,
-}
-
-/// Rules that tests break.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum BrokenRule {
-    /// A member remembers the others over a restart.
-    MembersAreKept,
-    /// A node that is given the tables deletes what they lack.
-    TablesAreReplaced,
-    /// A change is answered when it is made here.
-    AnswersWait,
-    /// A command does nothing in another state than that which it was made from.
-    StatesAreChecked,
 }
 
 /// How long the requester of a change waits for it.

@@ -25,6 +25,8 @@ struct Peer {
     heard: u64,
     /// It has less than it had.
     has_forgotten: bool,
+    /// What it last said in a [`Status`].
+    oldest_version: i64,
 }
 
 /// The decision whether to act on a message.
@@ -75,6 +77,7 @@ impl Peers {
             applied,
             heard: tick,
             has_forgotten: false,
+            oldest_version: 0,
         });
         if start < peer.start {
             return Heed::No;
@@ -101,6 +104,18 @@ impl Peers {
     /// The last entry that a node has ever said to have.
     pub(crate) fn applied(&self, host: HostId) -> u64 {
         self.peers.get(&host).map_or(0, |peer| peer.applied)
+    }
+
+    /// Notes up to which version a node has drained.
+    pub(crate) fn drained(&mut self, host: HostId, version: i64) {
+        if let Some(peer) = self.peers.get_mut(&host) {
+            peer.oldest_version = peer.oldest_version.max(version);
+        }
+    }
+
+    /// The oldest version of the topology under which a node may still work.
+    pub(crate) fn oldest_version(&self, host: HostId) -> i64 {
+        self.peers.get(&host).map_or(0, |peer| peer.oldest_version)
     }
 
     /// Remembers what this node has.

@@ -15,6 +15,7 @@ use crate::ids::write_time;
 use crate::join::{Standing, request_rows, standing, step_rows};
 use crate::machine::spaces_of;
 use crate::node_rows::topology_rows;
+use crate::requests;
 use crate::tablets::{check_replication, move_tablet, new_tablets, spread_tablets, tablet_rows};
 
 /// The result of preparing a requested change.
@@ -111,8 +112,10 @@ pub(crate) fn propose(
                 Some(space) => Some(*space),
                 None => return Ok(Proposal::NeedsSpace),
             };
+            let mut rows = emptied_rows(*table, state_id);
+            rows.add(requests::truncation(state, *table, state_id)?);
             Draft {
-                rows: emptied_rows(*table, state_id),
+                rows,
                 spaces: vec![SpaceChange { live, ..emptied }],
                 ..Draft::default()
             }
@@ -130,10 +133,10 @@ pub(crate) fn propose(
             ..Draft::default()
         },
         // The requester has seen by now what is agreed on.
-        ChangeKind::Barrier | ChangeKind::StepDown => Draft::default(),
+        ChangeKind::Barrier | ChangeKind::Snapshot | ChangeKind::StepDown => Draft::default(),
         ChangeKind::Join(host, request) => {
             let at = write_time(state_id);
-            match standing(request, *host, state, at) {
+            match standing(request, *host, state, asked.at) {
                 Standing::New => Draft {
                     rows: request_rows(state, *host, request, state_id, at)?,
                     ..Draft::default()

@@ -8,23 +8,24 @@ use std::fmt;
 use std::sync::Arc;
 
 use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
-use node_cluster::{LoadError, LocalImage, LocalNode, load};
-use node_env::{Deadline, Rng, SeededRng};
+use node_cluster::{LoadError, LocalImage, LocalNode, load, topology_key};
+use node_env::{BrokenRule, Deadline, Rng, SeededRng};
 use node_local::{LocalFrame, LocalStore, LocalStoreError};
 use node_raft::{Driver, GroupId, GroupState, MemberId, Members, Settings};
-use system_tables::TableError;
 use system_tables::types::BootstrapState;
+use system_tables::{TableError, system};
 
 use crate::change::{ChangeKind, Group0Error};
 use crate::group::{Absent, Begin, Effect, Group0, Next, entries_max};
 use crate::handle::Group0Handle;
 use crate::history;
 use crate::ids::{StateClock, state_id};
+use crate::join::lacking;
 use crate::kept_log::KeptLog;
 use crate::machine::{Applied, dead_spaces};
-use crate::marks::{group_rows, kept_group, mark_rows, missing};
+use crate::marks::{group_rows, kept_clock, kept_group, mark_rows, missing};
 use crate::node_rows::local_rows;
-use crate::options::{BrokenRule, Group0Options, LogLength};
+use crate::options::{Group0Options, LogLength};
 use crate::peers::Peers;
 use crate::raft_rows::{
     Broken, Hosts, KeptGroup, entry_bytes, member_of, member_rows, snapshot_rows,
@@ -102,7 +103,7 @@ pub async fn start(
         log_length: options.log_length,
         frame_max,
         schema_max: options.schema_max,
-        broken: options.broken,
+        broken: parts.env.broken,
     };
     let (group0, effects) = start.begin(origin, versions, now)?;
     let (handle, requests) = Group0Handle::new(options.timeouts);
@@ -119,8 +120,8 @@ pub async fn start(
         // Nothing has changed yet: a full disk is a reason not to start, and no broken promise.
         hands.store.make_room(frame.bytes()).await?;
     }
-    let timeouts = handle.timeouts().clone();
-    let mut running = Group0Task::new(group0, hands, parts.others, requests, timeouts, *versions);
+
+    let mut running = Group0Task::new(group0, hands, parts.others, requests, &handle, *versions);
     running.carry_out(effects).await;
     if let Some(why) = running.ended() {
         return Err(StartError { why });
@@ -224,7 +225,8 @@ impl Start<'_> {
                 why: format!("the newest state {id} has no time; restore the node from a backup"),
             })
         })?;
-        let mut clock = StateClock::after(WriteTime(last));
+        let mut clock =
+            StateClock::after(WriteTime(last.max(kept_clock(self.image)?.unwrap_or(0))));
         let at = clock.next(now);
         let missing = missing(self.image)?;
         let old = match (origin, missing) {
@@ -286,6 +288,12 @@ impl Start<'_> {
             bootstrapped,
             at,
         )?)?;
+        if self.broken == Some(BrokenRule::VotesAreKept) {
+            state.hard_state.vote = None;
+        }
+        if self.broken == Some(BrokenRule::StartsAgree) && newest.is_some() {
+            frame.apply(&system::topology::set_version(&topology_key(), 1, at).try_into()?);
+        }
         if kept_group(self.image)?.is_none() {
             frame.write(group_rows(id, at))?;
         }
@@ -304,6 +312,12 @@ impl Start<'_> {
             why: error.to_string(),
         })?;
         let state = load(Arc::new(frame.image().clone()), self.local)?;
+        if let Some(why) = lacking(
+            &state.topology,
+            &versions.features.iter().map(ToString::to_string).collect(),
+        ) {
+            return Err(StartError { why });
+        }
         let begin = Begin {
             driver,
             group: id,

@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_schema::SchemaChange;
 use cql_types::{HostId, Space, TableId};
-use node_cluster::{ClusterState, LocalImage, LocalNode, SpaceAssignment};
+use node_cluster::{ClusterState, Drain, LocalImage, LocalNode, SpaceAssignment};
 use node_env::{Deadline, Env, Point, Published};
 use node_local::{
     LocalFrame, LocalStore, LocalStoreError, SpaceAllocator, StorageWriteError as WriteError,
@@ -23,7 +23,7 @@ use tokio::time::{Interval, MissedTickBehavior};
 
 use crate::change::{Asked, Asker, ChangeKind, ChangeOutcome, Group0Error};
 use crate::group::{Effect, Event, Group0};
-use crate::handle::Request;
+use crate::handle::{Group0Handle, Request};
 use crate::machine::DeadSpace;
 use crate::options::ChangeTimeouts;
 use crate::versions::Versions;
@@ -157,6 +157,9 @@ pub struct Group0Task {
     space: Option<Coming>,
     room: Option<Coming>,
     discarding: Option<Coming>,
+    drain: Drain,
+    /// What the drain said last.
+    oldest_version: i64,
     beat: Interval,
     /// Whether messages can come.
     is_connected: bool,
@@ -169,7 +172,7 @@ impl Group0Task {
         hands: Hands,
         others: OtherNodes,
         requests: mpsc::Receiver<Request>,
-        timeouts: Published<ChangeTimeouts>,
+        handle: &Group0Handle,
         versions: Versions,
     ) -> Self {
         let mut beat = tokio::time::interval(TICK);
@@ -180,7 +183,9 @@ impl Group0Task {
             hands,
             others,
             requests,
-            timeouts,
+            timeouts: handle.timeouts().clone(),
+            drain: handle.drain().clone(),
+            oldest_version: 0,
             versions,
             waiter: None,
             space: None,
@@ -317,6 +322,10 @@ impl Group0Task {
             event = coming(&mut self.discarding) => event,
             event = coming(&mut self.space) => event,
             event = coming(&mut self.room) => event,
+            oldest = self.drain.beyond(self.oldest_version), if self.group0.has_peers() => {
+                self.oldest_version = oldest;
+                Event::Drained(oldest)
+            }
             first = self.others.inbox.recv(), if self.is_connected => match first {
                 Some(first) => Event::Received(self.messages(first)),
                 None => {

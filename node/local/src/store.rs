@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use cql_mutation::{Mutation, PageLimit, Partitions, ReadCommand};
 use cql_schema::Table;
-use cql_types::{Seconds, Space, TableId};
+use cql_types::{Seconds, Space, TableId, WriteTime};
 use node_cluster::{LocalImage, columns_in_image};
 use node_storage::{LogError, ShardStore, SpaceRange, StorageError, WriteBatch, WriteError};
 use system_tables::{AgreedRows, Change, Local, TableError};
@@ -41,6 +41,8 @@ pub struct LocalTable {
 /// Rows that become durable together, and the image with them.
 #[derive(Debug, Clone)]
 pub struct LocalFrame {
+    /// The time of this node, if the rows have later ones by the clock of another: the next start must not go on from those.
+    pub assigned: Option<WriteTime>,
     mutations: Vec<Mutation>,
     image: LocalImage,
 }
@@ -50,6 +52,7 @@ impl LocalFrame {
     #[must_use]
     pub fn on(image: &LocalImage) -> Self {
         Self {
+            assigned: None,
             mutations: Vec::new(),
             image: image.clone(),
         }
@@ -243,13 +246,13 @@ impl LocalStore {
             (space, mutation.clone())
         };
         let mutations: Vec<_> = frame.mutations.iter().map(place).collect();
-        // All times in these tables are the node's own. The next start goes on above them, whatever the wall clock says then:
+        // The next start goes on above the times in these tables, whatever the wall clock says then:
         // a row of the log of group 0 that is older than its predecessor's deletion would be lost.
         let times = mutations
             .iter()
             .filter_map(|(_, mutation)| mutation.update.max_timestamp());
         let batch = WriteBatch {
-            assigned: times.max(),
+            assigned: frame.assigned.or_else(|| times.max()),
             mutations,
         };
         let position = self.store.apply(batch).map_err(LocalStoreError::Refused)?;

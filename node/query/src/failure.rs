@@ -43,7 +43,7 @@ fn unavailable(error: &Unavailable, consistency: Consistency) -> ErrorBody {
 pub(crate) fn write(error: &WriteError, consistency: Consistency, kind: WriteType) -> ErrorBody {
     match error {
         WriteError::Unavailable(error) => unavailable(error, consistency),
-        WriteError::Unknown { .. } | WriteError::Truncated => {
+        WriteError::Unknown { .. } | WriteError::Stale => {
             unknown_write(error.to_string(), consistency, kind)
         }
         WriteError::NotLogged { .. } => {

@@ -14,8 +14,8 @@ pub enum ApplyError {
     /// This shard does not hold all of the partitions: a tablet has moved since it was asked. These are the mutations, to be
     /// sent to where it is now.
     Moved(Vec<Mutation>),
-    /// A table was truncated after the write had left its coordinator.
-    Truncated,
+    /// Its permit is over: a table was truncated, or the fence was raised, after the write had begun.
+    Stale,
     /// Storage refused it; [`ApplyError::is_unknown`] says whether it may have been applied.
     Storage(WriteError),
     /// The log failed after it was applied in memory: it may be there after a restart, and may not.
@@ -29,7 +29,7 @@ impl ApplyError {
         match self {
             Self::Storage(error) => error.is_unknown(),
             Self::Log(_) => true,
-            Self::NoTable(_) | Self::Moved(_) | Self::Truncated => false,
+            Self::NoTable(_) | Self::Moved(_) | Self::Stale => false,
         }
     }
 }
@@ -38,7 +38,9 @@ impl fmt::Display for ApplyError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::NoTable(table) => write!(f, "unconfigured table (id {})", table.0),
-            Self::Truncated => f.write_str("its table was truncated meanwhile"),
+            Self::Stale => {
+                f.write_str("its table was truncated or the topology has changed meanwhile")
+            }
             Self::Moved(_) => f.write_str("the partition has moved to another shard; try again"),
             Self::Storage(error) => error.fmt(f),
             Self::Log(error) => error.fmt(f),

@@ -28,7 +28,7 @@ pub use node_storage::{
     LogError, LogPosition, StorageError, WriteBatch, WriteError as StorageWriteError,
 };
 pub use replica::{HAND_OVER_POINTS, Replica};
-pub use request::{Origin, Read, ReplicaAnswer, ReplicaRequest, Write};
+pub use request::{Fence, Origin, Permit, Read, ReplicaAnswer, ReplicaRequest, Write};
 pub use shards::{AnswerQueue, HandedOver, RequestQueue, ShardHandle, ShardInbox, ShardSizes};
 pub use siblings::{Answer, Letter, Mailbox, Siblings, Ticket};
 pub use view::{Route, ShardView};

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_types::ShardId;
-use node_cluster::ClusterState;
+use node_cluster::{ClusterState, Drain};
 use node_env::{Injections, Reader};
 use node_storage::ShardStore;
 use tokio::sync::Notify;
@@ -30,6 +30,7 @@ pub struct Replica {
     holding: RefCell<Holding>,
     /// Tablets that were on their way have arrived.
     arrived: Notify,
+    drain: Drain,
     injections: Injections,
 }
 
@@ -40,11 +41,12 @@ impl Replica {
         shard: ShardId,
         store: ShardStore,
         mut states: Reader<ClusterState>,
+        drain: Drain,
         injections: Injections,
     ) -> Self {
         injections.register(&HAND_OVER_POINTS);
         let holding = Holding::all(states.load());
-        let view = Rc::new(ShardView::new(Arc::clone(states.load())));
+        let view = Rc::new(ShardView::new(Arc::clone(states.load()), &drain));
         Self {
             shard,
             store,
@@ -52,6 +54,7 @@ impl Replica {
             view: RefCell::new(view),
             holding: RefCell::new(holding),
             arrived: Notify::new(),
+            drain,
             injections,
         }
     }
@@ -79,7 +82,7 @@ impl Replica {
             if !holding.has_seen(&state.tablets) {
                 holding.see(&state.tablets, self.place(state));
             }
-            *view = Rc::new(ShardView::new(Arc::clone(state)));
+            *view = Rc::new(ShardView::new(Arc::clone(state), &self.drain));
         }
         Rc::clone(&view)
     }

@@ -31,13 +31,40 @@ pub struct Write {
 }
 
 /// What a replica must know of the past of a write.
-#[derive(Debug, Clone, Copy, Default)]
+#[derive(Debug, Clone, Copy)]
 pub struct Origin {
     /// The write time, if this node assigned it.
     pub assigned: Option<WriteTime>,
-    /// The last truncation of its tables that its coordinator knew of; after a later one it is refused.
-    /// `None` if this is the only replica: nobody was told of the write yet, so it may as well be the later of the two.
+    /// Checked in the turn that applies it.
+    pub permit: Permit,
+}
+
+/// Why a write may be applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Permit {
+    /// It does not leave its node, and its client still waits: it may as well come after whatever has happened since.
+    Local,
+    /// Its coordinator knew this much of the cluster.
+    Fenced(Fence),
+}
+
+/// What a coordinator knew when it began a write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Fence {
+    /// The version of the topology by which it found the replicas; refused once the fence of the cluster is above it.
+    pub version: i64,
+    /// The last truncation of its tables; refused after a later one. `None` while some node is too old to read this.
     pub truncation: Option<WriteTime>,
+}
+
+impl From<Fence> for Origin {
+    /// Of a write whose times were not assigned just now by this node.
+    fn from(fence: Fence) -> Self {
+        Self {
+            assigned: None,
+            permit: Permit::Fenced(fence),
+        }
+    }
 }
 
 impl Origin {
@@ -46,7 +73,7 @@ impl Origin {
     pub const fn local(assigned: Option<WriteTime>) -> Self {
         Self {
             assigned,
-            truncation: None,
+            permit: Permit::Local,
         }
     }
 }

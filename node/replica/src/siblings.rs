@@ -293,7 +293,7 @@ mod tests {
     fn write() -> ReplicaRequest {
         ReplicaRequest::Write(Write {
             mutations: Vec::new(),
-            origin: crate::Origin::default(),
+            origin: crate::Origin::local(None),
         })
     }
 

@@ -133,6 +133,7 @@ impl Machine {
                 ShardId(number),
                 store,
                 self.published.subscribe(),
+                node_cluster::Drain::default(),
                 env.injections.clone(),
             ));
         }
@@ -193,7 +194,7 @@ impl Machine {
                 update.row(ClusteringKey::new(&[]), row);
                 let mutations = vec![Mutation::new(&self.table, key(*p), update.finish())];
                 let replica = &node.shards[*shard];
-                return outcome(replica.write(mutations, Origin::default()).await);
+                return outcome(replica.write(mutations, Origin::local(None)).await);
             }
             Command::Read(shard, p) => {
                 let command =

@@ -1,10 +1,12 @@
 //! Answers a connection of another node: requests in, answers out, many at a time.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::rc::Rc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::future::{AbortHandle, Abortable, LocalBoxFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_env::Deadline;
@@ -18,7 +20,7 @@ use crate::frame::Kind;
 use crate::handlers::{Answer, Handlers, Reply, Request};
 use crate::hello::{Hello, PATIENCE};
 use crate::line::{Alarm, Line};
-use crate::verb::Verb;
+use crate::verb::{Class, Verb};
 
 /// Requests that take a step in one turn.
 const STEPS: usize = 64;
@@ -29,14 +31,15 @@ impl Endpoint {
     /// # Cancel safety
     /// Requests under way are broken off; changes may have been made.
     pub async fn answer(&self, arrival: Arrival, handlers: Rc<Handlers>) {
-        let from = arrival.from;
+        let (from, class) = (arrival.from, arrival.opening.class);
         let greeted = Deadline::after(PATIENCE).run(self.greet(arrival));
         let (line, peer) = match greeted.await {
             Ok(Ok(greeted)) => greeted,
             Ok(Err(why)) => return self.refused(from, &why),
             Err(_) => return self.refused(from, "it does not say who it is"),
         };
-        let answering = Answering::new(self.hello().takes, peer.takes, self.now());
+        let mut answering = Answering::new(self.hello().takes, peer.takes, self.now());
+        answering.compresses = self.compresses_for(&peer);
         let mut conversation = Conversation {
             endpoint: self,
             handlers,
@@ -45,6 +48,9 @@ impl Endpoint {
             answering,
             running: FuturesUnordered::new(),
             idle: BTreeMap::new(),
+            held: VecDeque::new(),
+            class,
+            has_input: true,
         };
         let broken = tokio::select! {
             biased;
@@ -63,14 +69,36 @@ impl Endpoint {
     /// Finds out who is there, and says who this node is.
     async fn greet(&self, arrival: Arrival) -> Result<(Line, Hello), String> {
         let socket = (arrival.socket)().map_err(|error| error.to_string())?;
-        let mut line = Line::new(socket);
+        let (tls, is_encrypted) = (
+            self.shared.options.tls.as_ref(),
+            arrival.opening.is_encrypted,
+        );
+        let mut line = if is_encrypted {
+            let tls = tls.ok_or(
+                "it wants TLS, and this node has no certificate in server_encryption_options",
+            )?;
+            tls.accept(socket, &self.shared.spawn)
+                .await
+                .map_err(|error| format!("TLS: {error}"))?
+        } else {
+            Line::new(socket)
+        };
         let frame = line.greeting().await.map_err(|broken| broken.to_string())?;
         if frame.header.kind != Kind::Hello {
             return Err(Broken::Unexpected(frame.header.kind).to_string());
         }
         let peer = Hello::from_bytes(&frame.body).map_err(|bad| bad.to_string())?;
         let own = self.hello();
-        if let Some(why) = own.objection_to(&peer) {
+        let objection = if !is_encrypted && tls.is_some_and(|tls| tls.is_required) {
+            Some(
+                "only encrypted connections are taken; set server_encryption_options on all nodes"
+                    .to_owned(),
+            )
+        } else {
+            own.objection_to(&peer)
+                .or_else(|| self.hear(&peer, self.now()).err())
+        };
+        if let Some(why) = objection {
             // So that the operator of the other node reads it, too. It may have hung up already.
             let _ = line.greet(Kind::Refusal, why.as_bytes()).await;
             return Err(why);
@@ -93,6 +121,11 @@ struct Conversation<'e> {
     running: FuturesUnordered<PendingAnswer>,
     /// Breaks off requests that change nothing.
     idle: BTreeMap<Ticket, AbortHandle>,
+    /// Answers, each behind the position of the log that it waits for.
+    held: VecDeque<(u64, Ticket, Bytes)>,
+    class: Class,
+    /// Whether requests may wait, in the buffer or in the socket.
+    has_input: bool,
 }
 
 impl Conversation<'_> {
@@ -114,25 +147,49 @@ impl Conversation<'_> {
 
     fn turn(&mut self, alarm: &mut Alarm, context: &mut Context<'_>) -> Result<bool, Broken> {
         let now = self.endpoint.now();
-        let mut has_more = false;
-        // A peer that does not read its answers is not read from either.
-        if self.answering.has_room()
-            && let Poll::Ready(read) = self.line.poll_read(context)
-        {
-            read?;
-            while let Some(arrived) = self.answering.take_request(&mut self.line.input, now)? {
-                self.take(arrived);
-            }
-            has_more = true;
+        self.take_requests(now, context)?;
+        let has_more = self.take_answers(context);
+        while let Some((_, ticket, answer)) = self.held.pop_front_if(|(position, ..)| {
+            self.handlers.poll_durable(*position, context).is_ready()
+        }) {
+            self.say(Some(ticket), Ok(&answer));
         }
-        has_more |= self.take_answers(context);
         while alarm.rings(self.answering.next_time(), now, context) {
             for late in self.answering.pass_time(now)? {
                 self.break_off(late);
             }
         }
         self.line.write_some(&mut self.answering.out, context)?;
-        Ok(has_more)
+        // Without room, the socket wakes the task when the peer has read.
+        Ok(has_more || self.has_input && self.answering.has_room())
+    }
+
+    /// Takes some requests. Unless `has_input` holds afterwards, the socket wakes the task for more.
+    fn take_requests(&mut self, now: Duration, context: &mut Context<'_>) -> Result<(), Broken> {
+        for _ in 0..STEPS {
+            // A peer that does not read its answers is not read from either.
+            if !self.answering.has_room() {
+                break;
+            }
+            if self.has_input
+                && let Some(arrived) = self.answering.take_request(&mut self.line.input, now)?
+            {
+                self.take(arrived);
+                continue;
+            }
+            self.has_input = self.line.poll_read(context)?.is_ready();
+            if !self.has_input {
+                return Ok(());
+            }
+            if self.class == Class::Control {
+                // Another process has taken the place of this one; it is told so when it dials again.
+                self.endpoint
+                    .hear(&self.peer, now)
+                    .map_err(|_| Broken::Cut)?;
+            }
+        }
+        self.has_input = true;
+        Ok(())
     }
 
     fn take(&mut self, arrived: Arrived) {
@@ -151,6 +208,9 @@ impl Conversation<'_> {
                 };
                 match self.reply(verb, request) {
                     Some(Reply::Now(answer)) => self.answer(ticket, Some(answer)),
+                    Some(Reply::Held(position, answer)) => self
+                        .held
+                        .extend(ticket.map(|ticket| (position, ticket, answer))),
                     Some(Reply::Later(answer)) => self.run(verb, ticket, answer),
                     None => self.say(ticket, Err(&Failure::UnknownVerb)),
                 }
@@ -174,6 +234,10 @@ impl Conversation<'_> {
             passed.map_err(|injected| injected.to_string())?;
             match handlers.handle(verb, request) {
                 Some(Reply::Now(answer)) => answer,
+                Some(Reply::Held(position, answer)) => {
+                    std::future::poll_fn(|context| handlers.poll_durable(position, context)).await;
+                    Ok(answer)
+                }
                 Some(Reply::Later(answer)) => answer.await,
                 None => Err(format!("nobody answers `{}` here", verb.name)),
             }

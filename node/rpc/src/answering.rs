@@ -33,6 +33,7 @@ pub(crate) struct Answering {
     answer_max: usize,
     /// The bytes waiting to be sent.
     pub(crate) out: BytesMut,
+    pub(crate) compresses: bool,
     /// When something last came.
     heard: Duration,
 }
@@ -78,6 +79,7 @@ impl Answering {
             takes,
             answer_max,
             out: BytesMut::new(),
+            compresses: false,
             heard: now,
         }
     }
@@ -203,7 +205,7 @@ impl Answering {
             call,
             ..Header::bare(kind)
         };
-        frame::write(&mut self.out, header, body);
+        frame::pack(&mut self.out, header, body, self.compresses);
     }
 
     /// Lets time pass: those whose time is over are told so, and given, so that nobody works for them in vain.

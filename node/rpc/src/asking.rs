@@ -45,6 +45,7 @@ pub(crate) struct Asking<W> {
     answer_max: usize,
     /// The bytes waiting to be sent.
     pub(crate) out: BytesMut,
+    pub(crate) compresses: bool,
     /// When something last came, or began to be awaited.
     quiet_since: Duration,
     /// When the peer was asked for a sign of life that has not come yet.
@@ -73,6 +74,7 @@ impl<W> Asking<W> {
             takes,
             answer_max,
             out: BytesMut::new(),
+            compresses: false,
             quiet_since: now,
             sign_wanted: None,
         }
@@ -122,7 +124,7 @@ impl<W> Asking<W> {
             call,
             wait: millis(wait),
         };
-        frame::write(&mut self.out, header, body);
+        frame::pack(&mut self.out, header, body, self.compresses);
         Ok(call)
     }
 
@@ -135,7 +137,7 @@ impl<W> Asking<W> {
             detail: verb.number,
             ..Header::bare(Kind::Notice)
         };
-        frame::write(&mut self.out, header, body);
+        frame::pack(&mut self.out, header, body, self.compresses);
         true
     }
 

@@ -5,7 +5,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
 
-use crate::endpoint::RpcCounters;
+use crate::counters::RpcCounters;
 use crate::frame::{BadFrame, Kind};
 
 /// Why a connection ended by itself.

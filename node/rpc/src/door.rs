@@ -24,7 +24,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// A connection that has come from another node, on its way to the thread that answers it.
 pub struct Arrival {
-    pub(crate) class: Class,
+    pub(crate) opening: Opening,
     pub(crate) from: SocketAddr,
     pub(crate) socket: Parked,
 }
@@ -32,7 +32,7 @@ pub struct Arrival {
 impl fmt::Debug for Arrival {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Arrival")
-            .field("class", &self.class)
+            .field("opening", &self.opening)
             .field("from", &self.from)
             .finish_non_exhaustive()
     }
@@ -112,7 +112,7 @@ fn hand_over(from: SocketAddr, opened: Opened, threads: &Threads) -> Result<(), 
     let (socket, opening) = opened.map_err(|error| error.to_string())?;
     let opening = opening.map_err(|no_peer| no_peer.to_string())?;
     let arrival = Arrival {
-        class: opening.class,
+        opening,
         from,
         socket: socket.park().map_err(|error| error.to_string())?,
     };

@@ -1,40 +1,41 @@
 //! This node, as one end of all its connections.
 
+use std::collections::BTreeMap;
 use std::fmt;
-use std::net::IpAddr;
-use std::sync::Arc;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use node_env::{Env, Injections, NodeClock, SeededRng};
+use cql_types::HostId;
+use node_env::{Env, Injections, NodeClock, SeededRng, Spawn};
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
+use crate::counters::RpcCounters;
 use crate::hello::Hello;
 use crate::network::Network;
+use crate::tls::Tls;
 use crate::verb;
-
-node_env::counters! {
-    /// What a node says to others and hears from them, over all its threads.
-    pub struct RpcCounters {
-        /// Calls to other nodes that were sent.
-        calls: node_env::Counter = "messina_rpc_calls_total",
-        /// Calls to other nodes that had no answer, or another one than what they asked for.
-        calls_failed: node_env::Counter = "messina_rpc_calls_failed_total",
-        /// Messages to other nodes that were not sent, because no connection took them.
-        notices_dropped: node_env::Counter = "messina_rpc_notices_dropped_total",
-        /// Requests and messages that came from other nodes.
-        requests: node_env::Counter = "messina_rpc_requests_total",
-        /// Connections to other nodes that were opened.
-        connections_opened: node_env::Counter = "messina_rpc_connections_opened_total",
-        /// Connections that other nodes, or programs that are none, tried to open and that were refused.
-        connections_refused: node_env::Counter = "messina_rpc_connections_refused_total",
-        /// Connections that ended because the other node broke the protocol.
-        protocol_errors: node_env::Counter = "messina_rpc_protocol_errors_total",
-    }
-}
 
 /// Cuts that a connection may be late to hear of; one that misses more is cut to be on the safe side.
 const CUTS: usize = 16;
+
+/// The feature of nodes that read compressed frames.
+const LZ4: &str = "lz4";
+
+/// A node that was heard so recently still runs.
+const STILL_RUNS: Duration = Duration::from_millis(1_500);
+
+/// What is done to the bytes of connections.
+#[derive(Clone, Default)]
+pub struct LinkOptions {
+    /// Without it nothing is encrypted.
+    pub tls: Option<Tls>,
+    /// Whether what goes to nodes of this data center is compressed.
+    pub compresses_near: bool,
+    /// The same for other data centers.
+    pub compresses_far: bool,
+}
 
 /// This node, as others know it. A clone is the same; all threads share it.
 #[derive(Clone)]
@@ -51,6 +52,10 @@ pub(crate) struct Shared {
     pub(crate) counters: RpcCounters,
     /// How many connections other nodes have opened.
     pub(crate) arrivals: node_env::Counter,
+    pub(crate) options: LinkOptions,
+    pub(crate) spawn: Arc<dyn Spawn>,
+    /// Where each node was last heard, and when.
+    heard: Mutex<BTreeMap<HostId, (SocketAddr, Duration)>>,
     cuts: broadcast::Sender<IpAddr>,
 }
 
@@ -65,7 +70,13 @@ impl fmt::Debug for Endpoint {
 impl Endpoint {
     /// A node that introduces itself like that; `time` is filled in whenever it does.
     #[must_use]
-    pub fn new(hello: Hello, network: Arc<dyn Network>, env: &Env) -> Self {
+    pub fn new(
+        mut hello: Hello,
+        network: Arc<dyn Network>,
+        options: LinkOptions,
+        env: &Env,
+    ) -> Self {
+        hello.features.insert(LZ4.to_owned());
         env.injections.register(&verb::points());
         let (cuts, _) = broadcast::channel(CUTS);
         let shared = Shared {
@@ -76,6 +87,9 @@ impl Endpoint {
             chance: env.rng("connections to other nodes"),
             counters: RpcCounters::default(),
             arrivals: node_env::Counter::default(),
+            options,
+            spawn: Arc::clone(&env.spawn),
+            heard: Mutex::default(),
             cuts,
         };
         Self {
@@ -102,6 +116,40 @@ impl Endpoint {
             time: self.shared.clock.newest_time().0,
             ..self.shared.hello.clone()
         }
+    }
+
+    pub(crate) fn compresses_for(&self, peer: &Hello) -> bool {
+        let Shared { hello, options, .. } = &*self.shared;
+        peer.features.contains(LZ4)
+            && if peer.data_center == hello.data_center {
+                options.compresses_near
+            } else {
+                options.compresses_far
+            }
+    }
+
+    /// The encryption of the connections that this node opens.
+    pub(crate) fn dialing_tls(&self) -> Option<&Tls> {
+        self.shared.options.tls.as_ref().filter(|tls| tls.dials)
+    }
+
+    /// Notes that a node runs.
+    ///
+    /// # Errors
+    /// It still runs at another address, so this one is a copy.
+    pub(crate) fn hear(&self, peer: &Hello, now: Duration) -> Result<(), String> {
+        let mut heard = self
+            .shared
+            .heard
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        heard.retain(|_, (_, at)| now < *at + STILL_RUNS);
+        let (address, at) = heard.entry(peer.host_id).or_insert((peer.address, now));
+        if *address != peer.address {
+            return Err(peer.is_copy_of(*address));
+        }
+        *at = now;
+        Ok(())
     }
 
     pub(crate) fn now(&self) -> Duration {

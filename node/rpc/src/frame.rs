@@ -3,7 +3,7 @@
 //! ```text
 //!  0  length   u32   bytes of the body
 //!  4  kind     u8    see [`Kind`]
-//!  5  flags    u8    0: a peer that sets one means something that this version does not know
+//!  5  flags    u8    1: the body is its length, u32, and a block of LZ4; any other means something that this version does not know
 //!  6  detail   u16   the verb of a request or notice, the reason of a failure
 //!  8  call     u32   which call; its answer has the same number
 //! 12  wait     u32   milliseconds that the asker waits
@@ -18,6 +18,12 @@ use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
 /// The bytes before a body.
 pub(crate) const HEADER: usize = 16;
+
+/// The flag of a compressed body.
+const LZ4: u8 = 1;
+
+/// Shorter bodies gain little, and longer ones would hold up their shard.
+const COMPRESSED: std::ops::RangeInclusive<usize> = 256..=2 << 20;
 
 /// The type of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,6 +109,8 @@ pub(crate) enum BadFrame {
     Kind(u8),
     /// A flag that is not known.
     Flags(u8),
+    /// A compressed body that is not what it says.
+    Compression,
 }
 
 impl fmt::Display for BadFrame {
@@ -111,6 +119,7 @@ impl fmt::Display for BadFrame {
             Self::TooLong { bytes, max } => {
                 write!(f, "a frame of {bytes} bytes, where {max} are allowed")
             }
+            Self::Compression => f.write_str("a frame that cannot be decompressed"),
             Self::Kind(kind) => write!(f, "a frame of the unknown kind {kind}"),
             Self::Flags(flags) => write!(f, "a frame with the unknown flags {flags:#04x}"),
         }
@@ -119,13 +128,36 @@ impl fmt::Display for BadFrame {
 
 /// Writes a frame.
 pub(crate) fn write(out: &mut BytesMut, header: Header, body: &[u8]) {
+    write_flagged(out, header, 0, body);
+}
+
+/// Writes a frame, compressed if that is wanted and makes it shorter.
+pub(crate) fn pack(out: &mut BytesMut, header: Header, body: &[u8], compresses: bool) {
+    let packed = (compresses && COMPRESSED.contains(&body.len()))
+        .then(|| lz4_flex::compress_prepend_size(body));
+    match packed.filter(|packed| packed.len() < body.len()) {
+        Some(packed) => write_flagged(out, header, LZ4, &packed),
+        None => write(out, header, body),
+    }
+}
+
+fn unpack(packed: &[u8], body_max: usize) -> Option<Bytes> {
+    let (length, block) = lz4_flex::block::uncompressed_size(packed).ok()?;
+    if length > body_max.min(*COMPRESSED.end()) {
+        return None;
+    }
+    let body = lz4_flex::decompress(block, length).ok()?;
+    (body.len() == length).then(|| body.into())
+}
+
+fn write_flagged(out: &mut BytesMut, header: Header, flags: u8, body: &[u8]) {
     let Ok(length) = u32::try_from(body.len()) else {
         unreachable!("a body of {} bytes was let through", body.len())
     };
     out.reserve(HEADER + body.len());
     out.put_u32_le(length);
     out.put_u8(header.kind.number());
-    out.put_u8(0);
+    out.put_u8(flags);
     out.put_u16_le(header.detail);
     out.put_u32_le(header.call);
     out.put_u32_le(header.wait);
@@ -144,7 +176,7 @@ pub(crate) fn take(input: &mut BytesMut, body_max: usize) -> Result<Option<Frame
     let (detail, call, wait) = (head.get_u16_le(), head.get_u32_le(), head.get_u32_le());
     let found = Kind::ALL.into_iter().find(|known| known.number() == kind);
     let kind = found.ok_or(BadFrame::Kind(kind))?;
-    if flags != 0 {
+    if flags & !LZ4 != 0 {
         return Err(BadFrame::Flags(flags));
     }
     if length > body_max {
@@ -157,6 +189,7 @@ pub(crate) fn take(input: &mut BytesMut, body_max: usize) -> Result<Option<Frame
         return Ok(None);
     }
     input.advance(HEADER);
+    let body = input.split_to(length).freeze();
     Ok(Some(Frame {
         header: Header {
             kind,
@@ -164,7 +197,11 @@ pub(crate) fn take(input: &mut BytesMut, body_max: usize) -> Result<Option<Frame
             call,
             wait,
         },
-        body: input.split_to(length).freeze(),
+        body: if flags == LZ4 {
+            unpack(&body, body_max).ok_or(BadFrame::Compression)?
+        } else {
+            body
+        },
     }))
 }
 
@@ -181,6 +218,20 @@ mod tests {
             call: 0x0304_0506,
             wait: 0x0708_090a,
         }
+    }
+
+    #[test]
+    fn a_compressed_body_gets_no_more_room_than_another() {
+        let (mut out, body) = (BytesMut::new(), [7; 5_000]);
+        pack(&mut out, Header::bare(Kind::Ask), &body, true);
+        assert!(out.len() < 100);
+        assert_eq!(
+            take(&mut out.clone(), 5_000).unwrap().unwrap().body,
+            body[..]
+        );
+        assert_eq!(take(&mut out.clone(), 4_999), Err(BadFrame::Compression));
+        out[HEADER] += 1;
+        assert_eq!(take(&mut out, 9_000), Err(BadFrame::Compression));
     }
 
     #[test]

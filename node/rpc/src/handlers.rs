@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
+use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_util::FutureExt as _;
@@ -29,6 +30,8 @@ pub type Answer = Result<Bytes, String>;
 pub enum Reply {
     /// At once: costs no allocation.
     Now(Answer),
+    /// When the [log](Handlers::with_log) is durable up to a position: costs none either.
+    Held(u64, Bytes),
     /// When this is done. A verb that changes nothing is broken off when nobody waits any more.
     Later(LocalBoxFuture<'static, Answer>),
 }
@@ -40,12 +43,15 @@ impl Reply {
     }
 }
 
+type Log = Box<dyn Fn(u64, &mut Context<'_>) -> Poll<()>>;
+
 type Handler = Box<dyn Fn(Request) -> Reply>;
 
 /// One thread's handlers, by verb.
 #[derive(Default)]
 pub struct Handlers {
     by_number: BTreeMap<u16, Handler>,
+    log: Option<Log>,
 }
 
 impl Handlers {
@@ -58,6 +64,20 @@ impl Handlers {
         let former = self.by_number.insert(verb.number, Box::new(handler));
         assert!(former.is_none(), "two answer `{}`", verb.name);
         self
+    }
+
+    /// With the log that [`Reply::Held`] waits for: ready when a position is durable.
+    #[must_use]
+    pub fn with_log(mut self, log: impl Fn(u64, &mut Context<'_>) -> Poll<()> + 'static) -> Self {
+        self.log = Some(Box::new(log));
+        self
+    }
+
+    pub(crate) fn poll_durable(&self, position: u64, context: &mut Context<'_>) -> Poll<()> {
+        let Some(log) = &self.log else {
+            unreachable!("an answer is held on a thread without a log")
+        };
+        log(position, context)
     }
 
     /// `None` if nobody answers it on this thread.

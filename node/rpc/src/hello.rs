@@ -3,6 +3,7 @@
 //! ```text
 //!  dialer                                      answerer
 //!    │ "MSNA", version, class, shard ────────────► the thread that answers connections of that class
+//!    │ ◄──────────── TLS, if the class says so ──►
 //!    │ hello ────────────────────────────────────► is it one of us?
 //!    │ ◄───────────────────── hello, or a refusal in words
 //! ```
@@ -30,6 +31,9 @@ pub(crate) const OPENING: usize = 8;
 /// The version of opening and frames; another one is refused, and the dialer is told which one is spoken.
 const VERSION: u8 = 1;
 
+/// The bit of the class that says so.
+const ENCRYPTED: u8 = 0x80;
+
 const MAGIC: [u8; 4] = *b"MSNA";
 
 /// Who a node is.
@@ -41,6 +45,8 @@ pub struct Hello {
     pub host_id: HostId,
     /// Chosen when its process starts.
     pub incarnation: u64,
+    /// Its data center.
+    pub data_center: String,
     /// Where others reach it.
     pub address: SocketAddr,
     /// The features that it supports beyond the first version.
@@ -57,6 +63,8 @@ pub struct Hello {
 struct Written {
     cluster_name: String,
     host_id: u128,
+    #[serde(default)]
+    data_center: String,
     incarnation: u64,
     address: SocketAddr,
     #[serde(default)]
@@ -72,6 +80,7 @@ impl Hello {
             cluster_name: self.cluster_name.clone(),
             host_id: self.host_id.0.as_u128(),
             incarnation: self.incarnation,
+            data_center: self.data_center.clone(),
             address: self.address,
             features: self.features.clone(),
             shards: self.shards,
@@ -92,6 +101,7 @@ impl Hello {
             cluster_name: written.cluster_name,
             host_id: HostId(Uuid::from_u128(written.host_id)),
             incarnation: written.incarnation,
+            data_center: written.data_center,
             address: written.address,
             features: written.features,
             shards: written.shards,
@@ -101,17 +111,22 @@ impl Hello {
         })
     }
 
+    /// What the operators are told if this node also runs at another address.
+    pub(crate) fn is_copy_of(&self, other: SocketAddr) -> String {
+        format!(
+            "the nodes at {other} and {} have the same host id {}, so one runs on a copy of the other's data; \
+             start it with an empty workdir",
+            self.address, self.host_id
+        )
+    }
+
     /// Why this node does not talk to that one, in words for the operators of both.
     pub(crate) fn objection_to(&self, peer: &Self) -> Option<String> {
         if peer.host_id == self.host_id {
             return Some(if peer.incarnation == self.incarnation {
                 format!("{} is this node itself", peer.address)
             } else {
-                format!(
-                    "the nodes at {} and {} have the same host id {}, so one runs on a copy of the other's data; \
-                     start it with an empty workdir",
-                    self.address, peer.address, self.host_id
-                )
+                peer.is_copy_of(self.address)
             });
         }
         (peer.cluster_name != self.cluster_name).then(|| {
@@ -128,6 +143,8 @@ impl Hello {
 pub(crate) struct Opening {
     pub(crate) class: Class,
     pub(crate) shard: u16,
+    /// Whether TLS follows.
+    pub(crate) is_encrypted: bool,
 }
 
 /// A connection that is not from a node of this version.
@@ -160,7 +177,16 @@ impl Opening {
     pub(crate) fn to_bytes(self) -> [u8; OPENING] {
         let [m, s, n, a] = MAGIC;
         let [low, high] = self.shard.to_le_bytes();
-        [m, s, n, a, VERSION, self.class.number(), low, high]
+        [
+            m,
+            s,
+            n,
+            a,
+            VERSION,
+            self.class.number() | if self.is_encrypted { ENCRYPTED } else { 0 },
+            low,
+            high,
+        ]
     }
 
     pub(crate) fn from_bytes(bytes: [u8; OPENING]) -> Result<Self, NoPeer> {
@@ -172,7 +198,8 @@ impl Opening {
             return Err(NoPeer::Version(version));
         }
         Ok(Self {
-            class: Class::from_number(class).ok_or(NoPeer::Class(class))?,
+            is_encrypted: class & ENCRYPTED != 0,
+            class: Class::from_number(class & !ENCRYPTED).ok_or(NoPeer::Class(class))?,
             shard: u16::from_le_bytes([low, high]),
         })
     }
@@ -190,6 +217,7 @@ pub(crate) mod tests {
             cluster_name: "test".to_owned(),
             host_id: HostId(Uuid::from_u128(number.into())),
             incarnation: 1,
+            data_center: "here".to_owned(),
             address: (Ipv4Addr::new(127, 0, 0, number), 7000).into(),
             features: BTreeSet::new(),
             shards: 2,
@@ -233,6 +261,7 @@ pub(crate) mod tests {
         let opening = Opening {
             class: Class::Data,
             shard: 0x0102,
+            is_encrypted: false,
         };
         let bytes = opening.to_bytes();
         assert_eq!(&bytes, b"MSNA\x01\x01\x02\x01");
@@ -245,6 +274,14 @@ pub(crate) mod tests {
         assert_eq!(
             Opening::from_bytes(*b"MSNA\x01\x09\0\0"),
             Err(NoPeer::Class(9))
+        );
+    }
+
+    #[test]
+    fn a_hello_has_these_bytes() {
+        assert_eq!(
+            hello(7).to_bytes().escape_ascii().to_string(),
+            r"\xa9lcluster_namedtestghost_id\x07kdata_centerdherekincarnation\x01gaddress\xa1bV4\x82\x84\x18\x7f\x00\x00\x07\x19\x1bXhfeatures\x80fshards\x02etakes\x1a\x00\x10\x00\x00dtime\x00"
         );
     }
 }

@@ -24,17 +24,20 @@
 //!   for what it only announces, and no more for requests than it was offered; it is not read from while it does not read.
 //! * Verbs that only a newer version knows are refused one by one, and the connection goes on.
 //!
-//! Connections are not encrypted, and anyone who can reach the port and knows the name of the cluster is believed.
+//! Without [`Tls`], anyone who can reach the port and knows the name of the cluster is believed.
 
 mod answer;
 mod answering;
 mod asking;
 pub mod body;
 mod broken;
+mod counters;
 mod door;
 mod endpoint;
 mod error;
 mod frame;
+#[doc(hidden)]
+pub mod fuzz;
 mod handlers;
 mod hello;
 mod line;
@@ -45,17 +48,21 @@ mod peers;
 pub mod simulation;
 mod tcp;
 mod timetable;
+mod tls;
 pub mod verb;
 
 #[cfg(test)]
 mod tests;
 
+pub use counters::RpcCounters;
 pub use door::{Arrival, Threads};
-pub use endpoint::{Endpoint, RpcCounters};
+pub use endpoint::{Endpoint, LinkOptions};
 pub use error::{CallError, Failure};
 pub use handlers::{Answer, Handlers, Reply, Request, echo};
 pub use hello::Hello;
+pub use link::Recipient;
 pub use network::{Listener, Network, Parked, Socket};
 pub use peers::{Peer, Peers};
 pub use tcp::TcpNetwork;
+pub use tls::{Credentials, Tls};
 pub use verb::{Class, Verb};

@@ -7,14 +7,13 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use node_env::Deadline;
-use tokio::io::{AsyncWrite as _, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::Sleep;
 use tokio_util::io::{poll_read_buf, poll_write_buf};
 
 use crate::broken::Broken;
 use crate::frame::{self, Frame, Header, Kind};
 use crate::hello::HELLO_MAX;
-use crate::network::Socket;
 
 /// Room for one read.
 const READ: usize = 32 << 10;
@@ -22,16 +21,21 @@ const READ: usize = 32 << 10;
 /// An empty buffer that has been longer than this is given back.
 const KEPT: usize = 256 << 10;
 
+/// A socket, or encryption on top of one.
+pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Unpin> Stream for T {}
+
 pub(crate) struct Line {
-    socket: Box<dyn Socket>,
+    socket: Box<dyn Stream>,
     /// Bytes received and not yet consumed.
     pub(crate) input: BytesMut,
 }
 
 impl Line {
-    pub(crate) fn new(socket: Box<dyn Socket>) -> Self {
+    pub(crate) fn new(socket: impl Stream + 'static) -> Self {
         Self {
-            socket,
+            socket: Box::new(socket),
             input: BytesMut::new(),
         }
     }
@@ -70,16 +74,12 @@ impl Line {
         Ok(())
     }
 
-    /// Sends bytes and waits until they are written.
-    pub(crate) async fn send(&mut self, bytes: &[u8]) -> Result<(), Broken> {
-        Ok(self.socket.write_all(bytes).await?)
-    }
-
     /// Sends one frame of the beginning of a connection.
     pub(crate) async fn greet(&mut self, kind: Kind, body: &[u8]) -> Result<(), Broken> {
         let mut out = BytesMut::new();
         frame::write(&mut out, Header::bare(kind), body);
-        self.send(&out).await
+        self.socket.write_all(&out).await?;
+        Ok(self.socket.flush().await?)
     }
 
     /// Waits for the frame with which the other end begins.

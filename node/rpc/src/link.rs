@@ -6,12 +6,13 @@
 //! ```
 
 use std::cell::{Cell, RefCell};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::task::AtomicWaker;
 use node_env::{Deadline, Rng as _, SeededRng};
+use tokio::io::AsyncWriteExt as _;
 use tokio::sync::{Notify, oneshot};
 
 use crate::asking::{Answer, Asking};
@@ -30,6 +31,10 @@ const REST: Duration = Duration::from_millis(50);
 /// And at most, so that a node that comes back is soon found.
 const REST_MAX: Duration = Duration::from_secs(1);
 
+/// So many short notices wait for a connection: the first heartbeat and the first vote count.
+const EARLY_MAX: usize = 8;
+const EARLY_BYTES: usize = 4 << 10;
+
 /// The connection to a peer for one class of verbs.
 pub(crate) struct Link {
     endpoint: Endpoint,
@@ -38,10 +43,23 @@ pub(crate) struct Link {
     state: RefCell<State>,
     /// Those of the endpoint when it last began to dial.
     arrivals: Cell<u64>,
+    /// Notices that wait while it dials.
+    early: RefCell<Vec<(&'static Verb, Vec<u8>)>>,
     changed: Notify,
     /// Of the task that reads and writes.
     waker: AtomicWaker,
     chance: RefCell<SeededRng>,
+}
+
+/// Takes the answers to [`Peers::try_send`](crate::Peers::try_send).
+pub trait Recipient {
+    /// Called once for each request, by its deadline, in the turn of the connection. It must not send.
+    fn answered(&self, tag: usize, by: Peer, answer: Answer);
+}
+
+enum Waiter {
+    Future(oneshot::Sender<Answer>),
+    Recipient(Weak<dyn Recipient>, usize),
 }
 
 enum State {
@@ -50,7 +68,7 @@ enum State {
     Dialing {
         failures: u32,
     },
-    Open(Box<Asking<oneshot::Sender<Answer>>>),
+    Open(Box<Asking<Waiter>>),
     Resting {
         failures: u32,
         until: Deadline,
@@ -68,6 +86,7 @@ impl Link {
             opening,
             state: RefCell::new(State::Ended),
             arrivals: Cell::new(0),
+            early: RefCell::default(),
             changed: Notify::new(),
             waker: AtomicWaker::new(),
             chance: RefCell::new(chance),
@@ -87,6 +106,7 @@ impl Link {
             State::Dialing { .. } | State::Open(_) | State::Resting { .. } => return false,
         };
         self.arrivals.set(arrivals);
+        self.early.take();
         *state = State::Dialing { failures };
         true
     }
@@ -105,7 +125,13 @@ impl Link {
                     let (sender, answer) = oneshot::channel();
                     let now = self.endpoint.now();
                     let call = asking
-                        .ask(verb, body, now, deadline.remaining(), sender)
+                        .ask(
+                            verb,
+                            body,
+                            now,
+                            deadline.remaining(),
+                            Waiter::Future(sender),
+                        )
                         .map_err(CallError::NotSent)?;
                     self.waker.wake();
                     break Waiting {
@@ -131,10 +157,55 @@ impl Link {
         told.unwrap_or_else(|_| Err(CallError::Lost("this node stops".to_owned())))
     }
 
-    /// Sends what wants no answer, if it can go at once; gives whether it could.
+    /// Sends a request if it can go at once; gives whether it could.
+    pub(crate) fn try_send(
+        &self,
+        verb: &Verb,
+        body: &[u8],
+        wait: Duration,
+        to: Weak<dyn Recipient>,
+        tag: usize,
+    ) -> bool {
+        let State::Open(asking) = &mut *self.state.borrow_mut() else {
+            return false;
+        };
+        self.waker.wake();
+        asking
+            .ask(
+                verb,
+                body,
+                self.endpoint.now(),
+                wait,
+                Waiter::Recipient(to, tag),
+            )
+            .is_ok()
+    }
+
+    fn tell(&self, waiter: Waiter, answer: Answer) {
+        match waiter {
+            // A caller that has given up takes no answer.
+            Waiter::Future(sender) => drop(sender.send(answer)),
+            Waiter::Recipient(recipient, tag) => {
+                if answer.is_err() {
+                    self.endpoint.counters().calls_failed.add(1);
+                }
+                if let Some(recipient) = recipient.upgrade() {
+                    recipient.answered(tag, self.peer, answer);
+                }
+            }
+        }
+    }
+
+    /// Sends what wants no answer, if it can go soon; gives whether it could.
     pub(crate) fn notify(&self, verb: &'static Verb, body: &[u8]) -> bool {
         let sent = match &mut *self.state.borrow_mut() {
             State::Open(asking) => asking.notify(verb, body),
+            State::Dialing { .. }
+                if self.early.borrow().len() < EARLY_MAX && body.len() <= EARLY_BYTES =>
+            {
+                self.early.borrow_mut().push((verb, body.to_vec()));
+                true
+            }
             State::Ended | State::Dialing { .. } | State::Resting { .. } => false,
         };
         self.waker.wake();
@@ -165,7 +236,11 @@ impl Link {
         let counters = self.endpoint.counters();
         counters.connections_opened.add(1);
         let answer_max = self.endpoint.hello().takes;
-        let asking = Asking::new(peer.takes, answer_max, self.endpoint.now());
+        let mut asking = Asking::new(peer.takes, answer_max, self.endpoint.now());
+        asking.compresses = self.endpoint.compresses_for(peer);
+        for (verb, body) in self.early.take() {
+            asking.notify(verb, &body);
+        }
         *self.state.borrow_mut() = State::Open(Box::new(asking));
         self.changed.notify_waiters();
         let broken = tokio::select! {
@@ -183,10 +258,24 @@ impl Link {
         let unreachable =
             |why: &dyn std::fmt::Display| format!("{address} cannot be reached: {why}");
         let socket = self.endpoint.shared.network.dial(address).await;
-        let mut line = Line::new(socket.map_err(|error| unreachable(&error))?);
+        let mut socket = socket.map_err(|error| unreachable(&error))?;
+        socket
+            .write_all(&self.opening.to_bytes())
+            .await
+            .map_err(|error| unreachable(&error))?;
+        let mut line = match self.endpoint.dialing_tls() {
+            Some(tls) => tls
+                .connect(address.ip(), socket, &self.endpoint.shared.spawn)
+                .await
+                .map_err(|error| {
+                    format!(
+                        "no TLS with {address}: {error}; look at server_encryption_options of both"
+                    )
+                })?,
+            None => Line::new(socket),
+        };
         let own = self.endpoint.hello();
         let greeted = async {
-            line.send(&self.opening.to_bytes()).await?;
             line.greet(Kind::Hello, &own.to_bytes()).await?;
             line.greeting().await
         };
@@ -242,7 +331,7 @@ impl Link {
         }
         if let State::Open(asking) = std::mem::replace(&mut *state, State::Ended) {
             for waiter in asking.end() {
-                let _ = waiter.send(Err(CallError::Lost(why.to_owned())));
+                self.tell(waiter, Err(CallError::Lost(why.to_owned())));
             }
         }
         drop(state);
@@ -284,8 +373,7 @@ impl Link {
             Poll::Ready(read) => {
                 read?;
                 while let Some((waiter, answer)) = asking.take_answer(&mut line.input, now)? {
-                    // A caller that has given up takes no answer.
-                    let _ = waiter.send(answer);
+                    self.tell(waiter, answer);
                 }
                 true
             }
@@ -293,7 +381,7 @@ impl Link {
         };
         while alarm.rings(asking.next_time(), now, context) {
             for waiter in asking.pass_time(now)? {
-                let _ = waiter.send(Err(CallError::Late));
+                self.tell(waiter, Err(CallError::Late));
             }
         }
         line.write_some(&mut asking.out, context)?;

@@ -9,7 +9,7 @@ use futures_util::future::LocalBoxFuture;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 /// A connection, on the runtime of one thread.
-pub trait Socket: AsyncRead + AsyncWrite + Unpin {
+pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send {
     /// Takes it off its runtime, so that another thread can have it.
     ///
     /// # Errors

@@ -4,7 +4,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::rc::Rc;
+use std::rc::{Rc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use cql_types::{HostId, ShardId};
@@ -13,7 +14,7 @@ use node_env::{Deadline, TaskGroup};
 use crate::endpoint::Endpoint;
 use crate::error::CallError;
 use crate::hello::Opening;
-use crate::link::Link;
+use crate::link::{Link, Recipient};
 use crate::verb::{Class, Verb};
 
 /// Another node.
@@ -88,7 +89,28 @@ impl Peers {
         answer
     }
 
-    /// Tells a peer something, if a connection takes it at once. Without one it opens one for the next time.
+    /// Asks a peer for something without an allocation; the answer goes to the recipient, with the tag.
+    ///
+    /// Gives `false` if it cannot go at once. Then nothing is sent, and [`Peers::call`] waits or says why.
+    #[must_use]
+    pub fn try_send(
+        &self,
+        peer: Peer,
+        verb: &Verb,
+        body: &[u8],
+        wait: Duration,
+        to: Weak<dyn Recipient>,
+        tag: usize,
+    ) -> bool {
+        let is_sent = !self.endpoint.shared.injections.is_enabled(verb.sending)
+            && self
+                .link(peer, verb.class)
+                .try_send(verb, body, wait, to, tag);
+        self.endpoint.counters().calls.add(is_sent.into());
+        is_sent
+    }
+
+    /// Tells a peer something, if a connection takes it or is about to.
     pub fn notify(&self, peer: Peer, verb: &'static Verb, body: &[u8]) {
         let injected = self.endpoint.shared.injections.check(verb.sending);
         if injected.is_err() || !self.link(peer, verb.class).notify(verb, body) {
@@ -118,6 +140,7 @@ impl Peers {
             let opening = Opening {
                 class,
                 shard: self.shard,
+                is_encrypted: self.endpoint.dialing_tls().is_some(),
             };
             Rc::new(Link::new(self.endpoint.clone(), peer, opening))
         });

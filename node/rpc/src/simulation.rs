@@ -204,6 +204,19 @@ impl SimNetwork {
         }
     }
 
+    /// All ways are as good as new, and what was on them arrives.
+    pub fn mend(&self) {
+        let mut shared = self.lock();
+        shared.ways.clear();
+        let now = Deadline::after(Duration::ZERO);
+        for pipe in shared.pipes.values_mut() {
+            pipe.chunks
+                .iter_mut()
+                .for_each(|(arrival, _)| *arrival = now);
+            pipe.wake();
+        }
+    }
+
     /// Cuts both ways between two machines, or mends them.
     pub fn set_cut(&self, one: IpAddr, other: IpAddr, is_cut: bool) {
         for (from, to) in [(one, other), (other, one)] {

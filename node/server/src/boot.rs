@@ -64,9 +64,9 @@ pub async fn boot(
     let started = env.clock.monotonic();
     let tasks = Rc::new(TaskGroup::vital("control", &env.fail_stop));
     let shards = options.storage.shards;
-    let opened = open::open(&env, &options.storage, factory, &tasks).await?;
+    let mut opened = open::open(&env, &options.storage, factory, &tasks).await?;
     let local = identity::identify(&env, &options, &opened.image)?;
-    let endpoint = peers::endpoint(&env, &options, &local, wire.network);
+    let endpoint = peers::endpoint(&env, &options, &local, wire.network)?;
     let storage = opened.storage.clone();
     let (outlets, inboxes) = shards::inboxes(shards);
     let published = Arc::new(Published::new(agree::empty_state(&local)));
@@ -78,7 +78,10 @@ pub async fn boot(
     let seed = if is_old {
         None
     } else {
-        control.discover(&options.config, &env).await
+        control
+            .discover(&options.config, &env, &mut opened)
+            .await
+            .doing("find the cluster")?
     };
     let liveness = control.liveness(&env, storage.clone(), outlets.events.clone());
     let (phase, down, reports) = (

@@ -265,6 +265,7 @@ impl Operator for NodeOperator {
         Box::pin(async move {
             let done = match task {
                 AgreedLogTask::ReadBarrier => group0.read_barrier(timeout).await,
+                AgreedLogTask::Snapshot => group0.snapshot(timeout).await,
                 AgreedLogTask::StepDown => group0.step_down(timeout).await,
             };
             done.map_err(not_agreed)

@@ -31,12 +31,14 @@ pub(crate) fn serve_operators(
     }
     let start = move || {
         let operator = Arc::clone(&services.operator);
-        let scraped = metrics_router(operator, Limits::default());
         let asked = router(services, Limits::default());
         let work = async move {
             let (scraping, stop) = (registered("metrics", metrics), closing.clone());
             let scraped = async {
-                if let Some(listener) = scraping {
+                if let Some(listener) = scraping
+                    && let Some(operator) = stop.run_until_cancelled(operator.wait()).await
+                {
+                    let scraped = metrics_router(Arc::clone(operator), Limits::default());
                     serve("metrics", listener, scraped, stop).await;
                 }
             };

@@ -45,7 +45,6 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             log_length: LogLength::default(),
             // A definition takes about four times the bytes of its rows.
             schema_max: length_usize(config.memory().0 / 8),
-            broken: None,
         },
         coordinator: CoordinatorOptions {
             write_timeout: millis(options.write_request_timeout_in_ms),
@@ -53,6 +52,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             range_timeout: millis(options.range_request_timeout_in_ms),
             // Three quarters: the rest is for prepared statements.
             read_bytes: memory.requests / 4 * 3 / u64::from(config.shards()),
+            replays_per_cleanup: options.batchlog_replay_cleanup_after_replays,
             hints: HintOptions {
                 window: if options.hinted_handoff_enabled {
                     millis(options.max_hint_window_in_ms)

@@ -1,7 +1,7 @@
 //! A real node from its first line of log to its last: sockets, a thread for each shard, one for control.
 //!
 //! ```text
-//! ports ─► boot ─► shards ─► accept, REST, metrics ─► ... told to stop ... ─► shards ─► local store ─► storage
+//! ports, REST ─► boot ─► shards ─► accept, metrics ─► ... told to stop ... ─► shards ─► local store ─► storage
 //! ```
 
 use std::net::{IpAddr, SocketAddr, TcpListener};
@@ -137,6 +137,13 @@ async fn start(
         }),
         listener: others,
     };
+    let (closing, started) = (CancellationToken::new(), Arc::default());
+    let services = Services {
+        operator: Arc::clone(&started),
+        log_levels: Arc::<NodeLogLevels>::clone(&log_levels),
+        injections: Some(env.injections.clone()),
+    };
+    let operators = serve_operators(&env, services, api, metrics, closing.clone())?;
     let (control, seeds) = boot(env, options, factory, wire).await?;
     // All at once: each waits for the disk to make its log.
     let starting: Vec<_> = seeds.into_iter().map(ShardThread::start).collect();
@@ -145,7 +152,6 @@ async fn start(
         shards.push(shard.await?);
     }
     check_injections(&control.shared.env.injections)?;
-    let closing = CancellationToken::new();
     let Control {
         shared: node,
         running,
@@ -164,18 +170,13 @@ async fn start(
         node: node.clone(),
         local_status: local_status.clone(),
     });
-    let logging = follow_log_level(&node.config, Arc::clone(&log_levels));
+    let logging = follow_log_level(&node.config, log_levels);
     spawn_until_stopped(&tasks, "log level", logging)?;
-    let services = Services {
-        operator,
-        log_levels,
-        injections: Some(node.env.injections.clone()),
-    };
-    let operators = serve_operators(&node.env, services, api, metrics, closing.clone())?;
     let reporting = report(local.clone(), local_status);
     spawn_until_stopped(&tasks, "status of the local store", reporting)?;
     spawn_until_stopped(&tasks, "clock", follow_wall(node.env.clone()))?;
     node.phase.publish(Phase::Serving);
+    assert!(started.set(operator).is_ok(), "a node starts once");
     tracing::info!(%address, "listening for CQL clients");
     Ok(Serving {
         read_config,

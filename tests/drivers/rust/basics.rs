@@ -121,6 +121,10 @@ pub(crate) async fn consistency(dialogue: &Dialogue) {
         .await
         .unwrap();
     insert.set_consistency(Consistency::Quorum);
+    if dialogue.session.get_cluster_state().get_nodes_info().len() == 3 {
+        dialogue.session.query_unpaged(insert, ()).await.unwrap();
+        return;
+    }
     let error = dialogue
         .session
         .query_unpaged(insert, ())

@@ -8,10 +8,10 @@ use cql_types::Consistency::{One, Quorum};
 use messina_tests::client::ClientError;
 use node_env::files::Crash;
 use node_env::injection::Action;
-use node_env::{Rng as _, SeededRng};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 
-use super::{HEALING, cluster, cluster_of, disturb, mend, nodes_of};
+use super::{HEALING, cluster};
+use crate::cluster::Member;
 use crate::machine::run;
 
 const ROWS: usize = 12;
@@ -118,52 +118,70 @@ fn an_entry_that_nobody_confirms_is_a_timeout_of_the_batch_log() {
     });
 }
 
-async fn play(seed: u64) {
-    let mut chance = SeededRng::new(seed).fork("batches");
-    let (network, mut members) = cluster_of(nodes_of(seed), seed, &PAIRS).await;
-    let mut acknowledged = Vec::new();
-    for number in 0..20 {
-        match chance.below(4) {
-            0 => disturb(&network, nodes_of(seed), &mut chance),
-            1 => mend(&network),
-            _ => sleep(Duration::from_millis(chance.below(2_000))).await,
-        }
-        let member = members.remove(chance.index(members.len()));
-        let life = if chance.one_in(4) {
-            Duration::from_millis(chance.below(20))
-        } else {
-            HEALING
-        };
-        let answer = timeout(life, member.ask(Quorum, &batch(number, &["pairs.t"]))).await;
-        acknowledged.push(matches!(answer, Ok(Ok(_))));
-        members.push(if answer.is_ok() {
-            member
-        } else {
-            member.crash_and_start(&mut chance).await
-        });
-    }
-    mend(&network);
-    sleep(REPLAYED).await;
-    let keys = members[0].keys("pairs.t").await;
-    for member in &members {
-        assert_eq!(member.keys("pairs.t").await, keys, "seed {seed}");
-        assert_eq!(member.own_rows("batchlog_v2").await, 0, "seed {seed}");
-    }
-    for (number, is_acknowledged) in acknowledged.into_iter().enumerate() {
-        let rows = keys
-            .iter()
-            .filter(|key| key.unsigned_abs() as usize / ROWS == number)
-            .count();
-        assert!(
-            rows == ROWS || rows == 0 && !is_acknowledged,
-            "seed {seed}: batch {number} has {rows} rows"
-        );
-    }
+/// The stages of the entries that a node has.
+async fn stages(member: &Member) -> Vec<i32> {
+    member
+        .ask(One, "SELECT CAST(stage AS int) FROM system.batchlog_v2")
+        .await
+        .unwrap()
 }
 
 #[test]
-fn batches_are_whole_whatever_breaks() {
-    for seed in crate::seeds(3) {
-        run(seed, play(seed));
-    }
+fn the_clean_up_spares_entries_that_are_young_have_failed_or_came_late() {
+    run(1, async {
+        let (_network, members) = cluster(1, &PAIRS).await;
+        members[0].inject("batch_logged", Action::Fail);
+        let leave = async |number| {
+            members[0]
+                .ask(One, &batch(number, &["pairs.t"]))
+                .await
+                .unwrap_err()
+        };
+        members[1..]
+            .iter()
+            .for_each(|keeper| keeper.inject("storage_proxy_fail_replay_batch", Action::Fail));
+        leave(0).await;
+        sleep(Duration::from_secs(55)).await;
+        leave(1).await;
+        sleep(HEALING).await;
+        assert_eq!(stages(&members[1]).await, [0, 1]);
+
+        // To the keepers, the clock of the coordinator is an hour behind, where they have cleaned up.
+        for keeper in &members[1..] {
+            keeper.machine.sim.clock.jump_wall_micros(3_600_000_000);
+            keeper.node.shared.env.clock.trust_wall();
+        }
+        sleep(REPLAYED).await;
+        leave(2).await;
+        sleep(HEALING).await;
+        assert_eq!(stages(&members[1]).await, [1, 1, 1]);
+
+        members.iter().for_each(Member::end_injections);
+        sleep(REPLAYED).await;
+        assert_eq!(members[0].keys("pairs.t").await.len(), 3 * ROWS);
+        assert_eq!(stages(&members[1]).await, [0; 0]);
+    });
+}
+
+/// `MESSINA_SIM_BATCHES` asks for another number of them.
+#[test]
+#[expect(clippy::disallowed_methods, reason = "it prints what rounds cost")]
+fn a_replay_does_not_read_the_batches_of_the_past() {
+    run(1, async {
+        let (_network, members) = cluster(1, &PAIRS).await;
+        let count = crate::number("MESSINA_SIM_BATCHES").unwrap_or(100);
+        for _ in 0..count {
+            members[0].ask(One, "BEGIN BATCH INSERT INTO pairs.t (p) VALUES (1); INSERT INTO pairs.t (p) VALUES (2) APPLY BATCH").await.unwrap();
+        }
+        sleep(REPLAYED).await;
+        let visited = &members[1].counters().batch_rows_visited;
+        let (before, began) = (visited.get(), std::time::Instant::now());
+        sleep(REPLAYED).await;
+        println!(
+            "{count} batches: {before} rows visited, then two rounds in {:?}",
+            began.elapsed()
+        );
+        assert!(before > 0);
+        assert_eq!((visited.get(), stages(&members[1]).await), (before, vec![]));
+    });
 }

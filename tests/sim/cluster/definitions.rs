@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use node_env::{Rng as _, SeededRng};
 use tokio::time::{sleep, timeout};
 
-use super::{HEALING, Member, cluster_of, disturb, mend, nodes_of};
+use super::{HEALING, Member, cluster_of, disturb, nodes_of};
 use crate::machine::run;
 
 /// The seed in which a node gets more entries at once than a frame of its log takes.
@@ -70,10 +70,10 @@ async fn play(seed: u64) {
             members.push(member.crash_and_start(&mut chance).await);
         }
         if chance.one_in(2) {
-            mend(&network);
+            network.mend();
         }
     }
-    mend(&network);
+    network.mend();
     sleep(HEALING).await;
     // Behind this one, no node has a change waiting.
     let last = race(&members, races.len(), HEALING * 6).await;

@@ -8,7 +8,7 @@ use node_rpc::simulation::SimNetwork;
 use node_rpc::verb::{ECHO, SHARD_ECHO, Verb};
 use node_rpc::{CallError, Peer, Peers};
 
-use super::{HEALING, Member, NODES, address, disturb, mend};
+use super::{HEALING, Member, NODES, address, disturb};
 use crate::machine::{Machine, run};
 
 /// Things that go wrong in a story.
@@ -76,10 +76,10 @@ async fn play(seed: u64) -> usize {
         }
         failed += failures(&speakers, &mut chance).await;
         if chance.one_in(2) {
-            mend(&network);
+            network.mend();
         }
     }
-    mend(&network);
+    network.mend();
     tokio::time::sleep(HEALING).await;
     assert_eq!(
         failures(&speakers, &mut chance).await,

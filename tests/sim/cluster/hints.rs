@@ -9,7 +9,7 @@ use node_env::injection::Action;
 use node_env::{Rng as _, SeededRng};
 use tokio::time::{sleep, timeout};
 
-use super::{HEALING, Member, NODES, cluster, disturb, isolate, mend};
+use super::{HEALING, Member, NODES, cluster, disturb, isolate};
 use crate::machine::run;
 
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
@@ -39,7 +39,7 @@ async fn converges(seed: u64, window: Duration) -> bool {
         sleep(Duration::from_millis(chance.below(400))).await;
         match chance.below(30) {
             0..4 => disturb(&network, NODES, &mut chance),
-            4..7 => mend(&network),
+            4..7 => network.mend(),
             7 => {
                 // A hint is made when the time of its write is over; a coordinator that dies before promises none.
                 sleep(Duration::from_secs(3)).await;
@@ -50,7 +50,7 @@ async fn converges(seed: u64, window: Duration) -> bool {
         }
     }
     assert!(acknowledged.len() > 90, "seed {seed}");
-    mend(&network);
+    network.mend();
     sleep(HEALING).await;
     for member in &members {
         assert!(are_delivered(member).await, "seed {seed}");
@@ -101,7 +101,7 @@ fn hints_outlive_a_power_cut_and_their_shard() {
             machine,
             node,
         };
-        mend(&network);
+        network.mend();
         assert!(are_delivered(&first).await);
         assert_eq!(members[1].keys("k.t").await, Vec::from_iter(0..600));
     });
@@ -157,7 +157,7 @@ fn a_hint_is_enough_at_any_as_long_as_the_window_is_open() {
         members[0].set_hints(|hints| hints.window = HEALING / 2);
         let refused = members[0].insert(Any, "single.t", elsewhere[0]).await;
         assert_eq!(refused.unwrap_err().code(), Some(ErrorCode::Unavailable));
-        mend(&network);
+        network.mend();
         assert!(are_delivered(&members[0]).await);
         sleep(HEALING).await;
         assert_eq!(members[1].keys("single.t").await, Vec::from_iter(0..10));
@@ -181,7 +181,7 @@ fn writes_are_refused_while_too_many_hints_wait_for_the_disk() {
         }
         assert!((10..30).contains(&written.len()), "{written:?}");
         members[0].end_injections();
-        mend(&network);
+        network.mend();
         assert!(are_delivered(&members[0]).await);
         assert_eq!(members[2].keys("k.t").await, written);
         members[0].insert(One, "k.t", 50).await.unwrap();

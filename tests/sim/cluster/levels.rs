@@ -201,3 +201,35 @@ fn a_node_that_stops_counts_as_down_at_once() {
         );
     });
 }
+
+#[test]
+fn reads_of_short_rows_do_not_wait_for_each_other() {
+    run(1, async {
+        let (_network, members) =
+            cluster(1, &["CREATE TABLE k.t (p int PRIMARY KEY, v text)"]).await;
+        members[0].insert(All, "k.t", 1).await.unwrap();
+        members[0]
+            .ask(
+                All,
+                &format!(
+                    "INSERT INTO k.t (p, v) VALUES (2, '{}')",
+                    "v".repeat(20_000)
+                ),
+            )
+            .await
+            .unwrap();
+        for member in &members {
+            assert_eq!(
+                member
+                    .ask(All, "SELECT CAST(ttl(v) AS int), p FROM k.t WHERE p = 2")
+                    .await
+                    .unwrap(),
+                [2]
+            );
+        }
+        members[2].inject("rpc_receive_digest", Action::Delay(Duration::from_secs(3)));
+        for rows in join_all((0..100).map(|_| members[0].ask(All, SELECT))).await {
+            assert_eq!(rows.unwrap(), [1]);
+        }
+    });
+}

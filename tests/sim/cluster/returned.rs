@@ -7,7 +7,7 @@ use cql_types::Consistency;
 use node_env::files::Crash;
 use tokio::time::{Instant, sleep};
 
-use super::{HEALING, Member, cluster, isolate, mend};
+use super::{HEALING, Member, cluster, isolate};
 use crate::machine::{Client, run};
 
 /// Rows that were deleted while one node was away.
@@ -58,7 +58,7 @@ async fn play(seed: u64) {
     }
     // Nothing is on its way to it any more.
     sleep(HEALING).await;
-    mend(&network);
+    network.mend();
     isolate(&network, 2);
     sleep(HEALING).await;
     let mut third = members[2].node.connect(0).await.unwrap();

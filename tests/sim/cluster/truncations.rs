@@ -11,8 +11,8 @@ use node_env::{Rng as _, SeededRng};
 use node_rpc::simulation::Way;
 use tokio::time::sleep;
 
-use super::{HEALING, address, cluster, cluster_of, disturb, mend, nodes_of};
-use crate::machine::run;
+use super::{HEALING, Member, address, cluster, cluster_of, disturb, nodes_of};
+use crate::machine::{Machine, run};
 
 /// The seed in which a node is given the agreed tables after the next truncation was made.
 const GETS_TABLES_LATE: u64 = 84;
@@ -93,14 +93,14 @@ async fn play(seed: u64) {
     let (mut gone, mut kept) = (BTreeSet::new(), BTreeSet::new());
     let operator = async {
         for round in 0..3 {
-            mend(&network);
+            network.mend();
             disturb(&network, nodes_of(seed), &mut chance);
             sleep(Duration::from_millis(chance.below(1_500))).await;
             let before = written.borrow().clone();
             let member = &members[chance.index(members.len())];
             let healing = async {
                 sleep(Duration::from_millis(chance.below(3_000))).await;
-                mend(&network);
+                network.mend();
             };
             kept.clear();
             if tokio::join!(member.ask(One, "TRUNCATE k.t"), healing)
@@ -137,4 +137,66 @@ fn truncations_take_what_was_before_and_nothing_else() {
     for seed in crate::seeds(4).chain([GETS_TABLES_LATE]) {
         run(seed, play(seed));
     }
+}
+
+#[test]
+fn a_truncation_waits_for_coordinators_that_are_heard_and_fences_off_the_others() {
+    run(1, async {
+        let (network, members) =
+            cluster(1, &[TABLE, "CREATE TABLE k.other (p int PRIMARY KEY)"]).await;
+        let deaf = Member::start(4, Machine::in_network(&network, 4, 1)).await;
+        deaf.inject("rpc_receive_group0", Action::Fail);
+        deaf.inject("rpc_send_group0", Action::Fail);
+        sleep(HEALING).await;
+        deaf.insert(Quorum, "k.other", 1).await.unwrap();
+
+        let began = tokio::time::Instant::now();
+        members[2].inject("rpc_send_write", Action::Delay(Duration::from_secs(1)));
+        members[2].insert(One, "k.other", 2).await.unwrap();
+        members[1].ask(One, "TRUNCATE k.t").await.unwrap();
+        assert!(
+            (1_000..1_200).contains(&began.elapsed().as_millis()),
+            "{:?}",
+            began.elapsed()
+        );
+        let done = "SELECT CAST(count(*) AS int) FROM system.topology_requests WHERE request_type = 'truncate_table' AND done = true ALLOW FILTERING";
+        assert_eq!(members[1].ask(One, done).await.unwrap(), [1]);
+
+        sleep(HEALING).await;
+        deaf.insert(One, "k.other", 3).await.unwrap_err();
+        deaf.end_injections();
+        deaf.ask(All, "INSERT INTO k.other (p) VALUES (4) USING TIMEOUT 30s")
+            .await
+            .unwrap();
+        assert_eq!(members[0].keys("k.other").await, [1, 2, 4]);
+    });
+}
+
+#[test]
+fn tables_that_are_given_twice_empty_a_table_once() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[]).await;
+        let misses = async |statements: &[&str]| {
+            members[2].inject("rpc_receive_group0", Action::Fail);
+            for statement in statements {
+                let _may_wait_for_it = members[0].ask(One, statement).await;
+            }
+            members[0]
+                .node
+                .shared
+                .group0
+                .snapshot(HEALING)
+                .await
+                .unwrap();
+            members[2].end_injections();
+            sleep(2 * HEALING).await;
+        };
+        misses(&[TABLE, "TRUNCATE k.t"]).await;
+        members[0].insert(All, "k.t", 1).await.unwrap();
+        misses(&["ALTER TABLE k.t ADD v int"]).await;
+        assert_eq!(
+            members[2].ask(One, "SELECT p, v FROM k.t").await.unwrap(),
+            [1]
+        );
+    });
 }

@@ -16,14 +16,19 @@
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::ops::RangeBounds as _;
 
+use bytes::Bytes;
 use cql_schema::Table;
+use cql_types::Token;
 
 use super::asked::{Asked, PartitionPlace};
+use super::command::Partitions;
 use super::{
     Begin, Order, PartitionHead, PartitionRows, Position, Progress, ReadCommand, ReadResult,
     Reconciler, ReplicaRows, RowCopies, SortedRows,
 };
+use crate::DecodeError;
 use crate::clustering::ClusteringKey;
 use crate::row::{RowBuf, RowRef};
 
@@ -130,6 +135,36 @@ fn read_partition<'c>(
             Progress::Partition | Progress::Stop => return progress,
             Progress::RowOutgrowsPage => unreachable!("rows of an answer are whole"),
         }
+    }
+}
+
+impl ReadResult {
+    /// Reads the answer of another node to a command.
+    ///
+    /// # Errors
+    /// As [`ReadResult::decode`], and if it has a partition or ends in one that was not asked for.
+    pub fn decode_answer(bytes: &Bytes, command: &ReadCommand) -> Result<Self, DecodeError> {
+        let result = Self::decode(bytes)?;
+        let is_asked = |token: Token, key: &[u8]| match &command.partitions {
+            Partitions::Keys(keys) => keys.iter().any(|asked| asked.as_bytes() == key),
+            Partitions::Range { start, end } => (*start, *end).contains(&token),
+        };
+        let mut last = None;
+        let mut partitions = result
+            .iter()
+            .map(|row| row.partition)
+            .filter(|one| last.replace(one.key) != Some(one.key));
+        if partitions.all(|one| is_asked(one.token, one.key))
+            && result
+                .more
+                .as_ref()
+                .is_none_or(|end| is_asked(end.token, end.key.as_bytes()))
+        {
+            return Ok(result);
+        }
+        Err(DecodeError::Invalid {
+            what: "an answer has a partition that was not asked for",
+        })
     }
 }
 

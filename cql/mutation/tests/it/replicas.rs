@@ -13,6 +13,7 @@ use cql_mutation::{
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{PartitionKey, Seconds, Token, WriteTime};
 use proptest::prelude::*;
+use proptest::strategy::ValueTree as _;
 
 use crate::generate::{update, write};
 use crate::model::Write;
@@ -127,19 +128,70 @@ fn read_all(
     panic!("paging does not end: {command:?}")
 }
 
-/// Reads a page as a coordinator does that trusts digests where they suffice.
-fn compare_digests(replicas: &mut [Replica], command: &ReadCommand) -> Vec<ReadResult> {
-    let answers = replicas
-        .iter()
-        .map(|one| read_result(command, &TABLE, &one.data, one.copying));
-    let answers: Vec<ReadResult> = answers.collect();
-    let are_equal = answers
-        .iter()
-        .all(|one| one.digest() == answers[0].digest());
-    if are_equal && command.digests_suffice() {
-        answers[..1].to_vec()
-    } else {
-        compare_rows(replicas, command, usize::MAX)
+/// When a coordinator takes two answers for the same.
+type Agree = fn(&ReadCommand, &ReadResult, &ReadResult) -> bool;
+
+/// Whether a coordinator that trusts digests in this way reads what the replicas have together.
+fn digests_decide(agree: Agree, (mut replicas, command): (Vec<Replica>, ReadCommand)) -> bool {
+    let whole = ReadCommand {
+        page: PageLimit::NONE,
+        ..command.clone()
+    };
+    let expected = [read_result(
+        &whole,
+        &TABLE,
+        &together(&replicas),
+        Copying::Whole,
+    )];
+    let found = read_all(&command, |page| {
+        let [one, other] = [&replicas[0], &replicas[1]]
+            .map(|one| read_result(page, &TABLE, &one.data, one.copying));
+        if agree(page, &one, &other) {
+            vec![one]
+        } else {
+            compare_rows(&mut replicas, page, usize::MAX)
+        }
+    });
+    rows(&found) == rows(&expected)
+}
+
+/// Few writes, so that many answers are equal, and pages that end in other places.
+fn two_replicas() -> impl Strategy<Value = (Vec<Replica>, ReadCommand)> {
+    (replicas(2..=2, 10), command(), 1..4_u64, 1..9_u64).prop_map(
+        |(replicas, command, tombstones, visits)| {
+            (
+                replicas,
+                ReadCommand {
+                    page: PageLimit {
+                        tombstones,
+                        visits,
+                        ..command.page
+                    },
+                    ..command
+                },
+            )
+        },
+    )
+}
+
+#[test]
+fn digests_without_their_end_or_behind_a_filter_are_found_out() {
+    let broken: [(&str, Agree); 2] = [
+        ("without the end", |command, one, other| {
+            command.digests_suffice() && one.iter().eq(other.iter())
+        }),
+        ("behind a filter", |_, one, other| {
+            one.digest() == other.digest()
+        }),
+    ];
+    for (name, agree) in broken {
+        let (mut runner, cases) = (
+            proptest::test_runner::TestRunner::deterministic(),
+            two_replicas(),
+        );
+        let found = (1..100_000)
+            .find(|_| !digests_decide(agree, cases.new_tree(&mut runner).unwrap().current()));
+        println!("{name}: {} cases", found.unwrap());
     }
 }
 
@@ -378,17 +430,11 @@ proptest! {
         }
     }
 
-    /// Few writes, so that many answers are equal, and pages that end in other places.
+    /// As the coordinator compares.
     #[test]
-    fn equal_digests_decide(
-        mut replicas in replicas(2..=2, 10), command in command(), tombstones in 1..4_u64, visits in 1..9_u64,
-    ) {
-        let whole = ReadCommand { page: PageLimit::NONE, ..command.clone() };
-        let expected = [read_result(&whole, &TABLE, &together(&replicas), Copying::Whole)];
-        let page = PageLimit { tombstones, visits, ..command.page };
-        let command = ReadCommand { page, ..command };
-        let found = read_all(&command, |page| compare_digests(&mut replicas, page));
-        prop_assert_eq!(rows(&found), rows(&expected));
+    fn equal_digests_decide(case in two_replicas()) {
+        let agree: Agree = |command, one, other| command.digests_suffice() && one.digest() == other.digest();
+        prop_assert!(digests_decide(agree, case));
     }
 }
 

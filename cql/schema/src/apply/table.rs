@@ -238,9 +238,9 @@ pub(super) fn drop_table(drop: &DropTable, work: &mut Work<'_>) -> Result<Delta,
         return Ok(work.nothing());
     };
     let mut next = Keyspace::clone(&keyspace);
-    next.tables.remove(&table.name);
+    next.tables.remove_mut(&table.name);
     let version = work.proposer.version();
-    let mut delta = work.replace(next, version);
+    let mut delta = work.replace_table(next, &table.name, version);
     delta.tell(table_event(ChangeKind::Dropped, table));
     delta.tables.push(Diff::Dropped(Arc::clone(table)));
     Ok(delta)

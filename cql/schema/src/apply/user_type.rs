@@ -241,7 +241,7 @@ fn change_type(
         parts.version = version;
         let after = Arc::new(Table::from_parts(parts).map_err(|error| table_refused(&error))?);
         next.tables
-            .insert(Arc::clone(&after.name), Arc::clone(&after));
+            .insert_mut(Arc::clone(&after.name), Arc::clone(&after));
         table_diffs.push(Diff::Updated {
             before: Arc::clone(before),
             after,

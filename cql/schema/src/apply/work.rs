@@ -64,6 +64,16 @@ impl Work<'_> {
         }
     }
 
+    /// The same, if they differ in one table.
+    pub(super) fn replace_table(&self, keyspace: Keyspace, table: &str, version: Uuid) -> Delta {
+        Delta {
+            schema: self
+                .schema
+                .with_tables(Arc::new(keyspace), [table], version),
+            ..self.nothing()
+        }
+    }
+
     /// A delta in which one keyspace is new or its own properties changed.
     pub(super) fn put_keyspace(&self, keyspace: Keyspace, version: Uuid) -> Delta {
         let after = Arc::new(keyspace);
@@ -91,7 +101,7 @@ impl Work<'_> {
         let after = Arc::new(table);
         let before = keyspace.tables.get(&after.name).map(Arc::clone);
         let next = keyspace.clone().with_table(Arc::clone(&after));
-        let mut delta = self.replace(next, after.version);
+        let mut delta = self.replace_table(next, &after.name, after.version);
         let (kind, diff) = match before {
             Some(before) => (
                 ChangeKind::Updated,

@@ -60,7 +60,7 @@ fn value(row: &OptionRow) -> Value {
 }
 
 fn options(services: &Services, _: &Arguments) -> Answered {
-    let rows = services.operator.options().into_iter();
+    let rows = services.operator().options().into_iter();
     let listed = rows.map(|row| Listed {
         value: value(&row),
         name: row.name,
@@ -77,14 +77,14 @@ fn option(services: &Services, arguments: &Arguments) -> Answered {
 fn set(services: &Services, arguments: &Arguments) -> Answered {
     let name = find(services, arguments)?.name;
     services
-        .operator
+        .operator()
         .set_option(&name, arguments.required("value")?)?;
     done()
 }
 
 fn find(services: &Services, arguments: &Arguments) -> Result<OptionRow, ApiError> {
     let id = arguments.required("id")?;
-    let mut rows = services.operator.options();
+    let mut rows = services.operator().options();
     if let Some(found) = rows.iter().position(|row| row.name == id) {
         return Ok(rows.swap_remove(found));
     }

@@ -29,7 +29,7 @@ pub(super) const ENDPOINTS: &[Line] = &[
         Run::Now(|services, _| {
             json(Vec::from_iter(
                 services
-                    .operator
+                    .operator()
                     .endpoints()?
                     .into_iter()
                     .map(EndpointState::of),
@@ -71,7 +71,7 @@ pub(super) const ENDPOINTS: &[Line] = &[
     Line::get(
         "/snitch/name",
         "how places are known",
-        Run::Now(|services, _| json(services.operator.identity()?.snitch)),
+        Run::Now(|services, _| json(services.operator().identity()?.snitch)),
     ),
 ];
 
@@ -146,7 +146,7 @@ impl EndpointState {
 
 fn schema_versions(services: &Services, _: &Arguments) -> Answered {
     let mut nodes: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for node in services.operator.endpoints()? {
+    for node in services.operator().endpoints()? {
         let version = node
             .schema_version
             .unwrap_or_else(|| "UNREACHABLE".to_owned());
@@ -161,7 +161,7 @@ fn schema_versions(services: &Services, _: &Arguments) -> Answered {
 }
 
 fn addresses(services: &Services, liveness: Liveness) -> Result<Vec<String>, ApiError> {
-    let endpoints = services.operator.endpoints()?.into_iter();
+    let endpoints = services.operator().endpoints()?.into_iter();
     let wanted = endpoints.filter(|endpoint| endpoint.liveness == liveness);
     Ok(wanted
         .map(|endpoint| endpoint.address.to_string())
@@ -169,7 +169,7 @@ fn addresses(services: &Services, liveness: Liveness) -> Result<Vec<String>, Api
 }
 
 fn simple_states(services: &Services, _: &Arguments) -> Answered {
-    let endpoints = services.operator.endpoints()?.into_iter();
+    let endpoints = services.operator().endpoints()?.into_iter();
     let states = endpoints.map(|endpoint| Pair {
         key: endpoint.address.to_string(),
         value: match endpoint.liveness {
@@ -184,9 +184,9 @@ fn simple_states(services: &Services, _: &Arguments) -> Answered {
 fn endpoint(services: &Services, arguments: &Arguments) -> Result<Endpoint, ApiError> {
     let host = match arguments.optional("host") {
         Some(host) => host.to_owned(),
-        None => services.operator.identity()?.address.to_string(),
+        None => services.operator().identity()?.address.to_string(),
     };
-    let mut endpoints = services.operator.endpoints()?.into_iter();
+    let mut endpoints = services.operator().endpoints()?.into_iter();
     endpoints
         .find(|endpoint| endpoint.address.to_string() == host)
         .ok_or_else(|| ApiError::bad(format!("no node has the address `{host}`")))

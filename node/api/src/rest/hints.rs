@@ -39,7 +39,10 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 ];
 
 fn create(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Answered> {
-    let (targets, time) = (targets(services, arguments), services.operator.hint_time());
+    let (targets, time) = (
+        targets(services, arguments),
+        services.operator().hint_time(),
+    );
     async move {
         let targets = targets?;
         json(format!("{}{targets}", time.await))
@@ -49,7 +52,7 @@ fn create(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Answ
 
 /// The end of an id.
 fn targets(services: &Services, arguments: &Arguments) -> Result<String, ApiError> {
-    let nodes = services.operator.endpoints()?;
+    let nodes = services.operator().endpoints()?;
     let mut id = String::new();
     for target in arguments
         .optional("target_hosts")
@@ -83,7 +86,7 @@ fn wait(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Answer
     let deadline = u64::try_from(seconds).map_or(Deadline::never(), |seconds| {
         Deadline::after(Duration::from_secs(seconds))
     });
-    let delivered = deadline.run(services.operator.hints_delivered(until, targets));
+    let delivered = deadline.run(services.operator().hints_delivered(until, targets));
     delivered
         .map(|in_time| {
             json(if in_time.is_ok() {

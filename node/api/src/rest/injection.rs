@@ -72,7 +72,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/v2/error_injection/disconnect/{ip}",
         "closes all connections with the node at that address; requests under way fail, and later ones open new connections",
         Run::Now(|services, arguments| {
-            services.operator.disconnect(arguments.required_as("ip")?);
+            services.operator().disconnect(arguments.required_as("ip")?);
             done()
         }),
     ),
@@ -147,8 +147,14 @@ fn enable(services: &Services, arguments: &Arguments, body: &Bytes) -> Answered 
     let (action, times) =
         read_settings(|setting| arguments.optional(setting)).map_err(ApiError::bad)?;
     let (name, parameters) = (arguments.required("name")?, parameters(body)?);
-    let enabled = injections(services)?.enable(name, action, times, parameters);
-    enabled.map_err(unknown)?;
+    if services.operator.initialized() {
+        injections(services)?
+            .enable(name, action, times, parameters)
+            .map_err(unknown)?;
+    } else {
+        // Not all points are known yet; the end of the start refuses a name that none has.
+        injections(services)?.enable_early(name, action, times, parameters);
+    }
     done()
 }
 

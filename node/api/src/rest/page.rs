@@ -23,7 +23,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/messina/status",
         "state, troubles and all metrics, as JSON",
-        Run::Soon(|services, _| services.operator.status().map(json).boxed()),
+        Run::Soon(|services, _| services.operator().status().map(json).boxed()),
     ),
 ];
 
@@ -43,10 +43,10 @@ td,th{padding:.15em 1em .15em 0;text-align:left;vertical-align:top}th{font-weigh
 td.n,th.n{text-align:right;font-variant-numeric:tabular-nums}.bad{color:#b00020;font-weight:600}";
 
 fn status_page(services: &Services, _: &Arguments) -> BoxFuture<'static, Answered> {
-    let identity = services.operator.identity();
-    let keyspaces = services.operator.keyspaces();
-    let uptime = services.operator.uptime();
-    let status = services.operator.status();
+    let identity = services.operator().identity();
+    let keyspaces = services.operator().keyspaces();
+    let uptime = services.operator().uptime();
+    let status = services.operator().status();
     async move {
         let status = status.await;
         let mut page = Page::new();

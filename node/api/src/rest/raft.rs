@@ -22,7 +22,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/raft/leader_host",
         "the id of the node that leads the agreed log; all zeros while there is none",
-        Run::Now(|services, _| json(services.operator.leader().0.to_string())),
+        Run::Now(|services, _| json(services.operator().leader().0.to_string())),
     )
     .with(&[GROUP]),
     Endpoint::post(
@@ -31,6 +31,8 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         Run::Work(|services, arguments| run(services, arguments, AgreedLogTask::ReadBarrier)),
     )
     .with(&[GROUP, TIMEOUT]),
+Endpoint::post("/raft/trigger_snapshot/{group_id}", "lets this node forget the entries of the agreed log that it has applied; there is one group, whatever the id",
+ Run::Work(|services, arguments| run(services, arguments, AgreedLogTask::Snapshot))).with(&[TIMEOUT]),
     Endpoint::post(
         "/raft/trigger_stepdown",
         "lets another node lead the agreed log, if this one does",
@@ -48,7 +50,7 @@ fn run(
     match arguments.parsed("timeout", TIMEOUT_SECONDS) {
         Ok(seconds) => {
             let timeout = Duration::from_secs(seconds);
-            let done = services.operator.agreed_log(task, timeout);
+            let done = services.operator().agreed_log(task, timeout);
             done.map(finished).boxed()
         }
         Err(error) => ready(Err(error)).boxed(),

@@ -61,11 +61,11 @@ fn ranges(
     arguments: &Arguments,
     parameter: &str,
 ) -> Result<Vec<TokenRange>, ApiError> {
-    let tablets = services.operator.tablets(
+    let tablets = services.operator().tablets(
         arguments.required("keyspace")?,
         arguments.required(parameter)?,
     )?;
-    let nodes = services.operator.endpoints()?;
+    let nodes = services.operator().endpoints()?;
     let nodes: BTreeMap<_, _> = nodes.iter().map(|node| (&node.host_id, node)).collect();
     let mut before = i64::MIN;
     let ranges = tablets.iter().map(|tablet| {
@@ -96,7 +96,7 @@ fn ranges(
 }
 
 fn ownership(services: &Services, arguments: &Arguments) -> Answered {
-    let nodes = services.operator.endpoints()?.into_iter();
+    let nodes = services.operator().endpoints()?.into_iter();
     let mut tokens: BTreeMap<String, u64> =
         nodes.map(|node| (node.address.to_string(), 0)).collect();
     for range in ranges(services, arguments, "cf")? {
@@ -115,7 +115,7 @@ fn ownership(services: &Services, arguments: &Arguments) -> Answered {
 
 fn natural_endpoints(services: &Services, arguments: &Arguments) -> Answered {
     let [keyspace, table, key] = ["keyspace", "cf", "key"].map(|name| arguments.required(name));
-    let token = services.operator.token(keyspace?, table?, key?)?;
+    let token = services.operator().token(keyspace?, table?, key?)?;
     let range = ranges(services, arguments, "cf")?
         .into_iter()
         .find(|range| token.0 <= range.tokens.1);

@@ -93,6 +93,9 @@ fn route(endpoint: &'static Endpoint) -> MethodRouter<Arc<Shared>> {
 
 impl Shared {
     async fn answer(&self, endpoint: &'static Endpoint, request: Request) -> Answered {
+        if !self.services.serves(endpoint.path) {
+            return Err(ApiError::starting());
+        }
         let limits = &self.limits;
         let (patience, places, concurrent) = match endpoint.run {
             Run::Now(_) | Run::Soon(_) | Run::Body(_) => {

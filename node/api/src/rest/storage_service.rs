@@ -68,32 +68,32 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/storage_service/operation_mode",
         "`STARTING`, `NORMAL`, `DRAINING` or `DRAINED`",
-        Run::Now(|services, _| json(services.operator.mode().word())),
+        Run::Now(|services, _| json(services.operator().mode().word())),
     ),
     Endpoint::get(
         "/storage_service/is_initialized",
         "whether the node has booted",
-        Run::Now(|services, _| json(services.operator.mode() != Mode::Starting)),
+        Run::Now(|services, _| json(services.operator().mode() != Mode::Starting)),
     ),
     Endpoint::get(
         "/storage_service/is_starting",
         "whether the node boots",
-        Run::Now(|services, _| json(services.operator.mode() == Mode::Starting)),
+        Run::Now(|services, _| json(services.operator().mode() == Mode::Starting)),
     ),
     Endpoint::get(
         "/storage_service/native_transport",
         "whether the node listens for drivers",
-        Run::Now(|services, _| json(services.operator.native_transport())),
+        Run::Now(|services, _| json(services.operator().native_transport())),
     ),
     Endpoint::get(
         "/storage_service/load",
         "bytes of the engine's files",
-        Run::Now(|services, _| json(services.operator.disk_bytes())),
+        Run::Now(|services, _| json(services.operator().disk_bytes())),
     ),
     Endpoint::get(
         "/storage_service/metrics/load",
         "the same",
-        Run::Now(|services, _| json(services.operator.disk_bytes())),
+        Run::Now(|services, _| json(services.operator().disk_bytes())),
     ),
     Endpoint::get(
         "/storage_service/load_map",
@@ -135,7 +135,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/storage_service/tablets/move",
         "gives a tablet to another shard of the node, and answers when that serves it",
         Run::Work(|services, arguments| match tablet_move(services, arguments) {
-            Ok(wanted) => services.operator.move_tablet(wanted).map(finished).boxed(),
+            Ok(wanted) => services.operator().move_tablet(wanted).map(finished).boxed(),
             Err(error) => ready(Err(error)).boxed(),
         }),
     )
@@ -155,11 +155,11 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 ];
 
 fn identity<T: Serialize>(services: &Services, part: fn(Identity) -> T) -> Answered {
-    json(part(services.operator.identity()?))
+    json(part(services.operator().identity()?))
 }
 
 fn host_ids(services: &Services, _: &Arguments) -> Answered {
-    let endpoints = services.operator.endpoints()?;
+    let endpoints = services.operator().endpoints()?;
     let pairs = endpoints.into_iter().map(|endpoint| Pair {
         key: endpoint.address.to_string(),
         value: endpoint.host_id,
@@ -173,7 +173,7 @@ fn tokens(node: &Identity) -> Vec<String> {
 
 fn tokens_of(services: &Services, arguments: &Arguments) -> Answered {
     let asked = arguments.required("endpoint")?;
-    let node = services.operator.identity()?;
+    let node = services.operator().identity()?;
     if node.address.to_string() != asked {
         return Err(ApiError::bad(format!(
             "the tokens of `{asked}` are not known here; this node is {}",
@@ -184,7 +184,7 @@ fn tokens_of(services: &Services, arguments: &Arguments) -> Answered {
 }
 
 fn load_map(services: &Services, _: &Arguments) -> Answered {
-    let nodes = services.operator.endpoints()?.into_iter();
+    let nodes = services.operator().endpoints()?.into_iter();
     let loads = nodes.filter_map(|node| {
         Some(Pair {
             key: node.address.to_string(),
@@ -215,7 +215,7 @@ fn keyspaces(services: &Services, arguments: &Arguments) -> Answered {
             )));
         }
     };
-    let keyspaces = services.operator.keyspaces()?.into_iter();
+    let keyspaces = services.operator().keyspaces()?.into_iter();
     let names = keyspaces.filter(|keyspace| kept(keyspace) && placed(keyspace));
     json(names.map(|keyspace| keyspace.name).collect::<Vec<_>>())
 }
@@ -238,8 +238,8 @@ fn work(
     };
     tracing::info!(?work, %target, "an operator asks for work");
     let working = match work {
-        Work::Flush => services.operator.flush(target),
-        Work::Compact => services.operator.compact(target),
+        Work::Flush => services.operator().flush(target),
+        Work::Compact => services.operator().compact(target),
     };
     working.map(finished).boxed()
 }
@@ -290,7 +290,7 @@ fn target(services: &Services, arguments: &Arguments) -> Result<Target, ApiError
 
 /// A keyspace that exists.
 fn keyspace(services: &Services, name: &str) -> Result<Keyspace, ApiError> {
-    let mut keyspaces = services.operator.keyspaces()?;
+    let mut keyspaces = services.operator().keyspaces()?;
     if let Some(found) = keyspaces.iter().position(|keyspace| keyspace.name == name) {
         return Ok(keyspaces.swap_remove(found));
     }

@@ -15,7 +15,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/messina/clock",
         "says that the wall clock is right after a jump: expiry, purges and write times follow it at once",
         Run::Now(|services, _| {
-            services.operator.trust_clock();
+            services.operator().trust_clock();
             done()
         }),
     ),
@@ -56,7 +56,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 
 /// Since the node has started; it does not run for 584 million years.
 fn milliseconds(services: &Services) -> u64 {
-    u64::try_from(services.operator.uptime().as_millis()).unwrap_or(u64::MAX)
+    u64::try_from(services.operator().uptime().as_millis()).unwrap_or(u64::MAX)
 }
 
 fn names(services: &Services) -> Vec<String> {

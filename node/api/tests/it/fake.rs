@@ -371,7 +371,7 @@ pub(crate) fn services(node: Arc<FakeNode>) -> Services {
         Point::new("log_before_sync", "before frames of the log are synced"),
     ]);
     Services {
-        operator: node,
+        operator: Arc::new(tokio::sync::SetOnce::from(node as Arc<dyn Operator>)),
         log_levels: FakeLoggers::new(),
         injections: Some(injections),
     }

@@ -15,7 +15,7 @@ use super::{ImagePartition, LocalImage, PartitionPlace, row_bytes};
 use crate::own::{LONG_AGO, agreed_tables};
 
 /// About so many bytes of rows are in one mutation of a difference.
-const PIECE_BYTES: usize = 256 << 10;
+const PIECE_BYTES: usize = 16 << 10;
 
 impl LocalImage {
     /// The rows that all nodes have: those of agreed tables, without the definitions of the node's own keyspaces, which

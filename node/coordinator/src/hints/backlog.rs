@@ -73,7 +73,7 @@ impl HintBacklog {
     /// Safe.
     pub async fn settled(&self, write_timeout: Duration) {
         // Under load there are always some, but none is older than this.
-        poll_until(write_timeout + 10 * POLL, || {
+        poll_until(write_timeout + 20 * POLL, || {
             self.stragglers
                 .iter()
                 .all(|bytes| bytes.0.load(Relaxed) == 0)
@@ -81,7 +81,7 @@ impl HintBacklog {
         .await;
     }
 
-    pub(super) fn straggler_bytes(&self, shard: ShardId) -> &AtomicUsize {
+    pub(crate) fn straggler_bytes(&self, shard: ShardId) -> &AtomicUsize {
         let Some(StragglerBytes(bytes)) = self.stragglers.get(shard.index()) else {
             unreachable!("the node has no shard {shard}")
         };

@@ -85,7 +85,7 @@ impl Coordinator {
             ..self.hint_page(own)
         };
         loop {
-            let page = self
+            let (page, _) = self
                 .read_own_page(messina_hints::TABLE.schema(), &mut command)
                 .await?;
             for partition in messina_hints::scan(&page)? {
@@ -191,7 +191,7 @@ impl Coordinator {
             ..self.hint_page(Partitions::Keys(vec![table.key(&queue.key())?]))
         };
         loop {
-            let page = self.read_own_page(table.schema(), &mut command).await?;
+            let (page, _) = self.read_own_page(table.schema(), &mut command).await?;
             let rows = messina_hints::read(&page, &queue.key())?;
             // Behind very many expired hints a page may end before its first row.
             if !rows.is_empty() || command.resume.is_none() {

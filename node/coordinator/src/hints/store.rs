@@ -1,5 +1,8 @@
 //! Which missed writes become hints, and their way to the disk.
 
+use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
+
 use cql_mutation::Mutation;
 use cql_types::{HostId, WriteTime};
 use futures_util::future::try_join_all;
@@ -10,8 +13,8 @@ use system_tables::Stamp;
 use system_tables::system::messina_hints;
 use tokio::sync::oneshot;
 
-use super::UnstoredHint;
-use super::backlog::Queue;
+use super::backlog::{Queue, poll_until};
+use super::{Receipt, UnstoredHint};
 use crate::coordinator::Coordinator;
 use crate::error::WriteError;
 use crate::nodes::all_know;
@@ -20,9 +23,6 @@ use crate::points::STORE_HINTS;
 /// The most hints, and about the most bytes, that go into the log in one turn.
 const FRAME_HINTS: usize = 512;
 const FRAME_BYTES: usize = 1 << 20;
-
-/// Tells when the hints of one write for one node are durable.
-pub(crate) type Receipt = Vec<oneshot::Receiver<()>>;
 
 impl Coordinator {
     /// Whether a write that this node misses would be kept for it.
@@ -181,6 +181,24 @@ impl Coordinator {
         self.write_own(rows)
             .await
             .map_err(|error| error.to_string())
+    }
+
+    /// For a shard that stops, after its clients: what other replicas have not confirmed becomes hints on its disk.
+    ///
+    /// # Cancel safety
+    /// As a crash.
+    pub async fn settle_hints(&self) {
+        const PATIENCE: Duration = Duration::from_secs(1);
+        poll_until(PATIENCE, || {
+            self.hints
+                .backlog
+                .straggler_bytes(self.shard())
+                .load(Relaxed)
+                == 0
+        })
+        .await;
+        self.expire_slots(Deadline::never());
+        poll_until(PATIENCE, || self.hints.unstored_bytes.borrow().is_empty()).await;
     }
 
     /// Notes since when nodes are down; never ends.

@@ -11,25 +11,20 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use cql_mutation::Mutation;
-use cql_types::{Consistency, HostId, ShardId, WriteTime};
+use cql_types::{Consistency, HostId, WriteTime};
 use node_env::Deadline;
 use node_replica::ShardView;
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
 
-use super::EVERYTHING;
 use crate::coordinator::Coordinator;
 use crate::error::WriteError;
-use crate::hints::Misses;
-use crate::nodes::Group;
-use crate::points::{BATCH_LOGGED, REMOVE_BATCH, REPLAY_ROUND};
+use crate::nodes::{Group, Misses};
+use crate::points::{BATCH_LOGGED, REMOVE_BATCH};
 use crate::quorum::{Quorum, Unavailable};
 
 /// Nodes with this feature look for the entries of others while they run.
 const FEATURE: &str = "batch_log_copies";
-
-/// Between two looks for batches that were left.
-const REPLAY_PERIOD: Duration = Duration::from_secs(60);
 
 impl Coordinator {
     /// Writes a batch over several nodes whole.
@@ -88,23 +83,11 @@ impl Coordinator {
                     why: later(other.to_string()),
                 },
             })?;
-        let coordinator = Rc::clone(self);
-        self.nodes
-            .in_background("remove the entry of a batch", async move {
-                if coordinator.injections.check(REMOVE_BATCH).is_ok() {
-                    let deadline = Deadline::after(coordinator.options.get().write_timeout);
-                    // An entry that stays is replayed, which changes nothing.
-                    let _ = coordinator
-                        .write_groups(
-                            &coordinator.state(),
-                            removal,
-                            None,
-                            Misses::Ignored,
-                            deadline,
-                        )
-                        .await;
-                }
-            });
+        if self.injections.check(REMOVE_BATCH).is_ok() {
+            let deadline = Deadline::after(self.options.get().write_timeout);
+            // Nobody waits: an entry that stays is replayed, which changes nothing.
+            drop(self.write_groups(&self.state(), removal, None, Misses::Ignored, deadline));
+        }
         Ok(())
     }
 
@@ -148,36 +131,7 @@ impl Coordinator {
         }
     }
 
-    /// Finishes the batches that their coordinators have left. One shard does it for all, and only in a cluster.
-    pub(super) async fn replay_copies(self: &Rc<Self>) {
-        if self.shard() != ShardId(0) {
-            return;
-        }
-        self.nodes
-            .await_state(|state| state.topology.nodes.len() > 1)
-            .await;
-        loop {
-            tokio::time::sleep(REPLAY_PERIOD).await;
-            if self.injections.pass(REPLAY_ROUND).await.is_err() {
-                continue;
-            }
-            // The coordinator of a younger one may still be at it.
-            let least_age = 2 * self.options.get().write_timeout;
-            match self
-                .finish_entries(EVERYTHING, |row, _| self.age(row.written_at) > least_age)
-                .await
-            {
-                Ok(0) => {}
-                Ok(batches) => tracing::info!(batches, "finished logged batches that were left"),
-                Err(why) => tracing::warn!(
-                    why,
-                    "not all replicas have the logged batches that were left; the node tries again"
-                ),
-            }
-        }
-    }
-
-    fn age(&self, written_at: Timestamp) -> Duration {
+    pub(super) fn age(&self, written_at: Timestamp) -> Duration {
         let millis = self
             .clock
             .newest_time()

@@ -14,11 +14,12 @@ use std::rc::Rc;
 use cql_mutation::{ReadCommand, ReadResult, ReadStats, ReplicaRows, reconcile};
 use cql_types::HostId;
 use futures_util::future::try_join_all;
+use node_env::BrokenRule;
 
 use super::read::ReplicatedRead;
 use crate::coordinator::Coordinator;
 use crate::error::{ReadError, WriteError};
-use crate::truncation::truncation_to_name;
+use crate::truncation::fence_of;
 
 /// What repairs a replica goes in messages of about so many bytes, which the smallest commit log takes.
 const REPAIR_BYTES: usize = 1 << 18;
@@ -79,30 +80,33 @@ impl Coordinator {
         let ReplicatedRead {
             table, deadline, ..
         } = *read;
-        let truncation = truncation_to_name(&self.state(), [table.id]);
+        let fence = fence_of(&self.state(), [table.id]);
         let wide = widened(command, reach);
         let answers = self.ask_replicas(read, |host, _| {
             self.versions_from(host, table, &wide, deadline)
         });
-        let (hosts, answers): (Vec<HostId>, Vec<ReplicaRows>) = answers.await?.into_iter().unzip();
+        let (hosts, mut answers): (Vec<HostId>, Vec<ReplicaRows>) =
+            answers.await?.into_iter().unzip();
+        if self.broken == Some(BrokenRule::TombstonesAreCompared) {
+            for partition in answers.iter_mut().flat_map(|answer| &mut answer.partitions) {
+                partition.update.deletion = None;
+            }
+        }
         let reconciled = reconcile(command, table, &answers);
-        if table.options.read_repair == "BLOCKING" {
+        if table.options.read_repair == "BLOCKING" && self.broken != Some(BrokenRule::ReadsRepair) {
             let bytes = REPAIR_BYTES.min(self.replica.store().batch_max() / 2);
             let repairs = hosts.iter().zip(&answers).flat_map(|(host, answer)| {
                 let missing = reconciled.merged.missing_in(answer, table, bytes);
                 self.counters.read_repairs.add(missing.len() as u64);
                 missing
                     .into_iter()
-                    .map(|mutation| self.write_to(*host, vec![mutation], truncation, deadline))
+                    .map(|mutation| self.write_to(*host, vec![mutation], fence, deadline))
             });
             let repaired = try_join_all(repairs).await;
-            if repaired == Err(WriteError::Truncated) {
-                let heard =
-                    self.await_truncation([table.id], |known| Some(known) > truncation, deadline);
-                return heard
-                    .await
-                    .map(|()| None)
-                    .map_err(|why| ReadError::Timeout { why });
+            if repaired == Err(WriteError::Stale)
+                && self.await_newer(&[table.id], fence, deadline).await.is_ok()
+            {
+                return Ok(None);
             }
             repaired.map_err(|error| ReadError::Timeout {
                 why: format!("a replica that lacks rows did not take them: {error}"),

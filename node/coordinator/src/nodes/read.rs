@@ -72,7 +72,10 @@ impl Coordinator {
             return Ok(rows);
         }
         // Rare, and large: other reads need not have room for it.
-        Box::pin(self.reconciled_rows(&read, command)).await
+        let reconciled = Box::pin(deadline.run(self.reconciled_rows(&read, command))).await;
+        reconciled.map_err(|_| ReadError::Timeout {
+            why: "the replicas differ, and were not repaired in time".to_owned(),
+        })?
     }
 
     /// The rows, if all replicas that answer have the same.
@@ -126,9 +129,11 @@ impl Coordinator {
         let mut pending = FuturesUnordered::new();
         let (mut answers, mut errors, mut has_rows) = (Vec::new(), Vec::new(), false);
         let mut delay = self.speculation_delay(read);
-        let mut is_slow = pin!(tokio::time::sleep(delay.unwrap_or_default()));
-        // Before the page gives up, which knows nothing of who has answered.
-        let mut is_late = pin!(tokio::time::sleep_until(read.deadline.instant()));
+        // One timer: first for a slow replica, then for the end. That comes before the page gives up, which knows nothing of who has answered.
+        let first = delay.map_or(read.deadline, |delay| {
+            Deadline::after(delay).or_earlier(read.deadline)
+        });
+        let mut timer = pin!(tokio::time::sleep_until(first.instant()));
         while quorum.verdict() != Verdict::Reached {
             for host in &read.hosts {
                 if !asked.contains(host) && quorum.needs(*host, &asked) {
@@ -145,8 +150,11 @@ impl Coordinator {
             let next = tokio::select! {
                 biased;
                 next = pending.next() => next,
-                () = &mut is_late => None,
-                () = &mut is_slow, if delay.is_some() => {
+                () = &mut timer => {
+                    if read.deadline.has_passed() {
+                        return Err(too_few(&quorum, &errors, has_rows));
+                    }
+                    timer.as_mut().reset(read.deadline.instant());
                     let is_always = delay.take() == Some(Duration::ZERO);
                     let is_spare = |host: &&HostId| !asked.contains(host) && quorum.can_use(**host);
                     if let Some(host) = read.hosts.iter().find(is_spare)

@@ -3,19 +3,18 @@
 use std::rc::Rc;
 
 use cql_mutation::Mutation;
-use cql_types::{Consistency, HostId, WriteTime, length_u32};
-use futures_util::future::join_all;
-use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use cql_types::{Consistency, WriteTime};
 use node_env::Deadline;
-use node_replica::{Origin, ShardView};
+use node_replica::{Fence, ShardView};
+use smallvec::SmallVec;
 
 use super::quorum;
+use super::slots::{Decision, Misses, may_be_applied};
 use crate::coordinator::Coordinator;
-use crate::error::{Answers, WriteError};
-use crate::hints::{Misses, Owed};
-use crate::quorum::{Quorum, Verdict};
-use crate::truncation::{tables_of, truncation_to_name};
-use crate::verbs::WriteRequest;
+use crate::error::WriteError;
+use crate::quorum::Quorum;
+use crate::truncation::{fence_of, tables_of};
+use crate::write::PendingWrite;
 
 /// Mutations of partitions that the same nodes keep, and what their level asks of these.
 #[derive(Debug)]
@@ -48,8 +47,7 @@ impl Coordinator {
         mutations: Vec<Mutation>,
         level: Consistency,
     ) -> Result<Vec<Group>, WriteError> {
-        let mut groups: Vec<Group> = Vec::with_capacity(1);
-        for mutation in mutations {
+        let quorum_of = |mutation: &Mutation| {
             let table = state
                 .schema
                 .table_by_id(mutation.table)
@@ -57,8 +55,18 @@ impl Coordinator {
             let quorum = table.and_then(|(table, route)| {
                 quorum(state, table, level, route.hosts(mutation.token))
             });
-            let quorum = quorum.ok_or_else(|| WriteError::no_table(mutation.table))?;
-            Group::add(&mut groups, quorum, mutation);
+            quorum.ok_or_else(|| WriteError::no_table(mutation.table))
+        };
+        let mut groups = Vec::with_capacity(1);
+        if let [one] = &mutations[..] {
+            groups.push(Group {
+                quorum: quorum_of(one)?,
+                mutations,
+            });
+        } else {
+            for mutation in mutations {
+                Group::add(&mut groups, quorum_of(&mutation)?, mutation);
+            }
         }
         for Group { quorum, .. } in &groups {
             // At ANY a hint is as good as a replica.
@@ -74,168 +82,71 @@ impl Coordinator {
         Ok(groups)
     }
 
-    /// Writes each group to its nodes, as a write that comes after the truncations of `state`.
-    pub(crate) async fn write_groups(
+    /// Sends each group to its nodes now, as a write that begins in `state`.
+    ///
+    /// # Cancel safety
+    /// The write goes on, and leaves its hints.
+    pub(crate) fn write_groups(
         self: &Rc<Self>,
         state: &Rc<ShardView>,
-        mut groups: Vec<Group>,
+        groups: Vec<Group>,
         assigned: Option<WriteTime>,
         misses: Misses,
         deadline: Deadline,
-    ) -> Result<(), WriteError> {
-        let mut state = Rc::clone(state);
-        let mut has_begun = false;
-        loop {
-            let tables = groups.iter().flat_map(|group| tables_of(&group.mutations));
-            let origin = Origin {
-                assigned,
-                truncation: truncation_to_name(&state, tables),
-            };
-            let writing = groups.iter_mut().map(async |group| {
-                let truncation = truncation_to_name(&state, tables_of(&group.mutations));
-                let request =
-                    WriteRequest::new(state.topology.version, truncation, &group.mutations);
-                (
-                    self.write_group(&state, group, &request, origin, misses, deadline)
-                        .await,
-                    request,
-                )
-            });
-            let results = join_all(writing).await;
-            has_begun |= results.iter().any(|(written, _)| may_be_applied(written));
-            if misses == Misses::Ignored
-                || results
-                    .iter()
-                    .all(|(written, _)| *written != Err(WriteError::Truncated))
-            {
-                let written = results.into_iter().try_for_each(|(written, _)| written);
-                return written.map_err(|error| if has_begun { error.of_half() } else { error });
+    ) -> PendingWrite {
+        let fence = fence_of(
+            state,
+            groups.iter().flat_map(|group| tables_of(&group.mutations)),
+        );
+        let level = groups.first().map(|group| group.quorum.level());
+        let begin = |Group { quorum, mutations }| {
+            self.open_slot(state, quorum, mutations, assigned, misses, deadline)
+        };
+        let mut slots: SmallVec<[_; 1]> = groups.into_iter().map(begin).collect();
+        let coordinator = Rc::clone(self);
+        Box::pin(async move {
+            let (mut failure, mut has_begun, mut is_stale) = (None, false, false);
+            for (_, decision) in &mut slots {
+                let Ok(Decision { mut written, hints }) = decision.await else {
+                    unreachable!("a slot was closed without a decision")
+                };
+                if !hints.is_empty() && Box::pin(coordinator.is_any_stored(hints)).await {
+                    written = Ok(());
+                }
+                has_begun |= may_be_applied(&written);
+                is_stale |= written == Err(WriteError::Stale);
+                failure = failure.or(written.err());
             }
-            // Its client still waits, so the write may as well come after the truncation: all of it, or a batch would be half there.
-            for (group, (_, request)) in groups.iter_mut().zip(results) {
-                group.mutations = request.mutations();
+            match (failure, level) {
+                (None, _) => Ok(()),
+                // Its client still waits, so the write may as well begin now: all of it, or a batch would be half there.
+                (Some(_), Some(level)) if is_stale && misses == Misses::Hinted => {
+                    let mutations = slots
+                        .into_iter()
+                        .flat_map(|(request, _)| request.mutations())
+                        .collect();
+                    Box::pin(coordinator.write_again(fence, mutations, level, assigned, deadline))
+                        .await
+                        .map_err(WriteError::of_half)
+                }
+                (Some(error), _) => Err(if has_begun { error.of_half() } else { error }),
             }
-            let tables: Vec<_> = groups
-                .iter()
-                .flat_map(|group| tables_of(&group.mutations))
-                .collect();
-            let heard =
-                self.await_truncation(tables, |known| Some(known) > origin.truncation, deadline);
-            heard.await.map_err(|_| WriteError::Truncated)?;
-            state = self.state();
-        }
+        })
     }
 
-    /// Takes the mutations out of the group; `request` has them, too.
-    async fn write_group(
+    /// Repeats a write that was stale, with the same times, to the replicas of a newer state.
+    async fn write_again(
         self: &Rc<Self>,
-        state: &Rc<ShardView>,
-        group: &mut Group,
-        request: &WriteRequest,
-        origin: Origin,
-        misses: Misses,
+        stale: Fence,
+        mutations: Vec<Mutation>,
+        level: Consistency,
+        assigned: Option<WriteTime>,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
-        let (mut quorum, mut mutations) =
-            (group.quorum.clone(), std::mem::take(&mut group.mutations));
-        let writes = quorum.hosts().map(|host| {
-            let (coordinator, request) = (Rc::clone(self), request.clone());
-            let own = (host == state.local.host_id).then(|| std::mem::take(&mut mutations));
-            // Without a hint it is tried all the same: a node that is not heard may still hear.
-            let is_spared = misses == Misses::Hinted
-                && !self.nodes.is_up(host)
-                && self.keeps_hints_for(state, host);
-            async move {
-                let written = match own {
-                    Some(mutations) => coordinator.write_here(mutations, origin, deadline).await,
-                    None if is_spared => Err(WriteError::Failed {
-                        why: format!("node {host} is down"),
-                    }),
-                    None => coordinator.write_there(host, &request, deadline).await,
-                };
-                (host, written)
-            }
-        });
-        let mut writes: FuturesUnordered<_> = writes.collect();
-        let (mut errors, mut is_begun) = (Vec::new(), false);
-        // A lost level is not enough to say that nothing was written: for that all replicas must have said no.
-        while (quorum.verdict() == Verdict::Open || !is_begun)
-            && let Some((host, written)) = writes.next().await
-        {
-            quorum.count(host, written.is_ok());
-            is_begun |= may_be_applied(&written);
-            errors.extend(written.err().map(|error| (host, error)));
-        }
-        let is_any = quorum.level() == Consistency::Any;
-        let owed = Owed {
-            state: Rc::clone(state),
-            request: request.clone(),
-            misses,
-        };
-        // A client that is told that nothing was written must not find it later.
-        let hinted = errors
-            .iter()
-            .filter(|(_, error)| (is_begun || is_any) && error.may_pass());
-        let hints: Vec<_> = hinted
-            .filter_map(|(host, _)| owed.hint(self, *host))
-            .collect();
-        is_begun |= !hints.is_empty();
-        if !writes.is_empty() {
-            self.follow_stragglers(owed, quorum.clone(), writes).await;
-        }
-        if quorum.verdict() == Verdict::Reached {
-            return Ok(());
-        }
-        // Its hints are from before the truncation, and will be thrown away.
-        if errors
-            .iter()
-            .any(|(_, error)| *error == WriteError::Truncated)
-        {
-            return Err(WriteError::Truncated);
-        }
-        if is_any && self.is_any_stored(hints).await {
-            return Ok(());
-        }
-        Err(self.failure_of(&quorum, errors, is_begun))
+        self.await_newer(&Vec::from_iter(tables_of(&mutations)), stale, deadline)
+            .await?;
+        let ways = self.ways(&self.state(), mutations, level)?;
+        let writing = self.write_ways(&self.state(), ways, assigned, deadline);
+        writing.await
     }
-
-    /// What the client is told of a level that was not reached.
-    fn failure_of(
-        &self,
-        quorum: &Quorum,
-        mut errors: Vec<(HostId, WriteError)>,
-        is_begun: bool,
-    ) -> WriteError {
-        // The failures of nodes that are known to be down say nothing new.
-        errors.sort_by_key(|(host, error)| {
-            (
-                matches!(error, WriteError::Refused { .. }),
-                self.nodes.is_up(*host),
-            )
-        });
-        let failed = errors
-            .iter()
-            .filter(|(host, error)| self.nodes.is_up(*host) && !error.may_be_applied());
-        let answers = Answers {
-            required: quorum.required(),
-            received: quorum.received(),
-            failed: length_u32(failed.count()),
-        };
-        match errors.pop() {
-            Some((_, WriteError::Unknown { why })) => WriteError::TooFew { answers, why },
-            Some((_, error)) if is_begun => WriteError::TooFew {
-                answers,
-                why: error.to_string(),
-            },
-            Some((_, error)) => error,
-            None => unreachable!("a level that the replicas can reach was lost without a failure"),
-        }
-    }
-}
-
-fn may_be_applied(written: &Result<(), WriteError>) -> bool {
-    written
-        .as_ref()
-        .err()
-        .is_none_or(WriteError::may_be_applied)
 }

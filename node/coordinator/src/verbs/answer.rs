@@ -13,7 +13,7 @@ const REFUSED: u8 = 2;
 const UNKNOWN: u8 = 3;
 const FAILED: u8 = 4;
 const ROW_OUTGROWS_PAGE: u8 = 5;
-const TRUNCATED: u8 = 6;
+const STALE: u8 = 6;
 
 fn failed(kind: u8, why: &str) -> Bytes {
     [&[kind], why.as_bytes()].concat().into()
@@ -38,7 +38,7 @@ pub(super) fn of_write(written: Result<(), WriteError>) -> Bytes {
         WriteError::Refused { why } => failed(REFUSED, &why),
         WriteError::Unknown { why } => failed(UNKNOWN, &why),
         WriteError::Failed { why } => failed(FAILED, &why),
-        WriteError::Truncated => failed(TRUNCATED, &text),
+        WriteError::Stale => failed(STALE, &text),
         WriteError::Unavailable(_) | WriteError::TooFew { .. } | WriteError::NotLogged { .. } => {
             failed(UNKNOWN, &text)
         }
@@ -54,7 +54,7 @@ pub(super) fn to_written(answer: &Bytes) -> Result<(), WriteError> {
         OVERLOADED => WriteError::Overloaded { why },
         REFUSED => WriteError::Refused { why },
         FAILED => WriteError::Failed { why },
-        TRUNCATED => WriteError::Truncated,
+        STALE => WriteError::Stale,
         // Also what only later versions know: it promises least.
         _ => WriteError::Unknown { why },
     })
@@ -66,7 +66,9 @@ pub(super) fn of_read<T>(
 ) -> Bytes {
     let error = match read {
         Ok(content) => {
-            let mut out = vec![DONE];
+            // A digest fits exactly, so it is not copied.
+            let mut out = Vec::with_capacity(1 + size_of::<u128>());
+            out.push(DONE);
             encode(&content, &mut out);
             return out.into();
         }
@@ -105,7 +107,7 @@ mod tests {
             WriteError::Refused { why: why() },
             WriteError::Unknown { why: why() },
             WriteError::Failed { why: why() },
-            WriteError::Truncated,
+            WriteError::Stale,
         ] {
             assert_eq!(to_written(&of_write(Err(error.clone()))), Err(error));
         }

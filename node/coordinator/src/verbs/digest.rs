@@ -3,13 +3,12 @@
 use std::rc::Rc;
 
 use bytes::Bytes;
-use cql_mutation::ReadCommand;
+use cql_mutation::{ReadCommand, ReadResult};
 use cql_types::HostId;
 use node_env::Deadline;
-use node_rpc::{Answer, Request, verb};
+use node_rpc::{Reply, Request, verb};
 
-use super::answer::of_read;
-use super::read::rows;
+use super::read::serve_as;
 use crate::coordinator::Coordinator;
 use crate::error::ReadError;
 
@@ -27,8 +26,10 @@ impl Coordinator {
     }
 }
 
-pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> Answer {
-    Ok(of_read(rows(&coordinator, &request).await, |rows, out| {
-        out.extend(rows.digest().to_le_bytes())
-    }))
+pub(super) fn encode(rows: &ReadResult, out: &mut Vec<u8>) {
+    out.extend(rows.digest().to_le_bytes());
+}
+
+pub(super) fn serve(coordinator: &Rc<Coordinator>, request: Request) -> Reply {
+    serve_as(coordinator, &request, encode)
 }

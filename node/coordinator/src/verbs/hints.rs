@@ -11,24 +11,24 @@ use std::rc::Rc;
 
 use cql_mutation::Mutation;
 use cql_types::{HostId, WriteTime, length_u32};
-use node_env::Deadline;
-use node_replica::{Origin, WriteBatch};
+use node_env::{BrokenRule, Deadline};
+use node_replica::{Fence, WriteBatch};
 use node_rpc::{Answer, Request, verb};
 
 use super::answer::of_write;
-use super::write::WriteRequest;
+use super::write_request::WriteRequest;
 use crate::coordinator::Coordinator;
 use crate::error::WriteError;
 use crate::truncation::tables_of;
 
-fn encode(truncations: &[WriteTime], write: &WriteRequest) -> Vec<u8> {
+pub(super) fn encode(truncations: &[WriteTime], write: &WriteRequest) -> Vec<u8> {
     let mut out = length_u32(truncations.len()).to_le_bytes().to_vec();
     out.extend(truncations.iter().flat_map(|time| time.0.to_le_bytes()));
     out.extend(write.as_bytes());
     out
 }
 
-fn decode(bytes: &[u8]) -> Option<(Vec<WriteTime>, &[u8])> {
+pub(super) fn decode(bytes: &[u8]) -> Option<(Vec<WriteTime>, &[u8])> {
     let (count, rest) = bytes.split_first_chunk()?;
     let (times, write) =
         rest.split_at_checked((u32::from_le_bytes(*count) as usize).checked_mul(8)?)?;
@@ -53,8 +53,10 @@ impl Coordinator {
         let request = encode(
             &truncations,
             &WriteRequest::new(
-                self.state().topology.version,
-                truncations.iter().copied().max(),
+                Fence {
+                    version: self.state().topology.version,
+                    truncation: truncations.iter().copied().max(),
+                },
                 &mutations,
             ),
         );
@@ -71,7 +73,9 @@ impl Coordinator {
             why: "hints do not have one truncation each".to_owned(),
         };
         let (truncations, write) = decode(body).ok_or_else(damaged)?;
-        let mutations = self.admit_write(write, deadline).await?.mutations;
+        let (mut fence, mutations) =
+            super::write_request::decode(write).map_err(|why| WriteError::Refused { why })?;
+        self.admit_write(fence, &mutations, deadline).await?;
         if truncations.len() != mutations.len() {
             return Err(damaged());
         }
@@ -80,18 +84,18 @@ impl Coordinator {
         for (truncation, mutation) in truncations.into_iter().zip(mutations) {
             // Refusing what this node's log can never take would hold up all hints behind it.
             let fits = WriteBatch::bytes_of([&mutation]) <= self.replica.store().batch_max();
-            if fits && truncation == state.last_truncation([mutation.table]) {
+            if fits
+                && (truncation == state.last_truncation([mutation.table])
+                    || self.broken == Some(BrokenRule::HintsHeedTruncations))
+            {
                 wanted.push(mutation);
             } else {
                 self.counters.hints_discarded.add(1);
             }
         }
-        let origin = Origin {
-            assigned: None,
-            truncation: Some(state.last_truncation(tables_of(&wanted))),
-        };
+        fence.truncation = Some(state.last_truncation(tables_of(&wanted)));
         drop(state);
-        self.write_in_frames(wanted, origin, deadline).await
+        self.write_in_frames(wanted, fence.into(), deadline).await
     }
 }
 
@@ -109,7 +113,13 @@ mod tests {
 
     #[test]
     fn the_bytes_stay_what_they_are() {
-        let write = WriteRequest::new(7, None, &[]);
+        let write = WriteRequest::new(
+            Fence {
+                version: 7,
+                truncation: None,
+            },
+            &[],
+        );
         let bytes = encode(&[WriteTime(0x0102)], &write);
         assert_eq!(
             bytes,

@@ -10,9 +10,9 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cql_mutation::{ReadCommand, ReadResult};
 use cql_schema::Table;
-use cql_types::{HostId, WriteTime};
+use cql_types::{HostId, TableId, WriteTime};
 use node_env::Deadline;
-use node_rpc::{Answer, Request, Verb, verb};
+use node_rpc::{Reply, Request, Verb, verb};
 
 use super::answer::{of_read, to_read};
 use crate::coordinator::Coordinator;
@@ -37,7 +37,8 @@ impl Coordinator {
         if host == self.state().local.host_id {
             return self.read_here(table, command, deadline).await;
         }
-        self.call_to_read(host, &verb::READ, command, deadline, ReadResult::decode)
+        let decode = |answer: &Bytes| ReadResult::decode_answer(answer, command);
+        self.call_to_read(host, &verb::READ, command, deadline, decode)
             .await
     }
 
@@ -49,12 +50,7 @@ impl Coordinator {
         deadline: Deadline,
         decode: impl FnOnce(&Bytes) -> Result<T, E>,
     ) -> Result<T, ReadError> {
-        let mut request = Vec::with_capacity(COMMAND_BYTES);
-        if let Some(WriteTime(time @ 1..)) = truncation_to_name(&self.state(), [command.table]) {
-            request.push(NAMES_TRUNCATION);
-            request.extend(time.to_le_bytes());
-        }
-        command.encode(&mut request);
+        let request = encode(truncation_to_name(&self.state(), [command.table]), command);
         let answer = self
             .nodes
             .call(&self.state(), host, verb, &request, deadline);
@@ -62,49 +58,85 @@ impl Coordinator {
         let answer = answer.await.map_err(|error| ReadError::Timeout {
             why: format!("node {host}: {error}"),
         })?;
-        decode(&to_read(&answer)?).map_err(|error| ReadError::Failed {
-            why: format!("the answer of node {host} cannot be read: {error}"),
-        })
+        decode(&to_read(&answer)?)
+            .inspect_err(|_| self.counters.bad_answers.add(1))
+            .map_err(|error| ReadError::Failed {
+                why: format!("the answer of node {host} cannot be read: {error}"),
+            })
     }
 
-    /// The command of a request, once this node knows its table.
+    /// The table of a request, once this node knows it and the truncation that the request names.
     pub(super) async fn admit_read(
         &self,
-        request: &Request,
-    ) -> Result<(Arc<Table>, ReadCommand), ReadError> {
-        let failed = |why| ReadError::Failed { why };
-        let (named, command) = match request.body.split_first_chunk::<9>() {
-            Some(([NAMES_TRUNCATION, time @ ..], rest)) => (i64::from_le_bytes(*time), rest),
-            Some(_) | None => (0, &request.body[..]),
-        };
-        let command = ReadCommand::decode(command).map_err(|error| failed(error.to_string()))?;
+        table: TableId,
+        named: WriteTime,
+        deadline: Deadline,
+    ) -> Result<Arc<Table>, ReadError> {
         let table = self
-            .await_table(command.table, request.deadline)
+            .await_table(table, deadline)
             .await
-            .map_err(failed)?;
-        let heard = self.await_truncation(
-            [table.id],
-            |known| known >= WriteTime(named),
-            request.deadline,
-        );
+            .map_err(|why| ReadError::Failed { why })?;
+        let heard = self.await_truncation([table.id], |known| known >= named, deadline);
         heard.await.map_err(|why| ReadError::Timeout { why })?;
-        Ok((table, command))
+        Ok(table)
     }
 }
 
-pub(super) async fn rows(
-    coordinator: &Rc<Coordinator>,
-    request: &Request,
-) -> Result<ReadResult, ReadError> {
-    let (table, command) = coordinator.admit_read(request).await?;
-    coordinator
-        .read_here(&table, &command, request.deadline)
-        .await
+pub(super) fn encode(truncation: Option<WriteTime>, command: &ReadCommand) -> Vec<u8> {
+    let mut request = Vec::with_capacity(COMMAND_BYTES);
+    if let Some(WriteTime(time @ 1..)) = truncation {
+        request.push(NAMES_TRUNCATION);
+        request.extend(time.to_le_bytes());
+    }
+    command.encode(&mut request);
+    request
 }
 
-pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> Answer {
-    Ok(of_read(
-        rows(&coordinator, &request).await,
-        ReadResult::encode,
-    ))
+pub(super) fn decode(body: &[u8]) -> Result<(WriteTime, ReadCommand), ReadError> {
+    let (named, command) = match body.split_first_chunk::<9>() {
+        Some(([NAMES_TRUNCATION, time @ ..], rest)) => (i64::from_le_bytes(*time), rest),
+        Some(_) | None => (0, body),
+    };
+    let command = ReadCommand::decode(command).map_err(|error| ReadError::Failed {
+        why: error.to_string(),
+    })?;
+    Ok((WriteTime(named), command))
+}
+
+pub(super) fn serve(coordinator: &Rc<Coordinator>, request: Request) -> Reply {
+    serve_as(coordinator, &request, ReadResult::encode)
+}
+
+/// Answers with some form of the rows; in this turn if they take a few look-ups on this shard.
+pub(super) fn serve_as(
+    coordinator: &Rc<Coordinator>,
+    request: &Request,
+    form: fn(&ReadResult, &mut Vec<u8>),
+) -> Reply {
+    let now = |read| Reply::Now(Ok(of_read(read, form)));
+    let (named, command) = match decode(&request.body) {
+        Ok(read) => read,
+        Err(error) => return now(Err(error)),
+    };
+    let state = coordinator.state();
+    if let Some(table) = state.schema.table_by_id(command.table)
+        && state.last_truncation([table.id]) >= named
+    {
+        match coordinator.read_here_now(table, &command) {
+            Ok(Some((rows, position))) if coordinator.is_durable(position) => return now(Ok(rows)),
+            Ok(Some((rows, position))) => return Reply::Held(position.0, of_read(Ok(rows), form)),
+            Ok(None) => {}
+            Err(error) => return now(Err(error)),
+        }
+    }
+    let (coordinator, deadline) = (Rc::clone(coordinator), request.deadline);
+    Reply::later(async move {
+        let rows = async {
+            let table = coordinator
+                .admit_read(command.table, named, deadline)
+                .await?;
+            coordinator.read_here(&table, &command, deadline).await
+        };
+        Ok(of_read(rows.await, form))
+    })
 }

@@ -18,7 +18,10 @@ use crate::split::{Keeper, Scope, split};
 
 pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> Answer {
     let rows = async {
-        let (table, command) = coordinator.admit_read(&request).await?;
+        let (named, command) = super::read::decode(&request.body)?;
+        let table = coordinator
+            .admit_read(command.table, named, request.deadline)
+            .await?;
         let _room = coordinator
             .served_memory
             .room(command.page.bytes, request.deadline)

@@ -16,6 +16,7 @@ use super::{
 };
 use crate::chance::{Rng, SeededRng};
 use crate::fail_stop::FailStop;
+use crate::pause::Pause;
 
 /// How slow a simulated node is.
 #[derive(Clone, Debug)]
@@ -26,6 +27,8 @@ pub struct SimSpawnOptions {
     pub background: Range<Duration>,
     /// Jobs that may wait.
     pub offload_queue: usize,
+    /// Holds up all loops and jobs, as a disk does that hangs.
+    pub stall: Pause,
 }
 
 impl Default for SimSpawnOptions {
@@ -35,6 +38,7 @@ impl Default for SimSpawnOptions {
             foreground: micros(20)..micros(2_000),
             background: micros(50)..micros(10_000),
             offload_queue: 1_024,
+            stall: Pause::default(),
         }
     }
 }
@@ -110,9 +114,9 @@ impl SimSpawn {
             return;
         }
         state.tasks.retain(|task| !task.is_finished());
-        state
-            .tasks
-            .push(tokio::task::spawn_local(future).abort_handle());
+        state.tasks.push(
+            tokio::task::spawn_local(self.options.stall.clone().govern(future)).abort_handle(),
+        );
     }
 }
 

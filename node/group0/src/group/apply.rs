@@ -1,12 +1,14 @@
 //! Entries that are agreed on become frames: one for each command that does something.
 
 use bytes::Bytes;
+use cql_types::WriteTime;
+use node_env::BrokenRule;
 use node_raft::Payload;
 
 use super::{Effect, Group0, Next};
 use crate::command::{Command, CommandError};
+use crate::ids::write_time;
 use crate::machine::{Void, apply};
-use crate::options::BrokenRule;
 use crate::raft_rows::Broken;
 
 /// After so many ticks a number that could not be had is asked for again.
@@ -23,7 +25,10 @@ enum Outcome {
 impl Group0 {
     /// Applies what is agreed on, up to the first command that does something. Returns what it does, and the last entry that
     /// is applied with it.
-    pub(super) fn apply_committed(&mut self) -> Result<Option<(Option<Next>, u64)>, Broken> {
+    pub(super) fn apply_committed(
+        &mut self,
+        now: WriteTime,
+    ) -> Result<Option<(Option<Next>, u64)>, Broken> {
         let mut index = self.applied;
         let mut next = None;
         while next.is_none()
@@ -33,7 +38,7 @@ impl Group0 {
                 continue;
             }
             if let Payload::Command(bytes) = &entry.payload {
-                match self.apply_entry(entry.index, bytes)? {
+                match self.apply_entry(entry.index, bytes, now)? {
                     Outcome::Done(done) => next = Some(*done),
                     Outcome::Nothing => {}
                     Outcome::Waits => {
@@ -53,7 +58,12 @@ impl Group0 {
     }
 
     /// Applies the command of an entry.
-    fn apply_entry(&mut self, index: u64, bytes: &Bytes) -> Result<Outcome, Broken> {
+    fn apply_entry(
+        &mut self,
+        index: u64,
+        bytes: &Bytes,
+        now: WriteTime,
+    ) -> Result<Outcome, Broken> {
         let command = match Command::decode(bytes) {
             Ok(command) => command,
             // It was told to have failed, and writes went on: now it would take them along.
@@ -75,8 +85,16 @@ impl Group0 {
         } else {
             self.newest
         };
+        let here = self.clock.next(now).max(write_time(command.new_state_id));
         let mut with_it = self.begun.clone();
-        match apply(&command, newest, &self.state, &self.spaces, &mut with_it) {
+        match apply(
+            &command,
+            newest,
+            &self.state,
+            &self.spaces,
+            here,
+            &mut with_it,
+        ) {
             Ok(applied) => {
                 self.begun = with_it;
                 drop(self.spaces.drain(..applied.numbers));

@@ -8,6 +8,7 @@ use cql_mutation::Mutation;
 use cql_schema::SchemaError;
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_cluster::{LocalImage, TabletMap};
+use node_env::BrokenRule;
 use node_raft::{Done, MemberId, RaftError, Role, Ticket, Wait};
 use system_tables::AgreedRows;
 
@@ -15,11 +16,10 @@ use super::{Effect, Group0, Next};
 use crate::change::{Asked, Asker, ChangeKind, ChangeOutcome, Group0Error};
 use crate::command::{COMMAND_MAX, Command};
 use crate::history;
-use crate::ids::state_id;
+use crate::ids::{state_id, write_time};
 use crate::machine::{apply, schema_bytes};
-use crate::message::Body;
-use crate::operation::{Operation, Prepared, Stage, Submitted};
-use crate::options::BrokenRule;
+use crate::message::{Body, Refused};
+use crate::operation::{Emptying, Operation, Prepared, Stage, Submitted};
 use crate::peers::DEAD_TICKS;
 use crate::propose::{Draft, Proposal, propose};
 use crate::raft_rows::Broken;
@@ -37,13 +37,13 @@ pub(super) fn time(ticks: u64) -> Duration {
 
 impl Group0 {
     /// Takes up the next change if none is under way; returns whether it did.
-    pub(super) fn next_change(&mut self, now: WriteTime) -> bool {
+    pub(super) fn next_change(&mut self, now: WriteTime) -> Result<bool, Broken> {
         // Half of the tables make no state.
         if self.operation.is_some() || self.installing.is_some() {
-            return false;
+            return Ok(false);
         }
         let Some(asked) = self.queue.pop_front() else {
-            return false;
+            return Ok(false);
         };
         let until = self.ticks.saturating_add(asked.patience);
         if self.absent.is_some() {
@@ -51,13 +51,21 @@ impl Group0 {
             self.answer(asked.asker, Err(Group0Error::Refused { why }));
         } else if matches!(asked.wanted, ChangeKind::StepDown) {
             self.step_down(asked, until);
+        } else if matches!(asked.wanted, ChangeKind::Snapshot) {
+            self.log.cut(self.applied);
+            self.shorten_log(self.applied, now)?;
+            let next = Next {
+                agreed: Some(ChangeOutcome::default()),
+                ..Next::same(&self.state, self.newest)
+            };
+            self.keep(Some(next), self.applied, None, now)?;
         } else if self.driver.decides_alone(self.group) {
             self.prepare_change(asked, until, now);
         } else {
             self.wait(asked, until, Stage::Again);
             self.ask_barrier();
         }
-        true
+        Ok(true)
     }
 
     fn wait(&mut self, asked: Asked, until: u64, stage: Stage) {
@@ -125,6 +133,10 @@ impl Group0 {
             let why = format!("host {host} is down, and keeps a part of the table");
             return self.answer(asked.asker, Err(Group0Error::Refused { why }));
         }
+        if matches!(asked.wanted, ChangeKind::Truncate(_)) && self.has_peers() {
+            // A node that is given the tables tells by the millisecond whether it has missed this one.
+            self.clock.skip_millisecond();
+        }
         let new = state_id(self.clock.next(now), &mut self.rng);
         let proposal = propose(
             &asked,
@@ -190,7 +202,14 @@ impl Group0 {
             return too_large(bytes.len(), COMMAND_MAX);
         }
         let mut frame = self.begun.clone();
-        let applied = apply(&command, self.newest, &self.state, &self.spaces, &mut frame);
+        let applied = apply(
+            &command,
+            self.newest,
+            &self.state,
+            &self.spaces,
+            write_time(new_state_id),
+            &mut frame,
+        );
         let applied = applied.map_err(|error| {
             // Every node would say so: a defect of the program, which must not get into the log.
             let why = error.to_string();
@@ -204,7 +223,10 @@ impl Group0 {
             );
             self.check_growth(frame.image())?;
         }
-        let frame_bytes = frame.bytes() + bytes.len() + ENTRY_ROOM;
+        let mut frame_bytes = frame.bytes() + bytes.len() + ENTRY_ROOM;
+        if self.broken == Some(BrokenRule::CommandsFit) {
+            frame_bytes = frame_bytes.min(self.frame_max);
+        }
         if frame_bytes > self.frame_max {
             return too_large(frame_bytes, self.frame_max);
         }
@@ -359,7 +381,12 @@ impl Group0 {
         let (asked, submitted, until) =
             self.take_submitted(|submitted| submitted.after == state)?;
         if let ChangeKind::Truncate(table) = asked.wanted {
-            self.wait(asked, until, Stage::Holders { table, index });
+            self.emptying = Some(Emptying {
+                until,
+                table,
+                index,
+                request: state,
+            });
             return None;
         }
         (asked.asker == Asker::Owner).then_some(submitted.agreed)
@@ -374,34 +401,43 @@ impl Group0 {
         hosts.filter(|host| *host != here).collect()
     }
 
-    /// Answers a truncation that has reached all nodes that it concerns.
-    pub(super) fn emptied_everywhere(&mut self) -> bool {
-        let Some(Operation {
-            stage: Stage::Holders { table, index },
-            ..
-        }) = &self.operation
+    /// Answers a truncation that has reached all nodes that it concerns, or will not in time.
+    pub(super) fn answer_truncation(&mut self) {
+        let Some(Emptying {
+            table,
+            index,
+            request,
+            until,
+        }) = self.emptying
         else {
-            return false;
+            return;
         };
         // The others coordinate: a hint that they make before they know would count as older.
-        let (mut holders, silent) = (self.holders(*table), self.silent(DEAD_TICKS));
-        let present = self.state.topology.present().map(|(host, _)| host);
-        holders.extend(present.filter(|host| {
-            *host != self.state.local.host_id
-                && self.state.topology.is_normal(*host)
-                && !silent.contains(host)
-        }));
-        if *index > self.applied
-            || holders
-                .iter()
-                .any(|host| self.peers.applied(*host) < *index)
-        {
-            return false;
-        }
-        if let Some(operation) = self.operation.take() {
-            self.answer(operation.asked.asker, Ok(ChangeOutcome::default()));
-        }
-        true
+        let (mut lagging, silent) = (self.holders(table), self.silent(DEAD_TICKS));
+        lagging.extend(
+            self.others()
+                .filter(|host| self.state.topology.is_normal(*host) && !silent.contains(host)),
+        );
+        lagging.retain(|host| self.peers.applied(*host) < index);
+        let late = |text| {
+            Err(Group0Error::Late {
+                text,
+                is_open: true,
+            })
+        };
+        let answer = if lagging.is_empty() && !self.state.topology.requests.contains(&request) {
+            Ok(ChangeOutcome::default())
+        } else if let Some(host) = lagging.intersection(&silent).next() {
+            late(format!(
+                "host {host} is down, and keeps its part of the table until it is back"
+            ))
+        } else if until <= self.ticks {
+            late(self.driver.late(self.group, "barrier_and_drain"))
+        } else {
+            return;
+        };
+        self.emptying = None;
+        self.answer(Asker::Owner, answer);
     }
 
     /// Takes the change under way if its command was handed in and is such a one.
@@ -435,7 +471,17 @@ impl Group0 {
             None => true,
         };
         if history::knows(image, submitted.after)? {
-            self.answer(asked.asker, Ok(submitted.agreed));
+            match asked.wanted {
+                ChangeKind::Truncate(table) => {
+                    self.emptying = Some(Emptying {
+                        until,
+                        table,
+                        index: self.applied,
+                        request: submitted.after,
+                    })
+                }
+                _ => self.answer(asked.asker, Ok(submitted.agreed)),
+            }
         } else if reaches_back {
             self.prepare_change(asked, until, now);
         } else {
@@ -470,7 +516,7 @@ impl Group0 {
             Stage::Space if self.spaces.is_empty() => self.need_space(),
             // It came while other tables were written.
             Stage::Space => operation.stage = Stage::Again,
-            Stage::Decision(_) | Stage::Barrier(_) | Stage::Room(_) | Stage::Holders { .. } => {}
+            Stage::Decision(_) | Stage::Barrier(_) | Stage::Room(_) => {}
         }
     }
 
@@ -481,7 +527,7 @@ impl Group0 {
         let (name, is_open) = match operation.stage {
             Stage::Again | Stage::Barrier(_) => ("read_barrier", false),
             Stage::Space | Stage::Room(_) => ("add_entry", false),
-            Stage::Decision(_) | Stage::Holders { .. } => ("add_entry", true),
+            Stage::Decision(_) => ("add_entry", true),
             Stage::Successor => ("stepdown", false),
         };
         let text = self.driver.late(self.group, name);
@@ -490,6 +536,11 @@ impl Group0 {
             description = operation.asked.description,
             "a change took too long"
         );
+        if let ChangeKind::Join(host, _) = operation.asked.wanted
+            && !is_open
+        {
+            self.send(host, Body::Refused(Refused { why: text.clone() }));
+        }
         let error = Group0Error::Late { text, is_open };
         self.answer(operation.asked.asker, Err(error));
     }

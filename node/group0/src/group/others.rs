@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cql_types::{HostId, Uuid, WriteTime};
+use node_env::BrokenRule;
 use node_raft::{GroupId, MembersChange, Role};
 
 use super::Group0;
@@ -18,9 +19,6 @@ use crate::raft_rows::{Broken, member_of};
 
 /// Nodes tell each other what they have after so many ticks.
 const STATUS_TICKS: u64 = 5;
-
-/// A node that wants to join asks again after so many ticks.
-const JOIN_TICKS: u64 = 2;
 
 /// A voter that was silent for so many ticks gives its vote to another node, if one can take it: a restart is shorter.
 const SILENT_TICKS: u64 = 100;
@@ -42,7 +40,7 @@ impl Group0 {
     pub(super) fn tick(&mut self, now: WriteTime) {
         self.ticks += 1;
         if let Some(absent) = &mut self.absent {
-            if self.group.0 == 0 && self.ticks.is_multiple_of(JOIN_TICKS) {
+            if self.group.0 == 0 {
                 absent.contacts.rotate_left(1);
                 if let Some(contact) = absent.contacts.front().copied() {
                     let (local, versions) = (&self.state.local, &self.versions);
@@ -59,7 +57,7 @@ impl Group0 {
         self.driver.tick(time(self.ticks));
         self.hurry();
         self.hurry_tables();
-        self.lead(now);
+        self.has_news = true;
     }
 
     /// The other nodes of which nothing was heard for so long.
@@ -69,20 +67,28 @@ impl Group0 {
         silent.collect()
     }
 
-    fn others(&self) -> impl Iterator<Item = HostId> {
+    pub(super) fn others(&self) -> impl Iterator<Item = HostId> {
         let here = self.state.local.host_id;
         let present = self.state.topology.present().map(|(host, _)| host);
         present.filter(move |host| *host != here)
     }
 
-    fn tell_status(&mut self) {
+    pub(super) fn tell_status(&mut self) {
         let state = state_number(self.newest);
         let known = self.peers.last().filter(|known| known.state == state);
+        let oldest_version = self.oldest_version;
         let status = match known.cloned() {
-            Some(status) => status,
+            Some(status) => Status {
+                oldest_version,
+                ..status
+            },
             None => {
                 let digest = self.state.image.agreed().digest();
-                let status = Status { state, digest };
+                let status = Status {
+                    state,
+                    digest,
+                    oldest_version,
+                };
                 self.peers.remember(status.clone());
                 status
             }
@@ -113,7 +119,8 @@ impl Group0 {
             known,
             body,
         } = message;
-        if known > self.applied {
+        let is_wary = self.broken != Some(BrokenRule::OldDisksAreRefused);
+        if known > self.applied && is_wary {
             return Err(Broken(format!(
                 "node {from} knows that this node had entry {known} of the agreed log, and now it has {}: its disk is older \
                  than it was. Remove the node from the cluster, and let it join with an empty data directory",
@@ -122,6 +129,7 @@ impl Group0 {
         }
         match self.peers.hear(from, start, applied, self.ticks) {
             Heed::Yes => {}
+            Heed::Forgotten if !is_wary => {}
             Heed::No => return Ok(()),
             Heed::Forgotten => {
                 tracing::error!(%from, applied, "a node has less of the agreed log than it had, and is not heard any more");
@@ -158,6 +166,8 @@ impl Group0 {
             }
             Body::Propose(command) => self.proposed(from, command, now),
             Body::Status(status) => {
+                self.peers.drained(from, status.oldest_version);
+                self.has_news |= !self.state.topology.requests.is_empty();
                 if self.peers.differs(&status) {
                     let state = Uuid::from_u128(status.state);
                     let here = self.state.local.host_id;
@@ -174,7 +184,9 @@ impl Group0 {
     /// Another member has a command for the log.
     fn proposed(&mut self, from: HostId, command: Bytes, now: WriteTime) {
         match Command::decode(&command) {
-            Ok(decoded) if write_time(decoded.new_state_id).0 > now.0 + AHEAD_MICROS => {
+            Ok(decoded)
+                if write_time(decoded.new_state_id).0 > self.clock.next(now).0 + AHEAD_MICROS =>
+            {
                 tracing::warn!(%from, "a change is not taken: the clock of its node is far ahead");
             }
             Ok(_) => self.add_command(command),
@@ -212,7 +224,7 @@ impl Group0 {
     }
 
     /// Takes the next step of the cluster, if this member leads and no other step is under way.
-    fn lead(&mut self, now: WriteTime) {
+    pub(super) fn lead(&mut self, now: WriteTime) {
         let is_step = |asked: &Asked| matches!(asked.wanted, ChangeKind::Step(_));
         let under_way = self.operation.iter().map(|operation| &operation.asked);
         if self.absent.is_some() || under_way.chain(&self.queue).any(is_step) {
@@ -225,9 +237,18 @@ impl Group0 {
             return;
         }
         let peers = status.peers.iter();
-        let caught_up =
-            peers.filter(|peer| peer.is_active && peer.matched + LAG >= status.last_index);
+        let caught_up = peers.filter(|peer| {
+            peer.is_active && peer.matched > 0 && peer.matched + LAG >= status.last_index
+        });
+        // One that has yet to join has no shards, and starts them with a newer state.
+        let heard = self.others().filter(|host| {
+            self.state.topology.is_normal(*host)
+                && !self.peers.is_silent(*host, self.ticks, DEAD_TICKS)
+        });
         let facts = Facts {
+            oldest_version: heard
+                .map(|host| self.peers.oldest_version(host))
+                .fold(self.oldest_version, Ord::min),
             members: &status.members,
             leader: status.member,
             caught_up: caught_up.map(|peer| peer.member).collect(),

@@ -8,16 +8,18 @@ use std::sync::Arc;
 
 use cql_types::{HostId, WriteTime};
 use node_cluster::{LocalImage, load};
+use node_env::BrokenRule;
 use node_raft::{GroupState, HardState, IncomingSnapshot, Snapshot};
 use system_tables::AgreedRows;
 
 use super::{Absent, Group0, Installing, Next};
 use crate::history;
 use crate::ids::write_time;
-use crate::machine::{Applied, Void, adopted_spaces, given_up, space_rows, version_rows};
+use crate::machine::{
+    Applied, Void, adopted_spaces, given_up, space_rows, truncated_rows, version_rows,
+};
 use crate::marks::{group_rows, mark_rows, unmark_rows};
 use crate::message::{Body, Part, Pull};
-use crate::options::BrokenRule;
 use crate::peer_rows::peer_rows;
 use crate::pull::{Pulling, Served, SnapshotPoint};
 use crate::raft_rows::{
@@ -58,7 +60,8 @@ impl Group0 {
         if self.installing.is_some() {
             return;
         }
-        let pull = self.start.cast_unsigned() + self.ticks;
+        self.pulls += 1;
+        let pull = self.start.cast_unsigned() + self.pulls;
         let pulling = Pulling::new(host, pull, at_least, self.ticks);
         let question = Body::Pull(pulling.question.clone());
         self.pulling = Some(pulling);
@@ -200,7 +203,7 @@ impl Group0 {
         if is_last && let Some(next) = self.adopt(&installing, at)? {
             return Ok(Some((Some(next), installing.place.snapshot.index)));
         }
-        if !installing.is_marked {
+        if !installing.is_marked && self.broken != Some(BrokenRule::HalvesAreMarked) {
             let rows = mark_rows(installing.place.snapshot.index, at);
             self.begun.write(rows)?;
             installing.is_marked = true;
@@ -249,6 +252,10 @@ impl Group0 {
         let agreed_at = newest.map_or(at, write_time);
         for change in &spaces {
             frame.write(space_rows(change, agreed_at))?;
+            // Also of a table that is new here, or the next tables would empty it once more.
+            if change.live.is_some() && state.truncation(change.table) > WriteTime(0) {
+                frame.write(truncated_rows(change.table, agreed_at))?;
+            }
         }
         let taken = spaces.iter().filter(|change| change.live.is_some());
         drop(self.spaces.drain(..taken.count()));
@@ -274,7 +281,12 @@ impl Group0 {
         self.begun = frame;
         Ok(Some(Next {
             applied: Applied {
-                tables: state.spaces.keys().copied().collect(),
+                tables: state
+                    .spaces
+                    .keys()
+                    .chain(self.state.spaces.keys())
+                    .copied()
+                    .collect(),
                 dead: given_up(&spaces),
                 numbers: 0,
                 state,

@@ -1,13 +1,14 @@
 //! Nodes that join, agree, crash, lose sight of each other and lag, from seeds; and rules whose absence must be found.
 
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::catch_unwind;
 
-use node_env::Rng;
 use node_env::chance::shuffle;
+use node_env::{BrokenRule, Rng};
+use node_raft::Role;
+use rstest::rstest;
 
 use super::world::{Fate, World};
 use crate::change::ChangeKind;
-use crate::options::BrokenRule;
 use crate::scripts::{create_keyspace, create_table, drop_table};
 
 /// Steps of trouble for one seed.
@@ -203,8 +204,8 @@ impl Fire {
     }
 }
 
-fn survive(seed: u64, broken: Option<BrokenRule>) -> Fire {
-    let mut fire = Fire::new(seed, broken);
+fn survive(seed: u64) -> Fire {
+    let mut fire = Fire::new(seed, None);
     for _ in 0..STEPS {
         if fire.world.rng.one_in(20) {
             fire.trouble();
@@ -219,36 +220,59 @@ fn survive(seed: u64, broken: Option<BrokenRule>) -> Fire {
 fn nodes_agree_under_fire() {
     let (mut done, count) = (0, seeds(12));
     for seed in 0..count {
-        done += survive(seed, None).count(&Fate::Done);
+        done += survive(seed).count(&Fate::Done);
     }
     // The fire must not be so hot that nothing is tested.
     assert!(done as u64 > 10 * count, "{done}");
 }
 
-/// A rule is switched off, and some seed finds it.
-fn must_be_found(broken: BrokenRule) {
-    let falls =
-        |seed: &u64| catch_unwind(AssertUnwindSafe(|| drop(survive(*seed, Some(broken))))).is_err();
-    let found = (0..300).find(falls);
-    assert!(found.is_some(), "nobody misses {broken:?}");
+/// Leaders die soon, and so does whoever has just voted, while messages take long.
+fn elect(seed: u64, broken: Option<BrokenRule>) {
+    let mut world = Fire::new(seed, broken).world;
+    (world.delay, world.sync_time) = (40, 1);
+    let mut terms = std::collections::BTreeMap::new();
+    for _ in 0..STEPS {
+        world.step();
+        for id in world.up() {
+            let status = world.nodes[&id].group0.as_ref().unwrap().status().unwrap();
+            let since = *terms.entry((id, status.term)).or_insert(world.now);
+            if status.role == Role::Follower && world.now == since + 2
+                || status.role == Role::Leader && world.rng.one_in(50)
+            {
+                world.crash(id, 1);
+            }
+        }
+    }
 }
 
-#[test]
-fn forgotten_members_are_missed() {
-    must_be_found(BrokenRule::MembersAreKept);
+/// A node comes back with a disk from before some changes: it must end, and say why.
+fn restore(seed: u64, broken: Option<BrokenRule>) {
+    let mut fire = Fire::new(seed, broken);
+    let id = fire.any().unwrap();
+    let disk = fire.world.nodes[&id].disk.clone();
+    fire.create(1, 20);
+    fire.world.run(300);
+    fire.world.crash(id, 1);
+    fire.world.restore(id, disk);
+    fire.world.run(300);
+    assert!(
+        fire.world
+            .ended
+            .get(&id)
+            .is_some_and(|why| why.contains("disk is older")),
+        "seed {seed}: {:?}",
+        fire.world.ended
+    );
 }
 
-#[test]
-fn rows_that_should_be_gone_are_found() {
-    must_be_found(BrokenRule::TablesAreReplaced);
-}
-
-#[test]
-fn hasty_answers_are_found() {
-    must_be_found(BrokenRule::AnswersWait);
-}
-
-#[test]
-fn changes_of_former_states_are_found() {
-    must_be_found(BrokenRule::StatesAreChecked);
+/// The other rules are broken in whole nodes, by the program `sim`.
+#[rstest]
+#[case(BrokenRule::VotesAreKept, elect)]
+#[case(BrokenRule::OldDisksAreRefused, restore)]
+fn a_broken_rule_is_missed(#[case] rule: BrokenRule, #[case] story: fn(u64, Option<BrokenRule>)) {
+    let found = (0..1_000).find(|seed| {
+        story(*seed, None);
+        catch_unwind(|| story(*seed, Some(rule))).is_err()
+    });
+    println!("{rule:?}: {} seeds", found.unwrap() + 1);
 }

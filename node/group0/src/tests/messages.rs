@@ -17,6 +17,7 @@ fn samples() -> Vec<Message> {
     let bodies = [
         Body::Propose(Bytes::from_static(b"command")),
         Body::Status(Status {
+            oldest_version: 3,
             state: 1 << 100,
             digest: 2,
         }),

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use cql_schema::Change;
 use cql_types::{HostId, Space, Uuid, WriteTime, timeuuid_micros};
 use node_cluster::{ClusterState, LocalImage, LocalNode};
-use node_env::{Rng, SeededRng};
+use node_env::{BrokenRule, Rng, SeededRng};
 use node_local::LocalFrame;
 use node_raft::Role;
 
@@ -19,7 +19,7 @@ use crate::change::{Asked, Asker, ChangeKind, Group0Error};
 use crate::group::{Effect, Event, Group0};
 use crate::history;
 use crate::marks::{kept_group, missing};
-use crate::options::{BrokenRule, LogLength};
+use crate::options::LogLength;
 use crate::raft_rows::KeptGroup;
 use crate::scripts::VERSIONS;
 use crate::start::{OldGroup, Origin, Start};

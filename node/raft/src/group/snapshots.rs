@@ -18,9 +18,11 @@ impl Group {
     }
 
     pub(crate) fn snapshot_applied(&mut self, snapshot: &Snapshot) {
+        // An offer that this does not reach is over, too, or it would keep the next one out for ever.
         let Some(mut message) = self
             .offered
-            .take_if(|message| message.get_snapshot().get_metadata().index <= snapshot.index)
+            .take()
+            .filter(|message| message.get_snapshot().get_metadata().index <= snapshot.index)
         else {
             return;
         };

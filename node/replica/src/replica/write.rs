@@ -9,7 +9,7 @@ use node_storage::{LogPosition, WriteBatch};
 
 use super::Replica;
 use crate::error::ApplyError;
-use crate::request::{Origin, Write};
+use crate::request::{Fence, Origin, Permit, Write};
 use crate::view::ShardView;
 
 impl Replica {
@@ -27,11 +27,14 @@ impl Replica {
             return Err(ApplyError::Moved(mutations));
         }
         let tables = mutations.iter().map(|mutation| mutation.table);
-        if origin
-            .truncation
-            .is_some_and(|known| known < view.last_truncation(tables))
+        if let Permit::Fenced(Fence {
+            version,
+            truncation,
+        }) = origin.permit
+            && (version < view.topology.fence_version
+                || truncation.is_some_and(|known| known < view.last_truncation(tables)))
         {
-            return Err(ApplyError::Truncated);
+            return Err(ApplyError::Stale);
         }
         let mut placed = Vec::with_capacity(mutations.len());
         for mutation in mutations {

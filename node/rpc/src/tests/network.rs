@@ -21,7 +21,7 @@ use crate::hello::tests::hello;
 use crate::network::{Listener, Network};
 use crate::simulation::{SimNetwork, Way};
 use crate::verb::{ECHO, SHARD_ECHO};
-use crate::{Endpoint, Peer, Peers, TcpNetwork, Threads};
+use crate::{Credentials, Endpoint, LinkOptions, Peer, Peers, TcpNetwork, Threads, Tls};
 
 /// A node that answers echoes: at once on its control thread, later on its only shard.
 struct Node {
@@ -37,8 +37,14 @@ fn address(number: u8) -> IpAddr {
 }
 
 impl Node {
-    fn new(hello: Hello, env: Env, network: Arc<dyn Network>, listener: Box<dyn Listener>) -> Self {
-        let endpoint = Endpoint::new(hello.clone(), network, &env);
+    fn new(
+        hello: Hello,
+        options: LinkOptions,
+        env: Env,
+        network: Arc<dyn Network>,
+        listener: Box<dyn Listener>,
+    ) -> Self {
+        let endpoint = Endpoint::new(hello.clone(), network, options, &env);
         let tasks = TaskGroup::new("node");
         let handlers = Handlers::default()
             .with(&ECHO, echo)
@@ -77,10 +83,14 @@ impl Node {
     }
 
     fn simulated(network: &SimNetwork, hello: Hello) -> Self {
+        Self::with(network, hello, LinkOptions::default())
+    }
+
+    fn with(network: &SimNetwork, hello: Hello, options: LinkOptions) -> Self {
         let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
         let place = network.at(hello.address.ip());
         let listener = place.listen(hello.address.port());
-        Self::new(hello, env, Arc::new(place), Box::new(listener))
+        Self::new(hello, options, env, Arc::new(place), Box::new(listener))
     }
 
     fn peer(&self) -> Peer {
@@ -348,7 +358,13 @@ fn nodes_answer_each_other_over_tcp() {
             let network = Arc::new(TcpNetwork {
                 from: address(number),
             });
-            nodes.push(Node::new(hello, env, network, Box::new(listener)));
+            nodes.push(Node::new(
+                hello,
+                secure(MEMBER, |_| {}),
+                env,
+                network,
+                Box::new(listener),
+            ));
         }
         for (one, other) in [(&nodes[0], &nodes[1]), (&nodes[1], &nodes[0])] {
             assert_eq!(one.ask(other, 10_000).await.unwrap(), "hey");
@@ -370,5 +386,107 @@ fn nodes_answer_each_other_over_tcp() {
             .await
             .unwrap_err();
         assert!(!why.may_be_done(), "{why}");
+    });
+}
+
+const MEMBER: Credentials<'_> = Credentials {
+    certificate: include_bytes!("../../testdata/node.pem"),
+    key: include_bytes!("../../testdata/node.key"),
+    authorities: include_bytes!("../../testdata/authority.pem"),
+    checks_address: false,
+};
+
+const STRANGER: Credentials<'_> = Credentials {
+    certificate: include_bytes!("../../testdata/stranger.pem"),
+    key: include_bytes!("../../testdata/stranger.key"),
+    ..MEMBER
+};
+
+fn secure(credentials: Credentials<'_>, change: impl FnOnce(&mut Tls)) -> LinkOptions {
+    let mut tls = Tls::new(credentials).unwrap();
+    change(&mut tls);
+    LinkOptions {
+        tls: Some(tls),
+        compresses_near: true,
+        compresses_far: true,
+    }
+}
+
+#[test]
+fn only_members_get_through_tls() {
+    let (plain, member, stranger) = (
+        LinkOptions::default(),
+        secure(MEMBER, |_| {}),
+        secure(STRANGER, |_| {}),
+    );
+    let strict = secure(
+        Credentials {
+            checks_address: true,
+            ..MEMBER
+        },
+        |_| {},
+    );
+    let prepared = secure(MEMBER, |tls| (tls.dials, tls.is_required) = (false, false));
+    for (dialer, answerer, refusal) in [
+        (&member, &member, ""),
+        (&member, &prepared, ""),
+        (&plain, &prepared, ""),
+        (&prepared, &plain, ""),
+        (&plain, &member, "only encrypted"),
+        (&member, &plain, "no TLS"),
+        (&member, &stranger, "UnknownIssuer"),
+        (&stranger, &member, "UnknownCA"),
+        (&strict, &member, "not valid for name"),
+    ] {
+        run(async {
+            let network = SimNetwork::new(SeededRng::new(1));
+            let one = Node::with(&network, hello(1), dialer.clone());
+            let other = Node::with(&network, hello(2), answerer.clone());
+            let mut body = vec![0; 900_000];
+            SeededRng::new(1).fill(&mut body[..500_000]);
+            match one
+                .peers
+                .call(other.peer(), &ECHO, &body, Deadline::never())
+                .await
+            {
+                Ok(answer) => assert!(refusal.is_empty() && answer == body, "{refusal}"),
+                Err(error) => assert!(
+                    !refusal.is_empty() && error.to_string().contains(refusal),
+                    "{error}"
+                ),
+            }
+        });
+    }
+    assert!(
+        Tls::new(Credentials {
+            key: STRANGER.key,
+            ..MEMBER
+        })
+        .is_err()
+    );
+}
+
+#[test]
+fn a_node_is_taken_at_another_address_only_when_it_is_silent_at_the_first() {
+    run(async {
+        let (network, one, other) = two();
+        let copy = Node::simulated(
+            &network,
+            Hello {
+                host_id: other.hello.host_id,
+                ..hello(3)
+            },
+        );
+        other.ask(&one, 1_000).await.unwrap();
+        assert!(
+            copy.ask(&one, 1_000)
+                .await
+                .unwrap_err()
+                .to_string()
+                .contains("copy")
+        );
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        copy.ask(&one, 1_000).await.unwrap();
+        other.ask(&one, 1_000).await.unwrap_err();
     });
 }

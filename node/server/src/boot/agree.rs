@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use cql_protocol::Event;
 use node_cluster::{ClusterState, LocalNode};
-use node_env::{Env, Published};
+use node_env::{Env, Point, Published};
 use node_group0::{
-    Group0Deps, Group0Handle, Group0Options, Group0Task, OtherNodes, SchemaListener,
+    Group0Deps, Group0Handle, Group0Options, Group0Task, OtherNodes, SchemaListener, Versions,
 };
 use node_local::SpaceAllocator;
 use node_query::Events;
@@ -35,7 +35,6 @@ pub(super) async fn agree(
     options: Group0Options,
     shards: Vec<mpsc::Sender<Events>>,
 ) -> Result<AgreedLog, BootError> {
-    let is_new = !others.seeds.is_empty();
     let parts = Group0Deps {
         store: opened.store,
         image: opened.image,
@@ -46,10 +45,11 @@ pub(super) async fn agree(
         listener: tell(shards),
         others,
     };
-    let (mut running, handle) = node_group0::start(parts, &VERSIONS, options)
+    let (mut running, handle) = node_group0::start(parts, &versions(env), options)
         .await
         .doing("start group 0")?;
-    if is_new {
+    // A new one, and one that died while it joined or was given the agreed tables.
+    if !running.has_joined() {
         tracing::info!("joining the cluster");
         running.join().await.doing("join the cluster")?;
     } else {
@@ -61,6 +61,29 @@ pub(super) async fn agree(
         handle,
         published,
     })
+}
+
+/// What this node says that it can do.
+fn versions(env: &Env) -> Versions {
+    const SUPPRESS: Point = Point::new(
+        "suppress_features",
+        "at the start; the node acts as an older one without the features in `value`, with `;` between them",
+    );
+    env.injections.register(&[SUPPRESS]);
+    let Some(passing) = env.injections.enter(SUPPRESS) else {
+        return VERSIONS;
+    };
+    let mut features = VERSIONS.features.to_vec();
+    features.retain(|feature| {
+        !passing
+            .get("value")
+            .is_some_and(|names| names.split(';').any(|name| name == *feature))
+    });
+    // Once in the life of a process.
+    Versions {
+        features: features.leak(),
+        ..VERSIONS
+    }
 }
 
 /// A state that nobody sees: group 0 publishes the first real one.

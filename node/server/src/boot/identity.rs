@@ -42,6 +42,7 @@ pub const VERSIONS: Versions = Versions {
         "batch_log_copies",
         "digest_reads",
         "hints",
+        "topology_barrier",
         "truncation_fence",
     ],
 };

@@ -111,6 +111,12 @@ impl Liveness {
     }
 
     async fn speak(&self) {
+        // The first state says whom to tell.
+        let mut states = self.published.subscribe();
+        while others(states.seen()).next().is_none() {
+            states.changed().await;
+        }
+        drop(states);
         let mut phase = self.phase.subscribe();
         loop {
             self.beat(**phase.load());
@@ -265,5 +271,19 @@ mod tests {
             "Down 10.0.0.1, NewNode 10.0.0.3, Up 10.0.0.2, Up 10.0.0.3"
         );
         assert_eq!(told("1* 2*", "1*"), "Down 10.0.0.2, RemovedNode 10.0.0.2");
+    }
+
+    #[test]
+    fn a_heartbeat_has_these_bytes() {
+        let report = Report {
+            serves_clients: true,
+            is_stopping: false,
+            disk_bytes: Some(1),
+            schema_version: Some((2, 3)),
+        };
+        assert_eq!(
+            body::to_bytes(&report).escape_ascii().to_string(),
+            r"\xa4nserves_clients\xf5kis_stopping\xf4jdisk_bytes\x01nschema_version\x82\x02\x03"
+        );
     }
 }

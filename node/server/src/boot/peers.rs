@@ -18,18 +18,23 @@ use bytes::Bytes;
 use cql_types::{HostId, ShardId, length_usize};
 use futures_util::future::join_all;
 use node_cluster::{ClusterState, LocalNode};
-use node_config::{Config, Host};
+use node_config::{Config, Host, InternodeCompression, ServerEncryption};
+use node_env::files::{Access, read_all};
 use node_env::{Deadline, Env, Published, Rng as _, TaskGroup};
 use node_group0::{Discovery, DiscoveryOutcome, OtherNodes, Outbox};
+use node_local::LocalFrame;
 use node_query::Events;
 use node_rpc::{
-    Arrival, Endpoint, Handlers, Hello, Listener, Network, Peer, Peers, Reply, Threads, echo, verb,
+    Arrival, Credentials, Endpoint, Handlers, Hello, LinkOptions, Listener, Network, Peer, Peers,
+    Reply, Threads, Tls, echo, verb,
 };
 use node_storage::Storage;
+use system_tables::system::discovery;
 use tokio::sync::mpsc;
 
-use super::error::{BootError, spawn_until_stopped};
+use super::error::{BootContext as _, BootError, spawn_until_stopped};
 use super::liveness::{Heard, Liveness, Phase};
+use super::open::Opened;
 use super::options::NodeOptions;
 
 /// Connections of other nodes that may wait for one thread to take them.
@@ -72,11 +77,12 @@ pub(super) fn endpoint(
     options: &NodeOptions,
     local: &LocalNode,
     network: Arc<dyn Network>,
-) -> Endpoint {
+) -> Result<Endpoint, BootError> {
     let identity = &options.identity;
     let hello = Hello {
         cluster_name: local.cluster_name.clone(),
         host_id: local.host_id,
+        data_center: local.data_center.clone(),
         incarnation: env.rng("incarnation").next_u64(),
         address: (identity.listen_address, identity.storage_port).into(),
         features: Default::default(),
@@ -85,7 +91,29 @@ pub(super) fn endpoint(
         takes: length_usize(options.query.request_bytes).max(MESSAGE_BYTES),
         time: 0,
     };
-    Endpoint::new(hello, network, env)
+    let options = &options.config.options;
+    let links = LinkOptions {
+        tls: tls(env, &options.server_encryption_options).doing("use server_encryption_options")?,
+        compresses_near: options.internode_compression == InternodeCompression::All,
+        compresses_far: options.internode_compression != InternodeCompression::None,
+    };
+    Ok(Endpoint::new(hello, network, links, env))
+}
+
+fn tls(env: &Env, wanted: &ServerEncryption) -> Result<Option<Tls>, Box<dyn std::error::Error>> {
+    const FILE_MAX: u64 = 4 << 20;
+    let Some([certificate, key, authorities]) = &wanted.files else {
+        return Ok(None);
+    };
+    let read = |path| read_all(&*env.files.open(path, Access::Read)?, FILE_MAX);
+    let mut tls = Tls::new(Credentials {
+        certificate: &read(certificate)?,
+        key: &read(key)?,
+        authorities: &read(authorities)?,
+        checks_address: wanted.require_endpoint_verification,
+    })?;
+    (tls.dials, tls.is_required) = (wanted.is_on, !wanted.optional);
+    Ok(Some(tls))
 }
 
 /// Answers the connections that come to this thread; never ends.
@@ -207,20 +235,48 @@ impl Control {
     }
 
     /// Finds a node that belongs to the cluster of this new one; `None` if this one founds it.
-    pub(super) async fn discover(&self, config: &Config, env: &Env) -> Option<HostId> {
+    pub(super) async fn discover(
+        &self,
+        config: &Config,
+        env: &Env,
+        opened: &mut Opened,
+    ) -> Result<Option<HostId>, Box<dyn std::error::Error>> {
+        let key = discovery::Key {
+            key: "peers".to_owned(),
+        };
         let mut told = Deadline::after(TOLD_EVERY);
         loop {
+            let kept = discovery::read(&opened.image, &key)?;
+            self.discovery.borrow_mut().learn(
+                kept.iter()
+                    .map(|row| (row.ip_addr, self.storage_port).into()),
+            );
             self.learn_seeds(config, env).await;
             let (silent, question) = self.discovery.borrow().questions();
             join_all(silent.iter().map(|address| self.ask(*address, &question))).await;
+            let mut frame = LocalFrame::on(&opened.image);
+            for (host, address) in self.discovery.borrow().places() {
+                let row = discovery::Row {
+                    ip_addr: address.ip(),
+                    raft_server_id: host.0,
+                };
+                if !kept.contains(&row) {
+                    frame.write(discovery::upsert(&key, &row, env.clock.write_time()))?;
+                }
+            }
+            if !frame.mutations().is_empty() {
+                opened.store.make_room(frame.bytes()).await?;
+                opened.store.write(&frame).await?;
+                opened.image = frame.image().clone();
+            }
             let found = self.discovery.borrow_mut().decide();
             match found {
                 Some(DiscoveryOutcome::Member(member)) => {
                     let mut said = self.places.said.borrow_mut();
                     said.extend(self.discovery.borrow().places());
-                    return Some(member);
+                    return Ok(Some(member));
                 }
-                Some(DiscoveryOutcome::Nobody) => return None,
+                Some(DiscoveryOutcome::Nobody) => return Ok(None),
                 None => {}
             }
             let (silent, _) = self.discovery.borrow().questions();

@@ -223,6 +223,7 @@ impl ShardSeed {
             inbox.number,
             store,
             states,
+            shared.group0.drain().clone(),
             env.injections.clone(),
         ));
         let siblings = Rc::new(Siblings::new(inbox.number, shared.requests));
@@ -246,12 +247,18 @@ impl ShardSeed {
             large: shared.large_answers,
             hint_backlog: shared.hint_backlog,
             counters: shared.coordinator_counters,
+            broken: env.broken,
             injections: env.injections.clone(),
             virtual_tables,
         }));
         let batches = Rc::clone(&coordinator).keep_batches();
         spawn_until_stopped(&tasks, "logged batches", batches)?;
         spawn_until_stopped(&tasks, "hints", Rc::clone(&coordinator).keep_hints())?;
+        spawn_until_stopped(
+            &tasks,
+            "writes to replicas",
+            Rc::clone(&coordinator).keep_slots(),
+        )?;
         let answers = Handlers::default().with(&verb::SHARD_ECHO, echo);
         let answers = coordinator.answer_nodes(answers);
         let answering = peers::answer(shared.endpoint, answers, inbox.arrivals);

@@ -22,7 +22,7 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
         let all = state.schema.keyspaces();
         all.filter(|keyspace| keyspace.kind == KeyspaceKind::User)
     };
-    let tables: usize = keyspaces().map(|keyspace| keyspace.tables.len()).sum();
+    let tables: usize = keyspaces().map(|keyspace| keyspace.tables.size()).sum();
     let table_max = (READ_MAX / tables.max(1) as u64).max(TABLE_READ_MIN);
     for keyspace in keyspaces() {
         let key = Key {

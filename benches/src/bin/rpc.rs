@@ -1,0 +1,145 @@
+//! What a call between nodes costs at both ends together: two endpoints on this thread, TCP on loopback between them.
+//!
+//! `--calls` (1000000) echoes of `--bytes` (100), 64 in flight, without TLS and with it. Goals: 1.2 µs and 1.3 µs.
+
+use std::cell::Cell;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cql_types::{HostId, ShardId, Uuid};
+use messina_benches::Outcome;
+use messina_benches::arguments::Arguments;
+use messina_benches::figures::Table;
+use messina_benches::process::Usage;
+use messina_benches::rows::micros_each;
+use node_env::{Deadline, Env, TaskGroup};
+use node_rpc::verb::SHARD_ECHO;
+use node_rpc::{
+    CallError, Credentials, Endpoint, Handlers, Hello, LinkOptions, Peer, Peers, Recipient,
+    TcpNetwork, Threads, Tls, echo,
+};
+use tokio::sync::{Notify, mpsc};
+
+const IN_FLIGHT: u32 = 64;
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+#[derive(Default)]
+struct Window {
+    taken: Cell<u32>,
+    has_room: Notify,
+}
+
+impl Recipient for Window {
+    fn answered(&self, _: usize, _: Peer, answer: Result<Bytes, CallError>) {
+        assert!(answer.is_ok(), "{answer:?}");
+        self.taken.update(|taken| taken - 1);
+        self.has_room.notify_one();
+    }
+}
+
+fn endpoint(number: u128, address: SocketAddr, tls: Option<Tls>, env: &Env) -> Endpoint {
+    let hello = Hello {
+        cluster_name: String::new(),
+        host_id: HostId(Uuid::from_u128(number)),
+        incarnation: 0,
+        data_center: String::new(),
+        address,
+        features: Default::default(),
+        shards: 1,
+        takes: 64 << 20,
+        time: 0,
+    };
+    Endpoint::new(
+        hello,
+        Arc::new(TcpNetwork { from: address.ip() }),
+        LinkOptions {
+            tls,
+            ..LinkOptions::default()
+        },
+        env,
+    )
+}
+
+async fn measure(tls: Option<Tls>, calls: u64, body: &[u8]) -> Outcome<Duration> {
+    let (env, tasks) = (Env::real(Default::default())?, TaskGroup::new("peer"));
+    let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
+    let peer = Peer {
+        address: listener.local_addr()?,
+        host_id: None,
+    };
+    let [asking, answering] =
+        [1, 2].map(|number| endpoint(number, peer.address, tls.clone(), &env));
+    let ((control, mut arrivals), door) = (mpsc::channel(1), answering.clone());
+    let threads = Threads {
+        shards: vec![control.clone()],
+        control,
+    };
+    tasks.spawn("door", async move {
+        door.receive(Box::new(listener), threads).await
+    })?;
+    tasks.spawn("answers", async move {
+        if let Some(arrival) = arrivals.recv().await {
+            answering
+                .answer(
+                    arrival,
+                    Rc::new(Handlers::default().with(&SHARD_ECHO, echo)),
+                )
+                .await;
+        }
+    })?;
+
+    let (peers, window, wait) = (
+        Peers::new(asking, ShardId(0)),
+        Rc::new(Window::default()),
+        Duration::from_secs(2),
+    );
+    peers
+        .call(peer, &SHARD_ECHO, body, Deadline::after(wait))
+        .await?;
+    let usage = Usage::of(std::process::id());
+    let began = usage.processor()?;
+    for _ in 0..calls {
+        while window.taken.get() == IN_FLIGHT {
+            window.has_room.notified().await;
+        }
+        window.taken.update(|taken| taken + 1);
+        assert!(peers.try_send(
+            peer,
+            &SHARD_ECHO,
+            body,
+            wait,
+            Rc::<Window>::downgrade(&window),
+            0
+        ));
+    }
+    Ok(usage.processor()? - began)
+}
+
+fn main() -> Outcome {
+    let arguments = Arguments::read(&["calls", "bytes"])?;
+    let (calls, body) = (
+        arguments.or("calls", 1_000_000)?,
+        vec![7; arguments.or("bytes", 100)?],
+    );
+    let tls = Tls::new(Credentials {
+        certificate: include_bytes!("../../../node/rpc/testdata/node.pem"),
+        key: include_bytes!("../../../node/rpc/testdata/node.key"),
+        authorities: include_bytes!("../../../node/rpc/testdata/authority.pem"),
+        checks_address: true,
+    })?;
+    let runtime = tokio::runtime::LocalRuntime::new()?;
+    let mut table = Table::new(&["link", "µs CPU/call"]);
+    for (name, tls) in [("TCP", None), ("TLS", Some(tls))] {
+        table.row([
+            name.to_owned(),
+            micros_each(runtime.block_on(measure(tls, calls, &body))?, calls),
+        ]);
+    }
+    table.print();
+    Ok(())
+}

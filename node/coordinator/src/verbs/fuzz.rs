@@ -1,0 +1,118 @@
+//! The bodies of these verbs, for the targets in `tests/fuzz`, and the examples that pin their bytes.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+use cql_mutation::{Partitions, ReadCommand, ReadResult, ReplicaRows, reconcile};
+use cql_types::Seconds;
+use system_tables::system::messina_hints::TABLE;
+
+use super::{answer, hints, read, write_request};
+
+fn command() -> ReadCommand {
+    ReadCommand::all_of(
+        TABLE.schema(),
+        Partitions::Range {
+            start: Bound::Unbounded,
+            end: Bound::Unbounded,
+        },
+        Seconds(5),
+    )
+}
+
+/// Reads the bytes as each request and as each answer, and merges what are rows.
+pub fn bodies(bytes: &Bytes) {
+    drop((
+        write_request::decode(bytes),
+        hints::decode(bytes),
+        read::decode(bytes),
+        answer::to_written(bytes),
+    ));
+    if let Ok(content) = answer::to_read(bytes) {
+        let command = command();
+        drop(ReadResult::decode_answer(&content, &command));
+        if let Ok(rows) = ReplicaRows::decode(&content, &command, TABLE.schema()) {
+            drop(reconcile(&command, TABLE.schema(), &[rows.clone(), rows]));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use cql_mutation::PartitionRows;
+    use cql_types::{Uuid, WriteTime};
+    use node_replica::Fence;
+    use system_tables::system::messina_hints::{Key, Row, insert};
+
+    use super::*;
+
+    #[test]
+    fn verbs_have_these_bytes() {
+        let row = Row {
+            written_at: 1,
+            mutation: vec![2],
+            truncation: 3,
+        };
+        let mutations = insert(
+            &Key {
+                shard: 0,
+                target: Uuid::nil(),
+            },
+            &row,
+            WriteTime(4),
+        )
+        .into_mutations()
+        .unwrap();
+        let write = write_request::WriteRequest::new(
+            Fence {
+                version: 7,
+                truncation: Some(WriteTime(9)),
+            },
+            &mutations,
+        );
+        let partitions = mutations.into_iter().map(|one| PartitionRows {
+            token: one.token,
+            key: one.key,
+            update: one.update,
+            complete_to: None,
+        });
+        let versions = [ReplicaRows {
+            partitions: partitions.collect(),
+            complete_to: None,
+        }];
+        let rows = reconcile(&command(), TABLE.schema(), &versions).result;
+        let read = answer::of_read(Ok(rows.clone()), ReadResult::encode);
+
+        let mut mint = goldenfile::Mint::new("testdata");
+        let mut file = mint.new_goldenfile("verbs.txt").unwrap();
+        for (name, bytes) in [
+            ("write", write.as_bytes()),
+            ("hints", &hints::encode(&[WriteTime(8)], &write)),
+            ("answer to both", &answer::of_write(Ok(()))),
+            (
+                "read, digest, versions",
+                &read::encode(Some(WriteTime(9)), &command()),
+            ),
+            ("answer to read", &read),
+            (
+                "answer to digest",
+                &answer::of_read(Ok(rows), crate::verbs::digest::encode),
+            ),
+            (
+                "answer to versions",
+                &answer::of_read(Ok(versions[0].clone()), ReplicaRows::encode),
+            ),
+        ] {
+            writeln!(file, "{name}: {:x}", Bytes::copy_from_slice(bytes)).unwrap();
+        }
+
+        let other = ReadCommand {
+            partitions: Partitions::Keys(Vec::new()),
+            ..command()
+        };
+        assert!(ReadResult::decode_answer(&read.slice(1..), &command()).is_ok());
+        assert!(ReadResult::decode_answer(&read.slice(1..), &other).is_err());
+    }
+}

@@ -1,0 +1,20 @@
+//! The bodies of `group0` and `discover`, for the targets in `tests/fuzz`.
+
+use bytes::Bytes;
+use cql_types::HostId;
+use node_raft::Members;
+
+use crate::command::Command;
+use crate::discovery::Discovery;
+use crate::message::Message;
+
+/// Reads the bytes as each of them, and as what they carry.
+pub fn bodies(bytes: &Bytes) {
+    let address = ([127, 0, 0, 1], 7000).into();
+    drop(Discovery::new(address, HostId::default(), []).answer(address, bytes, false));
+    drop((
+        Message::decode(bytes),
+        Command::decode(bytes),
+        Members::decode(bytes.clone()),
+    ));
+}

@@ -1,0 +1,143 @@
+//! CREATE, ALTER, DROP and looks behind a read barrier are linearizable, through whichever nodes they come.
+//!
+//! A definition has a number of its own as its grace.
+
+use std::cell::{Cell, RefCell};
+use std::time::Duration;
+
+use cql_types::Consistency::One;
+use node_env::{Rng as _, SeededRng};
+use todc_utils::{Action, History, Specification, WGLChecker};
+
+use crate::story::Workload;
+use crate::world::{World, ints, may_be_made};
+
+/// The history of each table.
+#[derive(Default)]
+pub(crate) struct Definitions {
+    time: Cell<i32>,
+    tables: [RefCell<Vec<(i32, i32, Operation)>>; 4],
+}
+
+/// With whether it was done, or refused since the table was there or was not; `None` if nobody knows.
+#[derive(Clone, Copy, Debug)]
+enum Operation {
+    Create(i32, Option<bool>),
+    Alter(i32, Option<bool>),
+    Drop(Option<bool>),
+    Saw(Option<i32>),
+}
+
+struct Table;
+
+impl Specification for Table {
+    type State = Option<i32>;
+    type Operation = Operation;
+
+    fn init() -> Option<i32> {
+        None
+    }
+
+    fn apply(operation: &Operation, before: &Option<i32>) -> (bool, Option<i32>) {
+        let (works, after, told) = match *operation {
+            Operation::Create(grace, told) => (before.is_none(), Some(grace), told),
+            Operation::Alter(grace, told) => (before.is_some(), Some(grace), told),
+            Operation::Drop(told) => (before.is_some(), None, told),
+            Operation::Saw(seen) => return (seen == *before, *before),
+        };
+        (
+            told.is_none_or(|told| told == works),
+            if works { after } else { *before },
+        )
+    }
+}
+
+impl Definitions {
+    fn now(&self) -> i32 {
+        self.time.replace(self.time.get() + 1)
+    }
+
+    async fn look(&self, world: &World, node: usize, table: usize) -> Option<()> {
+        let began = self.now();
+        let group0 = world.hosts[node].shared()?.group0;
+        group0.read_barrier(Duration::from_secs(2)).await.ok()?;
+        let select = format!(
+            "SELECT gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = 'k' AND table_name = 't{table}'"
+        );
+        let seen = ints::<Vec<_>>(world.ask(node, One, &select).await.ok()?).pop();
+        self.tables[table]
+            .borrow_mut()
+            .push((began, self.now(), Operation::Saw(seen)));
+        Some(())
+    }
+}
+
+impl Workload for Definitions {
+    const COLUMNS: Option<&str> = None;
+    const REST: u64 = 1_200;
+
+    async fn act(&self, world: &World, node: usize, chance: &mut SeededRng) {
+        let (table, began) = (chance.index(self.tables.len()), self.now());
+        // A frame takes none of the longest, and the tables need several frames with two of the next.
+        let comment = "c".repeat(match chance.below(20) {
+            0 => 140_000,
+            1..8 => 35_000,
+            _ => 0,
+        });
+        let with = format!("WITH gc_grace_seconds = {began} AND comment = '{comment}'");
+        let (statement, operation): (_, fn(_, _) -> _) = match chance.below(7) {
+            0..2 => (
+                format!("CREATE TABLE k.t{table} (p int PRIMARY KEY) {with}"),
+                Operation::Create,
+            ),
+            2..5 => (format!("ALTER TABLE k.t{table} {with}"), Operation::Alter),
+            5 => (format!("DROP TABLE k.t{table}"), |_, told| {
+                Operation::Drop(told)
+            }),
+            _ => {
+                self.look(world, node, table).await;
+                return;
+            }
+        };
+        let told = match world.ask(node, One, &statement).await {
+            Ok(_) => Some(true),
+            Err(error) if may_be_made(&error) => None,
+            Err(error)
+                if ["exist", "unconfigured"]
+                    .iter()
+                    .any(|word| error.to_string().contains(word)) =>
+            {
+                Some(false)
+            }
+            Err(_) => return,
+        };
+        // What never ends may take its place behind everything else, where nobody sees it.
+        let ended = told.map_or(i32::MAX, |_| self.now());
+        self.tables[table]
+            .borrow_mut()
+            .push((began, ended, operation(began, told)));
+    }
+
+    async fn check(&self, world: &World) {
+        for (table, history) in self.tables.iter().enumerate() {
+            for node in 0..world.hosts.len() {
+                self.look(world, node, table).await.unwrap();
+            }
+            let history = history.take();
+            let mut actions = Vec::new();
+            for (client, (began, ended, operation)) in history.iter().enumerate() {
+                actions.extend([
+                    (began, (client, Action::Call(*operation))),
+                    (ended, (client, Action::Response(*operation))),
+                ]);
+            }
+            actions.sort_by_key(|(time, _)| *time);
+            let actions =
+                History::from_actions(actions.into_iter().map(|(_, action)| action).collect());
+            assert!(
+                WGLChecker::<Table>::is_linearizable(actions),
+                "no order explains t{table}: {history:?}"
+            );
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! What goes wrong in a story.
+
+use std::time::Duration;
+
+use node_env::files::{Fault, WriteFault};
+use node_env::injection::{Action, Parameters, Times};
+use node_env::{Rng as _, SeededRng};
+use node_rpc::simulation::Way;
+use node_rpc::verb;
+use tokio::time::{sleep, timeout};
+
+use crate::world::{Host, World, some_time};
+
+pub(crate) const ALL: [&str; 7] = [
+    "crash",
+    "partition",
+    "one-way",
+    "delay",
+    "clock",
+    "disk",
+    "pause",
+];
+
+/// How long a fault that lies in wait is given.
+const FUSE: Duration = Duration::from_secs(1);
+
+const HOUR_MICROS: i64 = 3_600_000_000;
+
+/// Causes one fault of a kind. Those of the network stay until they are mended, which happens now and then.
+pub(crate) async fn cause(
+    kind: &str,
+    world: &World,
+    any_day_will_do: bool,
+    chance: &mut SeededRng,
+) {
+    // Crashes and partitions have most forms, and come twice as often.
+    let kind = if kind == "all" {
+        ALL[chance.index(ALL.len() + 2) % ALL.len()]
+    } else {
+        kind
+    };
+    let count = world.hosts.len();
+    let leads = |host: &Host| {
+        host.shared()
+            .is_some_and(|node| node.group0.leader() == node.published.load().local.host_id)
+    };
+    let leader = world
+        .hosts
+        .iter()
+        .position(leads)
+        .filter(|_| chance.one_in(3));
+    let (victim, form, mends) = (
+        leader.unwrap_or_else(|| chance.index(count)),
+        chance.below(4),
+        chance.one_in(3),
+    );
+    tracing::info!(kind, victim, form, mends, "a fault");
+    if mends {
+        world.network.mend();
+    }
+
+    let host = &world.hosts[victim];
+    // Nodes are counted from the victim.
+    let change = |way: Way, is_hit: &dyn Fn(usize, usize) -> bool| {
+        world.set_ways(|from, to| {
+            is_hit(
+                (from + count - victim) % count,
+                (to + count - victim) % count,
+            )
+            .then(|| way.clone())
+        });
+    };
+    let cut = Way {
+        is_cut: true,
+        ..Way::default()
+    };
+    let slow = |millis| Way {
+        is_cut: false,
+        delay: Duration::ZERO..Duration::from_millis(millis),
+    };
+    match (kind, form) {
+        ("crash", 0) => host.kill(),
+        ("crash", 1) => {
+            host.files.go_down_after(chance.below(12));
+            die_soon(host).await;
+        }
+        ("crash", _) => die_at_a_verb(host, chance).await,
+        // Alone, halves, a ring, and halves with the victim as their bridge.
+        ("partition", 0) => change(cut, &|from, to| from == 0 || to == 0),
+        ("partition", 1) => change(cut, &|from, to| from % 2 != to % 2),
+        ("partition", 2) => change(cut, &|from, to| (2..count - 1).contains(&from.abs_diff(to))),
+        ("partition", _) => change(cut, &|from, to| from % 2 != to % 2 && from * to != 0),
+        ("one-way", 0) => change(cut, &|from, _| from == 0),
+        ("one-way", 1) => change(cut, &|_, to| to == 0),
+        ("one-way", _) => change(cut, &|from, to| (from, to) == (0, 1)),
+        ("delay", 0) => change(slow(30_000), &|from, to| (from, to) == (0, 1)),
+        ("delay", 1) => change(slow(100), &|_, _| true),
+        ("delay", 2) => change(slow(1_200), &|from, _| from == 0),
+        ("delay", _) => world
+            .network
+            .reset(host.address, world.hosts[(victim + 1) % count].address),
+        ("clock", 0) if any_day_will_do => {
+            host.clock.jump_wall_micros(24 * HOUR_MICROS);
+            host.shared().inspect(|node| node.env.clock.trust_wall());
+        }
+        ("clock", 1) => {
+            let jump = if chance.one_in(2) {
+                HOUR_MICROS
+            } else {
+                -HOUR_MICROS
+            };
+            move_clock(host, jump);
+            move_clock(host, -jump);
+        }
+        // What a drift of a tenth adds up to in a story.
+        ("clock", _) => move_clock(host, chance.below(4_000_000).cast_signed() - 2_000_000),
+        ("disk", 0) => {
+            host.files.inject(
+                Fault::Write(
+                    "/log/".to_owned(),
+                    WriteFault::Torn {
+                        bytes: chance.index(200),
+                    },
+                ),
+                chance.below(3),
+            );
+            die_soon(host).await;
+        }
+        ("disk", _) => host.stall.hold(some_time(chance, 4_000)),
+        ("pause", _) => host.pause.hold(some_time(chance, 4_000)),
+        _ => {}
+    }
+}
+
+fn move_clock(host: &Host, micros: i64) {
+    host.clock.jump_wall_micros(micros);
+    host.shared().inspect(|node| node.env.clock.follow_wall());
+}
+
+/// Its disk is about to fail; if the node does not notice, it dies all the same.
+async fn die_soon(host: &Host) {
+    host.doom();
+    sleep(FUSE).await;
+    host.kill();
+}
+
+async fn die_at_a_verb(host: &Host, chance: &mut SeededRng) {
+    if let Some(injections) = host.shared().map(|node| node.env.injections) {
+        let verb = [
+            &verb::GROUP0,
+            &verb::WRITE,
+            verb::VERBS[chance.index(verb::VERBS.len())],
+        ][chance.index(3)];
+        let point = if chance.one_in(2) {
+            verb.sending
+        } else {
+            verb.receiving
+        };
+        injections
+            .enable(point.name, Action::Custom, Times::Always, Parameters::new())
+            .unwrap();
+        let _in_time = timeout(FUSE, injections.reached(point, chance.between(1, 8))).await;
+    }
+    host.kill();
+}

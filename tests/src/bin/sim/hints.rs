@@ -1,0 +1,61 @@
+//! What was written at ONE comes to all replicas without a read, unless its coordinator dies before it has stored the hints.
+
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+use cql_types::Consistency::One;
+use node_env::SeededRng;
+use tokio::time::Instant;
+
+use crate::story::Workload;
+use crate::world::{World, ints};
+
+/// The time of a write, and of a pause or a disk that hangs before and behind it.
+const STORED: Duration = Duration::from_secs(12);
+
+#[derive(Default)]
+pub(crate) struct Hinted {
+    last: Cell<i32>,
+    /// Keys, their coordinators, and the time in which these had to live.
+    acknowledged: RefCell<Vec<(i32, usize, Range<Instant>)>>,
+}
+
+impl Workload for Hinted {
+    const COLUMNS: Option<&str> = Some("p int PRIMARY KEY");
+
+    async fn act(&self, world: &World, node: usize, _: &mut SeededRng) {
+        let (key, began) = (self.last.replace(self.last.get() + 1), Instant::now());
+        if world
+            .ask(node, One, &format!("INSERT INTO k.t (p) VALUES ({key})"))
+            .await
+            .is_ok()
+        {
+            self.acknowledged
+                .borrow_mut()
+                .push((key, node, began..Instant::now() + STORED));
+        }
+    }
+
+    async fn check(&self, world: &World) {
+        let each: Vec<BTreeSet<i32>> = world
+            .ask_each("SELECT p FROM k.t")
+            .await
+            .into_iter()
+            .map(ints)
+            .collect();
+        for (key, node, time) in self.acknowledged.take() {
+            let has_died = world.hosts[node]
+                .deaths
+                .borrow()
+                .iter()
+                .any(|death| time.contains(death));
+            let found = each.iter().filter(|keys| keys.contains(&key)).count();
+            assert!(
+                found == each.len() || has_died && found > 0,
+                "{found} nodes find {key}"
+            );
+        }
+    }
+}

@@ -1,0 +1,174 @@
+//! Whole clusters under faults: real nodes in one thread, on simulated disks, clocks and links, from a seed.
+//!
+//! ```text
+//!  faults ─► world: machines that die and come back, and what must hold of every state ◄─ clients of a workload
+//!            then everything is mended, and the workload looks at what is left
+//! ```
+//!
+//! `cargo run -p messina-tests --bin sim -- --help` says how to choose stories. `RUST_LOG=sim=info` prints faults, statements
+//! and answers, and `RUST_LOG=debug` what the nodes say, too.
+
+#![expect(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    clippy::print_stdout,
+    reason = "a story stops at the first surprise, and the program talks to who started it"
+)]
+
+mod batch;
+mod ddl;
+mod faults;
+mod hints;
+mod list;
+mod register;
+mod story;
+mod truncate;
+mod world;
+
+use std::process::ExitCode;
+
+use clap::{Command, arg, value_parser};
+use node_env::BrokenRule;
+
+use story::{Plot, play};
+
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
+const WORKLOADS: [&str; 6] = ["ddl", "register", "list", "batch", "hints", "truncate"];
+
+/// Rules, and the workload that misses each. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
+const RULES: [(BrokenRule, &str); 13] = [
+    (BrokenRule::MembersAreKept, "ddl"),
+    (BrokenRule::AnswersWait, "ddl"),
+    (BrokenRule::StartsAgree, "ddl"),
+    (BrokenRule::StatesAreChecked, "ddl"),
+    (BrokenRule::CommandsFit, "ddl"),
+    (BrokenRule::TablesAreReplaced, "ddl"),
+    (BrokenRule::HalvesAreMarked, "ddl"),
+    (BrokenRule::ClocksStayApart, "ddl"),
+    (BrokenRule::TombstonesAreCompared, "register"),
+    (BrokenRule::ReadsRepair, "list"),
+    (BrokenRule::AnswersCountOnce, "register"),
+    (BrokenRule::WritesAreFenced, "truncate"),
+    (BrokenRule::HintsHeedTruncations, "truncate"),
+];
+
+/// Gives how many statements went well, or what went wrong and how to see it again.
+fn run(workload: &str, plot: &Plot) -> Result<u64, String> {
+    let played = match workload {
+        "ddl" => play::<ddl::Definitions>(plot),
+        "register" => play::<register::Registers>(plot),
+        "list" => play::<list::Lists>(plot),
+        "batch" => play::<batch::Batches>(plot),
+        "hints" => play::<hints::Hinted>(plot),
+        "truncate" => play::<truncate::Truncations>(plot),
+        _ => play::<story::Idle>(plot),
+    };
+    let Plot {
+        seed,
+        nodes,
+        faults,
+        ..
+    } = plot;
+    played.map_err(|why| format!("{why}\n  cargo run -p messina-tests --bin sim -- --workload {workload} --nodes {nodes} --seed {seed} --faults {}", faults.join(",")))
+}
+
+/// The first seed that misses a rule.
+fn first_to_miss(rule: BrokenRule, workload: &str) -> Option<u64> {
+    let seed = (0..1_000).find(|seed| {
+        run(
+            workload,
+            &Plot {
+                broken: Some(rule),
+                ..Plot::new(*seed)
+            },
+        )
+        .is_err()
+    })?;
+    run(workload, &Plot::new(seed)).is_ok().then_some(seed)
+}
+
+fn main() -> ExitCode {
+    let arguments = Command::new("sim").about("Plays clusters under faults").args([
+        arg!(--nodes <NUMBER> "By default three for even seeds and five for odd ones").value_parser(value_parser!(u8).range(1..255)),
+        arg!(--seed <NUMBER> "The first seed").value_parser(value_parser!(u64)).default_value("0"),
+        arg!(--seeds <NUMBER> "How many seeds each workload plays").value_parser(value_parser!(u64)).default_value("1"),
+        arg!(--workload <NAMES> "All but idle need three nodes").value_delimiter(',').value_parser([&WORKLOADS[..], &["idle"]].concat()).default_values(WORKLOADS),
+        arg!(--faults <NAMES>).value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
+        arg!(--rules "Instead, breaks one rule after the other, and counts the seeds until a story goes wrong"),
+    ]).get_matches();
+    let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned());
+    tracing_subscriber::fmt()
+        .with_env_filter(filter)
+        .with_ansi(false)
+        .without_time()
+        .init();
+
+    let mut violations = 0;
+    if arguments.get_flag("rules") {
+        for (rule, workload) in RULES {
+            let found = first_to_miss(rule, workload);
+            violations += u64::from(found.is_none());
+            println!(
+                "| `{rule:?}` | {workload} | {} |",
+                found.map_or("not found".to_owned(), |seed| (seed + 1).to_string())
+            );
+        }
+    } else {
+        let [first, count]: [u64; 2] =
+            ["seed", "seeds"].map(|name| *arguments.get_one(name).unwrap());
+        for workload in arguments.get_many::<String>("workload").unwrap() {
+            let mut answers = 0;
+            for seed in first..first + count {
+                let mut plot = Plot::new(seed);
+                plot.nodes = *arguments.get_one("nodes").unwrap_or(&plot.nodes);
+                plot.faults = arguments.get_many("faults").unwrap().cloned().collect();
+                match run(workload, &plot) {
+                    Ok(more) => answers += more,
+                    Err(why) => {
+                        violations += 1;
+                        println!("{why}");
+                    }
+                }
+            }
+            println!("{workload}: {count} seeds, {answers} statements went well");
+        }
+    }
+    println!("{violations} violations");
+    ExitCode::from(u8::from(violations > 0))
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    /// With six workloads, some 200 stories.
+    const SEEDS: u64 = 34;
+
+    #[rstest]
+    fn nothing_goes_wrong(
+        #[values("ddl", "register", "list", "batch", "hints", "truncate")] workload: &str,
+    ) {
+        let answers = (0..SEEDS)
+            .map(|seed| run(workload, &Plot::new(seed)).unwrap_or_else(|why| panic!("{why}")));
+        assert!(answers.sum::<u64>() > 15 * SEEDS, "stories of nothing");
+    }
+
+    #[test]
+    fn every_rule_is_missed() {
+        for (rule, workload) in RULES {
+            assert!(first_to_miss(rule, workload).is_some(), "{rule:?}");
+        }
+    }
+
+    #[test]
+    fn the_same_seed_tells_the_same_story() {
+        assert_eq!(
+            run("register", &Plot::new(1)),
+            run("register", &Plot::new(1))
+        );
+    }
+}

@@ -1,0 +1,141 @@
+//! One seed, from empty machines to the verdict.
+
+use std::cell::{Cell, RefCell};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Once;
+use std::time::Duration;
+
+use cql_types::Consistency;
+use futures_util::future::join_all;
+use node_env::{BrokenRule, Rng as _, SeededRng, TaskGroup};
+use tokio::time::{Instant, sleep};
+
+use crate::faults;
+use crate::world::{World, some_time, until};
+
+const CLIENTS: usize = 4;
+const FAULTS: usize = 12;
+
+/// What a story is made of.
+pub(crate) struct Plot {
+    pub(crate) seed: u64,
+    pub(crate) nodes: u8,
+    pub(crate) faults: Vec<String>,
+    pub(crate) broken: Option<BrokenRule>,
+}
+
+impl Plot {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            seed,
+            nodes: if seed.is_multiple_of(2) { 3 } else { 5 },
+            faults: vec!["all".to_owned()],
+            broken: None,
+        }
+    }
+}
+
+/// What clients do, and what they may expect. A violation is a panic.
+pub(crate) trait Workload: Default {
+    /// The columns of `k.t`, which has three replicas. Without rows to expire, a node may believe in a wrong day.
+    const COLUMNS: Option<&str>;
+
+    /// The most milliseconds between two acts of a client.
+    const REST: u64 = 600;
+
+    /// One act of a client, through this node.
+    async fn act(&self, world: &World, node: usize, chance: &mut SeededRng);
+
+    /// After everything is mended, and hints and batches are delivered.
+    async fn check(&self, world: &World);
+}
+
+/// Nodes find each other, and stay together.
+#[derive(Default)]
+pub(crate) struct Idle;
+
+impl Workload for Idle {
+    const COLUMNS: Option<&str> = None;
+
+    async fn act(&self, _: &World, _: usize, _: &mut SeededRng) {}
+
+    async fn check(&self, _: &World) {}
+}
+
+thread_local! {
+    /// The first panic of the story on this thread, also of a task whose panics a node survives.
+    static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// Gives how many statements went well, or the first thing that went wrong.
+pub(crate) fn play<W: Workload>(plot: &Plot) -> Result<u64, String> {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let usual = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            PANIC.set(PANIC.take().or_else(|| Some(panic.to_string())));
+            if cfg!(test) {
+                usual(panic);
+            }
+        }));
+    });
+    let played = catch_unwind(AssertUnwindSafe(|| {
+        node_env::simulation::runtime(plot.seed).block_on(async {
+            let machines = TaskGroup::new("machines");
+            let world = World::start(plot.seed, plot.nodes, plot.broken, &machines);
+            tokio::select! {
+                biased;
+                _ = machines.panicked() => {}
+                () = tell::<W>(&world, plot) => {}
+            }
+            world.answers.get()
+        })
+    }));
+    PANIC.take().map_or_else(|| Ok(played.unwrap()), Err)
+}
+
+async fn tell<W: Workload>(world: &World, plot: &Plot) {
+    let (chance, began) = (SeededRng::new(plot.seed), Instant::now());
+    until("all have joined", Duration::from_millis(5), async || {
+        world.all_serve()
+    })
+    .await;
+    tracing::info!(after = ?began.elapsed(), "all nodes serve");
+    let keyspace = "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}";
+    world.ask(0, Consistency::One, keyspace).await.unwrap();
+    if let Some(columns) = W::COLUMNS {
+        world
+            .ask(
+                0,
+                Consistency::One,
+                &format!("CREATE TABLE k.t ({columns})"),
+            )
+            .await
+            .unwrap();
+    }
+
+    let (workload, is_over) = (W::default(), Cell::new(false));
+    let clients = (0..CLIENTS).map(async |number| {
+        let mut chance = chance.fork(&format!("client {number}"));
+        while !is_over.get() {
+            let node = chance.index(world.hosts.len());
+            if world.hosts[node].shared().is_some() {
+                workload.act(world, node, &mut chance).await;
+            }
+            sleep(some_time(&mut chance, W::REST)).await;
+        }
+    });
+    let trouble = async {
+        let mut chance = chance.fork("faults");
+        for _ in 0..FAULTS {
+            sleep(some_time(&mut chance, 1_500)).await;
+            let wanted = &plot.faults[chance.index(plot.faults.len())];
+            faults::cause(wanted, world, W::COLUMNS.is_none(), &mut chance).await;
+        }
+        world.network.mend();
+        is_over.set(true);
+    };
+    tokio::join!(join_all(clients), trouble);
+    world.settle().await;
+    workload.check(world).await;
+}
