@@ -7,6 +7,7 @@ mod definitions;
 mod echoes;
 mod hints;
 mod levels;
+mod members;
 mod returned;
 mod truncations;
 

@@ -469,6 +469,7 @@ pub(crate) fn load_topology(image: &LocalImage) -> Result<Arc<Topology>, LoadErr
         version: statics.version,
         fence_version: statics.fence_version,
         requests: statics.global_requests,
+        session: statics.session,
         features: statics.enabled_features,
         nodes: nodes.collect::<Result<_, LoadError>>()?,
     }))

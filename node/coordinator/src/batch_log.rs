@@ -15,6 +15,7 @@
 //! A batch that one shard owns is one frame of its log and needs none of this.
 
 use std::cell::RefCell;
+use std::time::Duration;
 
 use cql_mutation::Mutation;
 use cql_types::{PartitionKey, length_u32};
@@ -26,6 +27,10 @@ use tokio::sync::Notify;
 /// The form of an entry: the last truncation of its tables, eight bytes, and each mutation behind its length, four bytes;
 /// big-endian. Form 1 has no truncation.
 pub(crate) const VERSION: i32 = 2;
+
+/// An entry that arrives at this age is late: its way was long, or the clock of its coordinator is behind.
+/// One that is not confirmed within this time does not count.
+pub(crate) const LATE: Duration = Duration::from_secs(10);
 
 /// What one shard knows of its logged batches.
 #[derive(Default)]

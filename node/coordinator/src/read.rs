@@ -35,7 +35,7 @@ const VISITS_PER_ANSWER: u64 = 2_048;
 pub const PART_BYTES_MAX: u64 = 1 << 20;
 
 /// Rows up to this length are read from other nodes without room for a page.
-const SHORT_ROW_BYTES: u64 = 16 << 10;
+const SHORT_ROW_BYTES: u64 = 8 << 10;
 
 /// A read under way.
 pub type PendingRead = Pin<Box<dyn Future<Output = Result<ReadPage, ReadError>>>>;
@@ -158,16 +158,20 @@ impl Coordinator {
         command: &ReadCommand,
         terms: Terms,
     ) -> Result<ReadOutcome, ReadError> {
-        if let Some(outcome) = self.read_own(state, table, command, terms)? {
+        // A table with a route is kept in shards, and its keyspace need not be looked up.
+        let route = state.route(table.id);
+        if route.is_none()
+            && let Some(outcome) = self.read_own(state, table, command, terms)?
+        {
             return Ok(outcome);
         }
         check_level(state, table, terms.level)?;
         let owner = one_owner(table, command, |token| {
             // A replica here is the nearest one.
             if wants_one(terms.level) {
-                state.owner(table.id, token)
+                route.as_ref()?.owner(token)
             } else {
-                state.sole_owner(table.id, token)
+                route.as_ref()?.sole_owner(token)
             }
         });
         if owner == Some(self.shard())
@@ -193,7 +197,7 @@ impl Coordinator {
         }
         if owner.is_none()
             && let Some(key) = key_of_one_row(command)
-            && let Some(route) = state.route(table.id)
+            && let Some(route) = route
         {
             let hosts = route.hosts(table.token(key)).collect();
             return Ok(ReadOutcome::Elsewhere(self.read_short_row(
@@ -666,7 +670,7 @@ fn check_level(state: &ShardView, table: &Table, level: Consistency) -> Result<(
             why: format!("{level} ConsistencyLevel is only supported for writes"),
         }),
         // Where other nodes have replicas, those that live are counted for each partition.
-        _ if state.is_shared(table.id) => Ok(()),
+        _ if wants_one(level) || state.is_shared(table.id) => Ok(()),
         _ => check_alive(state, table, level).map_err(ReadError::Unavailable),
     }
 }

@@ -309,9 +309,14 @@ impl Injections {
     /// # Cancel safety
     /// Safe; the passing counts.
     pub async fn pass(&self, point: Point) -> Result<(), Injected> {
-        let Some(mut passing) = self.enter(point) else {
-            return Ok(());
-        };
+        match self.enter(point) {
+            None => Ok(()),
+            // On the heap, so that no caller carries timers for a point that is off.
+            Some(passing) => Box::pin(self.act(point, passing)).await,
+        }
+    }
+
+    async fn act(&self, point: Point, mut passing: Passing) -> Result<(), Injected> {
         let messages = match passing.action {
             Action::Custom => return Ok(()),
             Action::Fail => return Err(passing.injected()),

@@ -116,12 +116,14 @@ impl Discovery {
 
     /// The outcome of discovery, once that is known. There is no way back from it.
     #[must_use]
-    pub fn decide(&mut self) -> Option<DiscoveryOutcome> {
+    pub fn decide(&mut self, knows_all_seeds: bool) -> Option<DiscoveryOutcome> {
         if let Some(member) = self.member {
             return Some(DiscoveryOutcome::Member(member));
         }
         let mut others = self.known.values();
-        let is_first = others.all(|host| host.is_some_and(|host| host > self.own.1));
+        // A seed whose name leads nowhere yet may belong to a cluster.
+        let is_first =
+            knows_all_seeds && others.all(|host| host.is_some_and(|host| host > self.own.1));
         self.is_founder = is_first;
         is_first.then_some(DiscoveryOutcome::Nobody)
     }
@@ -207,7 +209,7 @@ mod tests {
                 }
                 let (silent, _) = world.nodes[node].questions();
                 if silent.is_empty() {
-                    world.clusters[node] = world.nodes[node].decide();
+                    world.clusters[node] = world.nodes[node].decide(true);
                     world.nodes[node].ask_again();
                 } else {
                     let to = silent[rng.index(silent.len())];
@@ -226,20 +228,20 @@ mod tests {
         let hosts = [2, 1].map(|host| HostId(Uuid::from_u128(host)));
         let mut one = Discovery::new(address(0), hosts[0], [address(1)]);
         let mut other = Discovery::new(address(1), hosts[1], [address(0)]);
-        assert_eq!((one.decide(), other.decide()), (None, None));
+        assert_eq!((one.decide(true), other.decide(true)), (None, None));
         let mut world = World {
             nodes: vec![one, other],
             clusters: vec![None; 2],
         };
         world.ask(0, 1);
-        assert_eq!(world.nodes[0].decide(), None, "the other founds it");
+        assert_eq!(world.nodes[0].decide(true), None, "the other founds it");
         world.ask(1, 0);
-        assert_eq!(world.nodes[1].decide(), Some(DiscoveryOutcome::Nobody));
+        assert_eq!(world.nodes[1].decide(true), Some(DiscoveryOutcome::Nobody));
         world.clusters[1] = Some(DiscoveryOutcome::Nobody);
         world.nodes[0].ask_again();
         world.ask(0, 1);
         assert_eq!(
-            world.nodes[0].decide(),
+            world.nodes[0].decide(true),
             Some(DiscoveryOutcome::Member(hosts[1]))
         );
     }
@@ -247,7 +249,7 @@ mod tests {
     #[test]
     fn alone_means_at_once() {
         let mut alone = Discovery::new(address(0), HostId::default(), [address(0)]);
-        assert_eq!(alone.decide(), Some(DiscoveryOutcome::Nobody));
+        assert_eq!(alone.decide(true), Some(DiscoveryOutcome::Nobody));
         assert!(
             Discovery::new(address(0), HostId::default(), [])
                 .answered(address(1), b"x")

@@ -437,6 +437,7 @@ mod tests {
         let nodes = nodes.iter().map(|(id, state)| (host(*id, 1), node(*state)));
         Topology {
             requests: BTreeSet::new(),
+            session: None,
             version: 1,
             fence_version: 1,
             features: BTreeSet::from(["one".to_owned(), "two".to_owned()]),

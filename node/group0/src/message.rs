@@ -66,8 +66,13 @@ pub(crate) struct Status {
     /// The digest of its agreed tables then.
     pub(crate) digest: u128,
     /// The oldest version of the topology under which it may still work.
-    #[serde(default)]
+    #[serde(default = "never_said")]
     pub(crate) oldest_version: i64,
+}
+
+/// An older program is not waited for; the fence shuts it out as it does a silent node.
+fn never_said() -> i64 {
+    i64::MAX
 }
 
 /// Asks for rows.

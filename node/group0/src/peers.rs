@@ -109,7 +109,7 @@ impl Peers {
     /// Notes up to which version a node has drained.
     pub(crate) fn drained(&mut self, host: HostId, version: i64) {
         if let Some(peer) = self.peers.get_mut(&host) {
-            peer.oldest_version = peer.oldest_version.max(version);
+            peer.oldest_version = version;
         }
     }
 

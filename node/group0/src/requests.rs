@@ -1,7 +1,7 @@
 //! Requests to the cluster, as rows, and the barrier that those of the whole cluster wait for. Pure.
 //!
 //! ```text
-//!  TRUNCATE ─► one command: the table is empty, the request is open, the topology has a new version
+//!  TRUNCATE ─► one command: the table is empty, request and session are open, the topology has a new version
 //!           ─► every node that is heard says that it has drained the versions before
 //!           ─► one command of whoever leads then: the fence is at that version, the request is done
 //! ```
@@ -88,6 +88,11 @@ pub(crate) fn truncation(
         &(&old.requests | &[id].into()),
         at,
     ));
+    rows.add(topology::set_session(
+        &topology_key(),
+        old.session.unwrap_or(id),
+        at,
+    ));
     rows.add(topology::set_version(&topology_key(), old.version + 1, at));
     Ok(rows)
 }
@@ -109,6 +114,9 @@ pub(crate) fn fenced(
         &(&old.requests - done),
         at,
     ));
+    if old.requests.is_subset(done) {
+        rows.add(topology::clear_session(&topology_key(), at));
+    }
     for id in &old.requests & done {
         rows.add(closed(id, None, at));
     }

@@ -317,6 +317,9 @@ impl Group0Task {
             self.discarding = next.map(|dead| discard(self.hands.spaces.clone(), dead));
         }
         let is_free = serves && self.waiter.is_none();
+        // Without a leader it would only keep others waiting.
+        let has_chore = self.chore != Chore::Nothing
+            && (!self.has_peers() || self.group0.leading_host() != HostId::default());
         let event = tokio::select! {
             biased;
             event = coming(&mut self.discarding) => event,
@@ -342,7 +345,7 @@ impl Group0Task {
                 return false;
             },
             // Nobody who asks for something waits for it.
-            () = std::future::ready(()), if is_free && self.chore != Chore::Nothing => {
+            () = std::future::ready(()), if is_free && has_chore => {
                 self.take_up_chore().await;
                 return true;
             }
@@ -404,6 +407,9 @@ impl Group0Task {
         match (waiter, answer) {
             // Gone without a word: it is as if the answer had been lost.
             (Waiter::Asker(reply), answer) => drop(reply.send(answer)),
+            // Once more, unless a leader will not have it: until then requests go to the address that it had.
+            (Waiter::Introduction, Err(Group0Error::Late { is_open, .. }))
+                if !is_open || self.group0.leading_host() == HostId::default() => {}
             (Waiter::Introduction, answer) => {
                 if let Err(error) = answer {
                     tracing::warn!(%error, "the cluster knows this node as it was before this start");

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cql_mutation::{Mutation, ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
-use cql_types::WriteTime;
+use cql_types::{Uuid, WriteTime};
 
 use crate::error::{ApplyError, FetchError};
 
@@ -46,6 +46,8 @@ pub enum Permit {
     Local,
     /// Its coordinator knew this much of the cluster.
     Fenced(Fence),
+    /// It belongs to a request of the cluster, and is refused unless this session of it is open.
+    Session(Uuid),
 }
 
 /// What a coordinator knew when it began a write.

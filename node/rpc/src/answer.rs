@@ -63,7 +63,9 @@ impl Endpoint {
 
     fn refused(&self, from: SocketAddr, why: &str) {
         self.counters().connections_refused.add(1);
-        tracing::warn!(%from, why, "a connection of another node is refused");
+        if self.is_news(why) {
+            tracing::warn!(%from, why, "a connection of another node is refused");
+        }
     }
 
     /// Finds out who is there, and says who this node is.

@@ -56,6 +56,8 @@ pub(crate) struct Shared {
     pub(crate) spawn: Arc<dyn Spawn>,
     /// Where each node was last heard, and when.
     heard: Mutex<BTreeMap<HostId, (SocketAddr, Duration)>>,
+    /// The reasons of the refusals that were logged lately, and when.
+    told: Mutex<BTreeMap<String, Duration>>,
     cuts: broadcast::Sender<IpAddr>,
 }
 
@@ -90,6 +92,7 @@ impl Endpoint {
             options,
             spawn: Arc::clone(&env.spawn),
             heard: Mutex::default(),
+            told: Mutex::default(),
             cuts,
         };
         Self {
@@ -150,6 +153,25 @@ impl Endpoint {
         }
         *at = now;
         Ok(())
+    }
+
+    /// Whether a refusal is worth a line in the log: who is refused tries again and again.
+    pub(crate) fn is_news(&self, why: &str) -> bool {
+        const QUIET: Duration = Duration::from_secs(30);
+        const REASONS_MAX: usize = 32;
+        let (mut told, now) = (
+            self.shared
+                .told
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner),
+            self.now(),
+        );
+        told.retain(|_, at| now < *at + QUIET);
+        let is_news = told.len() < REASONS_MAX && !told.contains_key(why);
+        if is_news {
+            told.insert(why.to_owned(), now);
+        }
+        is_news
     }
 
     pub(crate) fn now(&self) -> Duration {

@@ -6,6 +6,7 @@ use bytes::BytesMut;
 
 use crate::answering::{Answering, Arrived};
 use crate::asking::Asking;
+use crate::broken::Broken;
 use crate::hello::{Hello, Opening};
 use crate::verb::ECHO;
 
@@ -13,27 +14,41 @@ const TAKES: usize = 4 << 10;
 
 /// Feeds both ends of a connection, in pieces, while time passes.
 pub fn frames(bytes: &[u8]) {
-    let mut now = Duration::ZERO;
-    let (mut answering, mut asking) = (
-        Answering::new(TAKES, TAKES, now),
-        Asking::new(TAKES, TAKES, now),
+    drop((requests(bytes), answers(bytes)));
+}
+
+fn pieces(bytes: &[u8]) -> impl Iterator<Item = (Duration, &[u8])> {
+    (1..)
+        .map(|step| Duration::from_millis(400 * step))
+        .zip(bytes.chunks(37))
+}
+
+fn requests(bytes: &[u8]) -> Result<(), Broken> {
+    let (mut answering, mut input) = (
+        Answering::new(TAKES, TAKES, Duration::ZERO),
+        BytesMut::new(),
     );
-    for wait in 0..3 {
-        drop(asking.ask(&ECHO, b"", now, Duration::from_secs(wait), ()));
-    }
-    let (mut requests, mut answers) = (BytesMut::new(), BytesMut::new());
-    for piece in bytes.chunks(37) {
-        now += Duration::from_millis(400);
-        requests.extend_from_slice(piece);
-        answers.extend_from_slice(piece);
-        while let Ok(Some(arrived)) = answering.take_request(&mut requests, now) {
+    for (now, piece) in pieces(bytes) {
+        input.extend_from_slice(piece);
+        while let Some(arrived) = answering.take_request(&mut input, now)? {
             if let Arrived::GivenUp(ticket) = arrived {
                 answering.answer(ticket, Ok(piece));
             }
         }
-        while let Ok(Some(_)) = asking.take_answer(&mut answers, now) {}
-        drop((answering.pass_time(now), asking.pass_time(now)));
+        answering.pass_time(now)?;
     }
+    Ok(())
+}
+
+fn answers(bytes: &[u8]) -> Result<(), Broken> {
+    let (mut asking, mut input) = (Asking::new(TAKES, TAKES, Duration::ZERO), BytesMut::new());
+    for (now, piece) in pieces(bytes) {
+        drop(asking.ask(&ECHO, piece, now, Duration::from_secs(1), ()));
+        input.extend_from_slice(piece);
+        while asking.take_answer(&mut input, now)?.is_some() {}
+        asking.pass_time(now)?;
+    }
+    Ok(())
 }
 
 /// Reads the beginning of a connection.

@@ -119,7 +119,6 @@ impl Link {
         deadline: Deadline,
     ) -> Answer {
         let mut answer = loop {
-            let changed = self.changed.notified();
             match &mut *self.state.borrow_mut() {
                 State::Open(asking) => {
                     let (sender, answer) = oneshot::channel();
@@ -147,7 +146,7 @@ impl Link {
                     return Err(CallError::NotSent(why.to_owned()));
                 }
             }
-            let dialed = deadline.run(changed).await;
+            let dialed = Box::pin(deadline.run(self.changed.notified())).await;
             dialed.map_err(|_| {
                 CallError::NotSent(format!("{} was not reached in time", self.peer.address))
             })?;
@@ -269,7 +268,7 @@ impl Link {
                 .await
                 .map_err(|error| {
                     format!(
-                        "no TLS with {address}: {error}; look at server_encryption_options of both"
+                        "no TLS with {address}: {error}; is that its storage_port, and have both a certificate of an authority in the truststore of the other?"
                     )
                 })?,
             None => Line::new(socket),
@@ -284,7 +283,9 @@ impl Link {
             Kind::Hello => Hello::from_bytes(&frame.body).map_err(|bad| unreachable(&bad))?,
             Kind::Refusal => {
                 let why = String::from_utf8_lossy(&frame.body).into_owned();
-                tracing::warn!(%address, why, "another node refuses this one");
+                if self.endpoint.is_news(&why) {
+                    tracing::warn!(%address, why, "another node refuses this one");
+                }
                 return Err(why);
             }
             other => return Err(unreachable(&Broken::Unexpected(other))),

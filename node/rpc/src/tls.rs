@@ -79,7 +79,8 @@ impl Tls {
                 )
                 .build()?,
             )
-            .with_single_cert(chain.clone(), key.clone_key())?;
+            .with_single_cert(chain.clone(), key.clone_key())
+            .map_err(|error| format!("the keyfile does not fit the certificate: {error}"))?;
         let verifier =
             WebPkiServerVerifier::builder_with_provider(authorities, Arc::clone(&ring)).build()?;
         let client =

@@ -17,6 +17,7 @@ mod liveness;
 mod open;
 mod options;
 mod peers;
+mod places;
 mod shards;
 
 use std::rc::Rc;
@@ -79,6 +80,7 @@ pub async fn boot(
         None
     } else {
         control
+            .search()
             .discover(&options.config, &env, &mut opened)
             .await
             .doing("find the cluster")?
@@ -90,6 +92,13 @@ pub async fn boot(
         liveness.reports.clone(),
     );
     spawn_until_stopped(&tasks, "liveness", liveness.watch())?;
+    spawn_until_stopped(
+        &tasks,
+        "members that have moved",
+        control
+            .search()
+            .find_moved(options.config.clone(), env.clone(), down.clone()),
+    )?;
     let others = control.into_others(seed);
     let agreed = agree::agree(
         &env,

@@ -8,6 +8,7 @@ use cql_types::Consistency::{All, One, Quorum};
 use futures_util::future::join_all;
 use node_env::injection::Action;
 use node_env::{Rng as _, SeededRng};
+use node_replica::{ApplyError, Origin, Permit};
 use node_rpc::simulation::Way;
 use tokio::time::sleep;
 
@@ -198,5 +199,47 @@ fn tables_that_are_given_twice_empty_a_table_once() {
             members[2].ask(One, "SELECT p, v FROM k.t").await.unwrap(),
             [1]
         );
+    });
+}
+
+#[test]
+fn a_session_lasts_as_long_as_its_request() {
+    run(1, async {
+        let (_network, members) = cluster(1, &[TABLE]).await;
+        let replica = &members[1].node.shards[0].replica;
+        let write = |session| {
+            replica
+                .apply(
+                    Vec::new(),
+                    Origin {
+                        assigned: None,
+                        permit: Permit::Session(session),
+                    },
+                )
+                .map(drop)
+        };
+        members[1].insert(All, "k.t", 1).await.unwrap();
+        let undrained = replica.state();
+        let meanwhile = async {
+            sleep(HEALING).await;
+            let session = replica.state().topology.session.unwrap();
+            assert_eq!(
+                [session, cql_types::Uuid::nil()].map(write),
+                [Ok(()), Err(ApplyError::Stale)]
+            );
+            // The next leader ends it.
+            members[0]
+                .node
+                .shared
+                .group0
+                .step_down(HEALING)
+                .await
+                .unwrap();
+            drop(undrained);
+            session
+        };
+        let (truncated, session) = tokio::join!(members[1].ask(One, "TRUNCATE k.t"), meanwhile);
+        truncated.unwrap();
+        assert_eq!(write(session), Err(ApplyError::Stale));
     });
 }

@@ -127,3 +127,20 @@ fn a_node_can_refuse_injected_errors() {
         );
     });
 }
+
+#[test]
+fn points_can_be_set_before_the_node_has_started() {
+    run(async {
+        let mut starting = services(FakeNode::new(Mood::Hangs));
+        starting.operator = Default::default();
+        let router = router(starting, LIMITS);
+        for (method, path, status) in [
+            ("POST", "/v2/error_injection/injection/not_known_yet", "200"),
+            ("GET", "/system/logger", "200"),
+            ("GET", "/", "503"),
+        ] {
+            let answer = ask(&router, request(method, path, Body::empty())).await;
+            assert!(answer.starts_with(status), "{path}: {answer}");
+        }
+    });
+}

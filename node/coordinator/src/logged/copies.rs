@@ -17,6 +17,7 @@ use node_replica::ShardView;
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
 
+use crate::batch_log::LATE;
 use crate::coordinator::Coordinator;
 use crate::error::WriteError;
 use crate::nodes::{Group, Misses};
@@ -54,7 +55,13 @@ impl Coordinator {
         );
         drop(row);
         match self
-            .write_groups(&self.state(), entry, None, Misses::Ignored, deadline)
+            .write_groups(
+                &self.state(),
+                entry,
+                None,
+                Misses::Ignored,
+                Deadline::after(LATE).or_earlier(deadline),
+            )
             .await
         {
             Err(error) if error.may_be_applied() => {

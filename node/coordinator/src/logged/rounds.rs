@@ -17,16 +17,13 @@ use system_tables::system::batchlog_v2::{self, TABLE};
 use system_tables::{TableError, Timestamp};
 
 use super::{BatchStage, EVERYTHING, entries_in};
-use crate::batch_log::VERSION;
+use crate::batch_log::{LATE, VERSION};
 use crate::coordinator::Coordinator;
 use crate::points::REPLAY_ROUND;
 
 const PERIOD: Duration = Duration::from_secs(60);
 
-/// An entry that arrives at this age is late: its way was long, or the clock of its coordinator is behind.
-const LATE: Duration = Duration::from_secs(10);
-
-/// The first stage is cleaned from this age on, in milliseconds: beyond an entry that was not late and has waited for room.
+/// The first stage is cleaned from this age on, in milliseconds: beyond an entry that was not late and was confirmed in time.
 const CLEANED_MILLIS: i64 = 30_000;
 
 fn keys(stage: BatchStage) -> impl Iterator<Item = batchlog_v2::Key> {

@@ -27,13 +27,18 @@ impl Replica {
             return Err(ApplyError::Moved(mutations));
         }
         let tables = mutations.iter().map(|mutation| mutation.table);
-        if let Permit::Fenced(Fence {
-            version,
-            truncation,
-        }) = origin.permit
-            && (version < view.topology.fence_version
-                || truncation.is_some_and(|known| known < view.last_truncation(tables)))
-        {
+        let is_permitted = match origin.permit {
+            Permit::Local => true,
+            Permit::Fenced(Fence {
+                version,
+                truncation,
+            }) => {
+                version >= view.topology.fence_version
+                    && truncation.is_none_or(|known| known >= view.last_truncation(tables))
+            }
+            Permit::Session(session) => view.topology.session == Some(session),
+        };
+        if !is_permitted {
             return Err(ApplyError::Stale);
         }
         let mut placed = Vec::with_capacity(mutations.len());

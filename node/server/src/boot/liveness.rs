@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::timeout;
 
-use super::peers::Places;
+use super::places::Places;
 
 /// How often a node says that it lives.
 const BEAT: Duration = Duration::from_millis(500);

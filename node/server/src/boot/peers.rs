@@ -9,33 +9,28 @@
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::SocketAddr;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use cql_types::{HostId, ShardId, length_usize};
-use futures_util::future::join_all;
 use node_cluster::{ClusterState, LocalNode};
-use node_config::{Config, Host, InternodeCompression, ServerEncryption};
+use node_config::{InternodeCompression, ServerEncryption};
 use node_env::files::{Access, read_all};
-use node_env::{Deadline, Env, Published, Rng as _, TaskGroup};
-use node_group0::{Discovery, DiscoveryOutcome, OtherNodes, Outbox};
-use node_local::LocalFrame;
+use node_env::{Env, Published, Rng as _, TaskGroup};
+use node_group0::{Discovery, OtherNodes, Outbox};
 use node_query::Events;
 use node_rpc::{
-    Arrival, Credentials, Endpoint, Handlers, Hello, LinkOptions, Listener, Network, Peer, Peers,
-    Reply, Threads, Tls, echo, verb,
+    Arrival, Credentials, Endpoint, Handlers, Hello, LinkOptions, Listener, Network, Peers, Reply,
+    Threads, Tls, echo, verb,
 };
 use node_storage::Storage;
-use system_tables::system::discovery;
 use tokio::sync::mpsc;
 
 use super::error::{BootContext as _, BootError, spawn_until_stopped};
 use super::liveness::{Heard, Liveness, Phase};
-use super::open::Opened;
 use super::options::NodeOptions;
+use super::places::{Places, Search};
 
 /// Connections of other nodes that may wait for one thread to take them.
 pub(super) const ARRIVALS_MAX: usize = 128;
@@ -45,15 +40,6 @@ const MESSAGES_MAX: usize = 1_024;
 
 /// The longest message between nodes that must get through: an entry of the agreed log, as older versions wrote them.
 const MESSAGE_BYTES: usize = 20 << 20;
-
-/// Between two rounds of questions for the cluster.
-const ROUND: Duration = Duration::from_millis(100);
-
-/// How long a node may take to say whom it knows.
-const ANSWER: Duration = Duration::from_secs(1);
-
-/// How often the log says whom a new node waits for.
-const TOLD_EVERY: Duration = Duration::from_secs(10);
 
 /// The network and listener that connect a node to others.
 pub struct Wire {
@@ -133,33 +119,6 @@ pub(super) async fn answer(
     }
 }
 
-/// Where other nodes are.
-pub(super) struct Places {
-    published: Arc<Published<ClusterState>>,
-    storage_port: u16,
-    /// As they said themselves, when they last connected: one that has moved is found before all agree on it.
-    said: RefCell<BTreeMap<HostId, SocketAddr>>,
-}
-
-impl Places {
-    pub(super) fn peer(&self, host: HostId) -> Option<Peer> {
-        let said = self.said.borrow().get(&host).copied();
-        let agreed = || {
-            let state = self.published.load();
-            let addresses = state.topology.nodes.get(&host)?.addresses?;
-            Some((addresses.internal, self.storage_port).into())
-        };
-        Some(Peer {
-            address: said.or_else(agreed)?,
-            host_id: Some(host),
-        })
-    }
-
-    fn note(&self, hello: &Hello) {
-        self.said.borrow_mut().insert(hello.host_id, hello.address);
-    }
-}
-
 /// The control thread among other nodes.
 pub(super) struct Control {
     peers: Rc<Peers>,
@@ -167,7 +126,6 @@ pub(super) struct Control {
     heard: Rc<Heard>,
     discovery: Rc<RefCell<Discovery>>,
     inbox: mpsc::Receiver<(HostId, Bytes)>,
-    storage_port: u16,
 }
 
 impl Control {
@@ -230,105 +188,15 @@ impl Control {
             heard,
             discovery,
             inbox,
-            storage_port,
         })
     }
 
-    /// Finds a node that belongs to the cluster of this new one; `None` if this one founds it.
-    pub(super) async fn discover(
-        &self,
-        config: &Config,
-        env: &Env,
-        opened: &mut Opened,
-    ) -> Result<Option<HostId>, Box<dyn std::error::Error>> {
-        let key = discovery::Key {
-            key: "peers".to_owned(),
-        };
-        let mut told = Deadline::after(TOLD_EVERY);
-        loop {
-            let kept = discovery::read(&opened.image, &key)?;
-            self.discovery.borrow_mut().learn(
-                kept.iter()
-                    .map(|row| (row.ip_addr, self.storage_port).into()),
-            );
-            self.learn_seeds(config, env).await;
-            let (silent, question) = self.discovery.borrow().questions();
-            join_all(silent.iter().map(|address| self.ask(*address, &question))).await;
-            let mut frame = LocalFrame::on(&opened.image);
-            for (host, address) in self.discovery.borrow().places() {
-                let row = discovery::Row {
-                    ip_addr: address.ip(),
-                    raft_server_id: host.0,
-                };
-                if !kept.contains(&row) {
-                    frame.write(discovery::upsert(&key, &row, env.clock.write_time()))?;
-                }
-            }
-            if !frame.mutations().is_empty() {
-                opened.store.make_room(frame.bytes()).await?;
-                opened.store.write(&frame).await?;
-                opened.image = frame.image().clone();
-            }
-            let found = self.discovery.borrow_mut().decide();
-            match found {
-                Some(DiscoveryOutcome::Member(member)) => {
-                    let mut said = self.places.said.borrow_mut();
-                    said.extend(self.discovery.borrow().places());
-                    return Ok(Some(member));
-                }
-                Some(DiscoveryOutcome::Nobody) => return Ok(None),
-                None => {}
-            }
-            let (silent, _) = self.discovery.borrow().questions();
-            if silent.is_empty() {
-                // Another one is to found the cluster.
-                self.discovery.borrow_mut().ask_again();
-            }
-            if told.has_passed() {
-                told = Deadline::after(TOLD_EVERY);
-                tracing::warn!(
-                    ?silent,
-                    "waiting for other nodes: a new cluster begins when all its seeds have answered"
-                );
-            }
-            tokio::time::sleep(ROUND).await;
-        }
-    }
-
-    /// Looks up where the seeds are now.
-    async fn learn_seeds(&self, config: &Config, env: &Env) {
-        for seed in config.other_seeds() {
-            let port = seed.port.unwrap_or(self.storage_port);
-            let addresses = match &seed.host {
-                Host::Address(address) => Ok(vec![*address]),
-                Host::Name(name) => env.look_up(name, Deadline::after(ANSWER)).await,
-            };
-            match addresses {
-                Ok(addresses) => {
-                    // Its first address is enough: the others lead to the same node.
-                    let place = addresses.first().map(|address| (*address, port).into());
-                    self.discovery.borrow_mut().learn(place);
-                }
-                Err(error) => tracing::debug!(%seed, %error, "a seed is not found yet"),
-            }
-        }
-    }
-
-    async fn ask(&self, address: SocketAddr, question: &[u8]) {
-        let peer = Peer {
-            address,
-            host_id: None,
-        };
-        let deadline = Deadline::after(ANSWER);
-        let asked = self.peers.call(peer, &verb::DISCOVER, question, deadline);
-        let answer = asked.await.map_err(|error| error.to_string());
-        let answered = answer.and_then(|answer| {
-            let mut discovery = self.discovery.borrow_mut();
-            let answered = discovery.answered(address, &answer);
-            answered.map_err(|bad| bad.to_string())
-        });
-        if let Err(why) = answered {
-            tracing::debug!(%address, why, "a seed does not answer yet");
+    /// The search for the cluster, and for members that have moved.
+    pub(super) fn search(&self) -> Search {
+        Search {
+            peers: Rc::clone(&self.peers),
+            places: Rc::clone(&self.places),
+            discovery: Rc::clone(&self.discovery),
         }
     }
 

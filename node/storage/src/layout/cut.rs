@@ -86,6 +86,7 @@ impl Reader {
         }
     }
 
+    #[inline]
     pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
         if is_cut(key) {
             self.get_cut(key)

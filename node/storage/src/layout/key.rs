@@ -112,7 +112,10 @@ impl PartitionPrefix {
         let mut out = EntryKey::with_capacity(self.0.len() + clustering.len() + 2);
         out.extend_from_slice(&self.0);
         out.push(kind.byte());
-        out.extend_from_slice(clustering);
+        // A small vector takes two calls of `memcpy` for nothing, and every read of a row has an empty key.
+        if !clustering.is_empty() {
+            out.extend_from_slice(clustering);
+        }
         out.push(SUB_ROW);
         out
     }
