@@ -1,7 +1,7 @@
 //! Which versions of the topology a node still works under.
 //!
-//! The view of a shard holds its version, and a write holds its view until all replicas have answered or are owed a hint. So
-//! a request counts nothing here; a lock is taken when a shard sees a new state, and when it is done with an old one.
+//! A shard holds the version that it sees, and a write shares that hold until all replicas have answered or are owed a hint. So
+//! a request counts nothing here; a lock is taken when a shard sees a new version, and when it is done with an old one.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

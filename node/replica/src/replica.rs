@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_types::ShardId;
-use node_cluster::{ClusterState, Drain};
+use node_cluster::{ClusterState, Drain, VersionHold};
 use node_env::{Injections, Reader};
 use node_storage::ShardStore;
 use tokio::sync::Notify;
@@ -27,6 +27,8 @@ pub struct Replica {
     store: ShardStore,
     states: RefCell<Reader<ClusterState>>,
     view: RefCell<Rc<ShardView>>,
+    /// Of the topology in that view.
+    version: RefCell<Rc<VersionHold>>,
     holding: RefCell<Holding>,
     /// Tablets that were on their way have arrived.
     arrived: Notify,
@@ -46,11 +48,12 @@ impl Replica {
     ) -> Self {
         injections.register(&HAND_OVER_POINTS);
         let holding = Holding::all(states.load());
-        let view = Rc::new(ShardView::new(Arc::clone(states.load()), &drain));
+        let view = Rc::new(ShardView::new(Arc::clone(states.load())));
         Self {
             shard,
             store,
             states: RefCell::new(states),
+            version: RefCell::new(Rc::new(drain.hold(view.topology.version))),
             view: RefCell::new(view),
             holding: RefCell::new(holding),
             arrived: Notify::new(),
@@ -82,9 +85,20 @@ impl Replica {
             if !holding.has_seen(&state.tablets) {
                 holding.see(&state.tablets, self.place(state));
             }
-            *view = Rc::new(ShardView::new(Arc::clone(state), &self.drain));
+            if state.topology.version != view.topology.version {
+                self.version
+                    .replace(Rc::new(self.drain.hold(state.topology.version)));
+            }
+            *view = Rc::new(ShardView::new(Arc::clone(state)));
         }
         Rc::clone(&view)
+    }
+
+    /// Makes barriers wait until it is dropped. Only for work that ends by itself: a request whose client does not read may keep
+    /// its view for ever.
+    #[must_use]
+    pub fn hold_version(&self) -> Rc<VersionHold> {
+        Rc::clone(&self.version.borrow())
     }
 
     fn place(&self, state: &ClusterState) -> ShardAddress {

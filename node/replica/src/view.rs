@@ -11,12 +11,11 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime};
-use node_cluster::{ClusterState, Drain, SpaceAssignment, TabletMap, VersionHold};
+use node_cluster::{ClusterState, SpaceAssignment, TabletMap};
 
 /// A state of the cluster, and the ways to its tables.
 pub struct ShardView {
     state: Arc<ClusterState>,
-    _version: VersionHold,
     routes: RefCell<BTreeMap<TableId, Rc<Route>>>,
     /// Most requests want the table of the one before.
     last: RefCell<Option<(TableId, Rc<Route>)>>,
@@ -80,9 +79,8 @@ impl Route {
 }
 
 impl ShardView {
-    pub(crate) fn new(state: Arc<ClusterState>, drain: &Drain) -> Self {
+    pub(crate) fn new(state: Arc<ClusterState>) -> Self {
         Self {
-            _version: drain.hold(state.topology.version),
             state,
             routes: RefCell::default(),
             last: RefCell::default(),

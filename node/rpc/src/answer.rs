@@ -292,6 +292,13 @@ impl Conversation<'_> {
 
     /// Ends a request that nobody waits for, unless it may be in the middle of a change; gives whether it did.
     fn break_off(&mut self, ticket: Ticket) -> bool {
+        // Or they would pile up behind a disk that hangs.
+        if let Ok(place) = self
+            .held
+            .binary_search_by_key(&ticket, |(_, held, _)| *held)
+        {
+            return self.held.remove(place).is_some();
+        }
         let abort = self.idle.remove(&ticket);
         abort.inspect(AbortHandle::abort).is_some()
     }

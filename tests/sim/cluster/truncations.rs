@@ -219,7 +219,7 @@ fn a_session_lasts_as_long_as_its_request() {
                 .map(drop)
         };
         members[1].insert(All, "k.t", 1).await.unwrap();
-        let undrained = replica.state();
+        let (undrained, _holds_nothing_up) = (replica.hold_version(), replica.state());
         let meanwhile = async {
             sleep(HEALING).await;
             let session = replica.state().topology.session.unwrap();

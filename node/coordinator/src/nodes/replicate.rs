@@ -69,6 +69,7 @@ impl Coordinator {
         let slot = Box::new(Slot {
             quorum: quorum.clone(),
             state: Rc::clone(state),
+            _version: self.replica.hold_version(),
             request: request.clone(),
             origin,
             misses,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
 use cql_types::HostId;
+use node_cluster::VersionHold;
 use node_env::Deadline;
 use node_replica::{LogPosition, Mailbox, Origin, ShardView};
 use tokio::sync::{Notify, oneshot};
@@ -38,8 +39,9 @@ pub(super) struct Slots {
 
 pub(super) struct Slot {
     pub(super) quorum: Quorum,
-    /// That in which it began: a hint names the truncation before the write, and a drain waits for its version.
+    /// That in which it began: a hint names the truncation before the write.
     pub(super) state: Rc<ShardView>,
+    pub(super) _version: Rc<VersionHold>,
     pub(super) request: WriteRequest,
     pub(super) origin: Origin,
     pub(super) misses: Misses,
