@@ -287,7 +287,7 @@ impl Node {
         let (ours, theirs) = tokio::io::duplex(bytes);
         let service = Rc::clone(&self.shards[shard % self.shards.len()].service);
         let stop = self.connections.stop_token();
-        let port = self.last_port.get() + 1;
+        let port = self.last_port.get().wrapping_add(1);
         self.last_port.set(port);
         let client = (Ipv4Addr::LOCALHOST, port).into();
         self.connections

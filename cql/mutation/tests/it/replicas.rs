@@ -157,7 +157,7 @@ fn digests_decide(agree: Agree, (mut replicas, command): (Vec<Replica>, ReadComm
 
 /// Few writes, so that many answers are equal, and pages that end in other places.
 fn two_replicas() -> impl Strategy<Value = (Vec<Replica>, ReadCommand)> {
-    (replicas(2..=2, 10), command(), 1..4_u64, 1..9_u64).prop_map(
+    let any = (replicas(2..=2, 10), command(), 1..4_u64, 1..9_u64).prop_map(
         |(replicas, command, tombstones, visits)| {
             (
                 replicas,
@@ -171,7 +171,20 @@ fn two_replicas() -> impl Strategy<Value = (Vec<Replica>, ReadCommand)> {
                 },
             )
         },
-    )
+    );
+    // Those hardly ever have a row that passes a filter only when it is put together.
+    let one_cell = (0..2, 0..2_u16, copying()).prop_map(|(row, column, copying)| Replica {
+        data: PARTITIONS
+            .iter()
+            .map(|pk| (*pk, vec![written(row, column, 1)]))
+            .collect(),
+        copying,
+    });
+    let filtered = (0..3_u8).prop_map(|number| ReadCommand {
+        filter: filter(number).into(),
+        ..one_partition()
+    });
+    prop_oneof![9 => any, 1 => (prop::collection::vec(one_cell, 2), filtered)]
 }
 
 #[test]
@@ -189,7 +202,7 @@ fn digests_without_their_end_or_behind_a_filter_are_found_out() {
             proptest::test_runner::TestRunner::deterministic(),
             two_replicas(),
         );
-        let found = (1..100_000)
+        let found = (1..=1_000)
             .find(|_| !digests_decide(agree, cases.new_tree(&mut runner).unwrap().current()));
         println!("{name}: {} cases", found.unwrap());
     }

@@ -163,6 +163,10 @@ impl Group0 {
             return self.driver.snapshot_applied(self.group, &place.snapshot);
         }
         let newest = history::newest(rows).ok().flatten();
+        // Before the first frame, which has rows of that time already.
+        if let Some(newest) = newest {
+            self.clock.follow(newest);
+        }
         // Above everything that is here: this node has seen less.
         let at = newest.map_or_else(|| self.clock.next(now), write_time);
         let pieces = if self.broken == Some(BrokenRule::TablesAreReplaced) {
@@ -275,9 +279,6 @@ impl Group0 {
         self.members = snapshot.members.clone();
         let mut state = made(frame.image())?;
         state.version = self.state.version + 1;
-        if let Some(newest) = newest {
-            self.clock.follow(newest);
-        }
         self.begun = frame;
         Ok(Some(Next {
             applied: Applied {

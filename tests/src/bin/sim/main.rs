@@ -157,6 +157,12 @@ mod tests {
         assert!(answers.sum::<u64>() > 15 * SEEDS, "stories of nothing");
     }
 
+    /// Nodes are given the agreed tables in several frames.
+    #[rstest]
+    fn stories_that_went_wrong_once(#[values(55, 67, 658)] seed: u64) {
+        run("ddl", &Plot::new(seed)).unwrap();
+    }
+
     #[test]
     fn every_rule_is_missed() {
         for (rule, workload) in RULES {
