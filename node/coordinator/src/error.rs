@@ -67,7 +67,10 @@ impl fmt::Display for WriteError {
                 f.write_str(why)
             }
             Self::Unknown { why } => write!(f, "the write may have been applied: {why}"),
-Self::Stale => f.write_str("the write may have been applied: this node has yet to hear of a truncation or a change of the cluster; ask another one"),
+            Self::Stale => f.write_str(
+                "the write may have been applied: this node has yet to hear of a truncation or a change of the cluster; \
+                 ask another one",
+            ),
             Self::NotLogged { why } => write!(
                 f,
                 "the batch may have been logged, and will then be written whole: {why}"

@@ -32,7 +32,8 @@ pub(crate) fn bind(
         why: match error.kind() {
             std::io::ErrorKind::AddrInUse => format!(
                 "{address} is in use by another program, or by a node that has not quite ended; stop it or set {option} to \
-                 a free port, or {} to another address", address_option(option)
+                 a free port, or {} to another address",
+                address_option(option)
             ),
             std::io::ErrorKind::AddrNotAvailable => format!(
                 "{} is not an address of this machine; set {} to one that is",

@@ -31,8 +31,12 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         Run::Work(|services, arguments| run(services, arguments, AgreedLogTask::ReadBarrier)),
     )
     .with(&[GROUP, TIMEOUT]),
-Endpoint::post("/raft/trigger_snapshot/{group_id}", "lets this node forget the entries of the agreed log that it has applied; there is one group, whatever the id",
- Run::Work(|services, arguments| run(services, arguments, AgreedLogTask::Snapshot))).with(&[TIMEOUT]),
+    Endpoint::post(
+        "/raft/trigger_snapshot/{group_id}",
+        "lets this node forget the entries of the agreed log that it has applied; there is one group, whatever the id",
+        Run::Work(|services, arguments| run(services, arguments, AgreedLogTask::Snapshot)),
+    )
+    .with(&[TIMEOUT]),
     Endpoint::post(
         "/raft/trigger_stepdown",
         "lets another node lead the agreed log, if this one does",

@@ -24,6 +24,10 @@ use crate::points::STORE_HINTS;
 const FRAME_HINTS: usize = 512;
 const FRAME_BYTES: usize = 1 << 20;
 
+/// How long hints wait for a disk that has no room just now, and between two tries.
+const DISK_PATIENCE: Duration = Duration::from_secs(30);
+const DISK_REST: Duration = Duration::from_millis(100);
+
 impl Coordinator {
     /// Whether a write that this node misses would be kept for it.
     pub(crate) fn keeps_hints_for(&self, state: &ClusterState, target: HostId) -> bool {
@@ -178,9 +182,16 @@ impl Coordinator {
             let stamp = Stamp::expiring(WriteTime(hint.row.written_at), hint.ttl_s);
             messina_hints::insert(&hint.queue.key(), &hint.row, stamp)
         });
-        self.write_own(rows)
-            .await
-            .map_err(|error| error.to_string())
+        let patience = Deadline::after(DISK_PATIENCE);
+        loop {
+            match self.write_own(rows.clone()).await {
+                // No client waits, and the hints behind these are bounded.
+                Err(WriteError::Overloaded { .. }) if !patience.has_passed() => {
+                    tokio::time::sleep(DISK_REST).await
+                }
+                written => return written.map_err(|error| error.to_string()),
+            }
+        }
     }
 
     /// For a shard that stops, after its clients: what other replicas have not confirmed becomes hints on its disk.

@@ -129,7 +129,8 @@ impl Coordinator {
         let mut pending = FuturesUnordered::new();
         let (mut answers, mut errors, mut has_rows) = (Vec::new(), Vec::new(), false);
         let mut delay = self.speculation_delay(read);
-        // One timer: first for a slow replica, then for the end. That comes before the page gives up, which knows nothing of who has answered.
+        // One timer: first for a slow replica, then for the end. That comes before the page gives up, which
+        // knows nothing of who has answered.
         let first = delay.map_or(read.deadline, |delay| {
             Deadline::after(delay).or_earlier(read.deadline)
         });

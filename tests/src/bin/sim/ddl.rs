@@ -10,7 +10,7 @@ use node_env::{Rng as _, SeededRng};
 use todc_utils::{Action, History, Specification, WGLChecker};
 
 use crate::story::Workload;
-use crate::world::{World, ints, may_be_made};
+use crate::world::{World, ints, may_be_made, until};
 
 /// The history of each table.
 #[derive(Default)]
@@ -121,7 +121,11 @@ impl Workload for Definitions {
     async fn check(&self, world: &World) {
         for (table, history) in self.tables.iter().enumerate() {
             for node in 0..world.hosts.len() {
-                self.look(world, node, table).await.unwrap();
+                // It may wait behind a change that nobody takes, of a node whose clock is wrong.
+                until("a barrier passes", Duration::from_secs(1), async || {
+                    self.look(world, node, table).await.is_some()
+                })
+                .await;
             }
             let history = history.take();
             let mut actions = Vec::new();

@@ -157,10 +157,14 @@ mod tests {
         assert!(answers.sum::<u64>() > 15 * SEEDS, "stories of nothing");
     }
 
-    /// Nodes are given the agreed tables in several frames.
+    /// `docs/reliability.md` says how.
     #[rstest]
-    fn stories_that_went_wrong_once(#[values(55, 67, 658)] seed: u64) {
-        run("ddl", &Plot::new(seed)).unwrap();
+    #[case("ddl", 55)]
+    #[case("ddl", 67)]
+    #[case("ddl", 658)]
+    #[case("hints", 1114)]
+    fn stories_that_went_wrong_once(#[case] workload: &str, #[case] seed: u64) {
+        run(workload, &Plot::new(seed)).unwrap();
     }
 
     #[test]
