@@ -11,8 +11,8 @@ use crate::dialogue::{Dialogue, KEYSPACE, connect, rows, verdict};
 
 pub(crate) async fn metadata(dialogue: &Dialogue) {
     let state = dialogue.session.get_cluster_state();
-    let [node] = state.get_nodes_info() else {
-        panic!("one node");
+    let ([node] | [node, _, _]) = state.get_nodes_info() else {
+        panic!("one node or three");
     };
     assert!(node.datacenter.is_some() && node.rack.is_some());
     assert!(!state.cluster_name().is_empty());
