@@ -163,13 +163,24 @@ pub enum Next {
     End,
 }
 
-/// Writes an EXECUTE.
+/// Writes an EXECUTE at ONE.
 pub fn execute(out: &mut BytesMut, stream: i16, id: &[u8], values: &[&[u8]]) {
+    execute_at(out, stream, Consistency::One, id, values);
+}
+
+/// Writes an EXECUTE.
+pub fn execute_at(
+    out: &mut BytesMut,
+    stream: i16,
+    level: Consistency,
+    id: &[u8],
+    values: &[&[u8]],
+) {
     let mut bound: [Bound<&[u8]>; 8] = [Bound::Null; 8];
     for (place, value) in bound.iter_mut().zip(values) {
         *place = Bound::Value(value);
     }
-    let mut parameters = OutgoingParameters::new(Consistency::One);
+    let mut parameters = OutgoingParameters::new(level);
     parameters.values = OutgoingValues::Positional(bound.get(..values.len()).unwrap_or_default());
     parameters.skip_metadata = true;
     ENCODER.execute(out, stream, id, &parameters);

@@ -36,6 +36,7 @@ pub struct Node {
     ip: Ipv4Addr,
     cql: u16,
     metrics: u16,
+    storage: u16,
     child: Child,
 }
 
@@ -64,6 +65,19 @@ impl Node {
                 )
             })
             .collect()
+    }
+
+    /// Starts a new node of this one's cluster, on 127.0.0.`number`.
+    ///
+    /// # Errors
+    /// As [`Node::spawn`].
+    pub fn spawn_peer(&self, number: u8, arguments: &[&str]) -> Outcome<Self> {
+        Self::spawn_at(
+            Ipv4Addr::new(127, 0, 0, number),
+            self.storage,
+            &self.program,
+            arguments,
+        )
     }
 
     fn spawn_at(ip: Ipv4Addr, storage: u16, program: &Path, arguments: &[&str]) -> Outcome<Self> {
@@ -97,6 +111,7 @@ impl Node {
             ip,
             cql,
             metrics,
+            storage,
             child,
         })
     }

@@ -25,7 +25,7 @@ use node_config::{Config, Host, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
-use node_env::{BrokenRule, Deadline, Pause, SeededRng, SimMachine, TaskGroup};
+use node_env::{BrokenRule, Deadline, Injections, Pause, SeededRng, SimMachine, TaskGroup};
 use node_group0::{ChangeTimeouts, Group0Options, LogLength};
 use node_query::{QueryLimits, QueryOptions};
 use node_rpc::simulation::SimNetwork;
@@ -58,6 +58,8 @@ pub struct Machine {
     pub stall: Pause,
     /// A rule that its nodes do not keep.
     pub broken: Option<BrokenRule>,
+    /// Those of its next node, which can be set before that has started.
+    pub injections: Injections,
 }
 
 /// A node on it: what does not.
@@ -154,6 +156,7 @@ impl Machine {
         Self {
             stall: delays.stall.clone(),
             broken: None,
+            injections: Injections::new(),
             sim: SimMachine::new(seed, delays),
             disk: MemoryDisk::new(),
             mood: None,
@@ -199,6 +202,7 @@ impl Machine {
     pub async fn boot(&mut self, shards: u32) -> Result<Node, BootError> {
         let mut env = self.sim.boot();
         env.broken = self.broken;
+        env.injections = std::mem::take(&mut self.injections);
         env.clock.set_patience(self.clock_patience);
         let honest = MemoryFactory::new(self.disk.clone());
         let factory: Box<dyn Factory> = match &self.mood {

@@ -13,13 +13,10 @@ use messina_benches::stopwatch::{Stopwatch, pause};
 
 /// Changes that are measured together.
 const CHANGES: u64 = 100;
+const OPTIONS: [&str; 4] = ["--smp", "1", "--memory", "2GB"];
 
 fn start(arguments: &Arguments, count: u8) -> Outcome<Vec<Node>> {
-    let mut nodes = Node::spawn_cluster(
-        count,
-        &arguments.program()?,
-        &["--smp", "1", "--memory", "2GB"],
-    )?;
+    let mut nodes = Node::spawn_cluster(count, &arguments.program()?, &OPTIONS)?;
     for node in &mut nodes {
         node.connect()?;
     }
@@ -103,6 +100,14 @@ fn main() -> Outcome {
         note("its processor time on all nodes, ms", each(time, CHANGES));
         note("its syncs of the log on each", each(syncs, 3 * CHANGES));
     }
+
+    let watch = Stopwatch::start();
+    let mut fourth = nodes.first().ok_or("no nodes")?.spawn_peer(4, &OPTIONS)?;
+    fourth.connect()?;
+    note(
+        "a new node is given all tables and serves, ms",
+        ms(watch.elapsed()),
+    );
 
     // The founder leads.
     let mut connection = nodes.last_mut().ok_or("no nodes")?.connect()?;

@@ -59,6 +59,17 @@ pub struct NodeAddresses {
 }
 
 impl Topology {
+    /// Keeps a map of the nodes that were heard from growing: anybody can call, each time under another id. Beyond a thousand,
+    /// those that the cluster does not know are forgotten; one that wants to join calls again. Tells whether they were.
+    pub fn limit_strangers<T>(&self, heard: &mut BTreeMap<HostId, T>) -> bool {
+        const STRANGERS_MAX: usize = 1_000;
+        let is_full = heard.len() > self.nodes.len() + STRANGERS_MAX;
+        if is_full {
+            heard.retain(|host, _| self.nodes.contains_key(host));
+        }
+        is_full
+    }
+
     /// The nodes that are not gone for good.
     pub fn present(&self) -> impl Iterator<Item = (HostId, &ClusterNode)> {
         let nodes = self.nodes.iter().map(|(host, node)| (*host, node));

@@ -29,6 +29,8 @@ pub enum BrokenRule {
     ReadsRepair,
     /// The answer of one replica counts once.
     AnswersCountOnce,
+    /// The word of a node that is no replica does not count.
+    OnlyReplicasCount,
     /// A write carries the permit of the state in which it began.
     WritesAreFenced,
     /// A hint from before a truncation is void.

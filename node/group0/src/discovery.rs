@@ -27,8 +27,8 @@ pub struct Discovery {
     known: BTreeMap<SocketAddr, Option<HostId>>,
     /// One that belongs to a cluster.
     member: Option<HostId>,
-    /// This node founds one: from this moment on it belongs to it, or another would found a second.
-    is_founder: bool,
+    /// This node has one, or founds one: it says so before it takes part, or another would found a second.
+    belongs: bool,
 }
 
 /// The outcome of looking for a cluster.
@@ -61,10 +61,15 @@ impl Discovery {
             own: (address, host),
             known: BTreeMap::new(),
             member: None,
-            is_founder: false,
+            belongs: false,
         };
         discovery.learn(seeds);
         discovery
+    }
+
+    /// This node belonged to a cluster before it started.
+    pub fn belong(&mut self) {
+        self.belongs = true;
     }
 
     /// Learns where others may be.
@@ -96,7 +101,7 @@ impl Discovery {
     ) -> Result<Vec<u8>, BadBody> {
         let told: Told = body::from_bytes(question)?;
         self.learn(told.known.into_iter().chain([from]));
-        Ok(self.tell(is_member || self.is_founder))
+        Ok(self.tell(is_member || self.belongs))
     }
 
     /// Takes the answer of the node at that address.
@@ -124,7 +129,7 @@ impl Discovery {
         // A seed whose name leads nowhere yet may belong to a cluster.
         let is_first =
             knows_all_seeds && others.all(|host| host.is_some_and(|host| host > self.own.1));
-        self.is_founder = is_first;
+        self.belongs = is_first;
         is_first.then_some(DiscoveryOutcome::Nobody)
     }
 

@@ -48,7 +48,7 @@ use crate::machine::{Applied, DeadSpace, forget_rows};
 use crate::marks::clock_rows;
 use crate::message::{Body, Message};
 use crate::operation::{Emptying, Operation};
-use crate::peers::Peers;
+use crate::peers::{DEAD_TICKS, Peers};
 use crate::pull::{Pulling, Served, SnapshotPoint};
 use crate::raft_rows::{Broken, add_write, applied_rows, entry_bytes, member_rows, snapshot_rows};
 use crate::versions::Versions;
@@ -206,6 +206,8 @@ pub(crate) struct Group0 {
     /// A truncation that is agreed on. It holds up no other change: the leader needs one to end it.
     emptying: Option<Emptying>,
     ticks: u64,
+    /// Silent for so many, a node counts as dead.
+    pub(crate) dead_ticks: u64,
     peers: Peers,
     /// The oldest version of the topology under which a shard may still work.
     oldest_version: i64,
@@ -276,6 +278,7 @@ impl Group0 {
             queue: VecDeque::new(),
             operation: None,
             ticks: 0,
+            dead_ticks: DEAD_TICKS,
             peers: begin.peers,
             oldest_version: 0,
             has_news: false,
@@ -308,6 +311,21 @@ impl Group0 {
     /// Whether there are other nodes, so that time counts.
     pub(crate) fn has_peers(&self) -> bool {
         self.absent.is_some() || self.state.topology.present().nth(1).is_some()
+    }
+
+    /// Changes whenever this node gets an entry, or a part of the tables.
+    pub(crate) fn progress(&self) -> impl PartialEq + use<> {
+        (
+            self.applied,
+            self.pulling
+                .as_ref()
+                .map_or(0, |pulling| pulling.question.question),
+        )
+    }
+
+    /// Says that an operation has timed out, and which voters are dead if that is why.
+    pub(crate) fn late(&self, operation: &str) -> String {
+        self.driver.late(self.group, operation)
     }
 
     /// The node that leads; nil while none is known.

@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use cql_types::{HostId, Uuid};
+use node_cluster::Topology;
 
 use crate::message::Status;
 use crate::raft_rows::{Hosts, member_of};
@@ -95,6 +96,14 @@ impl Peers {
         Heed::Yes
     }
 
+    /// See [`Topology::limit_strangers`].
+    pub(crate) fn limit_strangers(&mut self, topology: &Topology) {
+        if topology.limit_strangers(&mut self.peers) {
+            self.hosts
+                .retain(|_, host| topology.nodes.contains_key(host));
+        }
+    }
+
     /// Whether nothing came from a node for so many ticks. Of one that never said anything this life counts.
     pub(crate) fn is_silent(&self, host: HostId, now: u64, ticks: u64) -> bool {
         let heard = self.peers.get(&host).map_or(0, |peer| peer.heard);
@@ -104,6 +113,13 @@ impl Peers {
     /// The last entry that a node has ever said to have.
     pub(crate) fn applied(&self, host: HostId) -> u64 {
         self.peers.get(&host).map_or(0, |peer| peer.applied)
+    }
+
+    /// Whether a node has started again, or has more, since it was last heard.
+    pub(crate) fn is_further(&self, host: HostId, start: i64, applied: u64) -> bool {
+        self.peers
+            .get(&host)
+            .is_some_and(|peer| (start, applied) > (peer.start, peer.applied))
     }
 
     /// Notes up to which version a node has drained.
@@ -145,6 +161,16 @@ pub(crate) fn state_number(state: Option<Uuid>) -> u128 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn strangers_do_not_pile_up() {
+        let mut peers = Peers::default();
+        for number in 1..5_000 {
+            peers.limit_strangers(&Topology::default());
+            peers.hear(HostId(Uuid::from_u64_pair(number, 1)), 1, 0, 0);
+            assert!(peers.peers.len().max(peers.hosts.len()) <= 1_001);
+        }
+    }
 
     #[test]
     fn one_that_has_forgotten_is_found_by_its_next_life() {

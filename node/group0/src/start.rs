@@ -6,6 +6,7 @@
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::Arc;
+use std::time::Duration;
 
 use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
 use node_cluster::{LoadError, LocalImage, LocalNode, load, topology_key};
@@ -96,6 +97,7 @@ pub async fn start(
         None if parts.others.seeds.is_empty() => Origin::Found,
         None => Origin::Join(parts.others.seeds.clone()),
     };
+    let is_founder = matches!(origin, Origin::Found);
     let start = Start {
         image: &parts.image,
         local: parts.local,
@@ -106,6 +108,7 @@ pub async fn start(
         broken: parts.env.broken,
     };
     let (group0, effects) = start.begin(origin, versions, now)?;
+    let late = group0.late("add_entry");
     let (handle, requests) = Group0Handle::new(options.timeouts);
     let hands = Hands {
         store: parts.store,
@@ -122,16 +125,38 @@ pub async fn start(
     }
 
     let mut running = Group0Task::new(group0, hands, parts.others, requests, &handle, *versions);
+    let patience = options.timeouts.change;
+    let begun = first_changes(&mut running, effects, versions, patience);
+    if is_founder {
+        // Any other node has data, and waits longer for its disk.
+        let why = format!("{late}: the disk of the commit log is too slow");
+        Deadline::after(patience)
+            .run(begun)
+            .await
+            .map_err(|_| StartError { why })??;
+    } else {
+        begun.await?;
+    }
+    Ok((running, handle))
+}
+
+/// Keeps the first frame; a node alone also agrees on what this start has changed.
+async fn first_changes(
+    running: &mut Group0Task,
+    effects: Vec<Effect>,
+    versions: &Versions,
+    patience: Duration,
+) -> Result<(), StartError> {
     running.carry_out(effects).await;
     if let Some(why) = running.ended() {
         return Err(StartError { why });
     }
     if running.has_peers() {
         running.leave(Chore::Introduce);
-        return Ok((running, handle));
+        return Ok(());
     }
     running.leave(Chore::SpreadTablets);
-    let deadline = Deadline::after(options.timeouts.change);
+    let deadline = Deadline::after(patience);
     let describe = "describe this node".to_owned();
     running
         .change(ChangeKind::Node(*versions), describe, deadline)
@@ -142,12 +167,12 @@ pub async fn start(
             "a table was dropped or truncated, and what said so is lost with the end of a commit log: the table is empty now"
         );
         let describe = "empty a table that was given up".to_owned();
-        let deadline = Deadline::after(options.timeouts.change);
+        let deadline = Deadline::after(patience);
         running
             .change(ChangeKind::Truncate(table), describe, deadline)
             .await?;
     }
-    Ok((running, handle))
+    Ok(())
 }
 
 /// A group that was founded before, and what is left to apply.

@@ -26,6 +26,7 @@ use crate::group::{Effect, Event, Group0};
 use crate::handle::{Group0Handle, Request};
 use crate::machine::DeadSpace;
 use crate::options::ChangeTimeouts;
+use crate::peers::DEAD_TICKS;
 use crate::versions::Versions;
 
 /// A frame that is not durable after this time never will be: the disk hangs, and the node with it.
@@ -50,6 +51,12 @@ const BEFORE_KEEP: Point = Point::new(
 const AFTER_KEEP: Point = Point::new(
     "group0_keep_after",
     "after the frame of an agreed change is durable, before its state is published; a failure ends the node",
+);
+
+/// Named as the tests of other systems know it.
+const DEAD_AFTER: Point = Point::new(
+    "raft-group-registry-fd-threshold-in-ms",
+    "a member of group 0 counts as dead after a silence of `value` milliseconds",
 );
 
 /// Told of everything that an agreed change of the schema has changed, after its state was published.
@@ -223,12 +230,22 @@ impl Group0Task {
     /// before has joined already.
     ///
     /// # Errors
-    /// The cluster does not let it in, or its disk fails: the reason, which has ended the node.
+    /// The cluster does not let it in, its disk fails, or it gets no further for as long as a change may take.
     ///
     /// # Cancel safety
     /// Safe: a node that is started again goes on to join.
     pub async fn join(&mut self) -> Result<(), String> {
+        let patience = self.timeouts.load().change;
+        let (mut progress, mut deadline) = (self.group0.progress(), Deadline::after(patience));
         while !self.has_joined() {
+            if progress != self.group0.progress() {
+                (progress, deadline) = (self.group0.progress(), Deadline::after(patience));
+            } else if deadline.has_passed() {
+                return Err(format!(
+                    "{}; start this node again when the others are back",
+                    self.group0.late("read_barrier")
+                ));
+            }
             if let Some(why) = self.hands.env.fail_stop.reason() {
                 return Err(why.to_owned());
             }
@@ -336,7 +353,10 @@ impl Group0Task {
                     return true;
                 }
             },
-            _ = self.beat.tick(), if self.group0.has_peers() => Event::Tick,
+            _ = self.beat.tick(), if self.group0.has_peers() => {
+                self.group0.dead_ticks = self.injected_dead_ticks().unwrap_or(DEAD_TICKS);
+                Event::Tick
+            }
             request = self.requests.recv(), if is_free => {
                 if let Some(request) = request {
                     self.serve(request).await;
@@ -352,6 +372,18 @@ impl Group0Task {
         };
         self.drive(event).await;
         true
+    }
+
+    fn injected_dead_ticks(&self) -> Option<u64> {
+        let millis: u128 = self
+            .hands
+            .env
+            .injections
+            .enter(DEAD_AFTER)?
+            .get("value")?
+            .parse()
+            .ok()?;
+        millis.div_ceil(TICK.as_millis()).try_into().ok()
     }
 
     /// The messages that are there.
@@ -589,4 +621,4 @@ fn discard(spaces: SpaceAllocator, dead: DeadSpace) -> Coming {
     })
 }
 
-pub(crate) const POINTS: &[Point] = &[BEFORE_KEEP, AFTER_KEEP];
+pub(crate) const POINTS: &[Point] = &[BEFORE_KEEP, AFTER_KEEP, DEAD_AFTER];

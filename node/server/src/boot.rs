@@ -77,6 +77,8 @@ pub async fn boot(
     )?;
     let is_old = node_group0::belongs_to_cluster(&opened.image).doing("find the cluster")?;
     let seed = if is_old {
+        // Before anybody is answered: a slow disk may keep the first state away while a new node asks all that it knows.
+        control.search().discovery.borrow_mut().belong();
         None
     } else {
         control

@@ -1,11 +1,14 @@
 //! Who belongs to the cluster and where, as nodes and their clients come to know it.
 
+use std::time::Duration;
+
 use cql_protocol::EventType;
 use cql_types::Consistency::{All, One};
 use futures_util::future::join_all;
 use messina::boot::Phase;
 use node_config::{Host, Seed, Seeds};
 use node_env::files::Crash;
+use node_env::injection::{Action, Parameters, Times};
 use tokio::time::{sleep, timeout};
 
 use super::{HEALING, Member, address, cluster, isolate};
@@ -130,5 +133,96 @@ fn nobody_founds_a_cluster_while_the_name_of_a_seed_is_unknown() {
             port: None,
         }]);
         assert!(timeout(HEALING, machine.boot(1)).await.is_err());
+    });
+}
+
+#[test]
+fn a_node_that_loses_the_majority_while_it_joins_says_so() {
+    run(1, async {
+        let (network, members) = cluster(1, &[]).await;
+        let mut machine = Machine::in_network(&network, 4, 1);
+        let lose = async {
+            let mut states = members[0].node.shared.published.subscribe();
+            while states.load().topology.present().count() < 4 {
+                states.changed().await;
+            }
+            isolate(&network, 2);
+            isolate(&network, 3);
+        };
+        let (started, ()) = tokio::join!(timeout(6 * HEALING, machine.boot(1)), lose);
+        let why = started.unwrap().err().unwrap().to_string();
+        assert!(why.contains("timed out, there is no raft quorum"), "{why}");
+        network.mend();
+        machine.crash(None, Crash::Process, 1).await;
+        machine.boot(1).await.unwrap();
+    });
+}
+
+#[test]
+fn a_founder_does_not_wait_for_its_disk_for_ever() {
+    run(1, async {
+        let mut machine = Machine::new(1);
+        machine.injections.enable_early(
+            "group0_keep_after",
+            Action::AwaitMessage,
+            Times::Always,
+            Parameters::new(),
+        );
+        let why = machine.boot(1).await.err().unwrap().to_string();
+        assert!(
+            why.contains("raft operation [add_entry] timed out"),
+            "{why}"
+        );
+    });
+}
+
+#[test]
+fn an_injection_says_when_a_voter_is_dead() {
+    for (millis, is_named) in [("600", true), ("5000", false)] {
+        run(1, async {
+            let (network, members) = cluster(1, &[]).await;
+            let node = &members[0].node.shared;
+            let value = Parameters::from([("value".to_owned(), millis.to_owned())]);
+            node.env
+                .injections
+                .enable(
+                    "raft-group-registry-fd-threshold-in-ms",
+                    Action::Custom,
+                    Times::Always,
+                    value,
+                )
+                .unwrap();
+            isolate(&network, 1);
+            let why = node
+                .group0
+                .read_barrier(Duration::from_millis(1_400))
+                .await
+                .unwrap_err()
+                .to_string();
+            assert_eq!(why.contains("dead voters"), is_named, "{why}");
+        });
+    }
+}
+
+#[test]
+fn clients_hear_of_a_silent_node_later_than_coordinators() {
+    run(1, async {
+        let (network, members) = cluster(1, &[]).await;
+        members[2].node.shared.phase.publish(Phase::Serving);
+        sleep(HEALING).await;
+        let mut client = members[0].node.connect(0).await.unwrap();
+        client.register(&[EventType::StatusChange]).await.unwrap();
+        isolate(&network, 3);
+        assert!(
+            timeout(Duration::from_secs(19), client.event())
+                .await
+                .is_err()
+        );
+        assert_eq!(members[0].node.shared.down.load().len(), 1);
+        let event = format!(
+            "{:?}",
+            timeout(Duration::from_secs(2), client.event()).await
+        );
+        assert!(event.contains("Down, node: 127.0.0.3"), "{event}");
     });
 }

@@ -1,9 +1,9 @@
 //! The cases, and their requests, encoded before anything is measured.
 
 use bytes::BytesMut;
+use cql_types::Consistency;
 use messina_benches::Outcome;
-use messina_benches::pipeline::{ENCODER, execute};
-use messina_benches::rows::KEYSPACE;
+use messina_benches::pipeline::{ENCODER, execute_at};
 
 use crate::node::InProcess;
 
@@ -86,13 +86,22 @@ pub(crate) struct Statements {
     read: Vec<u8>,
     point: Vec<u8>,
     slice: Vec<u8>,
+    level: Consistency,
 }
 
 /// Makes the tables.
-pub(crate) fn prepare(node: &mut InProcess) -> Outcome<Statements> {
+pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> Outcome<Statements> {
+    let keyspace = format!(
+        "CREATE KEYSPACE bench WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {replicas}}}"
+    );
+    let level = if replicas > 1 {
+        Consistency::Quorum
+    } else {
+        Consistency::One
+    };
     node.with_client(async |client| {
         for statement in [
-            KEYSPACE,
+            &keyspace,
             "CREATE TABLE bench.standard (key blob PRIMARY KEY, c0 blob, c1 blob, c2 blob, c3 blob, c4 blob)",
             "CREATE TABLE bench.series (id bigint, at bigint, value bigint, note text, PRIMARY KEY (id, at)) WITH CLUSTERING ORDER BY (at DESC)",
         ] {
@@ -104,6 +113,7 @@ pub(crate) fn prepare(node: &mut InProcess) -> Outcome<Statements> {
         let point = "INSERT INTO bench.series (id, at, value, note) VALUES (?, ?, ?, ?)";
         let slice = "SELECT at, value FROM bench.series WHERE id = ?";
         Ok(Statements {
+            level,
             insert: client.prepare(insert).await?.id,
             read: client.prepare(read).await?.id,
             point: client.prepare(point).await?.id,
@@ -183,10 +193,16 @@ fn request(
                 .collect();
             let mut values: Vec<&[u8]> = vec![&key];
             values.extend(columns.iter().map(|column| &column[..]));
-            execute(out, stream, &statements.insert, &values);
+            execute_at(out, stream, statements.level, &statements.insert, &values);
         }
         Case::Read | Case::EngineRead => {
-            execute(out, stream, &statements.read, &[&row_key(number)]);
+            execute_at(
+                out,
+                stream,
+                statements.level,
+                &statements.read,
+                &[&row_key(number)],
+            );
         }
         Case::Points | Case::PointsAgain => {
             let number = match case {
@@ -195,15 +211,16 @@ fn request(
             };
             let partition = (number / points).to_be_bytes();
             let at = (number % points).to_be_bytes();
-            execute(
+            execute_at(
                 out,
                 stream,
+                statements.level,
                 &statements.point,
                 &[&partition, &at, &id, b"reading"],
             );
         }
         Case::Slice | Case::EngineSlice | Case::MergedSlice => {
-            execute(out, stream, &statements.slice, &[&id])
+            execute_at(out, stream, statements.level, &statements.slice, &[&id])
         }
     }
 }

@@ -11,7 +11,7 @@
 //! `--rows` (100000) rows in the shape of `cassandra-stress`, `--passes` (5) over them in each case, 256 requests in flight; `--points` (100) rows in each partition of the wide table.
 //! The *read* cases ask for rows in the memtable, the *engine* cases for the same rows after a flush.
 //!
-//! `--case NAME` measures one case only.
+//! `--case NAME` measures one case only. With `--nodes 3` as many replicas share the thread and talk over TCP, and the level is QUORUM.
 //! Instructions: `valgrind --tool=callgrind --toggle-collect='*measured_instructions*' requests --case read --rows 5000 --passes 2` counts those of the measured part alone.
 
 mod allocations;
@@ -29,13 +29,14 @@ use crate::node::InProcess;
 static ALLOCATOR: allocations::Counting = allocations::Counting;
 
 fn main() -> Outcome {
-    let arguments = Arguments::read(&["rows", "passes", "points", "case"])?;
+    let arguments = Arguments::read(&["rows", "passes", "points", "case", "nodes"])?;
     let rows = arguments.or("rows", 100_000_u64)?;
     let passes = arguments.or("passes", 5_u32)?;
     let points = arguments.or("points", 100_u64)?;
     let only: Option<String> = arguments.get("case")?;
-    let mut node = InProcess::boot()?;
-    let statements = cases::prepare(&mut node)?;
+    let nodes = arguments.or("nodes", 1)?;
+    let mut node = InProcess::boot(nodes)?;
+    let statements = cases::prepare(&mut node, nodes)?;
     let mut table = Table::new(&[
         "case",
         "operations",

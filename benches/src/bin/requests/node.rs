@@ -10,7 +10,7 @@ use backend_lsm::LsmFactory;
 use messina::boot::{Control, Identity, NodeOptions, Shard, Wire, boot};
 use messina_benches::Outcome;
 use messina_tests::client::Connection;
-use node_config::{Bytes, Config, Machine};
+use node_config::{Bytes, Config, Host, Machine, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::spawn::RealSpawnOptions;
 use node_env::{Deadline, Env, TaskGroup};
@@ -33,56 +33,74 @@ const HEADER_BYTES: usize = 9;
 /// A node and the runtime it lives in.
 pub(crate) struct InProcess {
     runtime: LocalRuntime,
-    shard: Shard,
-    storage: Storage,
-    control: Rc<TaskGroup>,
+    /// The one that is asked.
+    coordinator: Node,
+    others: Vec<Node>,
     connections: TaskGroup,
     client: DuplexStream,
     input: Vec<u8>,
     _folder: TempDir,
 }
 
+struct Node {
+    shard: Shard,
+    storage: Storage,
+    control: Rc<TaskGroup>,
+}
+
+impl Node {
+    /// Boots the one on 127.0.0.`number`; the first chooses the `port` of all.
+    async fn boot(folder: &Path, number: u8, port: &mut u16) -> Outcome<Self> {
+        let address = Ipv4Addr::new(127, 0, 0, number).into();
+        let listener = tokio::net::TcpListener::bind((address, *port)).await?;
+        *port = listener.local_addr()?.port();
+        let env = Env::real(RealSpawnOptions::default())?;
+        let options = options(&folder.join(number.to_string()), address, *port)?;
+        let wire = Wire {
+            network: Arc::new(TcpNetwork { from: address }),
+            listener: Some(Box::new(listener)),
+        };
+        let (control, seeds) = boot(env, options, &LsmFactory::default(), wire).await?;
+        let Control {
+            shared,
+            running,
+            tasks,
+        } = control;
+        let seed = seeds.into_iter().next().ok_or("no shard")?;
+        let shard = seed.start()?;
+        shard.finish_earlier_work().await;
+        let stop = tasks.stop_token();
+        tasks
+            .spawn("group 0", async move {
+                stop.run_until_cancelled_owned(running.run()).await;
+            })
+            .map_err(|_| "the node stops")?;
+
+        Ok(Self {
+            shard,
+            storage: shared.storage,
+            control: tasks,
+        })
+    }
+}
+
 impl InProcess {
-    /// Boots it in a folder of its own.
-    pub(crate) fn boot() -> Outcome<Self> {
+    /// Boots so many nodes, in a folder of their own.
+    pub(crate) fn boot(nodes: u8) -> Outcome<Self> {
         let runtime = Builder::new_current_thread()
             .enable_all()
             .build_local(LocalOptions::default())?;
         let folder = tempfile::tempdir()?;
         let connections = TaskGroup::new("connections");
-        let started = runtime.block_on(async {
-            let env = Env::real(RealSpawnOptions::default())?;
-            let options = options(folder.path())?;
-            let wire = Wire {
-                network: Arc::new(TcpNetwork {
-                    from: options.identity.listen_address,
-                }),
-                listener: None,
-            };
-            let (control, seeds) = boot(env, options, &LsmFactory::default(), wire).await?;
-            let Control {
-                shared,
-                running,
-                tasks,
-            } = control;
-            let seed = seeds.into_iter().next().ok_or("no shard")?;
-            let shard = seed.start()?;
-            shard.finish_earlier_work().await;
-            let stop = tasks.stop_token();
-            tasks
-                .spawn("group 0", async move {
-                    stop.run_until_cancelled_owned(running.run()).await;
-                })
-                .map_err(|_| "the node stops")?;
-            let client = pipe(&shard, &connections)?;
-            Outcome::Ok((shard, shared.storage, tasks, client))
-        });
-        let (shard, storage, control, client) = started?;
+        let mut port = 0;
+        let mut start = |number| runtime.block_on(Node::boot(folder.path(), number, &mut port));
+        let coordinator = start(1)?;
+        let others = (2..=nodes).map(start).collect::<Outcome<_>>()?;
+        let client = runtime.block_on(async { pipe(&coordinator.shard, &connections) })?;
         let mut node = Self {
             runtime,
-            shard,
-            storage,
-            control,
+            coordinator,
+            others,
             connections,
             client,
             input: vec![0; PIPE_BYTES],
@@ -99,7 +117,7 @@ impl InProcess {
     ) -> Outcome<T> {
         let stream = self
             .runtime
-            .block_on(async { pipe(&self.shard, &self.connections) })?;
+            .block_on(async { pipe(&self.coordinator.shard, &self.connections) })?;
         self.runtime.block_on(async {
             let mut client = Connection::start(stream, cql_protocol::Version::V4, None).await?;
             work(&mut client).await
@@ -126,8 +144,10 @@ impl InProcess {
 
     /// Writes the memtable into the engine.
     pub(crate) fn flush(&mut self) -> Outcome {
-        let store = self.shard.replica.store().clone();
-        Ok(self.runtime.block_on(async move { store.flush().await })?)
+        for node in self.others.iter().chain([&self.coordinator]) {
+            self.runtime.block_on(node.shard.replica.store().flush())?;
+        }
+        Ok(())
     }
 
     /// Stops it.
@@ -135,18 +155,24 @@ impl InProcess {
         let patience = || Deadline::after(Duration::from_secs(10));
         let Self {
             runtime,
-            shard,
-            storage,
-            control,
+            coordinator,
+            others,
             connections,
             ..
         } = self;
         runtime.block_on(async move {
             connections.close(patience()).await;
-            shard.replica.store().close(patience()).await?;
-            shard.tasks.close(patience()).await;
-            control.close(patience()).await;
-            storage.close(patience()).await?;
+            for Node {
+                shard,
+                storage,
+                control,
+            } in others.into_iter().chain([coordinator])
+            {
+                shard.replica.store().close(patience()).await?;
+                shard.tasks.close(patience()).await;
+                control.close(patience()).await;
+                storage.close(patience()).await?;
+            }
             Ok(())
         })
     }
@@ -220,20 +246,25 @@ pub(crate) fn thread_processor() -> Outcome<Duration> {
     Ok(Duration::from_nanos(nanos.parse()?))
 }
 
-fn options(folder: &Path) -> Outcome<NodeOptions> {
-    let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
+fn options(folder: &Path, address: IpAddr, storage_port: u16) -> Outcome<NodeOptions> {
     let machine = Machine {
         processors: 1,
         memory: Bytes(1 << 30),
     };
     Ok(NodeOptions {
-        config: Config::with(machine, |_| {})?,
+        config: Config::with(machine, |options| {
+            options.listen_address = Host::Address(address);
+            options.seeds = Seeds(vec![Seed {
+                host: Host::Address(Ipv4Addr::LOCALHOST.into()),
+                port: None,
+            }]);
+        })?,
         identity: Identity {
             cluster_name: "measured".to_owned(),
             data_center: "datacenter1".to_owned(),
             rack: "rack1".to_owned(),
             listen_address: address,
-            storage_port: 7000,
+            storage_port,
             rpc_address: address,
             native_port: 9042,
             ignore_msb: 12,

@@ -85,6 +85,12 @@ impl Coordinator {
         slots.open.borrow_mut().insert(number, slot);
         slots.has_open.notify_one();
 
+        if self.broken == Some(BrokenRule::OnlyReplicasCount)
+            && quorum.hosts().all(|host| host != state.local.host_id)
+            && let Some(host) = quorum.hosts().next()
+        {
+            self.count(number, host, Ok(()));
+        }
         let wait = deadline.remaining();
         let send = |peer| {
             self.nodes.peers.try_send(

@@ -20,7 +20,6 @@ use crate::ids::{state_id, write_time};
 use crate::machine::{apply, schema_bytes};
 use crate::message::{Body, Refused};
 use crate::operation::{Emptying, Operation, Prepared, Stage, Submitted};
-use crate::peers::DEAD_TICKS;
 use crate::propose::{Draft, Proposal, propose};
 use crate::raft_rows::Broken;
 
@@ -127,7 +126,7 @@ impl Group0 {
         if let ChangeKind::Truncate(table) = asked.wanted
             && let Some(host) = self
                 .holders(table)
-                .intersection(&self.silent(DEAD_TICKS))
+                .intersection(&self.silent(self.dead_ticks))
                 .next()
         {
             let why = format!("host {host} is down, and keeps a part of the table");
@@ -413,7 +412,7 @@ impl Group0 {
             return;
         };
         // The others coordinate: a hint that they make before they know would count as older.
-        let (mut lagging, silent) = (self.holders(table), self.silent(DEAD_TICKS));
+        let (mut lagging, silent) = (self.holders(table), self.silent(self.dead_ticks));
         lagging.extend(
             self.others()
                 .filter(|host| self.state.topology.is_normal(*host) && !silent.contains(host)),
@@ -432,7 +431,7 @@ impl Group0 {
                 "host {host} is down, and keeps its part of the table until it is back"
             ))
         } else if until <= self.ticks {
-            late(self.driver.late(self.group, "barrier_and_drain"))
+            late(self.late("barrier_and_drain"))
         } else {
             return;
         };
@@ -530,7 +529,7 @@ impl Group0 {
             Stage::Decision(_) => ("add_entry", true),
             Stage::Successor => ("stepdown", false),
         };
-        let text = self.driver.late(self.group, name);
+        let text = self.late(name);
         tracing::warn!(
             text,
             description = operation.asked.description,

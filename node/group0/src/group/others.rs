@@ -14,7 +14,7 @@ use crate::command::Command;
 use crate::ids::write_time;
 use crate::join::{Facts, JoinRequest, Standing, Step, next, standing};
 use crate::message::{Body, Message, Refused, Status};
-use crate::peers::{DEAD_TICKS, Heed, state_number};
+use crate::peers::{Heed, state_number};
 use crate::raft_rows::{Broken, member_of};
 
 /// Nodes tell each other what they have after so many ticks.
@@ -50,7 +50,7 @@ impl Group0 {
             }
         } else if self.ticks.is_multiple_of(STATUS_TICKS) {
             self.tell_status();
-            let dead = self.silent(DEAD_TICKS).into_iter();
+            let dead = self.silent(self.dead_ticks).into_iter();
             let dead = dead.filter_map(|host| Some((member_of(host)?, host.to_string())));
             self.driver.set_dead(dead.collect::<BTreeMap<_, _>>());
         }
@@ -127,6 +127,13 @@ impl Group0 {
                 self.applied
             )));
         }
+        if self.peers.is_further(from, start, applied)
+            && let Some(member) = member_of(from)
+        {
+            // If it was offered the tables, that is over, and its answer may be lost: a leader would send it nothing for ten seconds.
+            self.driver.report_snapshot(self.group, member, true);
+        }
+        self.peers.limit_strangers(&self.state.topology);
         match self.peers.hear(from, start, applied, self.ticks) {
             Heed::Yes => {}
             Heed::Forgotten if !is_wary => {}
@@ -197,6 +204,10 @@ impl Group0 {
     /// A node wants to join: it is told how far it is, or takes its first step.
     fn ask_to_join(&mut self, host: HostId, request: JoinRequest, now: WriteTime) {
         match standing(&request, host, &self.state, now) {
+            Standing::Asked if self.has_lost_majority() => {
+                let why = self.late("read_barrier");
+                self.send(host, Body::Refused(Refused { why }));
+            }
             Standing::Asked => {}
             Standing::Admitted => self.send(host, Body::Admitted),
             Standing::Refused(why) => self.send(host, Body::Refused(Refused { why })),
@@ -210,6 +221,13 @@ impl Group0 {
                 }
             }
         }
+    }
+
+    /// Whether half of the voters have been silent for longer than a restart takes.
+    fn has_lost_majority(&self) -> bool {
+        let voters = self.members.all_voters();
+        let silent = self.silent(SILENT_TICKS).into_iter().filter_map(member_of);
+        2 * silent.filter(|member| voters.contains(member)).count() >= voters.len()
     }
 
     /// The cluster itself wants something.
@@ -243,7 +261,7 @@ impl Group0 {
         // One that has yet to join has no shards, and starts them with a newer state.
         let heard = self.others().filter(|host| {
             self.state.topology.is_normal(*host)
-                && !self.peers.is_silent(*host, self.ticks, DEAD_TICKS)
+                && !self.peers.is_silent(*host, self.ticks, self.dead_ticks)
         });
         let facts = Facts {
             oldest_version: heard

@@ -83,6 +83,9 @@ impl Group {
         } else {
             SnapshotStatus::Failure
         };
+        if !self.is_leader() {
+            return;
+        }
         self.in_snapshot.remove(&to.get());
         self.act(|raw| raw.report_snapshot(to.get(), status));
     }

@@ -29,6 +29,9 @@ const BEAT: Duration = Duration::from_millis(500);
 /// After this silence a node counts as down.
 const SILENCE: Duration = Duration::from_secs(2);
 
+/// Clients are told later: a driver gives up its connections to a node that is down, also if it reaches that itself.
+const SILENCE_FOR_CLIENTS: Duration = Duration::from_secs(20);
+
 /// Where a node is in its run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Phase {
@@ -65,7 +68,7 @@ impl Heard {
     pub(super) fn note(&self, host: HostId, says: &[u8], now: Duration) -> Result<(), String> {
         let report: Report = body::from_bytes(says).map_err(|bad| bad.to_string())?;
         let phase = |report: &Report| (report.serves_clients, report.is_stopping);
-        if self.latest(host, now).as_ref().map(phase) != Some(phase(&report)) {
+        if self.latest(host, now, SILENCE).as_ref().map(phase) != Some(phase(&report)) {
             self.has_news.notify_one();
         }
         self.nodes.borrow_mut().insert(host, (now, report));
@@ -73,10 +76,10 @@ impl Heard {
     }
 
     /// Whether somebody was heard of lately, and what it said.
-    fn latest(&self, host: HostId, now: Duration) -> Option<Report> {
+    fn latest(&self, host: HostId, now: Duration, within: Duration) -> Option<Report> {
         let nodes = self.nodes.borrow();
         let (at, report) = nodes.get(&host)?;
-        (now - *at <= SILENCE).then(|| report.clone())
+        (now - *at <= within).then(|| report.clone())
     }
 }
 
@@ -154,10 +157,13 @@ impl Liveness {
     /// Publishes who is down.
     fn judge(&self, known_since: &mut BTreeMap<HostId, Duration>) -> Shown {
         let (state, now) = (self.published.load(), self.clock.monotonic());
+        state
+            .topology
+            .limit_strangers(&mut self.heard.nodes.borrow_mut());
         let (mut down, mut reports, mut shown) =
             (BTreeSet::new(), BTreeMap::new(), Shown::default());
         for (host, node) in others(&state) {
-            let latest = self.heard.latest(host, now);
+            let latest = self.heard.latest(host, now, SILENCE);
             // One that has just joined, or that this one has just come to know, had no time to say anything.
             let had_time = now - *known_since.entry(host).or_insert(now) > SILENCE;
             if latest
@@ -168,7 +174,11 @@ impl Liveness {
             }
             if let Some(address) = address(node).filter(|_| state.topology.is_normal(host)) {
                 shown.nodes.insert(address);
-                if latest.as_ref().is_some_and(|report| report.serves_clients) {
+                if self
+                    .heard
+                    .latest(host, now, SILENCE_FOR_CLIENTS)
+                    .is_some_and(|report| report.serves_clients)
+                {
                     shown.up.insert(address);
                 }
             }

@@ -55,7 +55,9 @@ impl Places {
     }
 
     pub(super) fn note(&self, hello: &Hello) {
-        self.said.borrow_mut().insert(hello.host_id, hello.address);
+        let mut said = self.said.borrow_mut();
+        self.published.load().topology.limit_strangers(&mut said);
+        said.insert(hello.host_id, hello.address);
     }
 }
 

@@ -35,10 +35,12 @@ use story::{Plot, play};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const WORKLOADS: [&str; 6] = ["ddl", "register", "list", "batch", "hints", "truncate"];
+const WORKLOADS: [&str; 7] = [
+    "join", "ddl", "register", "list", "batch", "hints", "truncate",
+];
 
 /// Rules, and the workload that misses each. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
-const RULES: [(BrokenRule, &str); 13] = [
+const RULES: [(BrokenRule, &str); 14] = [
     (BrokenRule::MembersAreKept, "ddl"),
     (BrokenRule::AnswersWait, "ddl"),
     (BrokenRule::StartsAgree, "ddl"),
@@ -50,6 +52,7 @@ const RULES: [(BrokenRule, &str); 13] = [
     (BrokenRule::TombstonesAreCompared, "register"),
     (BrokenRule::ReadsRepair, "list"),
     (BrokenRule::AnswersCountOnce, "register"),
+    (BrokenRule::OnlyReplicasCount, "register"),
     (BrokenRule::WritesAreFenced, "truncate"),
     (BrokenRule::HintsHeedTruncations, "truncate"),
 ];
@@ -63,7 +66,8 @@ fn run(workload: &str, plot: &Plot) -> Result<u64, String> {
         "batch" => play::<batch::Batches>(plot),
         "hints" => play::<hints::Hinted>(plot),
         "truncate" => play::<truncate::Truncations>(plot),
-        _ => play::<story::Idle>(plot),
+        "join" => play::<story::Idle<4>>(plot),
+        _ => play::<story::Idle<0>>(plot),
     };
     let Plot {
         seed,
@@ -157,12 +161,21 @@ mod tests {
         assert!(answers.sum::<u64>() > 15 * SEEDS, "stories of nothing");
     }
 
+    #[test]
+    fn nodes_join_under_faults() {
+        for seed in 0..SEEDS {
+            run("join", &Plot::new(seed)).unwrap();
+        }
+    }
+
     /// `docs/reliability.md` says how.
     #[rstest]
     #[case("ddl", 55)]
     #[case("ddl", 67)]
     #[case("ddl", 658)]
     #[case("hints", 1114)]
+    #[case("join", 161)]
+    #[case("join", 1063)]
     fn stories_that_went_wrong_once(#[case] workload: &str, #[case] seed: u64) {
         run(workload, &Plot::new(seed)).unwrap();
     }

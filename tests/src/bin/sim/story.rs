@@ -42,6 +42,8 @@ pub(crate) trait Workload: Default {
 
     /// The most milliseconds between two acts of a client.
     const REST: u64 = 600;
+    /// Faults while the nodes find each other and join.
+    const EARLY_FAULTS: usize = 0;
 
     /// One act of a client, through this node.
     async fn act(&self, world: &World, node: usize, chance: &mut SeededRng);
@@ -52,9 +54,10 @@ pub(crate) trait Workload: Default {
 
 /// Nodes find each other, and stay together.
 #[derive(Default)]
-pub(crate) struct Idle;
+pub(crate) struct Idle<const EARLY_FAULTS: usize>;
 
-impl Workload for Idle {
+impl<const EARLY_FAULTS: usize> Workload for Idle<EARLY_FAULTS> {
+    const EARLY_FAULTS: usize = EARLY_FAULTS;
     const COLUMNS: Option<&str> = None;
 
     async fn act(&self, _: &World, _: usize, _: &mut SeededRng) {}
@@ -96,6 +99,19 @@ pub(crate) fn play<W: Workload>(plot: &Plot) -> Result<u64, String> {
 
 async fn tell<W: Workload>(world: &World, plot: &Plot) {
     let (chance, began) = (SeededRng::new(plot.seed), Instant::now());
+    let cause_faults = async |name, count, rest, any_day_will_do| {
+        let mut chance = chance.fork(name);
+        for _ in 0..count {
+            sleep(some_time(&mut chance, rest)).await;
+            let wanted = &plot.faults[chance.index(plot.faults.len())];
+            faults::cause(wanted, world, any_day_will_do, &mut chance).await;
+        }
+        world.network.mend();
+    };
+    if W::EARLY_FAULTS > 0 {
+        cause_faults("early faults", W::EARLY_FAULTS, 150, false).await;
+        world.settle().await;
+    }
     until("all have joined", Duration::from_millis(5), async || {
         world.all_serve()
     })
@@ -126,13 +142,7 @@ async fn tell<W: Workload>(world: &World, plot: &Plot) {
         }
     });
     let trouble = async {
-        let mut chance = chance.fork("faults");
-        for _ in 0..FAULTS {
-            sleep(some_time(&mut chance, 1_500)).await;
-            let wanted = &plot.faults[chance.index(plot.faults.len())];
-            faults::cause(wanted, world, W::COLUMNS.is_none(), &mut chance).await;
-        }
-        world.network.mend();
+        cause_faults("faults", FAULTS, 1_500, W::COLUMNS.is_none()).await;
         is_over.set(true);
     };
     tokio::join!(join_all(clients), trouble);

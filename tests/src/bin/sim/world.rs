@@ -155,7 +155,9 @@ impl World {
                 () = host.killed.notified() => {}
                 () = sleep(Duration::from_secs(2)), if is_cut_short => host.doom(),
                 why = self.live(host, &mut machine, shards) => {
-                    assert!(host.is_doomed.get(), "node {number} ends: {why}");
+                    // One that founds or joins waits for no longer than a change may take.
+                    let gave_up = host.shared().is_none() && why.contains("] timed out");
+                    assert!(host.is_doomed.get() || gave_up, "node {number} ends: {why}");
                     host.doom();
                 }
             }
