@@ -668,7 +668,15 @@ fn all_tables_make_schema_objects() {
 
     let keyspaces = catalog::keyspaces();
     let names: Vec<&str> = keyspaces.iter().map(|keyspace| &*keyspace.name).collect();
-    assert_eq!(names, ["system", "system_schema", "system_virtual_schema"]);
+    assert_eq!(
+        names,
+        [
+            "system",
+            "system_schema",
+            "system_virtual_schema",
+            "system_traces"
+        ]
+    );
     let in_keyspaces: usize = keyspaces
         .iter()
         .map(|keyspace| keyspace.tables.size())

@@ -18,6 +18,7 @@ use std::fmt::Write as _;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
+use cql_protocol::{Compression, Version};
 use messina_tests::client::Connection;
 use messina_tests::node::Node;
 use messina_tests::render::{comparable, is_bare_error, without_pages};
@@ -95,7 +96,15 @@ async fn run(
     measure: Measure,
     manner: Manner<'_>,
 ) -> (Vec<Vec<String>>, String) {
-    let connection = Connection::open(address).await.unwrap();
+    let (version, compression) = match manner {
+        Manner::AsWritten => (Version::V5, None),
+        Manner::Prepared => (Version::V5, Some(Compression::Lz4)),
+        Manner::Flushed(_) => (Version::V4, Some(Compression::Snappy)),
+        Manner::RowByRow | Manner::InBatches => (Version::V4, None),
+    };
+    let connection = Connection::open_with(address, version, compression)
+        .await
+        .unwrap();
     let mut runner = Runner::start(connection, script, manner).await;
     let mut answers = Vec::new();
     let mut findings = String::new();

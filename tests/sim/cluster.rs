@@ -3,12 +3,14 @@
 //! Those that leave everything to chance are played by the program `sim`.
 
 mod batches;
+mod clients;
 mod definitions;
 mod echoes;
 mod hints;
 mod levels;
 mod members;
 mod returned;
+mod traces;
 mod truncations;
 
 use std::net::{IpAddr, Ipv4Addr};

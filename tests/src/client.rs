@@ -16,8 +16,9 @@ use bytes::BytesMut;
 use cql_protocol::{
     Compression, Consistency, ErrorBody, ErrorCode, Event, EventType, FrameDecoder, FrameError,
     Limits, OutgoingBatch, OutgoingParameters, OwnedPrepared, Peer, Prelude, ProtocolError,
-    RequestEncoder, Response, ResultBody, Rows, Version,
+    RequestEncoder, Response, ResultBody, Rows, Segments, Version,
 };
+use cql_types::Uuid;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 
@@ -31,7 +32,7 @@ pub enum ClientError {
     /// The server sent a frame that is not a message.
     Message(ProtocolError),
     /// The server answered with an error.
-    Refused(Refusal),
+    Refused(Box<Refusal>),
     /// The server answered with something that does not answer the request.
     Unexpected(Box<Response>),
 }
@@ -130,7 +131,13 @@ pub struct Connection<S = TcpStream> {
     stream: S,
     encoder: RequestEncoder,
     decoder: FrameDecoder,
+    segments: Option<Segments>,
+    wrapped: BytesMut,
     input: BytesMut,
+    /// Whether requests ask for a trace.
+    pub is_traced: bool,
+    /// That of the last answer.
+    pub trace: Option<Uuid>,
     output: BytesMut,
     next_stream: i16,
     events: VecDeque<Event>,
@@ -145,9 +152,24 @@ impl Connection<TcpStream> {
     /// # Cancel safety
     /// Cancelling closes the connection.
     pub async fn open(address: SocketAddr) -> Result<Self, ClientError> {
+        Self::open_with(address, Version::V4, None).await
+    }
+
+    /// Connects with any version and compression.
+    ///
+    /// # Errors
+    /// As [`Self::open`].
+    ///
+    /// # Cancel safety
+    /// As [`Self::open`].
+    pub async fn open_with(
+        address: SocketAddr,
+        version: Version,
+        compression: Option<Compression>,
+    ) -> Result<Self, ClientError> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
-        Self::start(stream, Version::V4, None).await
+        Self::start(stream, version, compression).await
     }
 }
 
@@ -171,7 +193,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 compression: None,
             },
             decoder: FrameDecoder::new(Peer::Server, Limits::default()),
+            segments: None,
+            wrapped: BytesMut::new(),
             input: BytesMut::new(),
+            is_traced: false,
+            trace: None,
             output: BytesMut::new(),
             next_stream: 0,
             events: VecDeque::new(),
@@ -185,6 +211,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let Response::Ready = response else {
             return Err(ClientError::Unexpected(Box::new(response)));
         };
+        connection.segments =
+            Segments::agreed(version, compression).map_err(ClientError::Message)?;
+        let compression = compression.filter(|_| connection.segments.is_none());
         connection.encoder.compression = compression;
         connection.decoder.set_compression(compression);
         Ok(connection)
@@ -339,20 +368,31 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         self.next_stream = stream.checked_add(1).unwrap_or(0);
         self.output.clear();
         write(&self.encoder, &mut self.output, stream);
+        if self.is_traced {
+            self.encoder.ask_for_tracing(&mut self.output, 0);
+        }
+        if let Some(segments) = self.segments {
+            let frame = self.output.split();
+            let mut writer = segments.writer(&frame);
+            while !writer.is_done() {
+                writer.write_next(&mut self.output);
+            }
+        }
         self.stream.write_all(&self.output).await?;
         self.stream.flush().await?;
         loop {
             let (answers, prelude, response) = self.receive().await?;
+            self.trace = prelude.tracing_id;
             match response {
                 Response::Event(event) => self.events.push_back(event),
                 other if answers != stream => {
                     return Err(ClientError::Unexpected(Box::new(other)));
                 }
                 Response::Error(error) => {
-                    return Err(ClientError::Refused(Refusal {
+                    return Err(ClientError::Refused(Box::new(Refusal {
                         error,
                         warnings: prelude.warnings,
-                    }));
+                    })));
                 }
                 other => return Ok((prelude, other)),
             }
@@ -369,7 +409,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
                 let (prelude, response) = Response::decode(&frame).map_err(ClientError::Message)?;
                 return Ok((frame.stream, prelude, response));
             }
-            if self.stream.read_buf(&mut self.input).await? == 0 {
+            let buffer = match self.segments {
+                Some(segments)
+                    if segments
+                        .read(&mut self.wrapped, &mut self.input)
+                        .map_err(ClientError::Message)? =>
+                {
+                    continue;
+                }
+                Some(_) => &mut self.wrapped,
+                None => &mut self.input,
+            };
+            if self.stream.read_buf(buffer).await? == 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
             }
         }

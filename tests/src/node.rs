@@ -39,7 +39,9 @@ const PAUSE: Duration = Duration::from_millis(5);
 const PORTS: Range<u16> = 20_000..32_000;
 
 /// Variables that are meant for the tests; the node would warn of options that it does not know.
-const OUR_ENVIRONMENT: [&str; 4] = [
+const OUR_ENVIRONMENT: [&str; 6] = [
+    "MESSINA_ORACLE_AGAINST",
+    "MESSINA_ORACLE_SEEDS",
     "MESSINA_CRASH_ROUNDS",
     "MESSINA_CRASH_SEED",
     "MESSINA_GOLDEN_AGAINST",

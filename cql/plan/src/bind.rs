@@ -3,6 +3,7 @@
 mod cells;
 mod describe;
 mod draft;
+mod json;
 mod keys;
 mod list;
 mod project;
@@ -14,5 +15,5 @@ mod write;
 
 pub use describe::DescribeRow;
 pub use draft::{Draft, Writes};
-pub use project::{RowContext, RowSink, Totals};
+pub use project::{Groups, RowContext, RowSink};
 pub use read::Paging;

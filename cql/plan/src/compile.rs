@@ -9,6 +9,7 @@ mod ddl;
 mod describe;
 mod explain;
 mod fact;
+mod group;
 mod list;
 mod modify;
 mod prepare;

@@ -15,6 +15,90 @@ pub struct PlanError {
     pub span: Option<Span>,
     /// How to fix it.
     pub help: Option<String>,
+    /// Where it is explained; without one, by its error code.
+    pub topic: Option<Topic>,
+}
+
+macro_rules! topics {
+    ($(#[doc = $doc:literal] $topic:ident = $code:literal,)+) => {
+        /// What an error is about: a section of `docs/errors.md`.
+        #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+        pub enum Topic {
+            $(#[doc = $doc] $topic,)+
+        }
+
+        impl Topic {
+            /// The name of its section, which never changes.
+            #[must_use]
+            pub const fn code(self) -> &'static str {
+                match self {
+                    $(Self::$topic => $code,)+
+                }
+            }
+        }
+    };
+}
+
+topics! {
+    /// No keyspace is named, or it does not exist.
+    Keyspace = "unknown-keyspace",
+    /// The table does not exist.
+    Table = "unknown-table",
+    /// The table has no such column.
+    Column = "unknown-column",
+    /// A constant or bound value does not fit its place.
+    Value = "value",
+    /// The values do not match the markers.
+    Markers = "markers",
+    /// A function is unknown, takes other arguments, or has no result.
+    Function = "function",
+    /// A text is no JSON of the type.
+    Json = "json",
+    /// What stands behind SELECT.
+    Selection = "selection",
+    /// SELECT DISTINCT.
+    Distinct = "distinct",
+    /// The relations do not go together, or not with the key.
+    Where = "where",
+    /// The read needs ALLOW FILTERING.
+    Filtering = "filtering",
+    /// GROUP BY.
+    GroupBy = "group-by",
+    /// ORDER BY.
+    OrderBy = "order-by",
+    /// The page cannot be made.
+    Paging = "paging",
+    /// The columns and keys of INSERT, UPDATE or DELETE.
+    Write = "write",
+    /// What a batch may hold.
+    Batch = "batch",
+    /// CREATE, ALTER or DROP.
+    Definition = "definition",
+    /// The statement asks for more than is allowed at once.
+    Limit = "limit",
+    /// This version lacks the feature.
+    Unsupported = "unsupported",
+}
+
+/// Gives the errors of a whole clause their topic.
+pub(crate) trait About {
+    /// As [`PlanError::about`].
+    fn about(self, topic: Topic) -> Self;
+}
+
+impl<T> About for Result<T, PlanError> {
+    fn about(self, topic: Topic) -> Self {
+        self.map_err(|error| error.about(topic))
+    }
+}
+
+/// A function that has no result for its arguments.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct FailedCall {
+    /// Its name in the keyspace `system`.
+    pub name: &'static str,
+    /// In CQL.
+    pub argument_types: Vec<String>,
 }
 
 /// The error code of a [`PlanError`].
@@ -27,7 +111,7 @@ pub enum PlanErrorKind {
     /// `UNAUTHORIZED`: the object belongs to the node.
     Unauthorized,
     /// `FUNCTION_FAILURE`: a calculation has no result for these values.
-    Calculation,
+    Calculation(Box<FailedCall>),
     /// `PROTOCOL_ERROR`: the request itself is malformed, such as a damaged paging state.
     Protocol,
 }
@@ -43,17 +127,22 @@ impl PlanError {
             message: message.into(),
             span: None,
             help: None,
+            topic: None,
         }
     }
 
     /// A calculation that has no result.
     pub(crate) fn calculation(message: impl Into<String>) -> Self {
-        Self::invalid(message).kind(PlanErrorKind::Calculation)
+        Self::invalid(message).kind(PlanErrorKind::Calculation(Box::new(FailedCall {
+            name: "an operator",
+            argument_types: Vec::new(),
+        })))
     }
 
     /// A feature that the database lacks.
     pub(crate) fn unsupported(what: impl fmt::Display, span: Span) -> Self {
         Self::invalid(format!("{what} is not supported yet"))
+            .about(Topic::Unsupported)
             .at(span)
             .help("the page /limits at the node's REST address lists what is missing")
     }
@@ -62,6 +151,13 @@ impl PlanError {
     #[must_use]
     pub(crate) fn kind(mut self, kind: PlanErrorKind) -> Self {
         self.kind = kind;
+        self
+    }
+
+    /// With a topic, unless it has a narrower one.
+    #[must_use]
+    pub fn about(mut self, topic: Topic) -> Self {
+        self.topic.get_or_insert(topic);
         self
     }
 
@@ -120,7 +216,7 @@ impl PlanError {
 
 impl From<cql_types::ValueError> for PlanError {
     fn from(error: cql_types::ValueError) -> Self {
-        Self::invalid(error.to_string())
+        Self::invalid(error.to_string()).about(Topic::Value)
     }
 }
 

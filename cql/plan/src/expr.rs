@@ -19,15 +19,15 @@ mod term;
 mod values;
 
 pub use markers::{Variable, check_count};
-pub use values::{BindContext, BindValues};
+pub use values::{BindContext, BindValues, KeyLimits};
 
 pub(crate) use aggregate::{Aggregate, Total};
 pub(crate) use choose::{call, cast, named_call};
 pub(crate) use compile::{Compiler, Names, Typed};
-pub(crate) use constant::is_open;
+pub(crate) use constant::{is_open, usual_type};
 pub(crate) use functions::{
-    ELEMENT, FACT, FACT_OF_PART, FACTS_OF_SLICE, FIELD, Function, GREATEST, ONLY_FIELDS, SLICE,
-    mix, token_by,
+    ELEMENT, FACT, FACT_OF_PART, FACTS_OF_SLICE, FIELD, Function, GREATEST, JSON_ROW, LIST,
+    ONLY_FIELDS, SLICE, is_monotonic, mix, token_by,
 };
 pub(crate) use label::{Labels, is_constant, label};
 pub(crate) use markers::{Receiver, Variables};

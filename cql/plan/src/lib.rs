@@ -19,10 +19,11 @@ mod error;
 mod expr;
 mod plan;
 
-pub use bind::{DescribeRow, Draft, Paging, RowContext, RowSink, Totals, Writes};
+pub use bind::{DescribeRow, Draft, Groups, Paging, RowContext, RowSink, Writes};
 pub use compile::prepare;
-pub use error::{PlanError, PlanErrorKind};
-pub use expr::{BindContext, BindValues, Variable, check_count};
+pub use error::{FailedCall, PlanError, PlanErrorKind, Topic};
+pub use expr::{BindContext, BindValues, KeyLimits, Variable, check_count};
 pub use plan::{
-    BatchPlan, DescribePlan, Prepared, PreparedKind, Projection, ReadPlan, ResultColumn, WritePlan,
+    BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, Projection, ReadPlan,
+    ResultColumn, WritePlan,
 };

@@ -7,15 +7,15 @@ mod read;
 mod restrictions;
 mod write;
 
-pub use prepared::{DescribePlan, Prepared, PreparedKind};
+pub use prepared::{DescribePlan, ExplainPlan, Prepared, PreparedKind};
 pub use projection::{Projection, ResultColumn};
 pub use read::ReadPlan;
 pub use write::{BatchPlan, WritePlan};
 
 pub(crate) use choice::{Choice, TupleChoice, TupleTerm};
-pub(crate) use projection::{Aggregated, Item, Source};
+pub(crate) use projection::{Aggregated, Grouping, Item, Source};
 pub(crate) use restrictions::{
     ClusteringRestriction, FilterTerm, FilterTest, PrefixPart, RangeBound, RangeOp, Restrictions,
     TOKEN_NAME, TokenBound, TokenTerm,
 };
-pub(crate) use write::{Action, Index, ListEnd, Operation, Target};
+pub(crate) use write::{Action, Index, JsonRow, ListEnd, Operation, Target};

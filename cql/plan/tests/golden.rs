@@ -35,6 +35,7 @@ const CTX: BindContext = BindContext {
     now: Seconds(100),
     unique: 7,
     statement: 0,
+    key_limits: cql_plan::KeyLimits::USUAL,
 };
 
 const PAGING: Paging<'static> = Paging {
@@ -142,7 +143,9 @@ fn bind_all(prepared: &Prepared, text: &str, given: &str) -> String {
 fn rows(session: &Session, text: &str, prepared: &Prepared) -> String {
     let rows = match &prepared.kind {
         PreparedKind::Describe(plan) => plan.rows(&session.schema, "Test Cluster"),
-        PreparedKind::Explain(lines) => Ok(lines.iter().map(|line| vec![line.clone()]).collect()),
+        PreparedKind::Explain(plan) => {
+            Ok(plan.lines.iter().map(|line| vec![line.clone()]).collect())
+        }
         _ => return "no rows".to_owned(),
     };
     match rows {

@@ -50,6 +50,7 @@ fn written(ty: &CqlType, literal: &str) -> Option<Result<Vec<u8>, String>> {
         now: Seconds(1),
         unique: 1,
         statement: 0,
+        key_limits: cql_plan::KeyLimits::USUAL,
     };
     let none: &[Bound<&[u8]>] = &[];
     let mut writes = Writes::default();

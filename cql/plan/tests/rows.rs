@@ -16,7 +16,7 @@ use cql_mutation::{
     Mutation, Order, PartitionHead, PartitionUpdate, Partitions, Progress, ReadCommand, ReadResult,
     Reconciler,
 };
-use cql_plan::{BindContext, Paging, PreparedKind, ResultColumn, RowSink, Totals, Writes};
+use cql_plan::{BindContext, Paging, PreparedKind, ResultColumn, RowSink, Writes};
 use cql_schema::Table;
 use cql_types::{Bound, PartitionKey, Partitioner, Seconds, TableId, Token, WriteTime, to_literal};
 use goldenscript::{Command, Context, Runner};
@@ -118,12 +118,13 @@ fn run(session: &mut Session, store: &mut Store, text: &str, ctx: &BindContext) 
                 rows: Vec::new(),
             };
             let (projection, table) = (plan.projection(), plan.table());
+            let mut groups = plan.groups(none, ctx, &paging).unwrap();
             let ctx = &plan.row_context(none, ctx);
-            let mut totals = Totals::default();
             let done = if plan.is_aggregate() {
-                totals
-                    .add(projection, table, &result, ctx)
-                    .and_then(|()| totals.finish(projection, ctx, &mut sink))
+                groups
+                    .add(plan, &result, ctx)
+                    .and_then(|()| groups.finish(plan, ctx))
+                    .map(|_| groups.write(&mut sink))
             } else {
                 projection.rows(table, &result, ctx, &mut sink)
             };
@@ -192,6 +193,7 @@ impl Runner for Written {
             now: Seconds(100),
             unique: u64::try_from(self.time)?,
             statement: 0,
+            key_limits: cql_plan::KeyLimits::USUAL,
         };
         Ok(run(&mut self.session, &mut self.store, &command.name, &ctx))
     }
@@ -224,6 +226,7 @@ fn expired_elements_have_no_index() {
             now: Seconds(now),
             unique: 1,
             statement: 0,
+            key_limits: cql_plan::KeyLimits::USUAL,
         };
         run(&mut session, &mut store, text, &ctx)
     };
@@ -256,6 +259,7 @@ fn long_numbers_are_stored_and_not_calculated_with() {
         now: Seconds(1),
         unique: 1,
         statement: 0,
+        key_limits: cql_plan::KeyLimits::USUAL,
     };
     let mut run = |text: &str| run(&mut session, &mut store, text, &ctx);
     run("CREATE TABLE t (id int PRIMARY KEY, v varint, d decimal)");

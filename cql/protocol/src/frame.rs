@@ -5,7 +5,7 @@ use std::fmt;
 use bytes::{Buf, Bytes, BytesMut};
 use cql_types::Uuid;
 
-use crate::compression::Compression;
+use crate::compression::{CLAIM_BYTES, Compression};
 use crate::error::ProtocolError;
 use crate::opcode::Opcode;
 use crate::read::Reader;
@@ -62,6 +62,8 @@ pub struct Frame {
     pub opcode: Opcode,
     /// Body.
     pub body: Bytes,
+    /// Whether EXECUTE and the answer to PREPARE have an id of the result's columns.
+    pub has_metadata_ids: bool,
 }
 
 impl Frame {
@@ -84,6 +86,7 @@ pub struct FrameDecoder {
     limits: Limits,
     room: usize,
     started: bool,
+    has_metadata_ids: bool,
     version: Option<Version>,
     compression: Option<Compression>,
     refused: Option<Refused>,
@@ -125,6 +128,7 @@ impl FrameDecoder {
             limits,
             room: usize::MAX,
             started: false,
+            has_metadata_ids: false,
             version: None,
             compression: None,
             refused: None,
@@ -144,6 +148,11 @@ impl FrameDecoder {
     /// From now on bodies may be compressed.
     pub fn set_compression(&mut self, compression: Option<Compression>) {
         self.compression = compression;
+    }
+
+    /// From now on the extension counts that brings the ids of result metadata to older versions.
+    pub fn set_metadata_ids(&mut self, is_on: bool) {
+        self.has_metadata_ids = is_on;
     }
 
     /// The version of the connection, fixed by its first frame.
@@ -231,6 +240,7 @@ impl FrameDecoder {
             stream,
             opcode,
             body,
+            has_metadata_ids: self.has_metadata_ids || version.has_v5(),
         }))
     }
 
@@ -241,9 +251,9 @@ impl FrameDecoder {
             Some(compression) if header.flags & COMPRESSED != 0 && header.length > 0 => compression,
             _ => return Some(whole),
         };
-        let claim = buffer.get(HEADER..)?.first_chunk()?;
+        let claim = buffer.get(HEADER..HEADER + CLAIM_BYTES.min(header.length))?;
         // A body that claims what cannot be is refused before it is decompressed.
-        let plain = compression.plain_length(*claim, header.length, self.max_body());
+        let plain = compression.plain_length(claim, header.length, self.max_body());
         Some(whole + plain.unwrap_or(0))
     }
 
@@ -332,7 +342,12 @@ impl FrameDecoder {
         match usize::try_from(length) {
             Ok(length) => Ok(Some(Header {
                 version: number,
-                flags: *flags,
+                // Segments are compressed instead, and some drivers set the flag all the same.
+                flags: if number.has_v5() {
+                    flags & !COMPRESSED
+                } else {
+                    *flags
+                },
                 stream,
                 opcode,
                 length,

@@ -1,6 +1,6 @@
 //! The native protocol, both directions, without I/O.
 //!
-//! Bytes in, messages out, and the other way round; versions 3 and 4 with LZ4, as server and as client.
+//! Bytes in, messages out, and the other way round; versions 3 to 5 with LZ4 and Snappy, as server and as client.
 //!
 //! ```text
 //!  socket ─► BytesMut ─► FrameDecoder ─► Frame ─► Request / Response
@@ -8,6 +8,8 @@
 //!  socket ◄─ BytesMut ◄─ Encoder ◄─ results, errors, events
 //!            (many frames, one write)
 //! ```
+//!
+//! In version 5, [`Segments`] stand between the socket and both buffers.
 //!
 //! Cost: a request is decoded without allocating (up to 24 values; beyond that one list of
 //! offsets); its strings and values are slices of the frame.
@@ -30,6 +32,7 @@ mod version;
 
 mod compression;
 mod frame;
+mod segment;
 
 mod request;
 mod response;
@@ -42,12 +45,15 @@ pub use opcode::Opcode;
 pub use request::{
     Batch, BatchKind, BatchStatement, BatchStatements, BytesMap, EventType, EventTypes, Execute,
     KeptStatements, OutgoingBatch, OutgoingBatchStatement, OutgoingParameters, OutgoingValues,
-    Query, QueryParameters, Request, RequestEncoder, Startup, StatementSource, StringMap, Values,
+    Prepare, Query, QueryParameters, Request, RequestEncoder, Startup, StatementSource, StringMap,
+    Values,
 };
 pub use response::{
-    ColumnSpec, ColumnsMetadata, Encoder, ErrorBody, ErrorCode, ErrorKind, Event, Extensions,
-    FrameTooLarge, FrameWriter, Head, OwnedColumn, OwnedMetadata, OwnedPrepared, Prepared,
-    RateLimitedOperation, Response, ResultBody, Rows, RowsMetadata, RowsWriter, SchemaChange,
-    SchemaChangeKind, SchemaTarget, StatusChange, TopologyChange, WriteType,
+    ColumnSpec, ColumnsMetadata, Described, Encoder, ErrorBody, ErrorCode, ErrorKind, Event,
+    Extensions, Failures, FrameTooLarge, FrameWriter, Head, OwnedColumn, OwnedMetadata,
+    OwnedPrepared, Prepared, RateLimitedOperation, Response, ResultBody, Rows, RowsMetadata,
+    RowsWriter, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange, TopologyChange,
+    WriteType,
 };
+pub use segment::{SegmentWriter, Segments};
 pub use version::Version;

@@ -15,7 +15,7 @@ pub use encode::{
     OutgoingBatch, OutgoingBatchStatement, OutgoingParameters, OutgoingValues, RequestEncoder,
 };
 pub use maps::{BytesMap, EventType, EventTypes, Startup, StringMap};
-pub use query::{Execute, Query, QueryParameters};
+pub use query::{Execute, Prepare, Query, QueryParameters};
 pub use values::Values;
 
 use crate::error::ProtocolError;
@@ -33,7 +33,7 @@ pub enum Request<'a> {
     /// A statement as text.
     Query(Query<'a>),
     /// Keep this statement.
-    Prepare(&'a str),
+    Prepare(Prepare<'a>),
     /// Run a kept statement.
     Execute(Execute<'a>),
     /// Several statements.
@@ -64,10 +64,12 @@ impl<'a> Request<'a> {
             BytesMap::read(&mut reader)?;
         }
         match frame.opcode {
-            Opcode::Execute => Execute::read(&mut reader, version).map(Self::Execute),
+            Opcode::Execute => {
+                Execute::read(&mut reader, version, frame.has_metadata_ids).map(Self::Execute)
+            }
             Opcode::Query => Query::read(&mut reader, version).map(Self::Query),
             Opcode::Batch => Batch::read(&mut reader, version).map(Self::Batch),
-            Opcode::Prepare => reader.long_string("statement").map(Self::Prepare),
+            Opcode::Prepare => Prepare::read(&mut reader, version).map(Self::Prepare),
             Opcode::Startup => Startup::read(&mut reader).map(Self::Startup),
             Opcode::Options => Ok(Self::Options),
             Opcode::Register => EventTypes::read(&mut reader).map(Self::Register),

@@ -12,9 +12,9 @@ mod rows;
 
 pub use decode::{OwnedColumn, OwnedMetadata, OwnedPrepared, Response, ResultBody, Rows};
 pub use encoder::{Encoder, Extensions, FrameTooLarge, FrameWriter, Head};
-pub use error::{ErrorBody, ErrorCode, ErrorKind, RateLimitedOperation, WriteType};
+pub use error::{ErrorBody, ErrorCode, ErrorKind, Failures, RateLimitedOperation, WriteType};
 pub use event::{
     Event, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange, TopologyChange,
 };
-pub use metadata::{ColumnSpec, ColumnsMetadata, Prepared, RowsMetadata};
+pub use metadata::{ColumnSpec, ColumnsMetadata, Described, Prepared, RowsMetadata};
 pub use rows::RowsWriter;

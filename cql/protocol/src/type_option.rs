@@ -46,8 +46,7 @@ const SCALARS: [(u16, CqlType); 20] = [
 /// The code of a scalar in `version`; `None` if it has none there.
 fn scalar_code(ty: &CqlType, version: Version) -> Option<u16> {
     match ty {
-        // Its code came with version 5.
-        CqlType::Duration => None,
+        CqlType::Duration if !version.has_v5() => None,
         CqlType::Date | CqlType::Time | CqlType::SmallInt | CqlType::TinyInt
             if !version.has_v4() =>
         {
@@ -60,9 +59,9 @@ fn scalar_code(ty: &CqlType, version: Version) -> Option<u16> {
     }
 }
 
-/// Whether the type is written differently in the two versions.
+/// Whether the type is written differently in some versions.
 pub(crate) fn depends_on_version(ty: &CqlType) -> bool {
-    ty.any(&|part| scalar_code(part, Version::V3) != scalar_code(part, Version::V4))
+    ty.any(&|part| scalar_code(part, Version::V3) != scalar_code(part, Version::V5))
 }
 
 /// Writes a type.

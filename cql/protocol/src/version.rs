@@ -9,15 +9,17 @@ pub enum Version {
     V3,
     /// Version 4.
     V4,
+    /// Version 5.
+    V5,
 }
 
 impl Version {
     /// All of them, ascending.
-    pub const ALL: &'static [Self] = &[Self::V3, Self::V4];
+    pub const ALL: &'static [Self] = &[Self::V3, Self::V4, Self::V5];
     /// The oldest supported version.
     pub const LOWEST: Self = Self::V3;
     /// The greatest; what frames are written in while a connection has none.
-    pub const GREATEST: Self = Self::V4;
+    pub const GREATEST: Self = Self::V5;
 
     /// The number.
     #[must_use]
@@ -25,6 +27,7 @@ impl Version {
         match self {
             Self::V3 => 3,
             Self::V4 => 4,
+            Self::V5 => 5,
         }
     }
 
@@ -34,8 +37,15 @@ impl Version {
         match number {
             3 => Some(Self::V3),
             4 => Some(Self::V4),
+            5 => Some(Self::V5),
             _ => None,
         }
+    }
+
+    /// Whether frames travel in segments, and requests have wide flags.
+    #[must_use]
+    pub fn has_v5(self) -> bool {
+        self >= Self::V5
     }
 
     /// Whether values may be unset, and responses carry warnings and payloads.

@@ -279,8 +279,8 @@ fn compressed_rows() {
 
 /// Drivers step down when they see these words.
 #[test]
-fn it_understands_why_version_5_is_refused() {
-    let mut hello = BytesMut::from(&[5, 0, 0, 1, 5, 0, 0, 0, 0][..]);
+fn it_understands_why_version_6_is_refused() {
+    let mut hello = BytesMut::from(&[6, 0, 0, 1, 5, 0, 0, 0, 0][..]);
     let error = FrameDecoder::new(Peer::Client, Limits::default())
         .decode(&mut hello)
         .unwrap_err();

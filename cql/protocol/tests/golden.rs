@@ -8,7 +8,8 @@ use std::io::Write as _;
 
 use bytes::BytesMut;
 use cql_protocol::{
-    Compression, Encoder, Extensions, FrameDecoder, Limits, Peer, RequestEncoder, Version,
+    Compression, Described, Encoder, Extensions, FrameDecoder, Limits, Peer, RequestEncoder,
+    Version,
 };
 use goldenfile::Mint;
 
@@ -44,6 +45,7 @@ fn requests(#[case] version: Version, #[case] file: &str) {
 #[case(Version::V4, "responses_v4.hex")]
 fn responses(#[case] version: Version, #[case] file: &str) {
     let extensions = Extensions {
+        metadata_id: false,
         lwt_mark: false,
         rate_limit_error: version == Version::V4,
     };
@@ -94,10 +96,10 @@ fn by_hand() {
     );
 }
 
-/// A client of version 5 reads why it must step down; so do clients of versions 1 and 2.
+/// A client of version 6 reads why it must step down; so do clients of versions 1 and 2.
 #[rstest::rstest]
-#[case("0500000705 00000000", "84000000000000006a 0000000a 0064", "5")]
-#[case("4500000705 00000000", "84000000000000006b 0000000a 0065", "69")]
+#[case("0600000705 00000000", "85000000000000006a 0000000a 0064", "6")]
+#[case("4500000705 00000000", "85000000000000006b 0000000a 0065", "69")]
 #[case("02000701 00000000", "820007000000006a 0000000a 0064", "2")]
 #[case("0100ff01 00000000", "8100ff000000006a 0000000a 0064", "1")]
 fn refused_versions(#[case] request: &str, #[case] answer: &str, #[case] number: &str) {
@@ -108,7 +110,7 @@ fn refused_versions(#[case] request: &str, #[case] answer: &str, #[case] number:
     let mut out = BytesMut::new();
     Encoder::refuse(&mut out, &error);
     let text = format!(
-        "Invalid or unsupported protocol version ({number}); the lowest supported version is 3 and the greatest is 4"
+        "Invalid or unsupported protocol version ({number}); the lowest supported version is 3 and the greatest is 5"
     );
     assert_eq!(hex(&out), answer.replace(' ', "") + &hex(text.as_bytes()));
 }
@@ -135,7 +137,7 @@ fn one_buffer_for_many_frames() {
     let columns = support::columns(&types);
     let metadata = cql_protocol::RowsMetadata {
         columns: &columns,
-        skip: true,
+        described: Described::No,
         paging_state: None,
     };
     let mut rows = encoder.rows(&mut out, 2, &metadata);
@@ -175,7 +177,7 @@ fn a_result_too_large_for_a_frame_leaves_nothing() {
     let columns = support::columns(&[cql_types::CqlType::Blob]);
     let metadata = cql_protocol::RowsMetadata {
         columns: &columns,
-        skip: true,
+        described: Described::No,
         paging_state: None,
     };
     let mut out = BytesMut::new();

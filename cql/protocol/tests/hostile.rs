@@ -6,7 +6,7 @@ mod support;
 
 use bytes::{BufMut, BytesMut};
 use cql_protocol::{
-    Compression, Encoder, ErrorBody, ErrorCode, Frame, FrameDecoder, Limits, Opcode, Peer,
+    Compression, Encoder, ErrorBody, ErrorCode, Frame, FrameDecoder, Limits, Opcode, Peer, Prepare,
     ProtocolError, Request, RequestEncoder, Response, Version,
 };
 use proptest::prelude::*;
@@ -129,8 +129,9 @@ proptest! {
     #[test]
     fn random_bodies(opcode in 0u8..=0x10, flags in any::<u8>(), body in prop::collection::vec(any::<u8>(), 0..200)) {
         let Some(opcode) = Opcode::from_code(opcode) else { return Ok(()) };
-        for version in [Version::V3, Version::V4] {
-            let frame = Frame { version, flags, stream: 0, opcode, body: body.clone().into() };
+        for version in [Version::V3, Version::V4, Version::V5] {
+            let (body, has_metadata_ids) = (body.clone().into(), version.has_v5());
+            let frame = Frame { version, flags, stream: 0, opcode, body, has_metadata_ids };
             let _ = use_request(&frame);
             let _ = use_response(&frame);
         }
@@ -312,6 +313,7 @@ fn bodies_against_the_rules(
         .map(|pair| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap())
         .collect();
     let frame = Frame {
+        has_metadata_ids: false,
         version: Version::from_number(version).unwrap(),
         flags: 0,
         stream: 0,
@@ -345,7 +347,13 @@ fn custom_payload_of_requests() {
         });
         let frame = support::one_frame(Peer::Client, &out);
         match (version, Request::decode(&frame)) {
-            (Version::V4, Ok(Request::Prepare("X"))) => {}
+            (
+                Version::V4,
+                Ok(Request::Prepare(Prepare {
+                    text: "X",
+                    keyspace: None,
+                })),
+            ) => {}
             (Version::V3, Err(error)) => assert!(error.to_string().contains("CUSTOM_PAYLOAD")),
             (_, other) => panic!("{other:?}"),
         }

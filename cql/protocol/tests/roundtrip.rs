@@ -6,10 +6,10 @@ mod support;
 
 use bytes::BytesMut;
 use cql_protocol::{
-    BatchKind, ColumnSpec, ColumnsMetadata, Compression, Consistency, Encoder, ErrorKind,
-    EventType, Extensions, FrameDecoder, Head, Limits, OutgoingBatch, OutgoingBatchStatement,
-    OutgoingParameters, OutgoingValues, Peer, Prepared, Request, RequestEncoder, Response,
-    ResultBody, RowsMetadata, StatementSource, Version, WriteType,
+    BatchKind, ColumnSpec, ColumnsMetadata, Compression, Consistency, Described, Encoder,
+    ErrorKind, EventType, Extensions, FrameDecoder, Head, Limits, OutgoingBatch,
+    OutgoingBatchStatement, OutgoingParameters, OutgoingValues, Peer, Prepared, Request,
+    RequestEncoder, Response, ResultBody, RowsMetadata, StatementSource, Version, WriteType,
 };
 use cql_types::{Bound, Uuid};
 use proptest::prelude::*;
@@ -70,6 +70,7 @@ fn small_responses(#[values(Version::V3, Version::V4)] version: Version) {
 #[test]
 fn errors_keep_their_fields() {
     let extensions = Extensions {
+        metadata_id: false,
         rate_limit_error: true,
         lwt_mark: false,
     };
@@ -150,6 +151,7 @@ fn rows_and_prepared(#[values(Version::V3, Version::V4)] version: Version) {
     let columns = columns(&types);
     let encoder = Encoder {
         extensions: Extensions {
+            metadata_id: false,
             lwt_mark: true,
             rate_limit_error: false,
         },
@@ -243,10 +245,7 @@ fn a_startup_says_what_the_client_wants() {
         version.unwrap_err(),
         "Missing value CQL_VERSION in STARTUP message"
     );
-    assert_eq!(
-        compression.unwrap_err(),
-        "Compression algorithm snappy is not supported; use lz4 or none"
-    );
+    assert_eq!(compression, Ok(Some(Compression::Snappy)));
     let (version, compression, _) = startup(&[("CQL_VERSION", "2.9.0"), ("COMPRESSION", "zip")]);
     assert!(
         version
@@ -255,7 +254,7 @@ fn a_startup_says_what_the_client_wants() {
     );
     assert_eq!(
         compression.unwrap_err(),
-        "Unknown compression algorithm: zip; lz4 is supported"
+        "Unknown compression algorithm: zip; lz4 and snappy are supported"
     );
 }
 
@@ -299,6 +298,8 @@ proptest! {
         let pairs: Vec<(&str, Bound<&[u8]>)> =
             names.iter().map(String::as_str).zip(views.iter().copied()).collect();
         let parameters = OutgoingParameters {
+            now: None,
+            metadata_id: None,
             consistency,
             values: if named { OutgoingValues::Named(&pairs) } else { OutgoingValues::Positional(&views) },
             skip_metadata,
@@ -389,7 +390,8 @@ proptest! {
         let columns = columns(types);
         let compression = compressed.then_some(Compression::Lz4);
         let encoder = Encoder { compression, ..Encoder::new(Version::V4) };
-        let metadata = RowsMetadata { columns: &columns, skip, paging_state: paging_state.as_deref() };
+        let described = if skip { Described::No } else { Described::Yes };
+        let metadata = RowsMetadata { columns: &columns, described, paging_state: paging_state.as_deref() };
         let mut out = BytesMut::from(&b"before"[..]);
         let mut rows = encoder.rows(&mut out, 9, &metadata);
         let whole = cells.len() / width;

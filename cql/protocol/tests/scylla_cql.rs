@@ -9,9 +9,9 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_protocol::{
-    BatchKind, Compression, Consistency, Encoder, ErrorKind, EventType, Extensions, FrameDecoder,
-    Head, Limits, Peer, Prepared, RateLimitedOperation, Request, RequestEncoder, RowsMetadata,
-    StatementSource, Version, WriteType,
+    BatchKind, Compression, Consistency, Described, Encoder, ErrorKind, EventType, Extensions,
+    FrameDecoder, Head, Limits, Peer, Prepared, RateLimitedOperation, Request, RequestEncoder,
+    RowsMetadata, StatementSource, Version, WriteType,
 };
 use cql_types::{Bound, CqlType, Uuid};
 use scylla_cql::frame::protocol_features::ProtocolFeatures;
@@ -47,6 +47,7 @@ fn features() -> ProtocolFeatures {
 fn encoder() -> Encoder {
     Encoder {
         extensions: Extensions {
+            metadata_id: false,
             lwt_mark: true,
             rate_limit_error: true,
         },
@@ -261,7 +262,7 @@ fn their_type(ty: &CqlType) -> ColumnType<'static> {
         }
         CqlType::Ascii => NativeType::Ascii,
         CqlType::BigInt => NativeType::BigInt,
-        CqlType::Blob => NativeType::Blob,
+        CqlType::Blob | CqlType::Custom(_) => NativeType::Blob,
         CqlType::Boolean => NativeType::Boolean,
         CqlType::Counter => NativeType::Counter,
         CqlType::Date => NativeType::Date,
@@ -336,7 +337,7 @@ fn it_reads_our_rows() {
         };
         let metadata = RowsMetadata {
             columns: &columns,
-            skip: false,
+            described: Described::Yes,
             paging_state: Some(b"page 2"),
         };
         let warnings = ["slow".to_owned()];
@@ -472,7 +473,10 @@ fn we_read_its_requests() {
         let frame = ours(&Prepare { query: "INSERT" }, compression);
         assert!(matches!(
             Request::decode(&frame),
-            Ok(Request::Prepare("INSERT"))
+            Ok(Request::Prepare(cql_protocol::Prepare {
+                text: "INSERT",
+                keyspace: None
+            }))
         ));
 
         let batch = Batch {

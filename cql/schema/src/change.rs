@@ -89,6 +89,10 @@ pub struct CreateTable {
     pub keyspace: String,
     /// Name, exact (not quoted).
     pub name: String,
+    /// Keyspace and name of a table whose columns, key and options are taken; it has no columns of its own then.
+    pub like: Option<(String, String)>,
+    /// COMPACT STORAGE was written.
+    pub is_compact: bool,
     /// All columns, in the order written.
     pub columns: Vec<ColumnDefinition>,
     /// Names of the partition key's columns.
@@ -112,11 +116,11 @@ pub struct AlterTable {
     pub name: String,
     /// Do nothing if it is missing.
     pub if_exists: bool,
-    /// One of the five things that a statement can change.
+    /// One of the things that a statement can change.
     pub action: AlterTableAction,
 }
 
-/// One of the five forms of ALTER TABLE.
+/// One of the forms of ALTER TABLE.
 #[derive(Debug, Clone, PartialEq)]
 pub enum AlterTableAction {
     /// ADD.
@@ -135,6 +139,8 @@ pub enum AlterTableAction {
         /// USING TIMESTAMP, µs.
         timestamp: Option<WriteTime>,
     },
+    /// DROP COMPACT STORAGE, which no table has.
+    DropCompactStorage,
     /// RENAME.
     Rename {
         /// From, to.

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use cql_types::{ComponentOrder, UdtType, quoted};
 
 use crate::keyspace::Keyspace;
-use crate::options::OptionMap;
+use crate::options::{OptionMap, RateLimit};
 use crate::table::{Column, ColumnKind, Table};
 use crate::types;
 
@@ -117,6 +117,10 @@ pub fn describe_table(table: &Table, internals: Internals) -> String {
     out += &lines.join(",\n");
     out.push_str("\n) WITH ");
     let mut options = options(table);
+    let rate_limit = table.options.rate_limit.to_map();
+    if !rate_limit.is_empty() {
+        options.push(format!("{} = {}", RateLimit::NAME, map(&rate_limit)));
+    }
     if !table.clustering().is_empty() {
         options.insert(0, clustering_order(table));
     }

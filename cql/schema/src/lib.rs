@@ -48,7 +48,7 @@ pub use describe::{
 };
 pub use error::{SchemaError, SchemaErrorKind};
 pub use keyspace::{Keyspace, KeyspaceKind, Tablets};
-pub use options::{MAX_TTL_SECONDS, OptionMap, TableOptions, speculation_delay};
+pub use options::{MAX_TTL_SECONDS, OptionMap, RateLimit, TableOptions, speculation_delay};
 pub use replication::{Replication, ReplicationError};
 pub use schema::Schema;
 pub use table::{

@@ -4,15 +4,17 @@ mod caching;
 mod compaction;
 mod compression;
 mod property;
+mod rate_limit;
 mod rule;
 mod speculative;
 
-pub use speculative::speculation_delay;
 mod with;
 
 use std::collections::BTreeMap;
 
 pub(crate) use property::Reader;
+pub use rate_limit::RateLimit;
+pub use speculative::speculation_delay;
 
 /// A map option such as `compaction`, keys and values as text.
 pub type OptionMap = BTreeMap<String, String>;
@@ -52,6 +54,8 @@ pub struct TableOptions {
     pub min_index_interval: u32,
     /// Kept and shown.
     pub max_index_interval: u32,
+    /// How many requests one partition may get.
+    pub rate_limit: RateLimit,
 }
 
 /// Longest TTL: 20 years in seconds, of tables and of statements.
@@ -86,6 +90,7 @@ impl Default for TableOptions {
             memtable_flush_period_in_ms: 0,
             min_index_interval: 128,
             max_index_interval: 2048,
+            rate_limit: RateLimit::default(),
         }
     }
 }

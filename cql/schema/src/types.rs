@@ -171,6 +171,7 @@ fn check(ty: &CqlType, keyspace: &str, known: &UserTypes) -> Result<(), SchemaEr
         CqlType::Ascii
         | CqlType::BigInt
         | CqlType::Blob
+        | CqlType::Custom(_)
         | CqlType::Boolean
         | CqlType::Date
         | CqlType::Decimal
@@ -280,6 +281,7 @@ pub(crate) fn replace(ty: &CqlType, changed: &UserTypes) -> Option<CqlType> {
         CqlType::Ascii
         | CqlType::BigInt
         | CqlType::Blob
+        | CqlType::Custom(_)
         | CqlType::Boolean
         | CqlType::Counter
         | CqlType::Date

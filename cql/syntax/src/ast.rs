@@ -94,7 +94,10 @@ pub enum StatementKind {
     DetachServiceLevel(DetachServiceLevel),
     ListServiceLevels(ListServiceLevels),
     Describe(Describe),
-    Explain(Box<StatementKind>),
+    Explain {
+        analyzes: bool,
+        explained: Box<StatementKind>,
+    },
 }
 
 impl StatementKind {
@@ -147,7 +150,7 @@ impl StatementKind {
             Self::DetachServiceLevel(_) => "DETACH SERVICE LEVEL",
             Self::ListServiceLevels(_) => "LIST SERVICE LEVELS",
             Self::Describe(_) => "DESCRIBE",
-            Self::Explain(_) => "EXPLAIN",
+            Self::Explain { .. } => "EXPLAIN",
         }
     }
 }

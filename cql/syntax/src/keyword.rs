@@ -32,6 +32,7 @@ keywords! {
     All "ALL" Free,
     Allow "ALLOW" Reserved,
     Alter "ALTER" Reserved,
+    Analyze "ANALYZE" Free,
     And "AND" Reserved,
     Ann "ANN" Free,
     Apply "APPLY" Reserved,

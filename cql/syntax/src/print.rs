@@ -163,7 +163,10 @@ impl Display for StatementKind {
             }
             Self::ListServiceLevels(list) => list.fmt(f),
             Self::Describe(describe) => describe.fmt(f),
-            Self::Explain(explained) => write!(f, "EXPLAIN {explained}"),
+            Self::Explain {
+                analyzes,
+                explained,
+            } => write!(f, "EXPLAIN {}{explained}", flag(*analyzes, "ANALYZE ")),
         }
     }
 }

@@ -29,6 +29,7 @@ fn compare_present(ty: &CqlType, a: &[u8], b: &[u8]) -> Ordering {
     match ty {
         CqlType::Ascii
         | CqlType::Blob
+        | CqlType::Custom(_)
         | CqlType::Date
         | CqlType::Duration
         | CqlType::Inet

@@ -137,8 +137,27 @@ impl Decimal {
     #[must_use]
     pub fn modulo(&self, other: &Self) -> Option<Self> {
         let scale = self.scale.max(other.scale);
-        let unscaled = self.digits_at(scale)? % other.digits_at(scale)?;
-        Some(Self { scale, unscaled })
+        let (dividend, divisor) = (self.digits_at(scale)?, other.digits_at(scale)?);
+        // As in Java, each zero at the end of the whole quotient takes one of the places that the divisor has brought.
+        let (whole, brought) = (
+            (&dividend / &divisor).to_string(),
+            scale.abs_diff(self.scale),
+        );
+        let zeros = match whole.trim_end_matches('0') {
+            "" => brought,
+            digits => brought.min(crate::length::length_u32(whole.len() - digits.len())),
+        };
+        let rest = dividend % divisor;
+        // Zero may have any number of places.
+        let unscaled = if rest == BigInt::ZERO {
+            rest
+        } else {
+            rest / BigInt::from(10).pow(zeros)
+        };
+        Some(Self {
+            scale: scale.checked_sub_unsigned(zeros)?,
+            unscaled,
+        })
     }
 
     /// With at most so many digits; what lies halfway goes to the even neighbour.

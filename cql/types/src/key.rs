@@ -85,6 +85,7 @@ pub fn is_lossless(ty: &CqlType) -> bool {
         CqlType::Ascii
         | CqlType::BigInt
         | CqlType::Blob
+        | CqlType::Custom(_)
         | CqlType::Counter
         | CqlType::Date
         | CqlType::Duration
@@ -155,6 +156,7 @@ pub fn is_exact(ty: &CqlType, value: &[u8]) -> bool {
         CqlType::Ascii
         | CqlType::BigInt
         | CqlType::Blob
+        | CqlType::Custom(_)
         | CqlType::Counter
         | CqlType::Date
         | CqlType::Duration

@@ -29,6 +29,7 @@ mod duration;
 mod error;
 mod id;
 mod identifier;
+pub mod json;
 mod key;
 mod length;
 mod literal;

@@ -64,7 +64,9 @@ pub fn parse_scalar(ty: &CqlType, text: &str) -> Result<Vec<u8>, ValueError> {
             _ if text.eq_ignore_ascii_case("true") => vec![1],
             _ => return Err(error("expected true or false")),
         },
-        CqlType::Blob => hex(text).ok_or_else(|| error("expected an even number of hex digits"))?,
+        CqlType::Blob | CqlType::Custom(_) => {
+            hex(text).ok_or_else(|| error("expected an even number of hex digits"))?
+        }
         CqlType::Date => temporal::parse_date(text)?.to_be_bytes().to_vec(),
         CqlType::Time => temporal::parse_time(text)?.to_be_bytes().to_vec(),
         CqlType::Timestamp => temporal::parse_timestamp(text)?.to_be_bytes().to_vec(),
@@ -162,7 +164,7 @@ fn push_literal(ty: &CqlType, bytes: &[u8], out: &mut String) {
 fn push_scalar(ty: &CqlType, bytes: &[u8], out: &mut String) {
     match ty {
         CqlType::Ascii | CqlType::Text => push_quoted(&String::from_utf8_lossy(bytes), out),
-        CqlType::Blob => push_hex(bytes, out),
+        CqlType::Blob | CqlType::Custom(_) => push_hex(bytes, out),
         other if bytes.is_empty() => {
             out.push_str("blob_as_");
             out.push_str(other.kind_name());
@@ -213,7 +215,7 @@ fn push_quoted(text: &str, out: &mut String) {
     out.push('\'');
 }
 
-fn push_hex(bytes: &[u8], out: &mut String) {
+pub(crate) fn push_hex(bytes: &[u8], out: &mut String) {
     out.push_str("0x");
     for byte in bytes {
         let _ = write!(out, "{byte:02x}"); // writing to a string cannot fail

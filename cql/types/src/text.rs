@@ -65,6 +65,7 @@ pub(crate) fn scalar_text(ty: &CqlType, bytes: &[u8]) -> String {
         }
         CqlType::Ascii
         | CqlType::Blob
+        | CqlType::Custom(_)
         | CqlType::Text
         | CqlType::List { .. }
         | CqlType::Set { .. }

@@ -12,6 +12,7 @@ macro_rules! scalar {
         CqlType::Ascii
             | CqlType::BigInt
             | CqlType::Blob
+            | CqlType::Custom(_)
             | CqlType::Boolean
             | CqlType::Counter
             | CqlType::Date
@@ -48,6 +49,8 @@ pub enum CqlType {
     BigInt,
     /// Any bytes.
     Blob,
+    /// Bytes that a class of this full name would understand. They are kept and compared as a blob is.
+    Custom(Arc<str>),
     /// One byte, 0 is false.
     Boolean,
     /// A 64-bit signed sum that is changed by increments only.
@@ -244,6 +247,7 @@ impl CqlType {
                 .checked_mul(usize::from(*dimensions)),
             Self::Ascii
             | Self::Blob
+            | Self::Custom(_)
             | Self::Decimal
             | Self::Duration
             | Self::Inet
@@ -295,6 +299,12 @@ impl CqlType {
     #[must_use]
     pub fn contains_duration(&self) -> bool {
         self.any(&|ty| matches!(ty, Self::Duration))
+    }
+
+    /// Is or contains a custom type.
+    #[must_use]
+    pub fn contains_custom(&self) -> bool {
+        self.any(&|ty| matches!(ty, Self::Custom(_)))
     }
 
     /// Is or contains a `counter`.
@@ -353,6 +363,7 @@ impl CqlType {
             Self::Ascii => "ascii",
             Self::BigInt => "bigint",
             Self::Blob => "blob",
+            Self::Custom(_) => "custom",
             Self::Boolean => "boolean",
             Self::Counter => "counter",
             Self::Date => "date",

@@ -182,7 +182,8 @@ impl fmt::Display for CqlType {
                 element,
                 dimensions,
             } => write!(f, "vector<{element}, {dimensions}>")?,
-            scalar!() => f.write_str(self.kind_name())?,
+            Self::Custom(class) => write!(f, "'{class}'")?,
+            _ => f.write_str(self.kind_name())?,
         }
         f.write_str(close)
     }
@@ -238,7 +239,8 @@ fn write_class(ty: &CqlType, frozen: Frozen, out: &mut String) {
             out.push_str(&dimensions.to_string());
             out.push(')');
         }
-        scalar!() => {
+        CqlType::Custom(class) => out.push_str(class.strip_prefix(PACKAGE).unwrap_or(class)),
+        _ => {
             let line = SCALARS.iter().find(|(scalar, _, _)| scalar == ty);
             out.push_str(line.map_or("BytesType", |(_, _, class)| class));
         }

@@ -25,7 +25,9 @@ pub fn validate(ty: &CqlType, bytes: &[u8]) -> Result<(), ValueError> {
         CqlType::Text if std::str::from_utf8(bytes).is_err() && !is_wide_utf8(bytes) => {
             Err(ValueError::invalid("text", "the bytes are not UTF-8"))
         }
-        CqlType::Ascii | CqlType::Blob | CqlType::Text | CqlType::Varint => Ok(()),
+        CqlType::Ascii | CqlType::Blob | CqlType::Custom(_) | CqlType::Text | CqlType::Varint => {
+            Ok(())
+        }
         CqlType::BigInt
         | CqlType::Boolean
         | CqlType::Counter

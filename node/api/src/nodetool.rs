@@ -5,11 +5,14 @@ mod client;
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 
+use axum::http::Method;
 use clap::{Arg, ArgMatches, Command, value_parser};
 
 use crate::rest::gossip::{EndpointState, FACTS, Pair};
 use crate::rest::ring::TokenRange;
 use client::{Client, escaped};
+
+const TRACE_PROBABILITY: &str = "/storage_service/trace_probability";
 
 fn command() -> Command {
     let of_table = |name, about| {
@@ -51,6 +54,11 @@ fn command() -> Command {
             Command::new("status")
                 .about("All nodes; with a table, their share of it")
                 .args([Arg::new("keyspace").requires("table"), Arg::new("table")]),
+            Command::new("gettraceprobability")
+                .about("The share of requests that this node traces"),
+            Command::new("settraceprobability")
+                .about("Traces a share of its requests")
+                .arg(Arg::new("probability").required(true).help("From 0 to 1")),
             Command::new("info").about("This node"),
             Command::new("gossipinfo").about("What this node knows of each"),
             Command::new("describecluster").about("Name, leader and schema versions"),
@@ -77,7 +85,7 @@ fn command() -> Command {
 /// For standard error: the arguments are wrong, or the node does not answer or refuses.
 ///
 /// # Cancel safety
-/// Safe: no command changes anything.
+/// A setting may have changed.
 pub async fn run(arguments: impl IntoIterator<Item = OsString>) -> Result<String, String> {
     let matches = match command().try_get_matches_from(arguments) {
         Ok(matches) => matches,
@@ -101,6 +109,19 @@ pub async fn run(arguments: impl IntoIterator<Item = OsString>) -> Result<String
                 .get(&format!("/storage_service/ownership/{keyspace}?cf={table}"))
                 .await?;
             status(&nodes(&node).await?, &shares)
+        }
+        "gettraceprobability" => vec![format!(
+            "Current trace probability: {:?}",
+            node.get::<f64>(TRACE_PROBABILITY).await?
+        )],
+        "settraceprobability" => {
+            let probability = escaped(text(given, "probability"));
+            node.ask(
+                Method::POST,
+                &format!("{TRACE_PROBABILITY}?probability={probability}"),
+            )
+            .await?;
+            Vec::new()
         }
         "info" => info(&node).await?,
         "gossipinfo" => nodes(&node).await?.iter().flat_map(gossip_info).collect(),

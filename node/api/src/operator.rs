@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use cql_types::{HostId, ShardId, Token, WriteTime};
 use futures_util::future::BoxFuture;
+use node_env::{Published, Sampling};
 use serde::Serialize;
 
 use crate::status::{Mode, NodeStatus};
@@ -67,6 +68,9 @@ pub trait Operator: Send + Sync + 'static {
     /// # Errors
     /// [`OperatorError::Refused`]: there is no such option, it counts only at a start, or it cannot have that value.
     fn set_option(&self, name: &str, value: &str) -> Result<(), OperatorError>;
+
+    /// Which requests it traces by itself; what is published there counts at once.
+    fn sampling(&self) -> &Published<Sampling>;
 
     /// The wall clock is right, though it has jumped.
     fn trust_clock(&self);

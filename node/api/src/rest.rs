@@ -23,6 +23,7 @@ mod router;
 mod services;
 mod storage_service;
 mod system;
+mod traces;
 mod unknown;
 
 pub use listing::endpoints_markdown;

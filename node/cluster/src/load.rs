@@ -8,8 +8,8 @@ use std::fmt;
 use std::sync::Arc;
 
 use cql_schema::{
-    Column, ColumnKind, ColumnNumber, DroppedColumn, Keyspace, KeyspaceKind, RawUserType,
-    Replication, Schema, Table, TableOptions, TableParts, Tablets, resolve_user_types,
+    Column, ColumnKind, ColumnNumber, DroppedColumn, Keyspace, KeyspaceKind, RateLimit,
+    RawUserType, Replication, Schema, Table, TableOptions, TableParts, Tablets, resolve_user_types,
 };
 use cql_types::{
     ComponentOrder, HostId, Partitioner, ShardId, Space, TableId, Token, UdtType, Uuid, WriteTime,
@@ -258,6 +258,11 @@ pub(crate) fn load_table(
             )?,
             min_index_interval: option("min_index_interval", row.min_index_interval)?,
             max_index_interval: option("max_index_interval", row.max_index_interval)?,
+            rate_limit: row
+                .extensions
+                .get(RateLimit::NAME)
+                .map(|bytes| RateLimit::from_bytes(bytes))
+                .unwrap_or_default(),
         },
     })
     .map_err(|error| broken(full, error))

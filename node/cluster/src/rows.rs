@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cql_schema::{Column, ColumnKind, Delta, Diff, Keyspace, Table};
+use cql_schema::{Column, ColumnKind, Delta, Diff, Keyspace, RateLimit, Table};
 use cql_types::{ComponentOrder, Partitioner, UdtType, WriteTime};
 use system_tables::types::{ClusteringOrder, ColumnRole};
 use system_tables::{Change, Group0, system, system_schema};
@@ -238,7 +238,12 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
         crc_check_chance: options.crc_check_chance,
         dclocal_read_repair_chance: Some(0.0),
         default_time_to_live: int(options.default_time_to_live),
-        extensions: BTreeMap::new(),
+        extensions: BTreeMap::from_iter(
+            options
+                .rate_limit
+                .to_bytes()
+                .map(|bytes| (RateLimit::NAME.to_owned(), bytes)),
+        ),
         flags: BTreeSet::from(["compound".to_owned()]),
         gc_grace_seconds: int(options.gc_grace_seconds),
         id: table.id.0,

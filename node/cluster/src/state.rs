@@ -97,6 +97,12 @@ pub struct ClusterState {
 }
 
 impl ClusterState {
+    /// Whether a feature of this node may be used: it is alone, or all have agreed on it.
+    #[must_use]
+    pub fn all_have(&self, feature: &str) -> bool {
+        self.topology.nodes.len() == 1 || self.topology.features.contains(feature)
+    }
+
     /// The shard of this node that owns a token of a table; `None` if the table is not kept in shards, or is gone.
     #[must_use]
     pub fn owner(&self, table: TableId, token: Token) -> Option<ShardId> {

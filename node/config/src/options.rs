@@ -263,6 +263,12 @@ options! {
         batch_size_warn_threshold_in_kb: u32 = 128, Yes, in 1..=1_048_576;
         /// A larger batch is refused.
         batch_size_fail_threshold_in_kb: u32 = 1_024, Yes, in 1..=1_048_576;
+        /// An unlogged batch over more partitions gets a warning.
+        unlogged_batch_across_partitions_warn_threshold: u16 = 10, Yes, in 1..=65_535;
+        /// The most partitions that a statement may name by IN; combinations of several count.
+        max_partition_key_restrictions_per_query: u16 = 20_000, Yes, in 1..=65_535;
+        /// The most rows of a partition that a statement may name by IN; combinations of several count.
+        max_clustering_key_restrictions_per_query: u16 = 20_000, Yes, in 1..=65_535;
         /// A page of results ends when it has grown to this size, even before it has all the rows asked for.
         query_page_size_in_bytes: u64 = 1 << 20, Yes, in 1_024..=(256 << 20);
         /// A page of a read that passes more tombstones gets a warning.

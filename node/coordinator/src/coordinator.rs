@@ -8,7 +8,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_schema::Table;
+use cql_schema::{Replication, Table};
 use cql_types::{Consistency, ShardId};
 use node_cluster::ClusterState;
 use node_env::{BrokenRule, Injections, NodeClock, Rng, SeededRng, Setting};
@@ -87,6 +87,8 @@ pub struct Coordinator {
     pub(crate) broken: Option<BrokenRule>,
     pub(crate) virtual_tables: Box<dyn VirtualTables>,
     pub(crate) nodes: Nodes,
+    /// Each trace that is being stored in the background holds a clone.
+    pub(crate) unstored_traces: Rc<()>,
 }
 
 /// Virtual tables get this part of the memory of reads: one of sixteen.
@@ -129,6 +131,7 @@ impl Coordinator {
             broken,
             virtual_memory: ReadMemory::new(virtual_bytes, large),
             batches: BatchLog::default(),
+            unstored_traces: Rc::default(),
             options,
             virtual_tables,
             nodes,
@@ -219,6 +222,10 @@ pub(crate) fn check_alive(
         // It is gone, which the replica finds out next.
         return Ok(());
     };
+    if keyspace.replication == Replication::Local {
+        // There is nobody else to ask.
+        return Ok(());
+    }
     let (host, here) = (state.local.host_id, &*state.local.data_center);
     Quorum::new(level, &keyspace.replication, here, [(host, here)]).check_alive(|_| true)
 }

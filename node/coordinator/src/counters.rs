@@ -21,6 +21,8 @@ node_env::counters! {
         hints_dropped: node_env::Counter = "messina_hints_dropped_total",
         /// Hints that came to nothing: their table was dropped or truncated, or they were too old or too large.
         hints_discarded: node_env::Counter = "messina_hints_discarded_total",
+        /// Traces of sampled or slow requests that were not stored, because many others were on their way.
+        traces_dropped: node_env::Counter = "messina_traces_dropped_total",
         /// Writes that were refused because too many hints waited for the disk.
         writes_refused_for_hints: node_env::Counter = "scylla_storage_proxy_coordinator_writes_failed_due_to_too_many_in_flight_hints",
         /// Rows of the batch log, dead or alive, that rounds of replays have looked at.

@@ -1,6 +1,7 @@
 //! Why a write or a read failed, in the caller's terms: is it known to have done nothing, or may it have been applied?
 
 use std::fmt;
+use std::net::IpAddr;
 
 use cql_types::TableId;
 use system_tables::TableError;
@@ -49,14 +50,14 @@ pub enum WriteError {
 }
 
 /// How many replicas were needed, and what came of them.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Answers {
     /// Replicas that must answer.
     pub required: u32,
     /// Those that did what they were asked.
     pub received: u32,
     /// Those that said that they could not. The others said nothing in time.
-    pub failed: u32,
+    pub failed: Box<[IpAddr]>,
 }
 
 impl fmt::Display for WriteError {

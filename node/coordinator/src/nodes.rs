@@ -21,6 +21,7 @@ mod write;
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -28,9 +29,11 @@ use cql_schema::Table;
 use cql_types::{Consistency, HostId};
 use node_cluster::ClusterState;
 use node_env::{Deadline, Published, Reader, TaskGroup};
-use node_rpc::{CallError, Peer, Peers, Verb};
+use node_rpc::{CallError, Peer, Peers, Verb, body, verb};
+use serde::{Deserialize, Serialize};
 
 use crate::quorum::Quorum;
+use crate::trace::{Step, Trace, Tracer};
 use slots::Slots;
 use speculation::Speculation;
 
@@ -47,6 +50,15 @@ pub struct Nodes {
     slots: Slots,
     /// What goes on after the client was answered.
     tasks: TaskGroup,
+    pub(crate) tracer: Tracer,
+}
+
+/// The answer to another verb, and the steps that it took.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct TracedAnswer {
+    #[serde(with = "serde_bytes")]
+    pub(crate) answer: Vec<u8>,
+    pub(crate) steps: Vec<Step>,
 }
 
 impl Nodes {
@@ -63,6 +75,7 @@ impl Nodes {
             states,
             speculation: RefCell::default(),
             slots: Slots::default(),
+            tracer: Tracer::default(),
             tasks: TaskGroup::new("writes to other nodes"),
         }
     }
@@ -82,11 +95,55 @@ impl Nodes {
             verb.name
         );
         let peer = peer(state, host);
+        let trace = self
+            .tracer
+            .current()
+            .filter(|_| all_know(state, &verb::TRACED) && verb.number != verb::AWAIT_SCHEMA.number);
         async move {
             let peer =
                 peer.ok_or_else(|| CallError::NotSent("nobody knows its address".to_owned()))?;
-            self.peers.call(peer, verb, request, deadline).await
+            match trace {
+                None => self.peers.call(peer, verb, request, deadline).await,
+                Some(trace) => {
+                    Box::pin(self.call_traced(trace, peer, verb, request, deadline)).await
+                }
+            }
         }
+    }
+
+    async fn call_traced(
+        &self,
+        trace: Trace,
+        peer: Peer,
+        verb: &Verb,
+        request: &[u8],
+        deadline: Deadline,
+    ) -> Result<Bytes, CallError> {
+        let (name, node) = (verb.name, peer.address.ip());
+        trace.note(format!("Sending {name} to {node}, {} bytes", request.len()));
+        let (sent, request) = (
+            trace.elapsed(),
+            [&verb.number.to_le_bytes(), request].concat(),
+        );
+        let answer = self
+            .peers
+            .call(peer, &verb::TRACED, &request, deadline)
+            .await;
+        let answer = answer
+            .inspect_err(|error| trace.note(format!("No answer to {name} from {node}: {error}")))?;
+        let TracedAnswer { answer, steps } =
+            body::from_bytes(&answer).map_err(|bad| CallError::Lost(bad.to_string()))?;
+        for step in steps {
+            trace.add(Step {
+                at: sent.saturating_add(step.elapsed),
+                ..step
+            });
+        }
+        trace.note(format!(
+            "Answer to {name} from {node}, {} bytes",
+            answer.len()
+        ));
+        Ok(answer.into())
     }
 
     /// Whether a node is worth asking.
@@ -109,14 +166,18 @@ impl Nodes {
         work: impl Future<Output = ()> + 'static,
     ) {
         // Only a shard that stops refuses, and then it is as after a crash.
-        let _ = self.tasks.spawn(name, work);
+        let _ = match self.tracer.current() {
+            None => self.tasks.spawn(name, work),
+            Some(trace) => self
+                .tasks
+                .spawn(name, async move { trace.follow(work).await }),
+        };
     }
 }
 
 /// Whether every node understands a verb; during an upgrade some may not.
 pub(crate) fn all_know(state: &ClusterState, verb: &Verb) -> bool {
-    verb.feature
-        .is_none_or(|feature| state.topology.features.contains(feature))
+    verb.feature.is_none_or(|feature| state.all_have(feature))
 }
 
 /// What a level asks of these replicas of a table; `None` if its keyspace is gone.
@@ -145,4 +206,11 @@ fn peer(state: &ClusterState, host: HostId) -> Option<Peer> {
         address: (addresses.internal, state.local.storage_port).into(),
         host_id: Some(host),
     })
+}
+
+/// The addresses by which clients know some nodes in errors.
+fn addresses(state: &ClusterState, hosts: impl Iterator<Item = HostId>) -> Box<[IpAddr]> {
+    hosts
+        .filter_map(|host| Some(peer(state, host)?.address.ip()))
+        .collect()
 }

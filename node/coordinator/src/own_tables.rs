@@ -33,6 +33,7 @@ impl Coordinator {
         Ok(Some(if self.virtual_tables.has(table.id) {
             ReadOutcome::Elsewhere(self.read_virtual(Arc::clone(table), command.clone(), terms))
         } else {
+            self.nodes.tracer.note_read(self.shard(), &result);
             ReadOutcome::Here(result, LogPosition::NONE)
         }))
     }

@@ -158,6 +158,7 @@ impl Coordinator {
         command: &ReadCommand,
         terms: Terms,
     ) -> Result<ReadOutcome, ReadError> {
+        self.nodes.tracer.note_table(table.id);
         // A table with a route is kept in shards, and its keyspace need not be looked up.
         let route = state.route(table.id);
         if route.is_none()
@@ -180,10 +181,14 @@ impl Coordinator {
                 .read_now(table, command, state.tablets.moves())
                 .map_err(|error| read_error(error, &command.page))?
         {
+            self.nodes.tracer.note_read(self.shard(), &answer.result);
             check_tombstones(&answer.result.stats, &command.page)?;
             return Ok(ReadOutcome::Here(answer.result, answer.depends_on));
         }
-        if let Some(other) = owner.filter(|owner| *owner != self.shard()) {
+        // The long way knows which shard has answered.
+        if let Some(other) = owner.filter(|owner| *owner != self.shard())
+            && self.nodes.tracer.current().is_none()
+        {
             let read = Read {
                 table: Arc::clone(table),
                 command: command.clone(),
@@ -285,6 +290,7 @@ impl Coordinator {
     ) -> PendingRead {
         let coordinator = Rc::clone(self);
         Box::pin(async move {
+            coordinator.nodes.tracer.note_table(table.id);
             if let Some(found) = coordinator.read_own(&state, &table, &command, terms)? {
                 drop(state);
                 return coordinator.page(found, terms).await;
@@ -369,6 +375,7 @@ impl Coordinator {
         let answer = self.replica.read_now(table, command, state.tablets.moves());
         let answer = answer.map_err(|error| read_error(error, &command.page))?;
         answer
+            .inspect(|answer| self.nodes.tracer.note_read(self.shard(), &answer.result))
             .map(|answer| Ok((fitting(answer.result, &command.page)?, answer.depends_on)))
             .transpose()
     }
@@ -545,9 +552,10 @@ impl Coordinator {
     ) -> Result<Result<(ReadResult, LogPosition), FetchError>, ReadError> {
         let hosts = match keeper {
             Keeper::Shard(shard) => {
-                return Ok(self
+                let read = self
                     .read_shard(*shard, table, command, moves, deadline)
-                    .await);
+                    .await;
+                return Ok(read.inspect(|(rows, _)| self.nodes.tracer.note_read(*shard, rows)));
             }
             Keeper::Nodes(hosts) => hosts,
         };

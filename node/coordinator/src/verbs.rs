@@ -6,6 +6,7 @@ pub mod fuzz;
 mod hints;
 mod read;
 mod schema;
+mod traced;
 mod versions;
 mod write;
 mod write_request;
@@ -40,6 +41,7 @@ impl Coordinator {
             .with(&verb::READ, self.handler(read::serve))
             .with(&verb::DIGEST, self.handler(digest::serve))
             .with(&verb::VERSIONS, self.later(versions::serve))
+            .with(&verb::TRACED, self.later(traced::serve))
             .with(&verb::AWAIT_SCHEMA, self.later(schema::serve))
     }
 

@@ -70,6 +70,7 @@ impl Coordinator {
             if checked != Some(mutation.table) {
                 check_level(state, mutation, level)?;
                 checked = Some(mutation.table);
+                self.nodes.tracer.note_table(mutation.table);
             }
         }
         if mutations.is_empty() {
@@ -81,6 +82,16 @@ impl Coordinator {
         }
         let assigned = Some(self.clock.newest_time());
         let mut mutations = mutations;
+        self.note(|| {
+            let place = owner.map_or("their replicas".to_owned(), |shard| {
+                format!("shard {shard}")
+            });
+            let bytes: usize = mutations.iter().map(Mutation::encoded_len).sum();
+            format!(
+                "Writing {} mutations of {bytes} bytes to {place}",
+                mutations.len()
+            )
+        });
         if owner == Some(self.shard()) && self.replica.has_room(&mutations) {
             mutations = match self.replica.apply(mutations, Origin::local(assigned)) {
                 Ok(position) => return Ok(WriteOutcome::Here(position)),
@@ -178,6 +189,7 @@ impl Coordinator {
                     return writing.await;
                 }
                 drop(state);
+                self.note(|| "Writing the batch log first".to_owned());
                 // Also when their tablets have parted since they were sent to one shard.
                 return self
                     .write_logged(mutations, level, assigned, deadline)

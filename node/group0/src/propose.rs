@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_schema::{DataCenter, Delta, Diff, Proposer, Schema, apply};
-use cql_types::{Space, TableId, Uuid, WriteTime, timeuuid_from};
+use cql_schema::{DataCenter, Delta, Diff, Proposer, RateLimit, Schema, apply};
+use cql_types::{CqlType, Space, TableId, Uuid, WriteTime, timeuuid_from};
 use node_cluster::{ClusterState, rows_of_delta};
 use node_env::{Rng, SeededRng};
 use system_tables::{Change, Group0, system};
@@ -101,6 +101,7 @@ pub(crate) fn propose(
                 rng,
             };
             let delta = apply(change, &state.schema, &mut ids).map_err(Group0Error::Schema)?;
+            check_features(&delta, state)?;
             return schema_change(delta, state, state_id, spaces);
         }
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
@@ -219,4 +220,35 @@ fn gives_up(state: &ClusterState, table: TableId) -> SpaceChange {
 fn emptied_rows(table: TableId, state_id: Uuid) -> Change<Group0> {
     let key = system::tablets::Key { table_id: table.0 };
     system::tablets::set_truncated_by(&key, state_id, write_time(state_id))
+}
+
+/// Refuses definitions that some node of an older version could not load, or would not heed.
+fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error> {
+    let tables = || delta.tables.iter().filter_map(Diff::after);
+    let columns = tables()
+        .flat_map(|table| table.columns())
+        .map(|column| &column.ty);
+    let fields = delta
+        .types
+        .iter()
+        .filter_map(Diff::after)
+        .flat_map(|def| &def.fields)
+        .map(|(_, ty)| ty);
+    for (feature, is_used) in [
+        (
+            "custom_types",
+            columns.chain(fields).any(CqlType::contains_custom),
+        ),
+        (
+            "rate_limits",
+            tables().any(|table| table.options.rate_limit != RateLimit::default()),
+        ),
+    ] {
+        if is_used && !state.all_have(feature) {
+            return Err(Group0Error::Refused {
+                why: format!("some node lacks the feature {feature}; upgrade it first"),
+            });
+        }
+    }
+    Ok(())
 }

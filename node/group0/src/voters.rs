@@ -95,7 +95,7 @@ mod tests {
 
     #[test]
     fn an_odd_number_of_nodes_votes() {
-        assert_eq!(chosen(""), []);
+        assert!(chosen("").is_empty());
         assert_eq!(chosen("a/1!"), [1]);
         assert_eq!(chosen("a/1 a/1!"), [2]);
         assert_eq!(chosen("a/1! a/1 a/1"), [1, 2, 3]);

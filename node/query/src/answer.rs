@@ -1,7 +1,7 @@
 //! Answers, and until when they are held back.
 
 use bytes::BytesMut;
-use cql_protocol::{Consistency, ErrorBody, WriteType};
+use cql_protocol::{Consistency, ErrorBody, Opcode, WriteType};
 use node_coordinator::{LogPosition, ReadRoom};
 
 use crate::responder::Responder;
@@ -59,4 +59,9 @@ impl Hold {
         let work = Work::Read(level);
         Self { until, work }
     }
+}
+
+/// Whether an encoded frame is an error; its opcode is its fifth byte.
+pub(crate) fn is_error(frame: &[u8]) -> bool {
+    frame.get(4) == Some(&Opcode::Error.code())
 }

@@ -22,7 +22,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
 
-use cql_protocol::{Encoder, ErrorBody, ErrorKind, Frame, FrameError, Opcode, Request};
+use cql_protocol::{Encoder, ErrorBody, ErrorKind, Frame, FrameError, Request};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_coordinator::{Letter, Mailbox};
 use slab::Slab;
@@ -31,7 +31,7 @@ use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio_util::sync::CancellationToken;
 
-use crate::answer::Answer;
+use crate::answer::{Answer, is_error};
 use crate::client_memory::ClientReservation;
 use crate::connected::Connected;
 use crate::events::Events;
@@ -40,7 +40,6 @@ use crate::held::HeldAnswers;
 use crate::inbound::{Inbound, Room};
 use crate::outbound::{Outbound, Taken};
 use crate::responder::Responder;
-use crate::routing::TABLETS_ROUTING;
 use crate::service::Service;
 use crate::session::{Session, Stage};
 use crate::turn::Turn;
@@ -111,7 +110,10 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     let mut connection = Connection {
         service: &service,
         socket,
-        session: Session::default(),
+        session: Session::new(
+            service.executor.coordinator().state().local.listen_address,
+            client.ip(),
+        ),
         inbound: Inbound::new(
             service.limits,
             service.requests.clone(),
@@ -167,6 +169,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
 
     /// Executes the whole frames that have arrived, as many as the turn takes; gives whether it may leave some.
     fn execute_frames(&mut self) -> bool {
+        let sampling = self.service.sampling.get();
+        let is_sampling = sampling.logs_slow || sampling.probability > 0.0;
         while self.closing.is_none() {
             if self.is_full() || !self.turn.takes_frames() {
                 return true;
@@ -174,7 +178,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             match self.inbound.next() {
                 Ok(Some((frame, room))) => {
                     self.turn.count_frame();
-                    self.handle(&frame, room);
+                    self.handle(&frame, room, is_sampling);
                 }
                 Ok(None) => return false,
                 Err(error) => self.refuse(&error),
@@ -275,7 +279,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         self.held.byte_count() + self.outbound.bytes.len()
     }
 
-    fn handle(&mut self, frame: &Frame, mut room: Option<Room>) {
+    fn handle(&mut self, frame: &Frame, mut room: Option<Room>, is_sampling: bool) {
         self.service.counters.requests.add(1);
         let responder = self.session.responder(frame);
         let taken = Taken {
@@ -283,8 +287,23 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             at: self.turn.start(),
         };
         let start = self.outbound.bytes.len();
+        let outcome = if is_sampling || frame.wants_tracing() {
+            self.execute_traced(frame, responder, &mut room)
+        } else {
+            self.execute(frame, responder, &mut room)
+        };
+        self.settle(taken, responder, start, outcome, room);
+    }
+
+    #[inline]
+    fn execute(
+        &mut self,
+        frame: &Frame,
+        responder: Responder,
+        room: &mut Option<Room>,
+    ) -> Result<Outcome, ErrorBody> {
         let is_ready = self.session.stage == Stage::Ready;
-        let outcome = match room.take_if(|_| is_ready && takes_long(frame)) {
+        match room.take_if(|_| is_ready && takes_long(frame)) {
             Some(room) => {
                 let executor = &self.service.executor;
                 Ok(executor.large(&self.session, responder, frame, room))
@@ -293,8 +312,37 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 Ok(request) => self.dispatch(responder, request),
                 Err(error) => Err(ErrorBody::from(error)),
             },
+        }
+    }
+
+    #[cold]
+    fn execute_traced(
+        &mut self,
+        frame: &Frame,
+        mut responder: Responder,
+        room: &mut Option<Room>,
+    ) -> Result<Outcome, ErrorBody> {
+        let executor = &self.service.executor;
+        let traced = (self.session.stage == Stage::Ready).then(|| {
+            executor.begin_traced(frame, self.session.client, self.service.sampling.get())
+        });
+        let Some(traced) = traced.flatten() else {
+            return self.execute(frame, responder, room);
         };
-        self.settle(taken, responder, start, outcome, room);
+        // The id of the trace goes into the finished frame.
+        responder
+            .encoder
+            .compression
+            .take_if(|_| frame.wants_tracing());
+        let others = std::mem::take(&mut self.outbound.bytes);
+        let outcome = match traced.steps() {
+            Some(trace) => trace.during(|| self.execute(frame, responder, room)),
+            None => self.execute(frame, responder, room),
+        };
+        let own = std::mem::replace(&mut self.outbound.bytes, others);
+        let outcome =
+            outcome.unwrap_or_else(|error| Outcome::later(responder, async { Err(error) }));
+        Ok(executor.finish_traced(traced, responder, outcome, own))
     }
 
     /// Does what the outcome of a request asks for; what was answered begins at `start` of the output.
@@ -344,8 +392,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     fn count_answer(&self, frame: Option<&[u8]>) {
         let counters = &self.service.counters;
         counters.answered.add(1);
-        // The opcode of a frame is its fifth byte.
-        if frame.and_then(|frame| frame.get(4)) == Some(&Opcode::Error.code()) {
+        if frame.is_some_and(is_error) {
             counters.errors.add(1);
         }
     }
@@ -371,8 +418,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             Request::Batch(batch) if ready => {
                 return executor.batch(session, responder, batch, out);
             }
-            Request::Prepare(text) if ready => {
-                return executor.prepare(session, responder, text, out);
+            Request::Prepare(prepare) if ready => {
+                return executor.prepare(session, responder, *prepare, out);
             }
             Request::Register(types) if ready => {
                 session.events = session.events.union(*types);
@@ -380,23 +427,17 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 encoder.ready(out, stream);
             }
             Request::AuthResponse(_) if ready => {
-                let encoder = Encoder {
-                    notice: Some(NO_LOGINS),
-                    ..encoder
-                };
-                encoder.auth_success(out, stream, None);
+                encoder.auth_success(out, responder.head(&[NO_LOGINS.to_owned()]), None);
             }
             Request::Options => encoder.supported(out, stream, &self.service.supported),
             Request::Startup(startup) if !ready => {
-                let agreed = startup.cql_version().and_then(|_| startup.compression());
-                let compression = agreed.map_err(|error| ErrorBody::from(&error))?;
+                session
+                    .start(startup)
+                    .map_err(|error| ErrorBody::from(&error))?;
                 encoder.ready(out, stream);
-                let options = startup.options.iter();
-                self.client.introduce(encoder.version, options);
-                session.encoder.compression = compression;
-                session.knows_tablets = startup.options.get(TABLETS_ROUTING).is_some();
-                session.stage = Stage::Ready;
-                self.inbound.start(compression);
+                self.client
+                    .introduce(encoder.version, startup.options.iter());
+                self.inbound.start(&session.encoder, session.segments);
             }
             unexpected => {
                 let expecting = if ready {
@@ -432,6 +473,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         };
         let latencies = &self.service.counters.latencies;
         self.outbound.clear(self.turn.now(), latencies);
+        // The answer to STARTUP is the last one outside of a segment.
+        self.outbound.segments = self.session.segments;
         self.kept.note(self.requests(), self.answer_bytes());
         written.map_err(Ended::Io)
     }

@@ -14,14 +14,18 @@
 
 mod aggregate;
 mod batch;
+mod batch_limits;
+mod bound;
 mod execution;
 mod executor;
+mod explain;
 mod large;
 mod offload;
 mod outcome;
 mod read;
 mod rows;
 mod schema;
+mod traced;
 mod utility;
 mod write;
 mod written;
@@ -30,7 +34,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use cql_protocol::{ErrorBody, Execute, Query};
+use cql_protocol::{ErrorBody, Execute, Prepare, Query};
 use node_coordinator::{ShardAnswer, ShardView};
 
 use crate::answer::Answer;
@@ -57,6 +61,8 @@ impl Executor {
         let state = self.coordinator.state();
         let parameters = &query.parameters;
         let keyspace = parameters.keyspace.or(session.keyspace.as_deref());
+        self.coordinator
+            .note(|| "Parsing and planning the statement".to_owned());
         let statement = Statement::plan(&state, keyspace, query.text)?;
         let execution = Execution::new(responder, &statement, parameters, self.context())?;
         self.run(&mut session.keyspace, state, execution, out)
@@ -74,6 +80,12 @@ impl Executor {
         let parameters = &execute.parameters;
         let recent = &mut session.recent;
         let statement = recent.current(&self.statements, &state, execute.id)?;
+        if parameters.skip_metadata
+            && parameters.metadata_id.is_none()
+            && session.known_columns.learn(execute.id, statement)
+        {
+            return Err(ErrorBody::unprepared(execute.id));
+        }
         let execution = Execution::new(responder, statement, parameters, self.context())?;
         self.run(&mut session.keyspace, state, execution, out)
     }
@@ -111,19 +123,20 @@ impl Executor {
     /// PREPARE.
     pub(crate) fn prepare(
         &self,
-        session: &Session,
+        session: &mut Session,
         responder: Responder,
-        text: &str,
+        Prepare { text, keyspace }: Prepare<'_>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         let state = self.coordinator.state();
-        let keyspace = session.keyspace.as_deref();
+        let keyspace = keyspace.or(session.keyspace.as_deref());
         let id = statement_id(keyspace, text);
         let cached = self.statements.get(&id);
         let statement = match cached.filter(|statement| statement.is_current(&state)) {
             Some(statement) => statement,
-            None => Arc::new(Statement::plan(&state, keyspace, text)?),
+            None => self.statements.plan(&state, &id, keyspace, text)?,
         };
+        session.known_columns.learn(&id, &statement);
         Ok(self.prepared(responder, id, statement, out))
     }
 
@@ -151,6 +164,8 @@ impl Executor {
         execution: Execution<'_>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
+        self.coordinator
+            .note(|| "Executing the statement".to_owned());
         match &execution.statement.kind {
             StatementKind::Read(select) => self.read(state, execution, select, out),
             StatementKind::Write(statement) => self.write(state, execution, statement, out),
@@ -161,6 +176,10 @@ impl Executor {
                 encoder.set_keyspace(out, stream, name);
                 *keyspace = Some(Arc::clone(name));
                 Ok(Outcome::READY)
+            }
+            StatementKind::Explain(explain) => {
+                let bound = execution.bind(&explain.explained, &self.limits.get())?;
+                self.explain(execution.responder, state, Arc::clone(explain), bound, out)
             }
             StatementKind::Utility(utility) => {
                 self.utility(execution.responder, &state, utility, out)

@@ -1,7 +1,7 @@
 //! Failures as reported to the client: code, fields, message.
 
-use cql_plan::{PlanError, PlanErrorKind};
-use cql_protocol::{Consistency, ErrorBody, ErrorKind, WriteType};
+use cql_plan::{PlanError, PlanErrorKind, Topic};
+use cql_protocol::{Consistency, ErrorBody, ErrorKind, Failures, WriteType};
 use cql_syntax::SyntaxError;
 use node_coordinator::{ReadError, Unavailable, WriteError};
 use node_group0::Group0Error;
@@ -17,18 +17,21 @@ pub(crate) fn syntax(error: &SyntaxError) -> ErrorBody {
 }
 
 pub(crate) fn plan(error: &PlanError, text: &str) -> ErrorBody {
-    let kind = match error.kind {
+    let kind = match &error.kind {
         PlanErrorKind::Syntax => ErrorKind::SyntaxError,
         PlanErrorKind::Invalid => ErrorKind::Invalid,
         PlanErrorKind::Unauthorized => ErrorKind::Unauthorized,
         PlanErrorKind::Protocol => ErrorKind::ProtocolError,
-        PlanErrorKind::Calculation => ErrorKind::FunctionFailure {
+        PlanErrorKind::Calculation(call) => ErrorKind::FunctionFailure {
             keyspace: "system".to_owned(),
-            function: "an operator".to_owned(),
-            argument_types: Vec::new(),
+            function: call.name.to_owned(),
+            argument_types: call.argument_types.clone(),
         },
     };
-    ErrorBody::new(kind, error.render(text))
+    ErrorBody {
+        topic: error.topic.map(Topic::code),
+        ..ErrorBody::new(kind, error.render(text))
+    }
 }
 
 fn unavailable(error: &Unavailable, consistency: Consistency) -> ErrorBody {
@@ -51,12 +54,12 @@ pub(crate) fn write(error: &WriteError, consistency: Consistency, kind: WriteTyp
         }
         WriteError::Overloaded { .. } => ErrorBody::new(ErrorKind::Overloaded, error.to_string()),
         WriteError::Refused { .. } => invalid(error.to_string()),
-        WriteError::TooFew { answers, .. } if answers.failed > 0 => ErrorBody::new(
+        WriteError::TooFew { answers, .. } if !answers.failed.is_empty() => ErrorBody::new(
             ErrorKind::WriteFailure {
                 consistency,
                 received: answers.received,
                 block_for: answers.required,
-                failures: answers.failed,
+                failures: answers.failed.iter().copied().collect(),
                 write_type: kind,
             },
             error.to_string(),
@@ -75,7 +78,7 @@ pub(crate) fn write(error: &WriteError, consistency: Consistency, kind: WriteTyp
                 consistency,
                 received: 0,
                 block_for: 1,
-                failures: 1,
+                failures: Failures::from(1),
                 write_type: kind,
             },
             error.to_string(),
@@ -112,7 +115,7 @@ fn failed_read(message: String, consistency: Consistency) -> ErrorBody {
         consistency,
         received: 0,
         block_for: 1,
-        failures: 1,
+        failures: Failures::from(1),
         data_present: false,
     };
     ErrorBody::new(kind, message)
@@ -137,12 +140,12 @@ pub(crate) fn read(error: &ReadError, consistency: Consistency) -> ErrorBody {
         }
         ReadError::TooFew {
             answers, has_rows, ..
-        } if answers.failed > 0 => ErrorBody::new(
+        } if !answers.failed.is_empty() => ErrorBody::new(
             ErrorKind::ReadFailure {
                 consistency,
                 received: answers.received,
                 block_for: answers.required,
-                failures: answers.failed,
+                failures: answers.failed.iter().copied().collect(),
                 data_present: *has_rows,
             },
             error.to_string(),
@@ -226,5 +229,5 @@ pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
         help: schema.help.clone(),
         ..PlanError::invalid(schema.message.as_str())
     };
-    ErrorBody::new(kind, shown.render(text))
+    ErrorBody::new(kind, shown.render(text)).about(Topic::Definition.code())
 }

@@ -12,6 +12,7 @@ use node_coordinator::{LogPosition, ReadRoom};
 use crate::answer::{Answer, Hold};
 use crate::failure;
 use crate::outbound::{KEPT_BYTES, Outbound, Taken, empty};
+use crate::responder::with_code;
 
 /// The answers of one connection that wait for the log.
 #[derive(Default)]
@@ -105,7 +106,7 @@ impl HeldAnswers {
         self.bytes.clear();
         for held in self.answers.drain(..) {
             let error = failure::never_durable(why, held.hold.work);
-            encoder.error(out, held.request.stream, &error);
+            encoder.error(out, held.request.stream, &with_code(&error));
         }
     }
 }

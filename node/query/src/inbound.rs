@@ -10,7 +10,7 @@
 //! never wait for each other, and a connection that waits does not read its socket.
 //!
 //! # Bounds
-//! A connection holds some 64 KiB of small frames; large ones of all connections share one [`RequestMemory`].
+//! A connection holds some 64 KiB of small frames, and in version 5 two segments; large ones of all connections share one [`RequestMemory`].
 //! One that finds no room in [`ROOM_PATIENCE`], or has it and is not whole after [`FRAME_PATIENCE`], is given up: its
 //! bytes are thrown away as they come, and the client is told then.
 
@@ -19,9 +19,9 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::{BufMut as _, BytesMut};
+use bytes::{BufMut, BytesMut};
 use cql_protocol::{
-    Compression, Frame, FrameDecoder, FrameError, LargeFrame, Limits, Peer, ProtocolError,
+    Encoder, Frame, FrameDecoder, FrameError, LargeFrame, Limits, Peer, ProtocolError, Segments,
 };
 use node_env::{Deadline, DeadlinePassed};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
@@ -105,11 +105,52 @@ enum Large {
     Arrives(LargeFrame, Room, Deadline),
 }
 
+/// Where the bytes of frames come from: the socket, or its segments.
+#[derive(Default)]
+struct Source {
+    segments: Option<Segments>,
+    wrapped: BytesMut,
+    unwrapped: BytesMut,
+}
+
+impl Source {
+    /// As `read_buf` of a socket, and as safe to cancel.
+    async fn read(
+        &mut self,
+        socket: &mut (impl AsyncRead + Unpin),
+        out: &mut impl BufMut,
+    ) -> io::Result<usize> {
+        /// The least room for one read.
+        const READ_BYTES: usize = 16 << 10;
+        let Some(segments) = self.segments else {
+            return socket.read_buf(out).await;
+        };
+        let wanted = out.chunk_mut().len().min(BUFFER_BYTES);
+        loop {
+            while self.unwrapped.len() < wanted
+                && segments
+                    .read(&mut self.wrapped, &mut self.unwrapped)
+                    .map_err(io::Error::other)?
+            {}
+            if !self.unwrapped.is_empty() {
+                let bytes = wanted.min(self.unwrapped.len());
+                out.put_slice(&self.unwrapped.split_to(bytes));
+                return Ok(bytes);
+            }
+            self.wrapped.reserve(READ_BYTES);
+            if socket.read_buf(&mut self.wrapped).await? == 0 {
+                return Ok(0);
+            }
+        }
+    }
+}
+
 /// Client input that has not been executed yet.
 pub(crate) struct Inbound {
     decoder: FrameDecoder,
     buffer: BytesMut,
     large: Option<Large>,
+    source: Source,
     memory: RequestMemory,
     counters: Arc<RequestCounters>,
 }
@@ -126,15 +167,22 @@ impl Inbound {
             decoder,
             buffer: BytesMut::with_capacity(BUFFER_BYTES),
             large: None,
+            source: Source::default(),
             memory,
             counters,
         }
     }
 
     /// The handshake is over: the full limit applies, and bodies may be compressed.
-    pub(crate) fn start(&mut self, compression: Option<Compression>) {
+    pub(crate) fn start(&mut self, encoder: &Encoder, segments: Option<Segments>) {
         self.decoder.start();
-        self.decoder.set_compression(compression);
+        self.decoder.set_compression(encoder.compression);
+        self.decoder
+            .set_metadata_ids(encoder.extensions.metadata_id);
+        self.source.segments = segments;
+        if segments.is_some() {
+            self.source.wrapped.extend_from_slice(&self.buffer.split());
+        }
     }
 
     /// Whether nothing waits.
@@ -179,7 +227,7 @@ impl Inbound {
                 if self.buffer.capacity() - self.buffer.len() < BUFFER_BYTES / 4 {
                     self.buffer.reserve(BUFFER_BYTES);
                 }
-                return Ok(socket.read_buf(&mut self.buffer).await? > 0);
+                return Ok(self.source.read(socket, &mut self.buffer).await? > 0);
             }
             Some(Large::Waits(frame, room)) => {
                 let (room, frame) = (room.await, *frame);
@@ -191,7 +239,7 @@ impl Inbound {
             Some(Large::Arrives(frame, _, whole_by)) => {
                 let missing = frame.length - self.buffer.len();
                 let mut rest = (&mut self.buffer).limit(missing.min(READ_PER_TURN));
-                match whole_by.run(socket.read_buf(&mut rest)).await {
+                match whole_by.run(self.source.read(socket, &mut rest)).await {
                     Ok(read) => {
                         let goes_on = read? > 0;
                         yield_now().await;
@@ -245,7 +293,7 @@ impl Inbound {
 
 #[cfg(test)]
 mod tests {
-    use cql_protocol::{Opcode, RequestEncoder, Version};
+    use cql_protocol::{Compression, Opcode, RequestEncoder, Version};
     use node_env::simulation::run;
     use tokio::io::AsyncWriteExt as _;
 
@@ -277,7 +325,13 @@ mod tests {
         run(async {
             let memory = RequestMemory::new(2 << 20);
             let mut inbound = Inbound::new(Limits::default(), memory, Arc::default());
-            inbound.start(Some(Compression::Lz4));
+            inbound.start(
+                &Encoder {
+                    compression: Some(Compression::Lz4),
+                    ..Encoder::new(Version::V4)
+                },
+                None,
+            );
             let lengths = [10, 1_000_000, BUFFER_BYTES, BUFFER_BYTES - 9, 3, 4 << 20, 0];
             for (compression, taken) in [(None, 2 << 20), (Some(Compression::Lz4), 2 << 20)] {
                 let encoder = RequestEncoder {

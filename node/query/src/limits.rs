@@ -1,5 +1,7 @@
 //! Limits on client requests, and on the resources held for clients.
 
+use cql_plan::KeyLimits;
+
 use crate::routing::ShardAwareness;
 
 /// The limits of a node's clients, and the memory for them.
@@ -32,6 +34,10 @@ pub struct QueryLimits {
     pub batch_warn_bytes: usize,
     /// Above this a batch is refused.
     pub batch_fail_bytes: usize,
+    /// An unlogged batch over more partitions draws a warning.
+    pub batch_warn_partitions: u16,
+    /// How much `IN` may ask for.
+    pub keys: KeyLimits,
 }
 
 impl Default for QueryLimits {
@@ -43,6 +49,8 @@ impl Default for QueryLimits {
             tombstone_fail: 100_000,
             batch_warn_bytes: 128 << 10,
             batch_fail_bytes: 1024 << 10,
+            batch_warn_partitions: 10,
+            keys: KeyLimits::USUAL,
         }
     }
 }

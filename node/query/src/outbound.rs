@@ -10,6 +10,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::BytesMut;
+use cql_protocol::Segments;
 use node_coordinator::ReadRoom;
 use node_env::Deadline;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
@@ -44,6 +45,8 @@ pub(crate) struct Outbound {
     answers: Vec<(Duration, u64)>,
     /// Their share of the memory for reads.
     rooms: Vec<ReadRoom>,
+    /// What they are put into, in version 5.
+    pub(crate) segments: Option<Segments>,
 }
 
 impl Outbound {
@@ -52,6 +55,7 @@ impl Outbound {
             bytes: BytesMut::with_capacity(BUFFER_BYTES),
             answers: Vec::new(),
             rooms: Vec::new(),
+            segments: None,
         }
     }
 
@@ -77,7 +81,19 @@ impl Outbound {
     /// # Cancel safety
     /// Dropping it leaves the client with a part of it.
     pub(crate) async fn write(&self, socket: &mut (impl AsyncWrite + Unpin)) -> io::Result<()> {
-        write_out(socket, &self.bytes).await
+        let Some(segments) = self.segments else {
+            return write_out(socket, &self.bytes).await;
+        };
+        let mut writer = segments.writer(&self.bytes);
+        loop {
+            let mut segment = BytesMut::new();
+            writer.write_next(&mut segment);
+            write_out(socket, &segment).await?;
+            if writer.is_done() {
+                return Ok(());
+            }
+            yield_now().await;
+        }
     }
 
     /// All of it was written: gives its memory back, and notes how long the requests have taken.

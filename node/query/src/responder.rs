@@ -1,7 +1,8 @@
 //! Where the answer to a request goes, and in which form.
 
 use bytes::BytesMut;
-use cql_protocol::{Encoder, ErrorBody, Head};
+use cql_plan::Topic;
+use cql_protocol::{Encoder, ErrorBody, ErrorCode, Head};
 
 /// Answers one request.
 #[derive(Debug, Clone, Copy)]
@@ -22,7 +23,7 @@ impl Responder {
 
     /// An error.
     pub(crate) fn error(&self, error: &ErrorBody, out: &mut BytesMut) {
-        self.encoder.error(out, self.stream, error);
+        self.encoder.error(out, self.stream, &with_code(error));
     }
 
     /// The head that comes before the answer.
@@ -32,4 +33,34 @@ impl Responder {
             ..Head::new(self.stream)
         }
     }
+}
+
+/// The message of an error, and behind it the name of its section in `docs/errors.md`.
+pub(crate) fn with_code(error: &ErrorBody) -> ErrorBody {
+    let code = error.topic.unwrap_or(match error.kind.code() {
+        ErrorCode::SyntaxError => "syntax",
+        ErrorCode::Invalid => "invalid",
+        ErrorCode::FunctionFailure => Topic::Function.code(),
+        ErrorCode::ConfigError | ErrorCode::AlreadyExists => Topic::Definition.code(),
+        ErrorCode::Unauthorized | ErrorCode::BadCredentials => "unauthorized",
+        ErrorCode::Unprepared => "unprepared",
+        ErrorCode::ProtocolError => "protocol",
+        ErrorCode::Unavailable | ErrorCode::IsBootstrapping => "unavailable",
+        ErrorCode::Overloaded => "overloaded",
+        ErrorCode::RateLimitError => "rate-limit",
+        ErrorCode::ReadTimeout => "read-timeout",
+        ErrorCode::ReadFailure => "read-failure",
+        ErrorCode::WriteTimeout | ErrorCode::CasWriteUnknown => "write-timeout",
+        ErrorCode::WriteFailure | ErrorCode::CdcWriteFailure => "write-failure",
+        ErrorCode::TruncateError => "truncate",
+        ErrorCode::ServerError => "server",
+    });
+    debug_assert!(
+        include_str!("../../../docs/errors.md").contains(&format!("\n## {code}\n")),
+        "{code} is not explained"
+    );
+    ErrorBody::new(
+        error.kind.clone(),
+        format!("{} [errors#{code}]", error.message),
+    )
 }

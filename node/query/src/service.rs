@@ -3,10 +3,10 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_protocol::{Compression, Limits, Version};
+use cql_protocol::{Compression, ErrorCode, Limits, Version};
 use cql_types::length_usize;
 use node_coordinator::Coordinator;
-use node_env::{Env, FailStop, Published, Setting};
+use node_env::{Env, FailStop, Published, Sampling, Setting};
 use node_group0::Group0Handle;
 
 use crate::client_memory::ClientMemory;
@@ -16,7 +16,9 @@ use crate::events::EventHub;
 use crate::exec::Executor;
 use crate::inbound::RequestMemory;
 use crate::limits::{QueryLimits, QueryOptions};
+use crate::rates::Rates;
 use crate::routing::ShardAwareness;
+use crate::session::{METADATA_ID, RATE_LIMIT_ERROR};
 use crate::statement_cache::StatementCache;
 
 /// A node's state for the clients of all its shards. Clones share it.
@@ -24,6 +26,9 @@ use crate::statement_cache::StatementCache;
 pub struct Clients {
     /// Limits of requests; new ones count for the next request.
     pub limits: Published<QueryLimits>,
+    /// Which requests are traced unasked.
+    pub sampling: Published<Sampling>,
+    rates: Rates,
     /// Prepared statements.
     pub statements: StatementCache,
     /// Those who are connected, by shard.
@@ -46,6 +51,8 @@ impl Clients {
         let kept_bytes = options.request_bytes / u64::from(shards);
         Self {
             limits: Published::new(options.limits),
+            sampling: Published::new(Sampling::default()),
+            rates: Rates::default(),
             statements: StatementCache::new(options.statement_bytes),
             connected: (0..shards).map(|_| Arc::default()).collect(),
             requests: RequestMemory::new(options.request_bytes),
@@ -64,6 +71,12 @@ impl Clients {
             ("CQL_VERSION".to_owned(), vec![self.cql_version.to_owned()]),
             ("COMPRESSION".to_owned(), compressions.collect()),
             ("PROTOCOL_VERSIONS".to_owned(), versions.collect()),
+            ("CLIENT_OPTIONS".to_owned(), vec![String::new()]),
+            (METADATA_ID.to_owned(), vec![String::new()]),
+            (
+                RATE_LIMIT_ERROR.to_owned(),
+                vec![format!("ERROR_CODE={}", ErrorCode::RateLimitError.code())],
+            ),
         ]
     }
 }
@@ -88,6 +101,7 @@ pub struct Service {
     pub(crate) connected: Arc<ConnectedClients>,
     /// Once the node has ended, no answer leaves.
     pub(crate) fail_stop: FailStop,
+    pub(crate) sampling: Setting<Sampling>,
 }
 
 impl Service {
@@ -105,6 +119,10 @@ impl Service {
             unreachable!("there are clients for each shard");
         };
         let mut supported = clients.supported();
+        supported.push((
+            "SCYLLA_HOST_ID".to_owned(),
+            vec![coordinator.state().local.host_id.to_string()],
+        ));
         if let Some(awareness) = clients.shard_awareness {
             supported.extend(awareness.supported(&coordinator.state().local, coordinator.shard()));
         }
@@ -113,6 +131,7 @@ impl Service {
             clients.statements.clone(),
             group0,
             Setting::from(&clients.limits),
+            clients.rates.clone(),
             Arc::clone(&env.spawn),
         );
         Self {
@@ -128,6 +147,7 @@ impl Service {
             counters,
             connected: Arc::clone(connected),
             fail_stop: env.fail_stop.clone(),
+            sampling: Setting::from(&clients.sampling),
         }
     }
 

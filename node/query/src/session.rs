@@ -1,15 +1,17 @@
 //! A connection's negotiated settings: version, compression, keyspace, events.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
-use cql_protocol::{Encoder, EventTypes, Frame, Opcode, Version};
+use cql_protocol::{Encoder, EventTypes, Frame, Opcode, ProtocolError, Segments, Startup, Version};
 
 use crate::responder::Responder;
-use crate::statement_cache::Recent;
+use crate::routing::TABLETS_ROUTING;
+use crate::statement_cache::{KnownColumns, Recent};
 
-/// The message for a request that asks for a trace.
-const NO_TRACING: &str =
-    "tracing is not supported yet: the request was carried out, and there is no trace of it";
+/// Keys of extensions, in SUPPORTED and STARTUP.
+pub(crate) const METADATA_ID: &str = "SCYLLA_USE_METADATA_ID";
+pub(crate) const RATE_LIMIT_ERROR: &str = "SCYLLA_RATE_LIMIT_ERROR";
 
 /// The state of one client's connection.
 #[derive(Debug)]
@@ -26,6 +28,11 @@ pub(crate) struct Session {
     pub(crate) events: EventTypes,
     /// The statement that this turn has executed last.
     pub(crate) recent: Recent,
+    /// Those that frames travel in, in version 5.
+    pub(crate) segments: Option<Segments>,
+    /// Where the client is.
+    pub(crate) client: IpAddr,
+    pub(crate) known_columns: KnownColumns,
 }
 
 /// How far the handshake has come.
@@ -38,30 +45,46 @@ pub(crate) enum Stage {
 }
 
 impl Session {
-    /// Answers the request in a frame.
-    pub(crate) fn responder(&mut self, frame: &Frame) -> Responder {
-        self.encoder.version = frame.version;
-        Responder {
-            encoder: Encoder {
-                notice: frame.wants_tracing().then_some(NO_TRACING),
-                ..self.encoder
-            },
-            stream: frame.stream,
-            // Drivers know the table and the token of prepared statements only.
-            wants_routing: self.knows_tablets && frame.opcode == Opcode::Execute,
-        }
-    }
-}
-
-impl Default for Session {
-    fn default() -> Self {
+    /// Between this node and a client that has said nothing yet.
+    pub(crate) fn new(node: IpAddr, client: IpAddr) -> Self {
         Self {
-            encoder: Encoder::new(Version::GREATEST),
+            encoder: Encoder {
+                node,
+                ..Encoder::new(Version::GREATEST)
+            },
             stage: Stage::Connected,
             knows_tablets: false,
             keyspace: None,
             events: EventTypes::default(),
             recent: Recent::default(),
+            segments: None,
+            client,
+            known_columns: KnownColumns::default(),
+        }
+    }
+
+    /// Takes what the client wants, or none of it.
+    pub(crate) fn start(&mut self, startup: &Startup<'_>) -> Result<(), ProtocolError> {
+        startup.cql_version()?;
+        let compression = startup.compression()?;
+        let wants = |extension| startup.options.get(extension).is_some();
+        self.segments = Segments::agreed(self.encoder.version, compression)?;
+        self.encoder.compression = compression.filter(|_| self.segments.is_none());
+        self.encoder.extensions.metadata_id = wants(METADATA_ID);
+        self.encoder.extensions.rate_limit_error = wants(RATE_LIMIT_ERROR);
+        self.knows_tablets = wants(TABLETS_ROUTING);
+        self.stage = Stage::Ready;
+        Ok(())
+    }
+
+    /// Answers the request in a frame.
+    pub(crate) fn responder(&mut self, frame: &Frame) -> Responder {
+        self.encoder.version = frame.version;
+        Responder {
+            encoder: self.encoder,
+            stream: frame.stream,
+            // Drivers know the table and the token of prepared statements only.
+            wants_routing: self.knows_tablets && frame.opcode == Opcode::Execute,
         }
     }
 }

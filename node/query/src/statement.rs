@@ -2,8 +2,11 @@
 
 use std::sync::Arc;
 
-use cql_plan::{BatchPlan, DescribePlan, Prepared, PreparedKind, ReadPlan, Variable, WritePlan};
-use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody, QueryParameters};
+use cql_plan::{
+    BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, ReadPlan, ResultColumn, Variable,
+    WritePlan,
+};
+use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
 use cql_schema::Change;
 use cql_types::{TableId, Uuid};
 use node_cluster::ClusterState;
@@ -21,6 +24,8 @@ pub(crate) struct Statement {
     pub(crate) kind: StatementKind,
     /// About what it takes in memory.
     pub(crate) bytes: usize,
+    /// Whether its result had other columns when it was prepared before.
+    pub(crate) has_changed: bool,
     /// The markers as described to clients.
     variables: ColumnsMetadata,
     /// The markers that are the partition key.
@@ -40,6 +45,8 @@ pub(crate) enum StatementKind {
     Write(WriteStatement),
     /// USE of this keyspace.
     Use(Arc<str>),
+    /// EXPLAIN.
+    Explain(Arc<Explain>),
     /// All others.
     Utility(Arc<Utility>),
 }
@@ -53,6 +60,15 @@ pub(crate) struct Select {
     pub(crate) plan: ReadPlan,
     /// The columns of the result.
     pub(crate) columns: ColumnsMetadata,
+}
+
+/// An EXPLAIN; see [`ExplainPlan`].
+#[derive(Debug)]
+pub(crate) struct Explain {
+    pub(crate) columns: ColumnsMetadata,
+    pub(crate) lines: Vec<String>,
+    pub(crate) analyzes: bool,
+    pub(crate) explained: StatementKind,
 }
 
 /// A statement that writes rows.
@@ -82,12 +98,11 @@ pub(crate) enum UtilityKind {
     Nothing,
     /// DESCRIBE: rows made of the schema.
     Describe(ColumnsMetadata, DescribePlan),
-    /// EXPLAIN: a row for each line.
-    Explain(ColumnsMetadata, Vec<String>),
 }
 
 /// A schema change or truncation, which the cluster must agree on.
 #[derive(Debug, Clone)]
+#[expect(clippy::large_enum_variant, reason = "the large one is the usual one")]
 pub(crate) enum Agreement {
     /// CREATE, ALTER or DROP.
     Schema(Change),
@@ -130,12 +145,7 @@ impl Statement {
         });
         let columns = columns.as_deref().unwrap_or_default();
         let items = columns.len() + markers.len();
-        let columns = metadata(columns, |column| ColumnSpec {
-            keyspace: &column.keyspace,
-            table: &column.table,
-            name: &column.name,
-            ty: &column.ty,
-        });
+        let columns = result_metadata(columns);
         let metadata_bytes = variables.encoded_bytes() + columns.encoded_bytes();
         // A plan takes a few times its text.
         let bytes = 2_048 + text.len() * 8 + items * ITEM_BYTES + metadata_bytes;
@@ -145,6 +155,7 @@ impl Statement {
             text,
             markers,
             bytes,
+            has_changed: false,
             variables,
             partition_key: pk_indexes,
             tables,
@@ -193,34 +204,53 @@ impl StatementKind {
             PreparedKind::Truncate(table) => UtilityKind::Agree(Agreement::Truncate(table.id)),
             PreparedKind::Nothing => UtilityKind::Nothing,
             PreparedKind::Describe(plan) => UtilityKind::Describe(columns, plan),
-            PreparedKind::Explain(lines) => UtilityKind::Explain(columns, lines),
+            PreparedKind::Explain(plan) => {
+                let ExplainPlan {
+                    lines,
+                    analyzes,
+                    explained,
+                    columns: inner,
+                } = *plan;
+                let explained = Self::new(
+                    &text,
+                    explained,
+                    result_metadata(inner.as_deref().unwrap_or_default()),
+                );
+                return Self::Explain(Arc::new(Explain {
+                    columns,
+                    lines,
+                    analyzes,
+                    explained,
+                }));
+            }
         };
         Self::Utility(Arc::new(Utility { text, kind }))
     }
 
     /// The columns of the result, if there is one.
-    fn columns(&self) -> Option<&ColumnsMetadata> {
+    pub(crate) fn columns(&self) -> Option<&ColumnsMetadata> {
         match self {
             Self::Read(select) => Some(&select.columns),
+            Self::Explain(explain) => Some(&explain.columns),
             Self::Write(_) | Self::Use(_) => None,
             Self::Utility(utility) => match &utility.kind {
-                UtilityKind::Describe(columns, _) | UtilityKind::Explain(columns, _) => {
-                    Some(columns)
-                }
+                UtilityKind::Describe(columns, _) => Some(columns),
                 UtilityKind::Agree(_) | UtilityKind::Nothing => None,
             },
         }
     }
 }
 
-impl Select {
-    /// Whether its rows are read page by page: the client asks for that, or sees no more of them than a total.
-    pub(crate) fn is_paged(&self, parameters: &QueryParameters<'_>) -> bool {
-        parameters.page_size.is_some() || self.plan.is_aggregate()
-    }
-}
-
 fn metadata<T>(items: &[T], spec: impl Fn(&T) -> ColumnSpec<'_>) -> ColumnsMetadata {
     let specs: Vec<ColumnSpec<'_>> = items.iter().map(spec).collect();
     ColumnsMetadata::new(&specs)
+}
+
+fn result_metadata(columns: &[ResultColumn]) -> ColumnsMetadata {
+    metadata(columns, |column| ColumnSpec {
+        keyspace: &column.keyspace,
+        table: &column.table,
+        name: &column.name,
+        ty: &column.ty,
+    })
 }

@@ -1,5 +1,6 @@
 //! Prepared statements: the cache that all connections of the node share, and the last one of each connection.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use cql_protocol::ErrorBody;
@@ -53,6 +54,34 @@ impl Recent {
     }
 }
 
+fn columns_id(statement: &Statement) -> Option<[u8; 16]> {
+    statement.kind.columns().map(|columns| *columns.id())
+}
+
+/// Of the statements whose columns have changed, those that one connection has heard of.
+///
+/// Once one client has prepared such a statement again, the cache has it. Another one that has no metadata ids would go on to
+/// read the new rows by its old columns; so it is told, once, to prepare again as well.
+#[derive(Debug, Default)]
+pub(crate) struct KnownColumns(BTreeMap<Box<[u8]>, Option<[u8; 16]>>);
+
+impl KnownColumns {
+    /// Notes that the client hears of the columns of a statement; tells whether they may be new to it.
+    #[inline]
+    pub(crate) fn learn(&mut self, id: &[u8], statement: &Statement) -> bool {
+        /// Beyond so many a client prepares some once more than it must.
+        const KNOWN_MAX: usize = 1_000;
+        let is_new = statement.has_changed && self.0.get(id) != Some(&columns_id(statement));
+        if is_new {
+            if self.0.len() == KNOWN_MAX {
+                self.0.pop_first();
+            }
+            self.0.insert(id.into(), columns_id(statement));
+        }
+        is_new
+    }
+}
+
 /// A statement with more bytes than this is a large one.
 const LARGE: usize = 256 << 10;
 
@@ -88,12 +117,9 @@ impl StatementCache {
         state: &ClusterState,
         id: &StatementId,
     ) -> Result<Arc<Statement>, ErrorBody> {
-        let statement = self.get(id).ok_or_else(|| ErrorBody::unprepared(id))?;
-        if statement.is_current(state) {
-            return Ok(statement);
-        }
-        self.remove(id);
-        Err(ErrorBody::unprepared(id))
+        self.get(id)
+            .filter(|statement| statement.is_current(state))
+            .ok_or_else(|| ErrorBody::unprepared(id))
     }
 
     pub(crate) fn insert(&self, id: StatementId, statement: Arc<Statement>) {
@@ -105,8 +131,19 @@ impl StatementCache {
         }
     }
 
-    fn remove(&self, id: &StatementId) {
-        self.statements.invalidate(id);
+    /// Plans a statement in the place of what has its id.
+    pub(crate) fn plan(
+        &self,
+        state: &ClusterState,
+        id: &StatementId,
+        keyspace: Option<&str>,
+        text: &str,
+    ) -> Result<Arc<Statement>, ErrorBody> {
+        let mut statement = Statement::plan(state, keyspace, text)?;
+        statement.has_changed = self
+            .get(id)
+            .is_some_and(|old| old.has_changed || columns_id(&old) != columns_id(&statement));
+        Ok(Arc::new(statement))
     }
 
     /// How many statements it holds, about.

@@ -124,6 +124,8 @@ verbs! {
     DIGEST = 10 "digest" { class: Data, changes: false, permit: None, repeatable: true, feature: Some("digest_reads") }
     /// Brings a node writes that it has missed.
     HINTS = 11 "hints" { class: Background, changes: true, permit: Carried, repeatable: true, feature: Some("hints") }
+    /// A read or write whose answer comes with the steps that it took.
+    TRACED = 12 "traced" { class: Data, changes: true, permit: Carried, repeatable: true, feature: Some("traces") }
 }
 
 /// The verb with that number.

@@ -11,7 +11,7 @@ use node_api::{
 };
 use node_cluster::ClusterState;
 use node_config::Source;
-use node_env::Published;
+use node_env::{Published, Sampling};
 
 use crate::boot::{NodeShared, PROGRAM, Phase, VERSIONS};
 use crate::metrics::{LocalStatus, node_status};
@@ -250,6 +250,10 @@ impl Operator for NodeOperator {
     fn hints_delivered(&self, until: WriteTime, targets: Vec<HostId>) -> Later<()> {
         let backlog = self.node.hint_backlog.clone();
         Box::pin(async move { backlog.delivered(until, &targets).await })
+    }
+
+    fn sampling(&self) -> &Published<Sampling> {
+        &self.node.clients.sampling
     }
 
     fn leader(&self) -> HostId {

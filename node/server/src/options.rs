@@ -8,7 +8,7 @@ use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::Injections;
 use node_env::injection::{SETTINGS, read_settings};
 use node_group0::{ChangeTimeouts, Group0Options, LogLength};
-use node_query::{QueryLimits, QueryOptions, ShardAwareness};
+use node_query::{KeyLimits, QueryLimits, QueryOptions, ShardAwareness};
 use node_storage::{LogId, LogOptions, StorageOptions, SyncMode};
 
 use crate::boot::{BootError, Identity, NodeOptions};
@@ -72,6 +72,11 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
                 unpaged_bytes: QueryLimits::default().unpaged_bytes.min(memory.requests),
                 batch_warn_bytes: kilobytes(options.batch_size_warn_threshold_in_kb),
                 batch_fail_bytes: kilobytes(options.batch_size_fail_threshold_in_kb),
+                batch_warn_partitions: options.unlogged_batch_across_partitions_warn_threshold,
+                keys: KeyLimits {
+                    partitions: options.max_partition_key_restrictions_per_query,
+                    rows: options.max_clustering_key_restrictions_per_query,
+                },
                 tombstone_warn: u64::from(options.tombstone_warn_threshold),
                 tombstone_fail: u64::from(options.tombstone_failure_threshold),
             },

@@ -1,4 +1,6 @@
-//! Any bytes that another node may send: none may panic. `tests/fuzz/run` looks for new ones, and the test plays the corpus.
+//! Any bytes that a client or another node may send: none may panic. `tests/fuzz/run` looks for new ones, and the test plays the corpus.
+
+mod clients;
 
 use bytes::Bytes;
 
@@ -15,7 +17,13 @@ pub fn feed(target: &str, bytes: &[u8]) {
             node_group0::fuzz::bodies(&bytes);
             node_coordinator::fuzz::bodies(&bytes);
         }
-        _ => panic!("the targets are frames, hello and bodies"),
+        "requests" => clients::requests(bytes),
+        "segments" => clients::segments(bytes),
+        "cql" => clients::cql(bytes),
+        "values" => clients::values(bytes),
+        "json" => clients::json(bytes),
+        "dsl" => clients::dsl(bytes),
+        _ => panic!("the targets are the files in `corpus`"),
     }
 }
 
@@ -23,7 +31,9 @@ pub fn feed(target: &str, bytes: &[u8]) {
 mod tests {
     #[test]
     fn the_corpus_does_no_harm() {
-        for target in ["frames", "hello", "bodies"] {
+        for target in [
+            "frames", "hello", "bodies", "requests", "segments", "cql", "values", "json", "dsl",
+        ] {
             for line in std::fs::read_to_string(format!("corpus/{target}.hex"))
                 .unwrap()
                 .lines()

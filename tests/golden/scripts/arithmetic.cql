@@ -112,28 +112,28 @@ SELECT abs(i + 1), CAST(i + 1 AS text), (double) 1 / 0, d / 0 FROM t;
 -- system.abs(i + 1) int | cast(i + 1 as text) text | (double)1 / 0 double | d / 0 double
 -- 6                     | '-6'                     | Infinity             | Infinity
 SELECT i / 0 FROM t;
--- error FUNCTION_FAILURE: the operation 'int / int' failed: / by zero
+-- error FUNCTION_FAILURE: the operation 'int / int' failed: / by zero [errors#function]
 SELECT de / 0 FROM t;
--- error FUNCTION_FAILURE: the operation 'decimal / int' failed: / by zero
+-- error FUNCTION_FAILURE: the operation 'decimal / int' failed: / by zero [errors#function]
 SELECT v % 0 FROM t;
--- error FUNCTION_FAILURE: the operation 'varint % int' failed: / by zero
+-- error FUNCTION_FAILURE: the operation 'varint % int' failed: / by zero [errors#function]
 SELECT dt + 1h FROM t;
--- error FUNCTION_FAILURE: the operation 'date + duration' failed: The duration must have a day precision. Was: 1h
+-- error FUNCTION_FAILURE: the operation 'date + duration' failed: The duration must have a day precision. Was: 1h [errors#function]
 SELECT ts + 1ns FROM t;
--- error FUNCTION_FAILURE: the operation 'timestamp + duration' failed: The duration must have a millisecond precision. Was: 1ns
+-- error FUNCTION_FAILURE: the operation 'timestamp + duration' failed: The duration must have a millisecond precision. Was: 1ns [errors#function]
 SELECT x + 1 FROM t;
--- error INVALID: the '+' operation is not supported between text and int (line 1:9 '+')
+-- error INVALID: the '+' operation is not supported between text and int (line 1:9 '+') [errors#selection]
 SELECT ts + ts FROM t;
--- error INVALID: the '+' operation is not supported between timestamp and timestamp (line 1:10 '+')
+-- error INVALID: the '+' operation is not supported between timestamp and timestamp (line 1:10 '+') [errors#selection]
 SELECT x - x FROM t;
--- error INVALID: the '-' operation is not supported between text and text (line 1:9 '-')
+-- error INVALID: the '-' operation is not supported between text and text (line 1:9 '-') [errors#selection]
 SELECT i + (int) null FROM t;
 -- i + (int)NULL int
 -- null
 SELECT i + null FROM t;
--- error INVALID: Ambiguous operation with NULL (line 1:11 'null'); write its type before it, as (int) ?
+-- error INVALID: Ambiguous operation with NULL (line 1:11 'null'); write its type before it, as (int) ? [errors#selection]
 PREPARE marked AS SELECT i + ? FROM t;
--- error INVALID: Ambiguous operation with ? (line 1:11 '?'); write its type before it, as (int) ?
+-- error INVALID: Ambiguous operation with ? (line 1:11 '?'); write its type before it, as (int) ? [errors#selection]
 PREPARE hinted AS SELECT i + (int) ? FROM t;
 -- prepared ([selection] int)
 -- returns (i + (int)? int)
@@ -153,11 +153,11 @@ SELECT i, x, ts FROM t WHERE k IN (1 + 2);
 -- i int | x text | ts timestamp
 -- -9    | 'ab'   | '2020-01-02T00:00:00.000Z'
 INSERT INTO t (k, i) VALUES (2, 1 / 0);
--- error FUNCTION_FAILURE: the operation 'int / int' failed: / by zero
+-- error FUNCTION_FAILURE: the operation 'int / int' failed: / by zero [errors#function]
 INSERT INTO t (k, i) VALUES (2, 1.5 + 1);
--- error INVALID: Type error: cannot assign 1.5 + 1 (type double) to i (type int) (line 1:32 '1.5 + 1')
+-- error INVALID: Type error: cannot assign 1.5 + 1 (type double) to i (type int) (line 1:32 '1.5 + 1') [errors#value]
 INSERT INTO t (k, i) VALUES (2, 5000000000 + 1);
--- error INVALID: Unable to make int from '5000000000': expected an integer within the range of the type (line 1:32 '5000000000')
+-- error INVALID: Unable to make int from '5000000000': expected an integer within the range of the type (line 1:32 '5000000000') [errors#value]
 SELECT exp((decimal) 1), exp((decimal) 0), exp(de), log(de), log10(de), log((decimal) 2), log10((decimal) 1000), log((decimal) 1), exp(v), log(v), exp((decimal) -1), exp((decimal) 1000000) FROM t WHERE k = 1;
 -- each row:
 --   system.exp((decimal)1) decimal

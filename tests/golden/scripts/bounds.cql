@@ -20,11 +20,11 @@ SELECT v FROM t WHERE pk = 1 AND a > 2 AND a < 1;
 -- v int
 -- (no rows)
 SELECT v FROM t WHERE pk = 1 AND a > 1 AND a > 0;
--- error INVALID: More than one restriction was found for the start bound on a (line 1:43 'a > 0')
+-- error INVALID: More than one restriction was found for the start bound on a (line 1:43 'a > 0') [errors#where]
 SELECT v FROM t WHERE pk = 1 AND a = 1 AND a > 0;
--- error INVALID: a cannot be restricted by more than one relation if it includes an Equal (line 1:43 'a > 0')
+-- error INVALID: a cannot be restricted by more than one relation if it includes an Equal (line 1:43 'a > 0') [errors#where]
 SELECT v FROM t WHERE pk = 1 AND a = 1 AND a = 1;
--- error INVALID: a cannot be restricted by more than one relation if it includes an Equal (line 1:43 'a = 1')
+-- error INVALID: a cannot be restricted by more than one relation if it includes an Equal (line 1:43 'a = 1') [errors#where]
 SELECT v FROM t WHERE pk = 1 AND (a, b) > (1, 1) AND (a) < (2);
 -- v int
 -- 121
@@ -33,11 +33,11 @@ SELECT v FROM t WHERE pk = 1 AND a = 1 AND (b, c) > (1, 1);
 -- 112
 -- 121
 SELECT v FROM t WHERE pk = 1 AND (a, c) > (1, 1);
--- error INVALID: Clustering columns must appear in the PRIMARY KEY order in multi-column relations: a, c (line 1:33 '(a, c) > (1, 1)')
+-- error INVALID: Clustering columns must appear in the PRIMARY KEY order in multi-column relations: a, c (line 1:33 '(a, c) > (1, 1)') [errors#where]
 SELECT v FROM t WHERE pk = 1 AND (b, c) > (1, 1);
--- error INVALID: PRIMARY KEY column "b" cannot be restricted as preceding column "a" is not restricted (line 1:33 '(b, c) > (1, 1)')
+-- error INVALID: PRIMARY KEY column "b" cannot be restricted as preceding column "a" is not restricted (line 1:33 '(b, c) > (1, 1)') [errors#where]
 SELECT v FROM t WHERE pk = 1 AND (a, b) > (1);
--- error INVALID: Expected 2 elements in value tuple, but got 1 (line 1:42 '(1)')
+-- error INVALID: Expected 2 elements in value tuple, but got 1 (line 1:42 '(1)') [errors#where]
 SELECT v FROM t WHERE pk = 1 AND (a, b) = (1, 1) AND c >= 2;
 -- v int
 -- 112
@@ -55,9 +55,13 @@ SELECT v FROM t WHERE pk = 1 AND a <= 2147483647 AND a >= -2147483648;
 -- 211
 -- 222
 SELECT v FROM t WHERE pk = 1 AND a != 1;
--- error INVALID: Unsupported "!=" relation: a != ... (line 1:33 'a != 1'); WHERE finds rows by =, IN and ranges, and leaves none out
+-- differs from Cassandra: `!=`, `NOT IN`, `NOT CONTAINS` and `BETWEEN`, as in Cassandra 6.
+-- v int
+-- 0
+-- 211
+-- 222
 SELECT v FROM t WHERE pk = 1 AND a CONTAINS 1;
--- error INVALID: Cannot use CONTAINS on non-collection column a (line 1:33 'a CONTAINS 1')
+-- error INVALID: Cannot use CONTAINS on non-collection column a (line 1:33 'a CONTAINS 1') [errors#where]
 SELECT v FROM t WHERE pk = 1 AND a IN (1, 2) AND b > 1;
 -- v int
 -- 121
@@ -95,7 +99,7 @@ SELECT v FROM t WHERE pk = 1;
 -- 112
 -- 222
 DELETE v FROM t WHERE pk = 1 AND a > 1;
--- error INVALID: Range deletions are not supported for specific columns (line 1:14 't')
+-- error INVALID: Range deletions are not supported for specific columns (line 1:14 't') [errors#write]
 DELETE FROM t WHERE pk = 1 AND a >= 1 AND a < 1;
 -- ok
 SELECT v FROM t WHERE pk = 1;

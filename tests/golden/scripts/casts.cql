@@ -103,17 +103,19 @@ SELECT CAST(de AS double), CAST(de AS int), CAST(de AS varint), CAST(de AS text)
 --   300
 --   300.0
 SELECT CAST(x AS int) FROM t;
--- error INVALID: x of type text cannot be cast to int (line 1:7 'CAST(x AS int)')
+-- error INVALID: x of type text cannot be cast to int (line 1:7 'CAST(x AS int)') [errors#selection]
 SELECT CAST(du AS text) FROM t;
--- error INVALID: du of type duration cannot be cast to text (line 1:7 'CAST(du AS text)')
+-- error INVALID: du of type duration cannot be cast to text (line 1:7 'CAST(du AS text)') [errors#selection]
 SELECT CAST(bl AS text) FROM t;
--- error INVALID: bl of type blob cannot be cast to text (line 1:7 'CAST(bl AS text)')
+-- error INVALID: bl of type blob cannot be cast to text (line 1:7 'CAST(bl AS text)') [errors#selection]
 SELECT CAST(x AS ascii) FROM t;
--- error INVALID: x of type text cannot be cast to ascii (line 1:7 'CAST(x AS ascii)')
+-- error INVALID: x of type text cannot be cast to ascii (line 1:7 'CAST(x AS ascii)') [errors#selection]
 SELECT CAST(dt AS int) FROM t;
--- error INVALID: dt of type date cannot be cast to int (line 1:7 'CAST(dt AS int)')
+-- error INVALID: dt of type date cannot be cast to int (line 1:7 'CAST(dt AS int)') [errors#selection]
 SELECT CAST(5 AS text) FROM t;
--- error INVALID: Cannot infer type for term 5 in selection clause (line 1:12 '5'); write its type before it, as (int) 5
+-- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and constants without a type in a selection.
+-- cast(5 as text) text
+-- '5'
 SELECT CAST((double) 1e7 AS text), CAST((double) 1e-4 AS text), CAST((decimal) 1e7 AS text) FROM t;
 -- cast((double)1e7 as text) text | cast((double)1e-4 as text) text | cast((decimal)1e7 as text) text
 -- '1.0E7'                        | '1.0E-4'                        | '1E+7'

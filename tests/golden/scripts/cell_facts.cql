@@ -155,15 +155,19 @@ SELECT collection_max(writetime(m)) FROM t;
 -- null
 -- null
 SELECT writetime(l[0]) FROM t;
--- error INVALID: Element selection is only allowed on sets and maps, but l is of type list<int> (line 1:17 'l[0]')
+-- differs from Cassandra: Any relation on an element of a list or map, or on a field; and an element of a list in a selection.
+-- writetime(l[0]) bigint
+-- 1000
+-- null
+-- null
 SELECT writetime(v.a) FROM t;
--- error INVALID: Invalid field selection: v of type int is not a user type (line 1:17 'v.a')
+-- error INVALID: Invalid field selection: v of type int is not a user type (line 1:17 'v.a') [errors#selection]
 SELECT writetime(u.c) FROM t;
--- error INVALID: u of type u has no field c (line 1:19 'c')
+-- error INVALID: u of type u has no field c (line 1:19 'c') [errors#selection]
 SELECT writetime(k) FROM t;
--- error INVALID: Cannot use selection function writetime on PRIMARY KEY part k (line 1:7 'writetime(k)')
+-- error INVALID: Cannot use selection function writetime on PRIMARY KEY part k (line 1:7 'writetime(k)') [errors#selection]
 SELECT writetime(now()) FROM t;
--- error SYNTAX_ERROR: line 1:20 expected ')' but found '('
+-- error SYNTAX_ERROR: line 1:20 expected ')' but found '(' [errors#syntax]
 PREPARE times AS SELECT writetime(m), ttl(u), maxwritetime(l), writetime(s[1..]), ttl(m['a']) FROM t;
 -- prepared ()
 -- returns (writetime(m) list<bigint>, ttl(u) list<int>, maxwritetime(l) bigint, writetime(s[1..]) list<bigint>, ttl(m['a']) int)

@@ -111,19 +111,19 @@ SELECT v FROM t WHERE pk = 1 LIMIT 3;
 -- 2
 -- 3
 SELECT v FROM t WHERE pk = 1 AND b = 1;
--- error INVALID: PRIMARY KEY column "b" cannot be restricted as preceding column "a" is not restricted (line 1:33 'b = 1')
+-- error INVALID: PRIMARY KEY column "b" cannot be restricted as preceding column "a" is not restricted (line 1:33 'b = 1') [errors#where]
 SELECT v FROM t WHERE pk = 1 AND a > 1 AND b = 1;
--- error INVALID: Clustering column "b" cannot be restricted (preceding column "a" is restricted by a non-EQ relation) (line 1:43 'b = 1')
+-- error INVALID: Clustering column "b" cannot be restricted (preceding column "a" is restricted by a non-EQ relation) (line 1:43 'b = 1') [errors#where]
 SELECT v FROM t WHERE a = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't')
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict pk too [errors#filtering]
 SELECT v FROM t WHERE pk = 1 ORDER BY b;
--- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:38 'b')
+-- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:38 'b') [errors#order-by]
 SELECT v FROM t WHERE pk = 1 ORDER BY a ASC, b DESC;
--- error INVALID: Unsupported order by relation: it must be the clustering order or its exact reverse (line 1:45 'b')
+-- error INVALID: Unsupported order by relation: it must be the clustering order or its exact reverse (line 1:45 'b') [errors#order-by]
 SELECT v FROM t WHERE v = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'v = 1')
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'v = 1'); or keep the rows in a table with PRIMARY KEY ((v), pk, a, b, c) [errors#filtering]
 SELECT v FROM t WHERE pk = 1 AND a = null;
--- error INVALID: Invalid null value in condition for column a
+-- error INVALID: Invalid null value in condition for column a [errors#invalid]
 CREATE TABLE d (pk int, a int, b text, v int, PRIMARY KEY (pk, a, b)) WITH CLUSTERING ORDER BY (a DESC, b ASC);
 -- created table $KS.d
 INSERT INTO d (pk, a, b, v) VALUES (1, 1, 'x', 1);

@@ -55,13 +55,13 @@ SELECT l FROM t WHERE id = 2;
 -- l list<int>
 -- [100, 1, 2, 5]
 UPDATE t SET l[50] = 1 WHERE id = 2;
--- error INVALID: List index 50 out of bound, list has size 4 (line 1:15 '50'); the first element has the index 0
+-- error INVALID: List index 50 out of bound, list has size 4 (line 1:15 '50'); the first element has the index 0 [errors#invalid]
 UPDATE t SET m[null] = 1 WHERE id = 2;
--- error INVALID: Invalid null map key
+-- error INVALID: Invalid null map key [errors#invalid]
 UPDATE t SET m['k'] = null WHERE id = 2;
 -- ok
 UPDATE t SET s = s + {null} WHERE id = 2;
--- error INVALID: null is not supported inside collections (line 1:22 'null')
+-- error INVALID: null is not supported inside collections (line 1:22 'null') [errors#value]
 SELECT m['y'], s FROM t WHERE id = 1;
 -- m['y'] int | s set<int>
 -- 1          | {2}

@@ -42,15 +42,15 @@ SELECT * FROM t WHERE id = 2;
 -- id int | fl list<int> | fm map<int, text> | l list<int> | m map<text, int> | s set<text>
 -- 2      | []           | null              | null        | null             | null
 INSERT INTO t (id, l) VALUES (3, [1, null]);
--- error INVALID: null is not supported inside collections (line 1:37 'null')
+-- error INVALID: null is not supported inside collections (line 1:37 'null') [errors#value]
 INSERT INTO t (id, s) VALUES (3, {null});
--- error INVALID: null is not supported inside collections (line 1:34 'null')
+-- error INVALID: null is not supported inside collections (line 1:34 'null') [errors#value]
 INSERT INTO t (id, l) VALUES (3, {1});
--- error INVALID: Invalid set literal for l of type list<int> (line 1:33 '{1}')
+-- error INVALID: Invalid set literal for l of type list<int> (line 1:33 '{1}') [errors#value]
 INSERT INTO t (id, s) VALUES (3, [1]);
--- error INVALID: Invalid list literal for s of type set<text> (line 1:33 '[1]')
+-- error INVALID: Invalid list literal for s of type set<text> (line 1:33 '[1]') [errors#value]
 UPDATE t SET fl = fl + [2] WHERE id = 1;
--- error INVALID: Invalid operation (+) for column fl of type frozen<list<int>> (line 1:13 'fl'); only non-frozen collections and user types have parts that can be changed alone
+-- error INVALID: Invalid operation (+) for column fl of type frozen<list<int>> (line 1:13 'fl'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
 UPDATE t SET l += [9] WHERE id = 4;
 -- ok
 UPDATE t SET s += {'q'} WHERE id = 4;
@@ -59,9 +59,9 @@ SELECT l, s FROM t WHERE id = 4;
 -- l list<int> | s set<text>
 -- [9]         | {'q'}
 CREATE TABLE bad (k set<int> PRIMARY KEY);
--- error INVALID: Invalid non-frozen collection type set<int> for PRIMARY KEY column 'k' (line 1:18 'k'); write frozen<set<int>>
+-- error INVALID: Invalid non-frozen collection type set<int> for PRIMARY KEY column 'k' (line 1:18 'k'); write frozen<set<int>> [errors#definition]
 CREATE TABLE nested (id int PRIMARY KEY, l list<list<int>>);
--- error INVALID: Non-frozen collections and user types are not allowed inside collections: list<list<int>>; write frozen<list<int>>
+-- error INVALID: Non-frozen collections and user types are not allowed inside collections: list<list<int>>; write frozen<list<int>> [errors#definition]
 CREATE TABLE nested (id int PRIMARY KEY, l list<frozen<list<int>>>, m map<text, frozen<set<int>>>);
 -- created table $KS.nested
 INSERT INTO nested (id, l, m) VALUES (1, [[1, 2], []], {'a': {3, 1}});

@@ -10,30 +10,30 @@ ALTER TABLE t ADD u uuid;
 ALTER TABLE t ADD b timestamp;
 -- updated table $KS.t
 ALTER TABLE t ADD b varint;
--- error INVALID: Column with name 'b' already exists (line 1:18 'b')
+-- error INVALID: Column with name 'b' already exists (line 1:18 'b') [errors#definition]
 ALTER TABLE t ADD ts bigint;
 -- updated table $KS.t
 ALTER TABLE t ADD i blob;
--- error INVALID: Cannot re-add previously dropped column 'i' of type blob, incompatible with previous type int (line 1:18 'i'); choose another name
+-- error INVALID: Cannot re-add previously dropped column 'i' of type blob, incompatible with previous type int (line 1:18 'i'); choose another name [errors#definition]
 ALTER TABLE t ADD i date;
--- error INVALID: Cannot re-add previously dropped column 'i' of type date, incompatible with previous type int (line 1:18 'i'); choose another name
+-- error INVALID: Cannot re-add previously dropped column 'i' of type date, incompatible with previous type int (line 1:18 'i'); choose another name [errors#definition]
 ALTER TABLE t ADD tx blob;
 -- updated table $KS.t
 ALTER TABLE t ADD tm bigint;
--- error INVALID: Cannot re-add previously dropped column 'tm' of type bigint, incompatible with previous type time (line 1:18 'tm'); choose another name
+-- error INVALID: Cannot re-add previously dropped column 'tm' of type bigint, incompatible with previous type time (line 1:18 'tm'); choose another name [errors#definition]
 ALTER TABLE t ADD l list<text>;
 -- updated table $KS.t
 ALTER TABLE t ADD fl list<int>;
--- error INVALID: Cannot re-add previously dropped column 'fl' of type list<int>, incompatible with previous type frozen<list<int>> (line 1:18 'fl'); choose another name
+-- error INVALID: Cannot re-add previously dropped column 'fl' of type list<int>, incompatible with previous type frozen<list<int>> (line 1:18 'fl'); choose another name [errors#definition]
 ALTER TABLE t ADD fl frozen<list<int>>;
 -- updated table $KS.t
 ALTER TABLE t ADD fl blob;
--- error INVALID: Column with name 'fl' already exists (line 1:18 'fl')
+-- error INVALID: Column with name 'fl' already exists (line 1:18 'fl') [errors#definition]
 ALTER TABLE t ADD uu timeuuid;
--- error INVALID: Cannot re-add previously dropped column 'uu' of type timeuuid, incompatible with previous type uuid (line 1:18 'uu'); choose another name
+-- error INVALID: Cannot re-add previously dropped column 'uu' of type timeuuid, incompatible with previous type uuid (line 1:18 'uu'); choose another name [errors#definition]
 ALTER TABLE t ADD de blob;
 -- updated table $KS.t
 ALTER TABLE t ADD vi int;
--- error INVALID: Cannot re-add previously dropped column 'vi' of type int, incompatible with previous type varint (line 1:18 'vi'); choose another name
+-- error INVALID: Cannot re-add previously dropped column 'vi' of type int, incompatible with previous type varint (line 1:18 'vi'); choose another name [errors#definition]
 ALTER TABLE t ADD vi blob;
 -- updated table $KS.t

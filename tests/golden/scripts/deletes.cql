@@ -66,10 +66,10 @@ SELECT * FROM t WHERE pk = 2;
 DELETE FROM t WHERE pk IN (1, 2);
 -- ok
 DELETE FROM t WHERE pk = 1 AND b = 1;
--- error INVALID: PRIMARY KEY column "b" cannot be restricted as preceding column "a" is not restricted (line 1:31 'b = 1')
+-- error INVALID: PRIMARY KEY column "b" cannot be restricted as preceding column "a" is not restricted (line 1:31 'b = 1') [errors#where]
 DELETE FROM t WHERE a = 1;
--- error INVALID: Some partition key parts are missing: pk
+-- error INVALID: Some partition key parts are missing: pk (line 1:0 'DELETE FROM t WHERE a = 1') [errors#write]
 DELETE v FROM t WHERE pk = 1;
--- error INVALID: Some clustering keys are missing: a, b (line 1:14 't')
+-- error INVALID: Some clustering keys are missing: a, b (line 1:14 't') [errors#write]
 DELETE a FROM t WHERE pk = 1 AND a = 1 AND b = 1;
--- error INVALID: PRIMARY KEY part a found in SET part (line 1:7 'a')
+-- error INVALID: PRIMARY KEY part a found in SET part (line 1:7 'a') [errors#write]

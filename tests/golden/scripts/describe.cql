@@ -28,11 +28,11 @@ DESCRIBE TYPE address;
 --       "Odd Name" frozen<list<int>>
 --   );'
 DESCRIBE TYPE nosuchtype;
--- error INVALID: User defined type 'nosuchtype' not found in '$KS' (line 1:14 'nosuchtype')
+-- error INVALID: User defined type 'nosuchtype' not found in '$KS' (line 1:14 'nosuchtype') [errors#invalid]
 DESCRIBE TABLE nosuchtable;
--- error INVALID: Table 'nosuchtable' not found in keyspace '$KS' (line 1:15 'nosuchtable')
+-- error INVALID: Table 'nosuchtable' not found in keyspace '$KS' (line 1:15 'nosuchtable') [errors#invalid]
 DESCRIBE KEYSPACE nosuchkeyspace;
--- error INVALID: 'nosuchkeyspace' not found in keyspaces (line 1:18 'nosuchkeyspace')
+-- error INVALID: 'nosuchkeyspace' not found in keyspaces (line 1:18 'nosuchkeyspace') [errors#invalid]
 DESC TABLE "Mixed";
 -- each row:
 --   keyspace_name text

@@ -13,7 +13,7 @@ SELECT v FROM t WHERE p = 1 AND (d, e) IN ((1, 1)) ALLOW FILTERING;
 -- v int
 -- 1
 SELECT v FROM t WHERE p = 1 AND (d, e) IN ((1, 1), (2, 2)) ALLOW FILTERING;
--- error INVALID: Multicolumn IN filters are not supported (line 1:32 '(d, e) IN ((1, 1), (2, 2))')
+-- error INVALID: Multicolumn IN filters are not supported (line 1:32 '(d, e) IN ((1, 1), (2, 2))') [errors#where]
 SELECT v FROM t WHERE p = 1 AND (d) IN ((1), (2)) ALLOW FILTERING;
 -- v int
 -- 1
@@ -33,7 +33,7 @@ EXECUTE both ((1, 2));
 -- v int
 -- 3
 EXECUTE both ((1, null));
--- error INVALID: Invalid null value in condition for column e
+-- error INVALID: Invalid null value in condition for column e [errors#invalid]
 PREPARE one_of AS SELECT v FROM t WHERE p = 1 AND (d, e) IN (?) ALLOW FILTERING;
 -- prepared ((d,e) frozen<tuple<int, int>>)
 -- returns (v int)
@@ -51,13 +51,13 @@ EXECUTE single ([]);
 -- v int
 -- (no rows)
 SELECT v FROM t WHERE dd > 1m ALLOW FILTERING;
--- error INVALID: Slice restrictions are not supported on dd: durations have no order (line 1:22 'dd > 1m')
+-- error INVALID: Slice restrictions are not supported on dd: durations have no order (line 1:22 'dd > 1m') [errors#where]
 SELECT v FROM t WHERE td <= (1, 1h) ALLOW FILTERING;
--- error INVALID: Slice restrictions are not supported on td: durations have no order (line 1:22 'td <= (1, 1h)')
+-- error INVALID: Slice restrictions are not supported on td: durations have no order (line 1:22 'td <= (1, 1h)') [errors#where]
 SELECT v FROM t WHERE ld < [1m] ALLOW FILTERING;
--- error INVALID: Slice restrictions are not supported on ld: durations have no order (line 1:22 'ld < [1m]')
+-- error INVALID: Slice restrictions are not supported on ld: durations have no order (line 1:22 'ld < [1m]') [errors#where]
 SELECT v FROM t WHERE fud >= {a: 1m} ALLOW FILTERING;
--- error INVALID: Slice restrictions are not supported on fud: durations have no order (line 1:22 'fud >= {a: 1m}')
+-- error INVALID: Slice restrictions are not supported on fud: durations have no order (line 1:22 'fud >= {a: 1m}') [errors#where]
 SELECT v FROM t WHERE dd = 1h ALLOW FILTERING;
 -- v int
 -- 1

@@ -31,12 +31,18 @@ SELECT id, i, b FROM t WHERE id IN (2, 4);
 -- 2      | -7    | null
 -- 4      | 5     | null
 SELECT nosuch(i) FROM t;
--- error INVALID: Unknown function 'nosuch' (line 1:7 'nosuch')
+-- error INVALID: Unknown function 'nosuch' (line 1:7 'nosuch') [errors#function]
 SELECT DISTINCT i FROM t;
--- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not i) (line 1:23 't')
+-- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not i) (line 1:23 't') [errors#distinct]
 SELECT i FROM t GROUP BY id;
--- differs from Cassandra: GROUP BY is not supported yet.
--- error INVALID: GROUP BY is not supported yet (line 1:25 'id'); the page /limits at the node's REST address lists what is missing
+-- i int
+-- null
+-- 7
+-- -7
+-- 5
+-- null
+-- 2
+-- warning: Aggregation query used without partition key
 SELECT JSON id, i FROM t WHERE id = 1;
--- differs from Cassandra: JSON in statements is not supported yet.
--- error INVALID: SELECT JSON is not supported yet (line 1:23 't'); the page /limits at the node's REST address lists what is missing
+-- [json] text
+-- '{"id": 1, "i": 7}'

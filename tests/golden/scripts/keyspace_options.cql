@@ -1,18 +1,18 @@
 # Keyspaces: options, defaults, warnings.
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'LocalStrategy'};
--- error INVALID: Unable to use given strategy class: LocalStrategy is reserved for internal use. (line 1:47 'replication')
+-- error INVALID: Unable to use given strategy class: LocalStrategy is reserved for internal use. (line 1:47 'replication') [errors#definition]
 CREATE KEYSPACE $KS_1;
--- error SYNTAX_ERROR: Missing mandatory option 'replication'; add WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}
+-- error SYNTAX_ERROR: Missing mandatory option 'replication'; add WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} [errors#definition]
 CREATE KEYSPACE $KS_1 WITH durable_writes = true;
--- error INVALID: Missing mandatory option 'replication'; add WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}
+-- error INVALID: Missing mandatory option 'replication'; add WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1} [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'replication_factor': 1};
--- error CONFIG_ERROR: Missing replication strategy class (line 1:47 'replication')
+-- error CONFIG_ERROR: Missing replication strategy class (line 1:47 'replication') [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NoSuch', 'replication_factor': 1};
--- error CONFIG_ERROR: Unable to find replication strategy class 'NoSuch' (line 1:47 'replication'); choose one of NetworkTopologyStrategy, SimpleStrategy, EverywhereStrategy
+-- error CONFIG_ERROR: Unable to find replication strategy class 'NoSuch' (line 1:47 'replication'); choose one of NetworkTopologyStrategy, SimpleStrategy, EverywhereStrategy [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 'a'};
--- error CONFIG_ERROR: Replication factor of 'replication_factor' must be a number from 0 to 1000, found 'a' (line 1:47 'replication')
+-- error CONFIG_ERROR: Replication factor of 'replication_factor' must be a number from 0 to 1000, found 'a' (line 1:47 'replication') [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': -1};
--- error CONFIG_ERROR: Replication factor of 'replication_factor' must be a number from 0 to 1000, found '-1' (line 1:47 'replication')
+-- error CONFIG_ERROR: Replication factor of 'replication_factor' must be a number from 0 to 1000, found '-1' (line 1:47 'replication') [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 0};
 -- created keyspace $KS_1
 DROP KEYSPACE IF EXISTS $KS_1;
@@ -36,9 +36,9 @@ ALTER KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication
 DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1, 'x': 1};
--- error CONFIG_ERROR: Unrecognized strategy option {x} passed to SimpleStrategy (line 1:47 'replication')
+-- error CONFIG_ERROR: Unrecognized strategy option {x} passed to SimpleStrategy (line 1:47 'replication') [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': '3/1'};
--- error CONFIG_ERROR: Replication factor of 'replication_factor' must be a number from 0 to 1000, found '3/1' (line 1:47 'replication')
+-- error CONFIG_ERROR: Replication factor of 'replication_factor' must be a number from 0 to 1000, found '3/1' (line 1:47 'replication') [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NetworkTopologyStrategy'};
 -- created keyspace $KS_1
 SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = '$KS_1';
@@ -60,39 +60,39 @@ CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NetworkTopologyStrategy', 'd
 DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NetworkTopologyStrategy', 'dc1': 3};
--- error CONFIG_ERROR: there is no data center 'dc1' (line 1:98 ''dc1''); there is datacenter1
+-- error CONFIG_ERROR: there is no data center 'dc1' (line 1:98 ''dc1''); there is datacenter1 [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 0};
--- error CONFIG_ERROR: Configuration for at least one datacenter must be present (line 1:47 'replication')
+-- error CONFIG_ERROR: Configuration for at least one datacenter must be present (line 1:47 'replication') [errors#definition]
 SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = '$KS_1';
 -- replication map<text, text>
 -- (no rows)
 DROP KEYSPACE IF EXISTS $KS_1;
 -- ok
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} AND nope = 1;
--- error SYNTAX_ERROR: Unknown property 'nope' (line 1:118 'nope')
+-- error SYNTAX_ERROR: Unknown property 'nope' (line 1:118 'nope') [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} AND replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
--- error SYNTAX_ERROR: Multiple definitions for property 'replication' (line 1:118 'replication')
+-- error SYNTAX_ERROR: Multiple definitions for property 'replication' (line 1:118 'replication') [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} AND durable_writes = 'maybe';
--- error SYNTAX_ERROR: Invalid boolean value maybe for 'durable_writes': true or false is expected (line 1:118 'durable_writes')
+-- error SYNTAX_ERROR: Invalid boolean value maybe for 'durable_writes': true or false is expected (line 1:118 'durable_writes') [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1} AND durable_writes = 1;
 -- created keyspace $KS_1
 DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = 'SimpleStrategy';
--- error SYNTAX_ERROR: Invalid value for property 'replication'. It should be a map, not SimpleStrategy (line 1:47 'replication')
+-- error SYNTAX_ERROR: Invalid value for property 'replication'. It should be a map, not SimpleStrategy (line 1:47 'replication') [errors#definition]
 CREATE KEYSPACE $KS WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
--- error ALREADY_EXISTS ($KS.): Cannot add existing keyspace "$KS" (line 1:16 '$KS')
+-- error ALREADY_EXISTS ($KS.): Cannot add existing keyspace "$KS" (line 1:16 '$KS') [errors#definition]
 ALTER KEYSPACE nosuchks WITH durable_writes = true;
--- error INVALID: Keyspace 'nosuchks' doesn't exist (line 1:15 'nosuchks')
+-- error INVALID: Keyspace 'nosuchks' doesn't exist (line 1:15 'nosuchks') [errors#definition]
 ALTER KEYSPACE IF EXISTS nosuchks WITH durable_writes = true;
 -- ok
 ALTER KEYSPACE $KS;
--- error SYNTAX_ERROR: ALTER KEYSPACE changes nothing without WITH
+-- error SYNTAX_ERROR: ALTER KEYSPACE changes nothing without WITH [errors#definition]
 ALTER KEYSPACE $KS WITH nope = 1;
--- error SYNTAX_ERROR: Unknown property 'nope' (line 1:44 'nope')
+-- error SYNTAX_ERROR: Unknown property 'nope' (line 1:44 'nope') [errors#definition]
 ALTER KEYSPACE $KS WITH replication = {'class': 'NetworkTopologyStrategy', 'dc1': 3};
--- error CONFIG_ERROR: there is no data center 'dc1' (line 1:95 ''dc1''); there is datacenter1
+-- error CONFIG_ERROR: there is no data center 'dc1' (line 1:95 ''dc1''); there is datacenter1 [errors#definition]
 ALTER KEYSPACE $KS WITH replication = {'class': 'LocalStrategy'};
--- error INVALID: Unable to use given strategy class: LocalStrategy is reserved for internal use. (line 1:44 'replication')
+-- error INVALID: Unable to use given strategy class: LocalStrategy is reserved for internal use. (line 1:44 'replication') [errors#definition]
 DROP KEYSPACE IF EXISTS $KS_1;
 -- ok

@@ -37,38 +37,38 @@ SELECT l, v FROM t WHERE id = 1;
 INSERT INTO t (id, l) VALUES (2, [1, 2, 3]);
 -- ok
 UPDATE t SET l[3] = 4 WHERE id = 2;
--- error INVALID: List index 3 out of bound, list has size 3 (line 1:15 '3'); the first element has the index 0
+-- error INVALID: List index 3 out of bound, list has size 3 (line 1:15 '3'); the first element has the index 0 [errors#invalid]
 UPDATE t SET l[-1] = 4 WHERE id = 2;
--- error INVALID: List index -1 out of bound, list has size 3 (line 1:15 '-1'); the first element has the index 0
+-- error INVALID: List index -1 out of bound, list has size 3 (line 1:15 '-1'); the first element has the index 0 [errors#invalid]
 UPDATE t SET v = 5, l[9] = 4 WHERE id = 2;
--- error INVALID: List index 9 out of bound, list has size 3 (line 1:22 '9'); the first element has the index 0
+-- error INVALID: List index 9 out of bound, list has size 3 (line 1:22 '9'); the first element has the index 0 [errors#invalid]
 UPDATE t SET l[3] = null WHERE id = 2;
--- error INVALID: List index 3 out of bound, list has size 3 (line 1:15 '3'); the first element has the index 0
+-- error INVALID: List index 3 out of bound, list has size 3 (line 1:15 '3'); the first element has the index 0 [errors#invalid]
 DELETE l[3] FROM t WHERE id = 2;
--- error INVALID: List index 3 out of bound, list has size 3 (line 1:9 '3'); the first element has the index 0
+-- error INVALID: List index 3 out of bound, list has size 3 (line 1:9 '3'); the first element has the index 0 [errors#invalid]
 DELETE l[-1] FROM t WHERE id = 2;
--- error INVALID: List index -1 out of bound, list has size 3 (line 1:9 '-1'); the first element has the index 0
+-- error INVALID: List index -1 out of bound, list has size 3 (line 1:9 '-1'); the first element has the index 0 [errors#invalid]
 UPDATE t SET l[null] = 4 WHERE id = 2;
--- error INVALID: Invalid null value for list index (line 1:15 'null')
+-- error INVALID: Invalid null value for list index (line 1:15 'null') [errors#invalid]
 DELETE l[null] FROM t WHERE id = 2;
--- error INVALID: Invalid null value for list index (line 1:9 'null')
+-- error INVALID: Invalid null value for list index (line 1:9 'null') [errors#invalid]
 UPDATE t SET l['a'] = 4 WHERE id = 2;
--- error INVALID: Invalid STRING constant (a) for "idx(l)" of type int (line 1:15 ''a'')
+-- error INVALID: Invalid STRING constant (a) for "idx(l)" of type int (line 1:15 ''a'') [errors#value]
 DELETE l[99999999999] FROM t WHERE id = 2;
--- error INVALID: Unable to make int from '99999999999': expected an integer within the range of the type (line 1:9 '99999999999')
+-- error INVALID: Unable to make int from '99999999999': expected an integer within the range of the type (line 1:9 '99999999999') [errors#value]
 UPDATE t SET l[0] = 'text' WHERE id = 2;
--- error INVALID: Invalid STRING constant (text) for "value(l)" of type int (line 1:20 ''text'')
+-- error INVALID: Invalid STRING constant (text) for "value(l)" of type int (line 1:20 ''text'') [errors#value]
 SELECT l, v FROM t WHERE id = 2;
 -- l list<int> | v int
 -- [1, 2, 3]   | null
 UPDATE t SET n[0] = 'a' WHERE id = 2;
--- error INVALID: Attempted to set an element on a list which is null (line 1:15 '0')
+-- error INVALID: Attempted to set an element on a list which is null (line 1:15 '0') [errors#invalid]
 DELETE n[0] FROM t WHERE id = 2;
--- error INVALID: Attempted to delete an element from a list which is null (line 1:9 '0')
+-- error INVALID: Attempted to delete an element from a list which is null (line 1:9 '0') [errors#invalid]
 UPDATE t SET l[0] = 1 WHERE id = 404;
--- error INVALID: Attempted to set an element on a list which is null (line 1:15 '0')
+-- error INVALID: Attempted to set an element on a list which is null (line 1:15 '0') [errors#invalid]
 DELETE l[0] FROM t WHERE id = 404;
--- error INVALID: Attempted to delete an element from a list which is null (line 1:9 '0')
+-- error INVALID: Attempted to delete an element from a list which is null (line 1:9 '0') [errors#invalid]
 UPDATE t SET l = l - [1] WHERE id = 404;
 -- ok
 SELECT * FROM t WHERE id = 404;
@@ -93,13 +93,13 @@ UPDATE t SET l = l - [] WHERE id = 3;
 UPDATE t SET l = l - null WHERE id = 3;
 -- ok
 UPDATE t SET l = l - {3} WHERE id = 3;
--- error INVALID: Invalid set literal for l of type list<int> (line 1:21 '{3}')
+-- error INVALID: Invalid set literal for l of type list<int> (line 1:21 '{3}') [errors#value]
 UPDATE t SET l = l - 3 WHERE id = 3;
--- error INVALID: Invalid INTEGER constant (3) for "l" of type list<int> (line 1:21 '3')
+-- error INVALID: Invalid INTEGER constant (3) for "l" of type list<int> (line 1:21 '3') [errors#value]
 UPDATE t SET l = l - [null] WHERE id = 3;
--- error INVALID: null is not supported inside collections (line 1:22 'null')
+-- error INVALID: null is not supported inside collections (line 1:22 'null') [errors#value]
 UPDATE t SET l = [3] - l WHERE id = 3;
--- error SYNTAX_ERROR: line 1:23 expected a value but found 'l'; a string is written 'l'
+-- error SYNTAX_ERROR: line 1:23 expected a value but found 'l'; a string is written 'l' [errors#syntax]
 SELECT l FROM t WHERE id = 3;
 -- l list<int>
 -- [3, 4]
@@ -148,14 +148,14 @@ SELECT l FROM t WHERE id = 4;
 -- l list<int>
 -- [3, 44]
 DELETE l, l[0] FROM t WHERE id = 4;
--- error INVALID: Attempted to delete an element from a list which is null (line 1:12 '0')
+-- error INVALID: Attempted to delete an element from a list which is null (line 1:12 '0') [errors#invalid]
 SELECT l FROM t WHERE id = 4;
 -- l list<int>
 -- [3, 44]
 UPDATE t SET l = [1], l[0] = 2 WHERE id = 4;
--- error SYNTAX_ERROR: Multiple incompatible setting of column l (line 1:22 'l[0] = 2')
+-- error SYNTAX_ERROR: Multiple incompatible setting of column l (line 1:22 'l[0] = 2') [errors#write]
 UPDATE t SET l[0] = 2, l = [1] WHERE id = 4;
--- error SYNTAX_ERROR: Multiple incompatible setting of column l (line 1:23 'l = [1]')
+-- error SYNTAX_ERROR: Multiple incompatible setting of column l (line 1:23 'l = [1]') [errors#write]
 UPDATE t SET l = l + [1], l[0] = 2 WHERE id = 405;
 -- ok
 SELECT id, l, v FROM t WHERE id = 405;
@@ -194,7 +194,7 @@ SELECT l FROM t WHERE id = 5;
 -- l list<int>
 -- [7, 3]
 UPDATE t USING TTL 100000 SET l[0] = 8, l[9] = 9 WHERE id = 5;
--- error INVALID: List index 9 out of bound, list has size 2 (line 1:42 '9'); the first element has the index 0
+-- error INVALID: List index 9 out of bound, list has size 2 (line 1:42 '9'); the first element has the index 0 [errors#invalid]
 
 # Clustering columns, statics, IN.
 CREATE TABLE c (p int, c int, s list<int> static, l list<int>, v int, PRIMARY KEY (p, c));
@@ -227,7 +227,7 @@ SELECT p, c, l, s FROM c;
 -- 1     | 2     | [5, 6]      | [1, 2]
 -- 2     | 1     | [0, 9]      | null
 UPDATE c SET l[0] = 9 WHERE p = 1 AND c IN (1, 2, 3);
--- error INVALID: Attempted to set an element on a list which is null (line 1:15 '0')
+-- error INVALID: Attempted to set an element on a list which is null (line 1:15 '0') [errors#invalid]
 DELETE l[0] FROM c WHERE p = 1 AND (c) IN ((1), (2));
 -- ok
 SELECT p, c, l, s FROM c;
@@ -249,7 +249,7 @@ UPDATE c SET s = s - [11], v = 3 WHERE p = 1 AND c = 3;
 DELETE s[0] FROM c WHERE p = 1;
 -- ok
 DELETE s[0] FROM c WHERE p = 1;
--- error INVALID: Attempted to delete an element from a list which is null (line 1:9 '0')
+-- error INVALID: Attempted to delete an element from a list which is null (line 1:9 '0') [errors#invalid]
 SELECT p, c, l, s, v FROM c;
 -- p int | c int | l list<int> | s list<int> | v int
 -- 1     | 1     | [12]        | null        | null
@@ -263,20 +263,20 @@ UPDATE c SET s[0] = 3 WHERE p = 3;
 UPDATE c SET s[1] = 4, v = 1 WHERE p = 3 AND c = 1;
 -- ok
 UPDATE c SET s[1] = 5, l[0] = 1 WHERE p = 3 AND c = 1;
--- error INVALID: Attempted to set an element on a list which is null (line 1:25 '0')
+-- error INVALID: Attempted to set an element on a list which is null (line 1:25 '0') [errors#invalid]
 SELECT p, c, l, s, v FROM c WHERE p = 3;
 -- p int | c int | l list<int> | s list<int> | v int
 -- 3     | 1     | null        | [3, 4]      | 1
 UPDATE c SET l[0] = 1 WHERE p = 1 AND c > 0;
--- error INVALID: Slice restrictions are not supported on the clustering columns in UPDATE statements (line 1:7 'c')
+-- error INVALID: Slice restrictions are not supported on the clustering columns in UPDATE statements (line 1:7 'c') [errors#write]
 UPDATE c SET l[0] = 1 WHERE p = 1;
--- error INVALID: Some clustering keys are missing: c (line 1:7 'c')
+-- error INVALID: Some clustering keys are missing: c (line 1:7 'c') [errors#write]
 DELETE l[0] FROM c WHERE p = 1;
--- error INVALID: Some clustering keys are missing: c (line 1:17 'c')
+-- error INVALID: Some clustering keys are missing: c (line 1:17 'c') [errors#write]
 DELETE FROM c WHERE p = 1 AND c > 1;
 -- ok
 UPDATE c SET l[0] = 1 WHERE p = 1 AND c = 2;
--- error INVALID: Attempted to set an element on a list which is null (line 1:15 '0')
+-- error INVALID: Attempted to set an element on a list which is null (line 1:15 '0') [errors#invalid]
 
 # Prepared.
 INSERT INTO t (id, l, v) VALUES (6, [1, 2, 3, 4, 5], 0);
@@ -301,19 +301,19 @@ SELECT l, v FROM t WHERE id = 6;
 EXECUTE set_one (0, unset, 6);
 -- ok
 EXECUTE set_one (9, unset, 6);
--- error INVALID: List index 9 out of bound, list has size 4 (line 1:15 '?'); the first element has the index 0
+-- error INVALID: List index 9 out of bound, list has size 4 (line 1:15 '?'); the first element has the index 0 [errors#invalid]
 EXECUTE set_one (unset, 1, 6);
--- error INVALID: Invalid unset value for list index (line 1:15 '?')
+-- error INVALID: Invalid unset value for list index (line 1:15 '?') [errors#invalid]
 EXECUTE set_one (null, 1, 6);
--- error INVALID: Invalid null value for list index (line 1:15 '?')
+-- error INVALID: Invalid null value for list index (line 1:15 '?') [errors#invalid]
 EXECUTE set_one (9, 1, 6);
--- error INVALID: List index 9 out of bound, list has size 4 (line 1:15 '?'); the first element has the index 0
+-- error INVALID: List index 9 out of bound, list has size 4 (line 1:15 '?'); the first element has the index 0 [errors#invalid]
 EXECUTE delete_one (unset, 6);
 -- ok
 EXECUTE delete_one (null, 6);
--- error INVALID: Invalid null value for list index (line 1:9 '?')
+-- error INVALID: Invalid null value for list index (line 1:9 '?') [errors#invalid]
 EXECUTE delete_one (9, 6);
--- error INVALID: List index 9 out of bound, list has size 4 (line 1:9 '?'); the first element has the index 0
+-- error INVALID: List index 9 out of bound, list has size 4 (line 1:9 '?'); the first element has the index 0 [errors#invalid]
 EXECUTE delete_one (3, 6);
 -- ok
 SELECT l, v FROM t WHERE id = 6;
@@ -340,11 +340,11 @@ SELECT l FROM t WHERE id = 7;
 -- l list<int>
 -- [33, 4]
 BEGIN BATCH UPDATE t SET l = l + [5] WHERE id = 7; UPDATE t SET l[2] = 6 WHERE id = 7; APPLY BATCH;
--- error INVALID: List index 2 out of bound, list has size 2 (line 1:66 '2'); the first element has the index 0
+-- error INVALID: List index 2 out of bound, list has size 2 (line 1:66 '2'); the first element has the index 0 [errors#invalid]
 BEGIN BATCH INSERT INTO t (id, l) VALUES (8, [1]); UPDATE t SET l[0] = 2 WHERE id = 8; APPLY BATCH;
--- error INVALID: Attempted to set an element on a list which is null (line 1:66 '0')
+-- error INVALID: Attempted to set an element on a list which is null (line 1:66 '0') [errors#invalid]
 BEGIN BATCH UPDATE t SET l = l + [5] WHERE id = 7; UPDATE t SET l[3] = 6 WHERE id = 7; APPLY BATCH;
--- error INVALID: List index 3 out of bound, list has size 2 (line 1:66 '3'); the first element has the index 0
+-- error INVALID: List index 3 out of bound, list has size 2 (line 1:66 '3'); the first element has the index 0 [errors#invalid]
 SELECT l FROM t WHERE id = 7;
 -- l list<int>
 -- [33, 4]
@@ -367,7 +367,7 @@ SELECT l, v FROM t WHERE id = 7;
 -- l list<int> | v int
 -- [9]         | 8
 BATCH LOGGED set_one (0, 5, 7), delete_one (7, 7);
--- error INVALID: List index 7 out of bound, list has size 1 (line 1:9 '?'); the first element has the index 0
+-- error INVALID: List index 7 out of bound, list has size 1 (line 1:9 '?'); the first element has the index 0 [errors#invalid]
 SELECT l FROM t WHERE id = 7;
 -- l list<int>
 -- [9]
@@ -383,19 +383,19 @@ SELECT l FROM t WHERE id = 7;
 @consistency LOCAL_ONE UPDATE t SET l = l - [92] WHERE id = 7;
 -- ok
 @consistency QUORUM DELETE l[0] FROM t WHERE id = 404;
--- error INVALID: Attempted to delete an element from a list which is null (line 1:9 '0')
+-- error INVALID: Attempted to delete an element from a list which is null (line 1:9 '0') [errors#invalid]
 @consistency ALL UPDATE t SET l[0] = 93 WHERE id = 7;
 -- ok
 @consistency ANY UPDATE t SET l[0] = 94 WHERE id = 7;
--- error INVALID: the statement must read a list before it writes: ANY ConsistencyLevel is only supported for writes
+-- error INVALID: the statement must read a list before it writes: ANY ConsistencyLevel is only supported for writes [errors#invalid]
 @consistency ANY UPDATE t SET l = l - [93] WHERE id = 7;
--- error INVALID: the statement must read a list before it writes: ANY ConsistencyLevel is only supported for writes
+-- error INVALID: the statement must read a list before it writes: ANY ConsistencyLevel is only supported for writes [errors#invalid]
 @consistency ANY UPDATE t SET l = l + [95] WHERE id = 7;
 -- ok
 @consistency SERIAL UPDATE t SET l[0] = 96 WHERE id = 7;
--- error INVALID: You must use conditional updates for serializable writes
+-- error INVALID: You must use conditional updates for serializable writes [errors#invalid]
 @consistency THREE UPDATE t SET l[0] = 97 WHERE id = 7;
--- error UNAVAILABLE (THREE, 3 required, 1 alive): Cannot achieve consistency level for cl THREE. Requires 3, alive 1
+-- error UNAVAILABLE (THREE, 3 required, 1 alive): Cannot achieve consistency level for cl THREE. Requires 3, alive 1 [errors#unavailable]
 SELECT l FROM t WHERE id = 7;
 -- l list<int>
 -- [93, 95]
@@ -408,11 +408,11 @@ CREATE TABLE f (id int PRIMARY KEY, fl frozen<list<int>>, lp list<frozen<pair>>,
 INSERT INTO f (id, fl, lp, ll, d) VALUES (1, [1], [{x: 1, y: 'a'}, {x: 2}], [[1], [2, 3]], [1.0, 2]);
 -- ok
 UPDATE f SET fl[0] = 2 WHERE id = 1;
--- error INVALID: Invalid operation ([]) for column fl of type frozen<list<int>> (line 1:13 'fl'); only non-frozen collections and user types have parts that can be changed alone
+-- error INVALID: Invalid operation ([]) for column fl of type frozen<list<int>> (line 1:13 'fl'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
 UPDATE f SET fl = fl - [1] WHERE id = 1;
--- error INVALID: Invalid operation (-) for column fl of type frozen<list<int>> (line 1:13 'fl'); only non-frozen collections and user types have parts that can be changed alone
+-- error INVALID: Invalid operation (-) for column fl of type frozen<list<int>> (line 1:13 'fl'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
 DELETE fl[0] FROM f WHERE id = 1;
--- error INVALID: Invalid operation ([]) for column fl of type frozen<list<int>> (line 1:7 'fl'); only non-frozen collections and user types have parts that can be changed alone
+-- error INVALID: Invalid operation ([]) for column fl of type frozen<list<int>> (line 1:7 'fl'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
 UPDATE f SET lp[1] = {x: 3, y: 'b'}, ll = ll - [[1]] WHERE id = 1;
 -- ok
 UPDATE f SET lp = lp - [{x: 1, y: 'a'}], ll[0] = [9] WHERE id = 1;
@@ -423,7 +423,7 @@ SELECT * FROM f WHERE id = 1;
 -- id int | d list<decimal> | fl list<int> | ll list<frozen<list<int>>> | lp list<frozen<pair>>
 -- 1      | [1.0]           | [1]          | [[9]]                      | [{x: 3, y: 'b'}]
 UPDATE f SET lp[0].x = 1 WHERE id = 1;
--- error SYNTAX_ERROR: line 1:18 expected '=' but found '.'
+-- error SYNTAX_ERROR: line 1:18 expected '=' but found '.' [errors#syntax]
 PREPARE parts AS UPDATE f SET lp[?] = ?, ll[?] = ?, d = d - ? WHERE id = ?;
 -- prepared (idx(lp) int, value(lp) pair, idx(ll) int, value(ll) list<int>, d list<decimal>, id int [key 0])
 EXECUTE parts (0, {x: 5, y: 'e'}, 0, [6, 6], [1.0], 1);

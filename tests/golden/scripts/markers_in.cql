@@ -31,9 +31,9 @@ EXECUTE keys ([]);
 -- v text
 -- (no rows)
 EXECUTE keys (null);
--- error INVALID: Invalid null value in condition for column a
+-- error INVALID: Invalid null value in condition for column a [errors#invalid]
 EXECUTE keys (unset);
--- error INVALID: Invalid unset value for column a
+-- error INVALID: Invalid unset value for column a [errors#invalid]
 PREPARE each AS SELECT v FROM t WHERE a IN (?, ?) AND b = ?;
 -- prepared (a int, a int [key 0], b int)
 -- returns (v text)
@@ -47,9 +47,9 @@ EXECUTE each (1, 1, 1);
 -- '111'
 -- '112'
 EXECUTE each (1, null, 1);
--- error INVALID: Invalid null value in condition for column a
+-- error INVALID: Invalid null value in condition for column a [errors#invalid]
 EXECUTE each (1, unset, 1);
--- error INVALID: Invalid unset value for column a
+-- error INVALID: Invalid unset value for column a [errors#invalid]
 PREPARE clustered AS SELECT v FROM t WHERE a = ? AND b IN ? AND c IN (?, 1);
 -- prepared (a int [key 0], in(b) list<int>, c int)
 -- returns (v text)
@@ -101,7 +101,7 @@ SELECT v FROM t WHERE a IN (2, 1) ORDER BY b DESC, c DESC;
 -- '111'
 -- '211'
 @page 100 SELECT v FROM t WHERE a IN (2, 1) ORDER BY b DESC;
--- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client
+-- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client [errors#paging]
 PREPARE remove AS DELETE FROM t WHERE a IN ? AND b = ?;
 -- prepared (in(a) list<int>, b int)
 EXECUTE remove ([1, 2], 1);

@@ -19,11 +19,11 @@ SELECT int_as_blob(i), intAsBlob(5), text_as_blob('a'), blob_as_int(int_as_blob(
 --   0x68656c6c6f
 --   0x617363
 SELECT blob_as_int(0x00) FROM t;
--- error INVALID: these bytes are not a valid binary representation for type int: Expected 4 or 0 byte int (1)
+-- error INVALID: these bytes are not a valid binary representation for type int: Expected 4 or 0 byte int (1) [errors#function]
 SELECT blob_as_text(bl) FROM t;
--- error INVALID: these bytes are not a valid binary representation for type text: Invalid text: the bytes are not UTF-8
+-- error INVALID: these bytes are not a valid binary representation for type text: Invalid text: the bytes are not UTF-8 [errors#function]
 SELECT int_as_blob(b) FROM t;
--- error INVALID: Invalid call to function int_as_blob: it does not take b of type bigint (line 1:7 'int_as_blob(b)')
+-- error INVALID: Invalid call to function int_as_blob: it does not take b of type bigint (line 1:7 'int_as_blob(b)') [errors#function]
 SELECT text_as_blob(blob_as_text(0xc080)), text_as_blob(blob_as_text(0xeda080)), text_as_blob(blob_as_text(0xf4908080)) FROM t;
 -- each row:
 --   system.text_as_blob(system.blob_as_text(0xc080)) blob
@@ -34,7 +34,7 @@ SELECT text_as_blob(blob_as_text(0xc080)), text_as_blob(blob_as_text(0xeda080)),
 --   0xeda080
 --   0xf4908080
 SELECT blob_as_text(0xc081) FROM t;
--- error INVALID: these bytes are not a valid binary representation for type text: Invalid text: the bytes are not UTF-8
+-- error INVALID: these bytes are not a valid binary representation for type text: Invalid text: the bytes are not UTF-8 [errors#function]
 SELECT abs(i), abs(d), abs(de), abs(v), abs(5), abs(-5.5), abs((tinyint) -128), abs(n) FROM t;
 -- each row:
 --   system.abs(i) int
@@ -93,7 +93,7 @@ SELECT round(f), round(d), round(de), round(i), round((double) -2.5), round((dec
 --   0
 --   2.1474836E9
 SELECT abs(x) FROM t;
--- error INVALID: Invalid call to function abs: it does not take x of type text (line 1:7 'abs(x)')
+-- error INVALID: Invalid call to function abs: it does not take x of type text (line 1:7 'abs(x)') [errors#function]
 SELECT map_keys(m), map_values(m), collection_count(m), collection_count(l), collection_sum(l), collection_avg(l), collection_min(l), collection_max(se) FROM t;
 -- each row:
 --   system.map_keys(m) set<text>
@@ -138,9 +138,9 @@ SELECT collection_sum([1, 2]), collection_sum((list<int>) []), collection_min((l
 --   0
 --   null
 SELECT map_keys(se) FROM t;
--- error INVALID: Invalid call to function map_keys: it does not take se of type set<int> (line 1:7 'map_keys(se)')
+-- error INVALID: Invalid call to function map_keys: it does not take se of type set<int> (line 1:7 'map_keys(se)') [errors#function]
 SELECT collection_sum(x) FROM t;
--- error INVALID: Invalid call to function collection_sum: it does not take x of type text (line 1:7 'collection_sum(x)')
+-- error INVALID: Invalid call to function collection_sum: it does not take x of type text (line 1:7 'collection_sum(x)') [errors#function]
 SELECT similarity_cosine(ve, ve), similarity_euclidean(ve, [1, 2, 4]), similarity_dot_product(ve, ve), similarity_cosine([1, 2], [3, 4]) FROM t;
 -- each row:
 --   system.similarity_cosine(ve, ve) float
@@ -153,9 +153,9 @@ SELECT similarity_cosine(ve, ve), similarity_euclidean(ve, [1, 2, 4]), similarit
 --   7.5
 --   0.99193496
 SELECT similarity_cosine(ve, [0, 0, 0]) FROM t;
--- error INVALID: Function system.similarity_cosine doesn't support all-zero vectors.
+-- error INVALID: Function system.similarity_cosine doesn't support all-zero vectors. [errors#function]
 SELECT similarity_cosine(ve, [1, 2]) FROM t;
--- error INVALID: Invalid vector literal for [selection]: expected 3 elements, but given 2 (line 1:29 '[1, 2]')
+-- error INVALID: Invalid vector literal for [selection]: expected 3 elements, but given 2 (line 1:29 '[1, 2]') [errors#function]
 SELECT mask_null(x), mask_default(x), mask_replace(x, 'z'), mask_inner(x, 1, 1), mask_outer(x, 1, 1), mask_inner(x, null, 2, '#'), mask_inner(x, -1, 1), mask_default(n) FROM t;
 -- each row:
 --   system.mask_null(x) text
@@ -195,7 +195,7 @@ SELECT mask_default(i), mask_default(ts), mask_default(dt), mask_default(l), mas
 --   0ns
 --   (0, '****')
 SELECT mask_inner(x, 1, 1, 'ab') FROM t;
--- error INVALID: The padding argument for a mask should be single-character, but 'ab' has 2 characters.
+-- error INVALID: The padding argument for a mask should be single-character, but 'ab' has 2 characters. [errors#function]
 SELECT floor(ts, 1h), floor(ts, 1d), floor(ts, 1mo), floor(ts, 7mo), floor(ts, 1mo2d), floor(ts, 1d2h), floor(ts, 0h), floor(ts, 1h, '2020-01-01 00:30Z') FROM t;
 -- each row:
 --   system.floor(ts, 1h) timestamp
@@ -236,17 +236,17 @@ SELECT floor((timestamp) '2020-03-30', 1mo, '2020-01-31') FROM t;
 -- system.floor((timestamp)'2020-03-30', 1mo, '2020-01-31') timestamp
 -- '2020-03-31T00:00:00.000Z'
 SELECT floor(ts, -1h) FROM t;
--- error INVALID: Negative durations are not supported by the floor function
+-- error INVALID: Negative durations are not supported by the floor function [errors#function]
 SELECT floor(dt, 1h) FROM t;
--- error INVALID: The floor cannot be computed for the 1h duration as precision is below 1 day
+-- error INVALID: The floor cannot be computed for the 1h duration as precision is below 1 day [errors#function]
 SELECT floor(tm, 1d) FROM t;
--- error INVALID: For time values, the floor can only be computed for durations smaller than a day
+-- error INVALID: For time values, the floor can only be computed for durations smaller than a day [errors#function]
 SELECT floor(ts, 1ns) FROM t;
--- error INVALID: The floor cannot be computed for the 1ns duration as precision is below 1 millisecond
+-- error INVALID: The floor cannot be computed for the 1ns duration as precision is below 1 millisecond [errors#function]
 SELECT floor(ts, 1h, '2030-01-01') FROM t;
--- error INVALID: The floor function starting time is greater than the provided time
+-- error INVALID: The floor function starting time is greater than the provided time [errors#function]
 SELECT floor(5, 1h) FROM t;
--- error INVALID: Ambiguous call to function floor: several types are possible (line 1:7 'floor(5, 1h)'); write the type before an argument, as (int) ?
+-- error INVALID: Ambiguous call to function floor: several types are possible (line 1:7 'floor(5, 1h)'); write the type before an argument, as (int) ? [errors#function]
 SELECT to_date(b), to_date('2020-01-01'), to_timestamp('2020-01-01'), min_timeuuid('2020-01-01'), maxTimeuuid(ts), to_unix_timestamp(dt) FROM t;
 -- each row:
 --   system.to_date(b) date
@@ -263,24 +263,24 @@ SELECT to_date(b), to_date('2020-01-01'), to_timestamp('2020-01-01'), min_timeuu
 --   5cd7905f-463a-11ea-7f7f-7f7f7f7f7f7f
 --   1580688000000
 SELECT to_date(dt) FROM t;
--- error INVALID: Invalid call to function to_date: it does not take dt of type date (line 1:7 'to_date(dt)')
+-- error INVALID: Invalid call to function to_date: it does not take dt of type date (line 1:7 'to_date(dt)') [errors#function]
 SELECT system.abs(i), system.count(i) FROM t;
 -- system.abs(i) int | system.count(i) bigint
 -- 7                 | 1
 -- warning: Aggregation query used without partition key
 SELECT nosuch.abs(i) FROM t;
--- error INVALID: Unknown function 'nosuch.abs' (line 1:7 'nosuch.abs')
+-- error INVALID: Unknown function 'nosuch.abs' (line 1:7 'nosuch.abs') [errors#function]
 SELECT nosuch.count(i) FROM t;
--- error INVALID: Unknown function 'nosuch.count' (line 1:7 'nosuch.count')
+-- error INVALID: Unknown function 'nosuch.count' (line 1:7 'nosuch.count') [errors#function]
 SELECT nosuch.now() FROM t;
--- error INVALID: Unknown function 'nosuch.now' (line 1:7 'nosuch.now')
+-- error INVALID: Unknown function 'nosuch.now' (line 1:7 'nosuch.now') [errors#function]
 SELECT token(k), token(1), token(i) FROM t;
 -- system.token(k) bigint | system.token(1) bigint | system.token(i) bigint
 -- -4069959284402364209   | -4069959284402364209   | 4646288613654219998
 SELECT token(k, 2) FROM t;
--- error INVALID: Invalid number of arguments in call to function token: 1 required but 2 provided (line 1:7 'token(k, 2)')
+-- error INVALID: Invalid number of arguments in call to function token: 1 required but 2 provided (line 1:7 'token(k, 2)') [errors#selection]
 SELECT abs(i, i) FROM t;
--- error INVALID: Invalid number of arguments in call to function abs: 1 required but 2 provided (line 1:7 'abs(i, i)')
+-- error INVALID: Invalid number of arguments in call to function abs: 1 required but 2 provided (line 1:7 'abs(i, i)') [errors#function]
 CREATE TABLE c (k int, c timeuuid, PRIMARY KEY (k, c));
 -- created table $KS.c
 INSERT INTO c (k, c) VALUES (1, maxTimeuuid('2013-01-01 00:05+0000'));

@@ -8,7 +8,7 @@ INSERT INTO t (p, c, v) VALUES ('a', 1, 0);
 INSERT INTO t (p, c, v) VALUES ('b', 1, 1);
 -- ok
 SELECT v FROM t WHERE p = '';
--- error INVALID: Key may not be empty
+-- error INVALID: Key may not be empty [errors#invalid]
 SELECT v FROM t WHERE p = '' AND c IN ();
 -- v int
 -- (no rows)
@@ -16,7 +16,7 @@ SELECT v FROM t WHERE p = '' AND c > 5 AND c < 1;
 -- v int
 -- (no rows)
 SELECT s FROM t WHERE p = 'a' AND c > 5 AND c < 1;
--- error INVALID: Cannot restrict clustering columns when selecting only static columns (line 1:14 't')
+-- error INVALID: Cannot restrict clustering columns when selecting only static columns (line 1:14 't') [errors#selection]
 SELECT p, c FROM t WHERE p = 'a' AND token(p) < -9223372036854775808;
 -- p text | c int
 -- (no rows)
@@ -40,7 +40,7 @@ SELECT max(c), 10 / v FROM t WHERE p = 'a';
 -- system.max(c) int | 10 / v int
 -- 1                 | 10
 SELECT DISTINCT s FROM t WHERE p IN ('a', 'b') ORDER BY c;
--- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not c, by which the partitions would be ordered) (line 1:56 'c')
+-- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not c, by which the partitions would be ordered) (line 1:56 'c') [errors#distinct]
 SELECT DISTINCT [p] FROM t;
 -- [p] list<text>
 -- ['a']
@@ -49,12 +49,12 @@ SELECT DISTINCT (p, s) FROM t WHERE p = 'a';
 -- (p, s) frozen<tuple<text, int>>
 -- ('a', 5)
 @page 10 SELECT v FROM t WHERE p IN ('a', 'a') ORDER BY c;
--- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client
+-- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client [errors#paging]
 PREPARE listed AS SELECT v FROM t WHERE p IN ? ORDER BY c;
 -- prepared (in(p) list<text>)
 -- returns (v int)
 @page 10 EXECUTE listed (['a']);
--- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client
+-- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client [errors#paging]
 @page 10 EXECUTE listed ([]);
 -- v int
 -- (no rows)

@@ -81,7 +81,7 @@ SELECT a, b FROM cc WHERE a IN (1, 0) AND b IN ('c', 'b', 'a');
 -- 1     | 'a'
 -- 1     | 'b'
 @page 100 SELECT p, c FROM t WHERE p IN (2, 1, -3) ORDER BY c;
--- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client
+-- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client [errors#paging]
 SELECT p, c FROM t WHERE p IN (2, 1, -3) ORDER BY c;
 -- p int | c int
 -- 1     | 1
@@ -104,14 +104,14 @@ SELECT p, c, d FROM t WHERE p IN (2, 1, -3) ORDER BY c DESC, d DESC;
 -- 2     | 1     | 2
 -- 1     | 1     | 1
 SELECT p, c, d FROM t WHERE p IN (2, 1, -3) ORDER BY c DESC, d ASC;
--- error INVALID: Unsupported order by relation: it must be the clustering order or its exact reverse (line 1:61 'd')
+-- error INVALID: Unsupported order by relation: it must be the clustering order or its exact reverse (line 1:61 'd') [errors#order-by]
 SELECT p, v FROM t WHERE p IN (2, 1, -3) ORDER BY c LIMIT 3;
 -- p int | v text
 -- 1     | 'a'
 -- 2     | 'd'
 -- 2     | 'c'
 @page 100 SELECT p, v FROM t WHERE p IN (2, 1, -3) ORDER BY c LIMIT 3;
--- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client
+-- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client [errors#paging]
 SELECT v FROM t WHERE p IN (2, 1, -3) ORDER BY c PER PARTITION LIMIT 1;
 -- v text
 -- 'a'
@@ -154,22 +154,22 @@ SELECT p, c FROM t WHERE p = 1 ORDER BY c ASC, c DESC;
 -- 1     | 3
 -- 1     | 1
 SELECT p, c FROM t WHERE p = 1 ORDER BY c DESC, d ASC;
--- error INVALID: Unsupported order by relation: it must be the clustering order or its exact reverse (line 1:48 'd')
+-- error INVALID: Unsupported order by relation: it must be the clustering order or its exact reverse (line 1:48 'd') [errors#order-by]
 SELECT p, c FROM t WHERE p = 1 ORDER BY d;
--- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:40 'd')
+-- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:40 'd') [errors#order-by]
 SELECT p, c FROM t WHERE p = 1 AND c = 1 ORDER BY d;
 -- p int | c int
 -- 1     | 1
 SELECT p, c FROM t WHERE p = 1 AND c IN (1,3) ORDER BY d;
--- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:55 'd')
+-- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:55 'd') [errors#order-by]
 SELECT p, c FROM t WHERE p = 1 AND c = 1 ORDER BY c ASC, d DESC;
--- error INVALID: Unsupported order by relation: it must be the clustering order or its exact reverse (line 1:57 'd')
+-- error INVALID: Unsupported order by relation: it must be the clustering order or its exact reverse (line 1:57 'd') [errors#order-by]
 SELECT p, c FROM t WHERE p = 1 ORDER BY v;
--- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:40 'v')
+-- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:40 'v') [errors#order-by]
 SELECT p, c FROM t WHERE p = 1 ORDER BY p;
--- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:40 'p')
+-- error INVALID: Order by is currently only supported on the clustered columns of the PRIMARY KEY, in the order of their declaration (line 1:40 'p') [errors#order-by]
 SELECT p, c FROM t ORDER BY c;
--- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:28 'c')
+-- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:28 'c') [errors#order-by]
 SELECT p, c FROM t WHERE p = 1 AND c IN (3, 1);
 -- p int | c int
 -- 1     | 1
@@ -179,9 +179,9 @@ SELECT p, c FROM t WHERE p = 1 AND c IN (3, 1) ORDER BY c DESC;
 -- 1     | 3
 -- 1     | 1
 SELECT p, c FROM t WHERE p > 0 ORDER BY c ALLOW FILTERING;
--- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:40 'c')
+-- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:40 'c') [errors#order-by]
 SELECT p, c FROM t WHERE token(p) > 0 ORDER BY c;
--- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:47 'c')
+-- error INVALID: ORDER BY is only supported when the partition key is restricted by an EQ or an IN. (line 1:47 'c') [errors#order-by]
 # tokens
 SELECT p, c FROM t WHERE token(p) > 0 AND p = 1;
 -- p int | c int
@@ -202,26 +202,26 @@ SELECT p, c FROM t WHERE p IN (1, 2, -3) AND token(p) < 0;
 -- 2     | 1
 -- 2     | 2
 SELECT a, b FROM cc WHERE token(a, b) > 0 AND a = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:17 'cc'); or restrict b too
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:17 'cc'); or restrict b too [errors#filtering]
 SELECT a, b FROM cc WHERE token(a, b) > 0 AND a = 1 AND b = 'b';
 -- a int | b text
 -- (no rows)
 SELECT a, b FROM cc WHERE token(b, a) > 0;
--- error INVALID: The token function arguments must be in the partition key order: a, b (line 1:26 'token(b, a) > 0')
+-- error INVALID: The token function arguments must be in the partition key order: a, b (line 1:26 'token(b, a) > 0') [errors#where]
 SELECT a, b FROM cc WHERE token(a) > 0;
--- error INVALID: The token function arguments must be in the partition key order: a, b (line 1:26 'token(a) > 0')
+-- error INVALID: The token function arguments must be in the partition key order: a, b (line 1:26 'token(a) > 0') [errors#where]
 SELECT p, c FROM t WHERE token(p) > token(1, 2);
--- error INVALID: Invalid number of arguments in call to function token: 1 required but 2 provided (line 1:36 'token(1, 2)')
+-- error INVALID: Invalid number of arguments in call to function token: 1 required but 2 provided (line 1:36 'token(1, 2)') [errors#where]
 SELECT p, c FROM t WHERE token(p) IN (1);
--- error SYNTAX_ERROR: this operator on token() is not supported yet (line 1:25 'token(p) IN (1)'); the page /limits at the node's REST address lists what is missing
+-- error SYNTAX_ERROR: this operator on token() is not supported yet (line 1:25 'token(p) IN (1)'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
 SELECT p, c FROM t WHERE token(p) = 1 AND token(p) = 1;
--- error INVALID: p cannot be restricted by more than one relation if it includes an Equal (line 1:42 'token(p) = 1')
+-- error INVALID: p cannot be restricted by more than one relation if it includes an Equal (line 1:42 'token(p) = 1') [errors#where]
 SELECT p, c FROM t WHERE token(p) > 1 AND token(p) > 2;
--- error INVALID: More than one restriction was found for the start bound on p (line 1:42 'token(p) > 2')
+-- error INVALID: More than one restriction was found for the start bound on p (line 1:42 'token(p) > 2') [errors#where]
 SELECT p, c FROM t WHERE token(c) > 1;
--- error INVALID: The token function arguments must be in the partition key order: p (line 1:25 'token(c) > 1')
+-- error INVALID: The token function arguments must be in the partition key order: p (line 1:25 'token(c) > 1') [errors#where]
 SELECT p, c FROM t WHERE token(p) > 'a';
--- error INVALID: Invalid STRING constant (a) for "partition key token" of type bigint (line 1:36 ''a'')
+-- error INVALID: Invalid STRING constant (a) for "partition key token" of type bigint (line 1:36 ''a'') [errors#value]
 SELECT k, token(k) FROM tt;
 -- k text | system.token(k) bigint
 -- 'a'    | -8839064797231613815

@@ -24,7 +24,7 @@ SELECT * FROM t WHERE a IN (2, 1) AND b = 'x';
 -- 1     | 'x'    | 2     | 11
 -- 2     | 'x'    | 1     | 13
 SELECT * FROM t WHERE a = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict b too
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict b too [errors#filtering]
 SELECT a, b, token(a, b) FROM t;
 -- a int | b text | system.token(a, b) bigint
 -- 2     | 'x'    | -4208019290763983148
@@ -56,17 +56,17 @@ SELECT * FROM t PER PARTITION LIMIT 1;
 -- 1     | 'x'    | 1     | 10
 -- 1     | 'y'    | 1     | 12
 SELECT DISTINCT a FROM t;
--- error INVALID: SELECT DISTINCT queries must request all the partition key columns (missing b) (line 1:23 't')
+-- error INVALID: SELECT DISTINCT queries must request all the partition key columns (missing b) (line 1:23 't') [errors#distinct]
 SELECT DISTINCT a, b, c FROM t;
--- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not c) (line 1:29 't')
+-- error INVALID: SELECT DISTINCT queries must only request partition key columns and/or static columns (not c) (line 1:29 't') [errors#distinct]
 CREATE TABLE k (id blob PRIMARY KEY, v int);
 -- created table $KS.k
 INSERT INTO k (id, v) VALUES (0x, 1);
--- error INVALID: Key may not be empty
+-- error INVALID: Key may not be empty [errors#invalid]
 INSERT INTO k (id, v) VALUES (0x00, 1);
 -- ok
 INSERT INTO k (id, v) VALUES (null, 1);
--- error INVALID: Invalid null value in condition for column id
+-- error INVALID: Invalid null value in condition for column id [errors#invalid]
 SELECT v FROM k WHERE id = 0x00;
 -- v int
 -- 1

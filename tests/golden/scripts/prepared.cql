@@ -20,21 +20,21 @@ SELECT c, v, w, s FROM t WHERE a = 1 AND b = 'x' AND c = 1;
 -- c int | v int | w text | s set<int>
 -- 1     | 10    | null   | {1, 2}
 EXECUTE insert (1, 'x', 1);
--- error INVALID: Invalid amount of bind variables: expected 6 but 3 were bound
+-- error INVALID: Invalid amount of bind variables: expected 6 but 3 were bound [errors#markers]
 EXECUTE insert (1, 'x', 1, 1, 'w', {}, 7);
--- error INVALID: Invalid amount of bind variables: expected 6 but 7 were bound
+-- error INVALID: Invalid amount of bind variables: expected 6 but 7 were bound [errors#markers]
 EXECUTE insert (null, 'x', 1, 1, 'w', {});
--- error INVALID: Invalid null value in condition for column a
+-- error INVALID: Invalid null value in condition for column a [errors#invalid]
 EXECUTE insert (1, 'x', null, 1, 'w', {});
--- error INVALID: Invalid null value in condition for column c
+-- error INVALID: Invalid null value in condition for column c [errors#invalid]
 EXECUTE insert (unset, 'x', 1, 1, 'w', {});
--- error INVALID: Invalid unset value for column a
+-- error INVALID: Invalid unset value for column a [errors#invalid]
 EXECUTE insert (1, 'x', unset, 1, 'w', {});
--- error INVALID: Invalid unset value for column c
+-- error INVALID: Invalid unset value for column c [errors#invalid]
 EXECUTE insert (bytes(0x01), 'x', 1, 1, 'w', {});
--- error INVALID: Invalid value for a: Expected 4 or 0 byte int (1)
+-- error INVALID: Invalid value for a: Expected 4 or 0 byte int (1) [errors#value]
 EXECUTE insert (1, bytes(0xff), 1, 1, 'w', {});
--- error INVALID: Invalid value for b: Invalid text: the bytes are not UTF-8
+-- error INVALID: Invalid value for b: Invalid text: the bytes are not UTF-8 [errors#value]
 EXECUTE insert (1, 'x', 1, bytes(0x), 'w', {});
 -- ok
 SELECT c, v, w FROM t WHERE a = 1 AND b = 'x' AND c = 1;
@@ -47,7 +47,7 @@ EXECUTE named {a: 2, b: 'n', c: 5};
 EXECUTE named (6, 'n', 2, 7);
 -- ok
 EXECUTE named {a: 2, b: 'n'};
--- error INVALID: Invalid amount of bind variables: no value is bound to c, only to a, b
+-- error INVALID: Invalid amount of bind variables: no value is bound to c, only to a, b [errors#invalid]
 SELECT * FROM t WHERE a = 2 AND b = 'n';
 -- a int | b text | c int | s set<int> | v int | w text
 -- 2     | 'n'    | 5     | null       | 5     | null
@@ -69,12 +69,12 @@ EXECUTE by_partition {a: 1, b: 'x', low: 0, most: 2};
 -- 1
 -- 2
 EXECUTE by_partition {a: 1, b: 'x', low: 0, most: 0};
--- error INVALID: LIMIT must be strictly positive
+-- error INVALID: LIMIT must be strictly positive [errors#invalid]
 EXECUTE by_partition {a: 1, b: 'x', low: null, most: 2};
 -- differs from Cassandra: A range with null on a clustering column (`a > null`) is refused
--- error INVALID: Invalid null value in condition for column c
+-- error INVALID: Invalid null value in condition for column c [errors#invalid]
 EXECUTE by_partition {a: 1, b: 'x', low: unset, most: 2};
--- error INVALID: Invalid unset value for column c
+-- error INVALID: Invalid unset value for column c [errors#invalid]
 EXECUTE by_partition {a: 1, b: 'x', low: 0, most: unset};
 -- c int
 -- 1
@@ -110,7 +110,7 @@ SELECT v, ttl(v) FROM t WHERE a = 3 AND b = 'u';
 -- v int | ttl(v) int
 -- 6     | null
 EXECUTE using (1, -1, 6, 3, 'u', 1);
--- error INVALID: A TTL must be greater or equal to 0, but was -1
+-- error INVALID: A TTL must be greater or equal to 0, but was -1 [errors#invalid]
 @timestamp 1000 EXECUTE insert (4, 't', 1, 1, 'w', {});
 -- ok
 @timestamp 999 EXECUTE insert (4, 't', 1, 2, 'x', {});
@@ -126,11 +126,11 @@ SELECT * FROM t WHERE a = 4 AND b = 't';
 -- a int | b text | c int | s set<int> | v int | w text
 -- 4     | 't'    | 1     | null       | null  | 'w'
 PREPARE bad AS SELECT nope FROM t WHERE a = ?;
--- error INVALID: Undefined column name nope in table $KS.t (line 1:7 'nope')
+-- error INVALID: Undefined column name nope in table $KS.t (line 1:7 'nope') [errors#unknown-column]
 PREPARE bad AS SELEC;
--- error SYNTAX_ERROR: line 1:0 expected SELECT, INSERT, UPDATE, DELETE, BEGIN, USE, TRUNCATE, CREATE, ALTER, DROP or 9 more but found 'SELEC'; did you mean SELECT?
+-- error SYNTAX_ERROR: line 1:0 expected SELECT, INSERT, UPDATE, DELETE, BEGIN, USE, TRUNCATE, CREATE, ALTER, DROP or 9 more but found 'SELEC'; did you mean SELECT? [errors#syntax]
 PREPARE bad AS SELECT v FROM t WHERE a = ?;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict b too
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict b too [errors#filtering]
 PREPARE bad AS INSERT INTO t (a, b, c) VALUES (?, ?, :c);
 -- prepared (a int [key 0], b text [key 1], c int)
 BATCH LOGGED insert (5, 'b', 1, 1, 'w', {}), insert (5, 'b', 2, 2, unset, {1});
@@ -142,9 +142,9 @@ SELECT c, v, w FROM t WHERE a = 5 AND b = 'b';
 -- 1     | 3     | 'w'
 -- 2     | null  | null
 BATCH LOGGED insert (5, 'b', 1, 4, 'w', {}), insert (5, 'b', null, 5, 'w', {});
--- error INVALID: Invalid null value in condition for column c
+-- error INVALID: Invalid null value in condition for column c [errors#invalid]
 BATCH LOGGED insert (5, 'b', 1, 4, 'w', {}), select_one (5, 'b', 1);
--- error INVALID: Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed.
+-- error INVALID: Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed. [errors#invalid]
 SELECT c, v, w FROM t WHERE a = 5 AND b = 'b';
 -- c int | v int | w text
 -- 1     | 3     | 'w'
@@ -165,7 +165,7 @@ EXECUTE inside (4);
 -- ok
 EXECUTE inside (null);
 -- differs from Cassandra: Markers may stand inside collection literals.
--- error INVALID: null is not supported inside collections
+-- error INVALID: null is not supported inside collections [errors#invalid]
 SELECT s FROM t WHERE a = 9 AND b = 'in';
 -- differs from Cassandra: Markers may stand inside collection literals.
 -- s set<int>

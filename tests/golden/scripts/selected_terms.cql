@@ -23,17 +23,23 @@ SELECT (int) 5, (text) 'it''s', (list<int>) [1, 2], (map<text, int>) {'a': 1}, (
 --   (1, null)
 --   null
 SELECT 5 FROM t;
--- error INVALID: Cannot infer type for term 5 in selection clause (line 1:7 '5'); write its type before it, as (int) 5
+-- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and constants without a type in a selection.
+-- 5 int
+-- 5
 SELECT 'a' FROM t;
--- error INVALID: Cannot infer type for term 'a' in selection clause (line 1:7 ''a''); write its type before it, as (int) 5
+-- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and constants without a type in a selection.
+-- 'a' text
+-- 'a'
 SELECT null FROM t;
--- error INVALID: Cannot infer type for term NULL in selection clause (line 1:7 'null'); write its type before it, as (int) 5
+-- error INVALID: Cannot infer type for term NULL in selection clause (line 1:7 'null'); write its type before it, as (int) 5 [errors#selection]
 SELECT [1, 2] FROM t;
--- error INVALID: Cannot infer type for term [1, 2] in selection clause (line 1:7 '[1, 2]'); write its type before it, as (int) 5
+-- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and constants without a type in a selection.
+-- [1, 2] list<int>
+-- [1, 2]
 SELECT (text) 5 FROM t;
--- error INVALID: Invalid INTEGER constant (5) for "[selection]" of type text (line 1:14 '5')
+-- error INVALID: Invalid INTEGER constant (5) for "[selection]" of type text (line 1:14 '5') [errors#selection]
 SELECT (int) b FROM t;
--- error INVALID: Type error: cannot assign b (type bigint) to [selection] (type int) (line 1:13 'b')
+-- error INVALID: Type error: cannot assign b (type bigint) to [selection] (type int) (line 1:13 'b') [errors#selection]
 SELECT [i, 2], {i, 2}, (i, b) FROM t;
 -- [i, 2] list<int> | {i, 2} set<int> | (i, b) frozen<tuple<int, bigint>>
 -- [-7, 2]          | {-7, 2}         | (-7, 8)
@@ -47,7 +53,9 @@ SELECT se[5..6], se[..6], m['b'..], m['x'..'z'] FROM t;
 -- se[5..6] set<int> | se[..6] set<int> | m['b'..] map<text, int> | m['x'..'z'] map<text, int>
 -- {5, 6}            | {5, 6}           | {'b': 2, 'c': 3}        | null
 SELECT l[0] FROM t;
--- error INVALID: Element selection is only allowed on sets and maps, but l is of type list<int> (line 1:7 'l[0]')
+-- differs from Cassandra: Any relation on an element of a list or map, or on a field; and an element of a list in a selection.
+-- l[0] int
+-- 1
 SELECT count(2), count('a'), count(*) FROM t;
 -- count bigint | count bigint | count bigint
 -- 1            | 1            | 1
@@ -188,6 +196,6 @@ SELECT sum(i), avg(de), min(i), count(*), i FROM n WHERE k = 3;
 -- system.sum(i) int | system.avg(de) decimal | system.min(i) int | count bigint | i int
 -- 0                 | 0                      | null              | 1            | null
 SELECT sum(count(i)) FROM n;
--- error INVALID: aggregate functions cannot be used as arguments of aggregate functions (line 1:11 'count(i)')
+-- error INVALID: aggregate functions cannot be used as arguments of aggregate functions (line 1:11 'count(i)') [errors#function]
 SELECT sum(x) FROM t;
--- error INVALID: Invalid call to function sum, none of its signatures matches (known: numbers, not text) (line 1:7 'sum(x)')
+-- error INVALID: Invalid call to function sum, none of its signatures matches (known: numbers, not text) (line 1:7 'sum(x)') [errors#function]

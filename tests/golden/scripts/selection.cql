@@ -28,21 +28,21 @@ SELECT pk, pk FROM t WHERE pk = 1 LIMIT 1;
 -- pk int | pk int
 -- 1      | 1
 SELECT nope FROM t WHERE pk = 1;
--- error INVALID: Undefined column name nope in table $KS.t (line 1:7 'nope')
+-- error INVALID: Undefined column name nope in table $KS.t (line 1:7 'nope') [errors#unknown-column]
 SELECT * FROM t WHERE nope = 1;
--- error INVALID: Undefined column name nope in table $KS.t (line 1:22 'nope')
+-- error INVALID: Undefined column name nope in table $KS.t (line 1:22 'nope') [errors#unknown-column]
 SELECT v FROM nosuchtable;
--- error INVALID: unconfigured table nosuchtable (line 1:14 'nosuchtable')
+-- error INVALID: unconfigured table nosuchtable (line 1:14 'nosuchtable') [errors#unknown-table]
 SELECT v FROM t WHERE pk = 'x';
--- error INVALID: Invalid STRING constant (x) for "pk" of type int (line 1:27 ''x'')
+-- error INVALID: Invalid STRING constant (x) for "pk" of type int (line 1:27 ''x'') [errors#value]
 SELECT v FROM t WHERE pk = 1 AND pk = 2;
--- error INVALID: pk cannot be restricted by more than one relation if it includes an Equal (line 1:33 'pk = 2')
+-- error INVALID: pk cannot be restricted by more than one relation if it includes an Equal (line 1:33 'pk = 2') [errors#where]
 SELECT v FROM t WHERE pk > 1;
--- error INVALID: Only EQ and IN relation are supported on the partition key (unless you use the token() function or ALLOW FILTERING) (line 1:22 'pk > 1')
+-- error INVALID: Only EQ and IN relation are supported on the partition key (unless you use the token() function or ALLOW FILTERING) (line 1:22 'pk > 1') [errors#where]
 SELECT v FROM t WHERE pk = 1 LIMIT 0;
--- error INVALID: LIMIT must be strictly positive
+-- error INVALID: LIMIT must be strictly positive [errors#invalid]
 SELECT v FROM t WHERE pk = 1 LIMIT -1;
--- error INVALID: LIMIT must be strictly positive
+-- error INVALID: LIMIT must be strictly positive [errors#invalid]
 SELECT v FROM t WHERE pk IN ();
 -- v int
 -- (no rows)

@@ -57,8 +57,8 @@ SELECT * FROM t WHERE pk = 2;
 -- pk int | ck int | s text | v int
 -- (no rows)
 UPDATE t SET s = 'x', v = 3 WHERE pk = 1;
--- error INVALID: Some clustering keys are missing: ck (line 1:7 't')
+-- error INVALID: Some clustering keys are missing: ck (line 1:7 't') [errors#write]
 UPDATE t SET s = 'x' WHERE pk = 1 AND ck = 1;
--- error INVALID: Invalid restrictions on clustering columns since the UPDATE statement modifies only static columns (ck) (line 1:7 't')
+-- error INVALID: Invalid restrictions on clustering columns since the UPDATE statement modifies only static columns (ck) (line 1:7 't') [errors#write]
 CREATE TABLE bad (pk int PRIMARY KEY, s text static);
--- error INVALID: Static columns are only useful (and thus allowed) if the table has at least one clustering column (line 1:38 's')
+-- error INVALID: Static columns are only useful (and thus allowed) if the table has at least one clustering column (line 1:38 's') [errors#definition]

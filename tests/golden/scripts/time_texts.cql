@@ -57,17 +57,17 @@ SELECT k FROM t WHERE p = 1 AND k = 20 AND ts > '2020-01-01' ALLOW FILTERING;
 -- k int
 -- 20
 INSERT INTO t (p, k, ts) VALUES (1, 21, '2011-2-3');
--- error INVALID: Unable to make timestamp from '2011-2-3': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:40 ''2011-2-3'')
+-- error INVALID: Unable to make timestamp from '2011-2-3': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:40 ''2011-2-3'') [errors#value]
 INSERT INTO t (p, k, ts) VALUES (1, 21, '2011-02-32');
--- error INVALID: Unable to make timestamp from '2011-02-32': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:40 ''2011-02-32'')
+-- error INVALID: Unable to make timestamp from '2011-02-32': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:40 ''2011-02-32'') [errors#value]
 INSERT INTO t (p, k, ts) VALUES (1, 21, '2011-02-03 04:05 utc');
--- error INVALID: Unable to make timestamp from '2011-02-03 04:05 utc': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:40 ''2011-02-03 04:05 utc'')
+-- error INVALID: Unable to make timestamp from '2011-02-03 04:05 utc': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:40 ''2011-02-03 04:05 utc'') [errors#value]
 INSERT INTO t (p, k, ts) VALUES (1, 21, '2011-02-03 04:05 +1');
--- error INVALID: Unable to make timestamp from '2011-02-03 04:05 +1': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:40 ''2011-02-03 04:05 +1'')
+-- error INVALID: Unable to make timestamp from '2011-02-03 04:05 +1': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:40 ''2011-02-03 04:05 +1'') [errors#value]
 INSERT INTO t (p, k, ts) VALUES (1, 21, '2011-02-03 24:01');
--- error INVALID: Unable to make timestamp from '2011-02-03 24:01': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:40 ''2011-02-03 24:01'')
+-- error INVALID: Unable to make timestamp from '2011-02-03 24:01': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:40 ''2011-02-03 24:01'') [errors#value]
 INSERT INTO t (p, k, ts) VALUES (1, 21, ' 2011-02-03');
--- error INVALID: Unable to make timestamp from ' 2011-02-03': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:40 '' 2011-02-03'')
+-- error INVALID: Unable to make timestamp from ' 2011-02-03': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:40 '' 2011-02-03'') [errors#value]
 INSERT INTO t (p, k, ti) VALUES (1, 30, '8:12:54');
 -- ok
 INSERT INTO t (p, k, ti) VALUES (1, 31, '1:2:3');
@@ -75,9 +75,9 @@ INSERT INTO t (p, k, ti) VALUES (1, 31, '1:2:3');
 INSERT INTO t (p, k, ti) VALUES (1, 32, ' 08:12:54 ');
 -- ok
 INSERT INTO t (p, k, ti) VALUES (1, 33, '08: 12:54');
--- error INVALID: Unable to make time from '08: 12:54': expected hh:mm:ss[.fffffffff] or nanoseconds within 0..86399999999999 (line 1:40 ''08: 12:54'')
+-- error INVALID: Unable to make time from '08: 12:54': expected hh:mm:ss[.fffffffff] or nanoseconds within 0..86399999999999 (line 1:40 ''08: 12:54'') [errors#value]
 INSERT INTO t (p, k, ti) VALUES (1, 33, '08:12');
--- error INVALID: Unable to make time from '08:12': expected hh:mm:ss[.fffffffff] or nanoseconds within 0..86399999999999 (line 1:40 ''08:12'')
+-- error INVALID: Unable to make time from '08:12': expected hh:mm:ss[.fffffffff] or nanoseconds within 0..86399999999999 (line 1:40 ''08:12'') [errors#value]
 SELECT k, ti FROM t WHERE p = 1 AND k >= 30;
 -- k int | ti time
 -- 30    | '08:12:54.000000000'
@@ -88,9 +88,9 @@ INSERT INTO t (p, k, d) VALUES (1, 40, '+12345-02-03');
 INSERT INTO t (p, k, d) VALUES (1, 41, '-0044-03-15');
 -- ok
 INSERT INTO t (p, k, d) VALUES (1, 42, '2011-02-30');
--- error INVALID: Unable to make date from '2011-02-30': expected yyyy-mm-dd or days (line 1:39 ''2011-02-30'')
+-- error INVALID: Unable to make date from '2011-02-30': expected yyyy-mm-dd or days (line 1:39 ''2011-02-30'') [errors#value]
 INSERT INTO t (p, k, d) VALUES (1, 42, '12345-02-03');
--- error INVALID: Unable to make date from '12345-02-03': expected yyyy-mm-dd or days (line 1:39 ''12345-02-03'')
+-- error INVALID: Unable to make date from '12345-02-03': expected yyyy-mm-dd or days (line 1:39 ''12345-02-03'') [errors#value]
 SELECT k, d FROM t WHERE p = 1 AND k >= 40;
 -- k int | d date
 -- 40    | '+12345-02-03'

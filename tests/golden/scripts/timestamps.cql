@@ -49,13 +49,13 @@ SELECT ttl(v) FROM t WHERE pk = 1 AND ck = 2;
 -- ttl(v) int
 -- null
 INSERT INTO t (pk, ck, v) VALUES (1, 2, 1) USING TTL -1;
--- error INVALID: A TTL must be greater or equal to 0, but was -1
+-- error INVALID: A TTL must be greater or equal to 0, but was -1 [errors#invalid]
 INSERT INTO t (pk, ck, v) VALUES (1, 2, 1) USING TTL 630720001;
--- error INVALID: ttl is too large. requested (630720001) maximum (630720000)
+-- error INVALID: ttl is too large. requested (630720001) maximum (630720000) [errors#invalid]
 SELECT writetime(ck) FROM t WHERE pk = 1;
--- error INVALID: Cannot use selection function writetime on PRIMARY KEY part ck (line 1:7 'writetime(ck)')
+-- error INVALID: Cannot use selection function writetime on PRIMARY KEY part ck (line 1:7 'writetime(ck)') [errors#selection]
 SELECT ttl(pk) FROM t WHERE pk = 1;
--- error INVALID: Cannot use selection function ttl on PRIMARY KEY part pk (line 1:7 'ttl(pk)')
+-- error INVALID: Cannot use selection function ttl on PRIMARY KEY part pk (line 1:7 'ttl(pk)') [errors#selection]
 CREATE TABLE lww (id int PRIMARY KEY, v text);
 -- created table $KS.lww
 INSERT INTO lww (id, v) VALUES (1, 'b') USING TIMESTAMP 7;
@@ -79,4 +79,4 @@ SELECT * FROM lww WHERE id = 4;
 -- id int | v text
 -- (no rows)
 BEGIN BATCH USING TIMESTAMP 20 INSERT INTO lww (id, v) VALUES (2, 'x') USING TIMESTAMP 21; APPLY BATCH;
--- error INVALID: Timestamp must be set either on BATCH or individual statements (line 1:31 'INSERT INTO lww (id, v) VALUES (2, 'x') ...')
+-- error INVALID: Timestamp must be set either on BATCH or individual statements (line 1:31 'INSERT INTO lww (id, v) VALUES (2, 'x') ...') [errors#batch]

@@ -40,4 +40,4 @@ SELECT ttl(v) FROM t WHERE pk = 1 AND ck = 2;
 -- ttl(v) int
 -- null
 TRUNCATE nosuchtable;
--- error INVALID: unconfigured table nosuchtable (line 1:9 'nosuchtable')
+-- error INVALID: unconfigured table nosuchtable (line 1:9 'nosuchtable') [errors#unknown-table]

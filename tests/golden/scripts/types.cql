@@ -147,35 +147,35 @@ SELECT da, ti, ts, d, f FROM t WHERE id = 4;
 -- da date          | ti time              | ts timestamp               | d double | f float
 -- '+5881580-07-11' | '23:59:59.999999999' | '1969-12-31T23:59:59.999Z' | 1.0E308  | -0.0
 INSERT INTO t (id, b) VALUES (5, 9223372036854775808);
--- error INVALID: Unable to make bigint from '9223372036854775808': expected an integer within the range of the type (line 1:33 '9223372036854775808')
+-- error INVALID: Unable to make bigint from '9223372036854775808': expected an integer within the range of the type (line 1:33 '9223372036854775808') [errors#value]
 INSERT INTO t (id, n) VALUES (5, 'text');
--- error INVALID: Invalid STRING constant (text) for "n" of type int (line 1:33 ''text'')
+-- error INVALID: Invalid STRING constant (text) for "n" of type int (line 1:33 ''text'') [errors#value]
 INSERT INTO t (id, te) VALUES (5, 5);
--- error INVALID: Invalid INTEGER constant (5) for "te" of type text (line 1:34 '5')
+-- error INVALID: Invalid INTEGER constant (5) for "te" of type text (line 1:34 '5') [errors#value]
 INSERT INTO t (id, a) VALUES (5, 'é');
--- error INVALID: Unable to make ascii from 'é': a character above 127 (line 1:33 ''é'')
+-- error INVALID: Unable to make ascii from 'é': a character above 127 (line 1:33 ''é'') [errors#value]
 INSERT INTO t (id, te) VALUES (5, 'é ü ''quoted'' 漢字');
 -- ok
 INSERT INTO t (id, bo) VALUES (5, 1);
--- error INVALID: Invalid INTEGER constant (1) for "bo" of type boolean (line 1:34 '1')
+-- error INVALID: Invalid INTEGER constant (1) for "bo" of type boolean (line 1:34 '1') [errors#value]
 INSERT INTO t (id, bl) VALUES (5, 'cafe');
--- error INVALID: Invalid STRING constant (cafe) for "bl" of type blob (line 1:34 ''cafe'')
+-- error INVALID: Invalid STRING constant (cafe) for "bl" of type blob (line 1:34 ''cafe'') [errors#value]
 INSERT INTO t (id, bl) VALUES (5, 0xabc);
--- error INVALID: Unable to make blob from 'abc': expected an even number of hex digits (line 1:34 '0xabc')
+-- error INVALID: Unable to make blob from 'abc': expected an even number of hex digits (line 1:34 '0xabc') [errors#value]
 INSERT INTO t (id, i) VALUES (5, '300.0.0.1');
--- error INVALID: Unable to make inet from '300.0.0.1': expected an IPv4 or IPv6 address (line 1:33 ''300.0.0.1'')
+-- error INVALID: Unable to make inet from '300.0.0.1': expected an IPv4 or IPv6 address (line 1:33 ''300.0.0.1'') [errors#value]
 INSERT INTO t (id, u) VALUES (5, 'not a uuid');
--- error INVALID: Invalid STRING constant (not a uuid) for "u" of type uuid (line 1:33 ''not a uuid'')
+-- error INVALID: Invalid STRING constant (not a uuid) for "u" of type uuid (line 1:33 ''not a uuid'') [errors#value]
 INSERT INTO t (id, tu) VALUES (5, 123e4567-e89b-42d3-a456-426614174000);
--- error INVALID: Unable to make timeuuid from '123e4567-e89b-42d3-a456-426614174000': TimeUUID supports only version 1 UUIDs (line 1:34 '123e4567-e89b-42d3-a456-426614174000')
+-- error INVALID: Unable to make timeuuid from '123e4567-e89b-42d3-a456-426614174000': TimeUUID supports only version 1 UUIDs (line 1:34 '123e4567-e89b-42d3-a456-426614174000') [errors#value]
 INSERT INTO t (id, ts) VALUES (5, 'yesterday');
--- error INVALID: Unable to make timestamp from 'yesterday': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:34 ''yesterday'')
+-- error INVALID: Unable to make timestamp from 'yesterday': expected yyyy-mm-dd[(T| )hh:mm[:ss[.fff]]][+hhmm| region] or milliseconds (line 1:34 ''yesterday'') [errors#value]
 INSERT INTO t (id, da) VALUES (5, '2015-13-01');
--- error INVALID: Unable to make date from '2015-13-01': expected yyyy-mm-dd or days (line 1:34 ''2015-13-01'')
+-- error INVALID: Unable to make date from '2015-13-01': expected yyyy-mm-dd or days (line 1:34 ''2015-13-01'') [errors#value]
 INSERT INTO t (id, ti) VALUES (5, '25:00:00');
--- error INVALID: Unable to make time from '25:00:00': expected hh:mm:ss[.fffffffff] or nanoseconds within 0..86399999999999 (line 1:34 ''25:00:00'')
+-- error INVALID: Unable to make time from '25:00:00': expected hh:mm:ss[.fffffffff] or nanoseconds within 0..86399999999999 (line 1:34 ''25:00:00'') [errors#value]
 INSERT INTO t (id, si) VALUES (5, 32768);
--- error INVALID: Unable to make smallint from '32768': expected an integer within the range of the type (line 1:34 '32768')
+-- error INVALID: Unable to make smallint from '32768': expected an integer within the range of the type (line 1:34 '32768') [errors#value]
 INSERT INTO t (id, du) VALUES (5, P1Y2M3DT4H5M6S);
 -- ok
 INSERT INTO t (id, de, v) VALUES (5, 10, 10);
@@ -184,4 +184,4 @@ SELECT te, du, de, v FROM t WHERE id = 5;
 -- te text             | du duration   | de decimal | v varint
 -- 'é ü ''quoted'' 漢字' | 1y2mo3d4h5m6s | 10         | 10
 INSERT INTO t (id, de, v) VALUES (6, 1e3, 1e3);
--- error INVALID: Invalid FLOAT constant (1e3) for "v" of type varint (line 1:42 '1e3')
+-- error INVALID: Invalid FLOAT constant (1e3) for "v" of type varint (line 1:42 '1e3') [errors#value]

@@ -34,20 +34,20 @@ SELECT a FROM t WHERE id = 1;
 -- a address
 -- {street: null, city: 'New', zip: null}
 INSERT INTO t (id, a) VALUES (2, {street: 'x', nope: 1});
--- error INVALID: Unknown field 'nope' in value of user defined type address (line 1:47 'nope')
+-- error INVALID: Unknown field 'nope' in value of user defined type address (line 1:47 'nope') [errors#value]
 INSERT INTO t (id, tu) VALUES (2, (1, 'one', 2));
--- error INVALID: Invalid tuple literal for tu: too many elements. Type frozen<tuple<int, text>> expects 2 but got 3 (line 1:34 '(1, 'one', 2)')
+-- error INVALID: Invalid tuple literal for tu: too many elements. Type frozen<tuple<int, text>> expects 2 but got 3 (line 1:34 '(1, 'one', 2)') [errors#value]
 INSERT INTO t (id, tu) VALUES (2, (1, null));
 -- ok
 INSERT INTO t (id, v) VALUES (2, [1.0, 2.0]);
--- error INVALID: Invalid vector literal for v: expected 3 elements, but given 2 (line 1:33 '[1.0, 2.0]')
+-- error INVALID: Invalid vector literal for v: expected 3 elements, but given 2 (line 1:33 '[1.0, 2.0]') [errors#value]
 SELECT id, tu, v FROM t WHERE id = 2;
 -- id int | tu frozen<tuple<int, text>> | v vector<float, 3>
 -- 2      | (1, null)                   | null
 DROP TYPE address;
--- error INVALID: Cannot drop user type '$KS.address' as it is still used by tables t (line 1:10 'address')
+-- error INVALID: Cannot drop user type '$KS.address' as it is still used by tables t (line 1:10 'address') [errors#definition]
 CREATE TYPE address (x int);
--- error INVALID: A user type with name 'address' already exists (line 1:12 'address')
+-- error INVALID: A user type with name 'address' already exists (line 1:12 'address') [errors#definition]
 CREATE TYPE IF NOT EXISTS address (x int);
 -- ok
 CREATE TYPE outer_type (a frozen<address>, l list<int>);
@@ -64,11 +64,11 @@ DROP TABLE o;
 DROP TYPE outer_type;
 -- dropped type $KS.outer_type
 DROP TYPE nope;
--- error INVALID: Type '$KS.nope' doesn't exist (line 1:10 'nope')
+-- error INVALID: Type '$KS.nope' doesn't exist (line 1:10 'nope') [errors#definition]
 DROP TYPE IF EXISTS nope;
 -- ok
 CREATE TYPE dup (a int, a text);
--- error INVALID: Duplicate field name 'a' in type 'dup' (line 1:24 'a')
+-- error INVALID: Duplicate field name 'a' in type 'dup' (line 1:24 'a') [errors#definition]
 CREATE TABLE kt (k frozen<tuple<int, text>>, c frozen<address>, v int, PRIMARY KEY (k, c));
 -- created table $KS.kt
 INSERT INTO kt (k, c, v) VALUES ((1, 'a'), {street: 'b'}, 1);

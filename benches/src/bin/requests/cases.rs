@@ -1,6 +1,7 @@
 //! The cases, and their requests, encoded before anything is measured.
 
 use bytes::BytesMut;
+use cql_protocol::OutgoingParameters;
 use cql_types::Consistency;
 use messina_benches::Outcome;
 use messina_benches::pipeline::{ENCODER, execute_at};
@@ -24,6 +25,9 @@ pub(crate) enum Case {
     Overwrite,
     /// SELECT of one row in the memtable.
     Read,
+    /// `Overwrite` and `Read` by statements with constants, each parsed and planned.
+    TextOverwrite,
+    TextRead,
     /// INSERT into wide partitions.
     Points,
     /// SELECT of a wide partition in the memtable.
@@ -40,11 +44,13 @@ pub(crate) enum Case {
 
 impl Case {
     /// All of them.
-    pub(crate) const ALL: [Self; 10] = [
+    pub(crate) const ALL: [Self; 12] = [
         Self::Options,
         Self::Insert,
         Self::Overwrite,
         Self::Read,
+        Self::TextOverwrite,
+        Self::TextRead,
         Self::Points,
         Self::Slice,
         Self::EngineRead,
@@ -60,6 +66,8 @@ impl Case {
             Self::Insert => "insert",
             Self::Overwrite => "overwrite",
             Self::Read => "read",
+            Self::TextOverwrite => "text-overwrite",
+            Self::TextRead => "text-read",
             Self::Points => "points",
             Self::Slice => "slice",
             Self::EngineRead => "engine-read",
@@ -145,6 +153,8 @@ impl Frames {
             | Case::Overwrite
             | Case::Read
             | Case::Points
+            | Case::TextOverwrite
+            | Case::TextRead
             | Case::EngineRead => rows,
             Case::PointsAgain => rows / 2,
             Case::Slice | Case::EngineSlice | Case::MergedSlice => rows / points,
@@ -204,6 +214,25 @@ fn request(
                 &[&row_key(number)],
             );
         }
+        Case::TextOverwrite | Case::TextRead => {
+            let key = constant(&row_key(number));
+            let text = if case == Case::TextRead {
+                format!("SELECT key, c0, c1, c2, c3, c4 FROM bench.standard WHERE key = {key}")
+            } else {
+                let values = [0, 1, 2, 3, 4]
+                    .map(|at| constant(&column_bytes(number + at, 2)))
+                    .join(", ");
+                format!(
+                    "INSERT INTO bench.standard (key, c0, c1, c2, c3, c4) VALUES ({key}, {values})"
+                )
+            };
+            ENCODER.query(
+                out,
+                stream,
+                &text,
+                &OutgoingParameters::new(statements.level),
+            );
+        }
         Case::Points | Case::PointsAgain => {
             let number = match case {
                 Case::PointsAgain => number * 2,
@@ -223,6 +252,11 @@ fn request(
             execute_at(out, stream, statements.level, &statements.slice, &[&id])
         }
     }
+}
+
+fn constant(blob: &[u8]) -> String {
+    blob.iter()
+        .fold("0x".to_owned(), |text, byte| format!("{text}{byte:02x}"))
 }
 
 fn row_key(number: u64) -> [u8; 10] {

@@ -26,7 +26,7 @@ impl ReadResult {
     pub fn across(&self, table: &Table, across: Across) -> Self {
         let mut rows: Vec<(Vec<u8>, ResultRow<'_>)> = self
             .iter()
-            .map(|row| (sort_key(&row, table, across.columns), row))
+            .map(|row| (row.clustering_prefix(table, across.columns), row))
             .collect();
         rows.sort_by(|(a, _), (b, _)| match across.order {
             Order::Forward => a.cmp(b),
@@ -88,7 +88,7 @@ impl<'a> AcrossParts<'a> {
 
     fn advance(&mut self, answer: usize) {
         if let Some(row) = self.answers.get_mut(answer).and_then(Iterator::next) {
-            let key = sort_key(&row, self.table, self.across.columns);
+            let key = row.clustering_prefix(self.table, self.across.columns);
             self.next.insert((key, self.place(answer)), row);
         }
     }
@@ -141,20 +141,26 @@ impl<'a> Items<'a> {
     }
 }
 
-/// The encoded first columns of the clustering, which compare as the columns do.
-fn sort_key(row: &ResultRow<'_>, table: &Table, columns: usize) -> Vec<u8> {
-    let types = table.clustering_types();
-    let mut key = Vec::new();
-    let Some(encoded) = row.clustering else {
-        return key;
-    };
-    // It came from a disk: a damaged one sorts as if it was empty, and costs nobody but its row.
-    let values = decode_clustering(types, encoded).unwrap_or_default();
-    let first: Vec<&[u8]> = values.iter().take(columns).map(Vec::as_slice).collect();
-    let encoded = encode_clustering_prefix(types, &first, &mut key);
-    assert!(
-        encoded.is_ok(),
-        "a stored clustering key cannot be encoded: {encoded:?}"
-    );
-    key
+impl ResultRow<'_> {
+    /// The encoded first columns of the clustering, which compare as the columns do.
+    ///
+    /// # Panics
+    /// What was decoded cannot be encoded again: a defect.
+    #[must_use]
+    pub fn clustering_prefix(&self, table: &Table, columns: usize) -> Vec<u8> {
+        let types = table.clustering_types();
+        let mut key = Vec::new();
+        let Some(encoded) = self.clustering else {
+            return key;
+        };
+        // It came from a disk: a damaged one sorts as if it was empty, and costs nobody but its row.
+        let values = decode_clustering(types, encoded).unwrap_or_default();
+        let first: Vec<&[u8]> = values.iter().take(columns).map(Vec::as_slice).collect();
+        let encoded = encode_clustering_prefix(types, &first, &mut key);
+        assert!(
+            encoded.is_ok(),
+            "a stored clustering key cannot be encoded: {encoded:?}"
+        );
+        key
+    }
 }

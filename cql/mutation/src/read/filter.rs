@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cql_schema::{Column, ColumnKind, ColumnNumber, Table};
-use cql_types::{CqlType, ListIter, MapIter, PartitionKey, Seconds, compare};
+use cql_types::{CqlType, ListIter, MapIter, PartitionKey, Seconds, TupleIter, compare};
 
 use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_varint};
 use crate::collection::assemble_collection;
@@ -69,6 +69,12 @@ pub enum Predicate {
     },
     /// Is not null.
     IsNotNull,
+    /// A text fits a pattern, in which `%` is any characters, `_` is one, and `\` takes the next as it is.
+    Like(Bytes),
+    /// The other does not hold, of a value that is not null.
+    Not(Box<Predicate>),
+    /// Holds of a part: a map's value with this key, or the element or field with this `int` as its index.
+    Part(Bytes, Box<Predicate>),
 }
 
 /// A relation in the order of the type.
@@ -161,13 +167,21 @@ impl Filter {
 
     /// The cost of testing a row, measured in rows that are read without a filter.
     pub(super) fn work(&self) -> u64 {
-        /// Operands that are compared as fast as a row is read.
-        const OPERANDS: usize = 16;
-        let works = self.comparisons().iter().map(|one| match &one.predicate {
-            Predicate::In(operands) => 1 + (operands.len() / OPERANDS) as u64,
-            _ => 1,
-        });
-        works.sum()
+        self.comparisons()
+            .iter()
+            .map(|one| one.predicate.work())
+            .sum()
+    }
+
+    /// Whether it has predicates that the first versions of the node did not know.
+    #[must_use]
+    pub fn is_extended(&self) -> bool {
+        self.comparisons().iter().any(|one| {
+            matches!(
+                one.predicate,
+                Predicate::Like(_) | Predicate::Not(_) | Predicate::Part(..)
+            )
+        })
     }
 
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
@@ -203,31 +217,7 @@ impl Comparison {
         };
         out.push(kind);
         out.extend_from_slice(&number.to_le_bytes());
-        match &self.predicate {
-            Predicate::Compare(operator, operand) => {
-                out.extend_from_slice(&[0, operator.code()]);
-                put_bytes(out, operand);
-            }
-            Predicate::In(operands) => {
-                out.push(1);
-                put_varint(out, operands.len() as u64);
-                operands.iter().for_each(|operand| put_bytes(out, operand));
-            }
-            Predicate::Contains(operand) => {
-                out.push(2);
-                put_bytes(out, operand);
-            }
-            Predicate::ContainsKey(operand) => {
-                out.push(3);
-                put_bytes(out, operand);
-            }
-            Predicate::Entry { key, value } => {
-                out.push(4);
-                put_bytes(out, key);
-                put_bytes(out, value);
-            }
-            Predicate::IsNotNull => out.push(5),
-        }
+        self.predicate.encode(out);
     }
 
     fn decode(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
@@ -244,41 +234,7 @@ impl Comparison {
                 });
             }
         };
-        let operand = |reader: &mut Reader<'_>| {
-            reader
-                .bytes()
-                .map(Bytes::copy_from_slice)
-                .or_truncated(WHAT)
-        };
-        let predicate = match reader.byte().or_truncated(WHAT)? {
-            0 => {
-                let code = usize::from(reader.byte().or_truncated(WHAT)?);
-                let unknown = DecodeError::Invalid {
-                    what: "unknown comparison operator",
-                };
-                Predicate::Compare(*Operator::ALL.get(code).ok_or(unknown)?, operand(reader)?)
-            }
-            1 => {
-                let count = reader.count(1).or_truncated(WHAT)?;
-                Predicate::In(
-                    (0..count)
-                        .map(|_| operand(reader))
-                        .collect::<Result<_, _>>()?,
-                )
-            }
-            2 => Predicate::Contains(operand(reader)?),
-            3 => Predicate::ContainsKey(operand(reader)?),
-            4 => Predicate::Entry {
-                key: operand(reader)?,
-                value: operand(reader)?,
-            },
-            5 => Predicate::IsNotNull,
-            _ => {
-                return Err(DecodeError::Invalid {
-                    what: "unknown predicate",
-                });
-            }
-        };
+        let predicate = Predicate::decode(reader, 0)?;
         Ok(Self { column, predicate })
     }
 }
@@ -328,7 +284,153 @@ fn clustering_component(table: &Table, key: &[u8], position: u16) -> Option<Vec<
     values.into_iter().nth(usize::from(position))
 }
 
+fn part<'v>(ty: &'v CqlType, whole: &'v [u8], key: &[u8]) -> Option<(&'v CqlType, &'v [u8])> {
+    let index = || Some(u32::from_be_bytes(key.try_into().ok()?) as usize);
+    match ty {
+        CqlType::Map { key: ty, value, .. } => Some((
+            value,
+            MapIter::trusted(whole)
+                .find(|(found, _)| compare(ty, found, key).is_eq())?
+                .1,
+        )),
+        CqlType::List { element, .. } => Some((element, ListIter::trusted(whole).nth(index()?)??)),
+        CqlType::Udt { def, .. } => Some((
+            &def.fields.get(index()?)?.1,
+            TupleIter::trusted(whole).nth(index()?)??,
+        )),
+        _ => None,
+    }
+}
+
+/// Goes back to the last `%` only, so it takes the product of the two lengths at worst.
+fn is_like(text: &[u8], pattern: &[u8]) -> bool {
+    let (Ok(text), Ok(pattern)) = (str::from_utf8(text), str::from_utf8(pattern)) else {
+        return false;
+    };
+    let (mut text, mut pattern, mut retry) = (text.chars(), pattern.chars(), None);
+    loop {
+        let fits = match pattern.next() {
+            Some('%') => {
+                retry = Some((text.clone(), pattern.clone()));
+                true
+            }
+            Some('_') => text.next().is_some(),
+            Some('\\') => text.next() == pattern.next().or(Some('\\')),
+            None if text.as_str().is_empty() => return true,
+            wanted => text.next() == wanted,
+        };
+        if !fits {
+            let Some((later, rest)) = &mut retry else {
+                return false;
+            };
+            if later.next().is_none() {
+                return false;
+            }
+            (text, pattern) = (later.clone(), rest.clone());
+        }
+    }
+}
+
 impl Predicate {
+    fn work(&self) -> u64 {
+        /// Operands, or letters of a pattern, that are compared as fast as a row is read.
+        const OPERANDS: usize = 16;
+        match self {
+            Self::In(operands) => 1 + (operands.len() / OPERANDS) as u64,
+            Self::Like(pattern) => 1 + (pattern.len() / OPERANDS) as u64,
+            Self::Not(predicate) | Self::Part(_, predicate) => predicate.work(),
+            _ => 1,
+        }
+    }
+
+    fn encode(&self, out: &mut Vec<u8>) {
+        match self {
+            Self::Compare(operator, operand) => {
+                out.extend_from_slice(&[0, operator.code()]);
+                put_bytes(out, operand);
+            }
+            Self::In(operands) => {
+                out.push(1);
+                put_varint(out, operands.len() as u64);
+                operands.iter().for_each(|operand| put_bytes(out, operand));
+            }
+            Self::Contains(operand) => {
+                out.push(2);
+                put_bytes(out, operand);
+            }
+            Self::ContainsKey(operand) => {
+                out.push(3);
+                put_bytes(out, operand);
+            }
+            Self::Entry { key, value } => {
+                out.push(4);
+                put_bytes(out, key);
+                put_bytes(out, value);
+            }
+            Self::IsNotNull => out.push(5),
+            Self::Like(pattern) => {
+                out.push(6);
+                put_bytes(out, pattern);
+            }
+            Self::Not(predicate) => {
+                out.push(7);
+                predicate.encode(out);
+            }
+            Self::Part(key, predicate) => {
+                out.push(8);
+                put_bytes(out, key);
+                predicate.encode(out);
+            }
+        }
+    }
+
+    fn decode(reader: &mut Reader<'_>, depth: u8) -> Result<Self, DecodeError> {
+        const WHAT: &str = "a predicate";
+        /// A statement goes no deeper than a negation in a part.
+        const DEPTH_MAX: u8 = 2;
+        let operand = |reader: &mut Reader<'_>| {
+            reader
+                .bytes()
+                .map(Bytes::copy_from_slice)
+                .or_truncated(WHAT)
+        };
+        let predicate = match reader.byte().or_truncated(WHAT)? {
+            0 => {
+                let code = usize::from(reader.byte().or_truncated(WHAT)?);
+                let unknown = DecodeError::Invalid {
+                    what: "unknown comparison operator",
+                };
+                Self::Compare(*Operator::ALL.get(code).ok_or(unknown)?, operand(reader)?)
+            }
+            1 => {
+                let count = reader.count(1).or_truncated(WHAT)?;
+                Self::In(
+                    (0..count)
+                        .map(|_| operand(reader))
+                        .collect::<Result<_, _>>()?,
+                )
+            }
+            2 => Self::Contains(operand(reader)?),
+            3 => Self::ContainsKey(operand(reader)?),
+            4 => Self::Entry {
+                key: operand(reader)?,
+                value: operand(reader)?,
+            },
+            5 => Self::IsNotNull,
+            6 => Self::Like(operand(reader)?),
+            7 if depth < DEPTH_MAX => Self::Not(Box::new(Self::decode(reader, depth + 1)?)),
+            8 if depth < DEPTH_MAX => {
+                Self::Part(operand(reader)?, Box::new(Self::decode(reader, depth + 1)?))
+            }
+            _ => {
+                return Err(DecodeError::Invalid {
+                    what: "unknown predicate",
+                });
+            }
+        };
+        Ok(predicate)
+    }
+
     /// Whether it holds of a value that is not null.
     fn holds(&self, ty: &CqlType, value: &[u8]) -> bool {
         match self {
@@ -352,18 +454,15 @@ impl Predicate {
                 }
                 _ => false,
             },
-            Self::Entry {
-                key: at,
-                value: wanted,
-            } => match ty {
-                CqlType::Map { key, value: ty, .. } => {
-                    MapIter::trusted(value).any(|(part, found)| {
-                        compare(key, part, at).is_eq() && compare(ty, found, wanted).is_eq()
-                    })
-                }
-                _ => false,
-            },
+            Self::Entry { key, value: wanted } => {
+                part(ty, value, key).is_some_and(|(ty, part)| compare(ty, part, wanted).is_eq())
+            }
             Self::IsNotNull => true,
+            Self::Like(pattern) => is_like(value, pattern),
+            Self::Not(predicate) => !predicate.holds(ty, value),
+            Self::Part(key, predicate) => {
+                part(ty, value, key).is_some_and(|(ty, part)| predicate.holds(ty, part))
+            }
         }
     }
 }

@@ -268,11 +268,10 @@ impl Operation {
             }
             CqlType::Udt { .. } => {
                 for (index, field) in (0u16..).zip(TupleIter::trusted(bytes)) {
-                    let cell: CellRef<'_> = match field {
-                        Some(value) => cells.stamp.live(value),
-                        None => cells.stamp.tombstone(),
-                    };
-                    row.element(self.number, &field_path(index), cell);
+                    // The old value is deleted as a whole, so a null needs no tombstone, which would win a tie.
+                    if let Some(value) = field {
+                        row.element(self.number, &field_path(index), cells.stamp.live(value));
+                    }
                 }
             }
             _ => {

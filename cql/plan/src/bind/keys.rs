@@ -7,12 +7,20 @@ use bytes::Bytes;
 use cql_schema::{Column, Table};
 use cql_types::{Bound, ListIter, PartitionKey, TupleIter, compare};
 
-use crate::error::PlanError;
+use crate::error::{PlanError, Topic};
 use crate::expr::{BindContext, BindValues, Term};
 use crate::plan::{Choice, TupleChoice, TupleTerm};
 
-/// How many combinations of `IN` values one statement may ask for.
-pub(crate) const COMBINATIONS_MAX: usize = 20_000;
+/// Refuses more combinations of `IN` values than the option for this key allows.
+pub(crate) fn check_combinations(count: usize, most: u16, key: &str) -> Result<(), PlanError> {
+    if count <= usize::from(most) {
+        return Ok(());
+    }
+    let why = format!("{key} key cartesian product size {count} is greater than maximum {most}");
+    Err(PlanError::invalid(why).about(Topic::Limit).help(format!(
+        "ask for fewer values at a time, or raise max_{key}_key_restrictions_per_query"
+    )))
+}
 
 /// A serialized value of a key column.
 pub(crate) type KeyValue<'v> = Cow<'v, [u8]>;
@@ -185,20 +193,13 @@ fn split(tuple: &[u8], columns: &str, width: usize) -> Result<Vec<KeyValue<'stat
 /// Every combination of one value a column, in the order of the lists; bounded.
 pub(crate) fn combinations<'v>(
     lists: Vec<Vec<KeyValue<'v>>>,
-    what: &str,
+    most: u16,
 ) -> Result<Vec<Vec<KeyValue<'v>>>, PlanError> {
-    let count = lists
-        .iter()
-        .try_fold(1usize, |product, list| product.checked_mul(list.len()));
-    match count {
-        Some(count) if count <= COMBINATIONS_MAX => {}
-        _ => {
-            return Err(PlanError::invalid(format!(
-                "{what} cartesian product size {} is greater than maximum {COMBINATIONS_MAX}",
-                count.unwrap_or(usize::MAX)
-            ))
-            .help("ask for fewer values at a time"));
-        }
+    let count = lists.iter().map(Vec::len).fold(1, usize::saturating_mul);
+    check_combinations(count, most, "partition")?;
+    // The lists before an empty one may have any number of combinations.
+    if count == 0 {
+        return Ok(Vec::new());
     }
     let mut all = vec![Vec::with_capacity(lists.len())];
     for list in lists {
@@ -226,7 +227,7 @@ pub(crate) fn partition_keys<'v, V: BindValues + ?Sized>(
         .zip(table.partition_key())
         .map(|(choice, column)| choice.values(&column.name, values, ctx))
         .collect::<Result<Vec<_>, _>>()?;
-    let mut keys = combinations(lists, "partition key")?;
+    let mut keys = combinations(lists, ctx.key_limits.partitions)?;
     let order = |a: &[KeyValue<'_>], b: &[KeyValue<'_>]| {
         let parts = table.partition_types().iter().zip(a.iter().zip(b));
         parts

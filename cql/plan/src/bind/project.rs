@@ -5,10 +5,11 @@
 //! Nothing is allocated for a row that shows columns but what a collection or a decoded clustering value needs, in
 //! buffers that are kept.
 
+mod groups;
 mod row;
-mod totals;
 
-pub use totals::Totals;
+pub(super) use groups::GroupLimits;
+pub use groups::Groups;
 
 use cql_mutation::ReadResult;
 use cql_schema::Table;
@@ -59,7 +60,7 @@ impl Projection {
         }
     }
 
-    /// Writes the result rows of an answer; not for an aggregate, whose rows [`Totals`] takes.
+    /// Writes the result rows of an answer; not for an aggregate, whose rows [`Groups`] takes.
     ///
     /// # Errors
     /// `INVALID` when a function cannot be evaluated for a row; the rows before it are written.

@@ -12,9 +12,9 @@ use cql_syntax as ast;
 use cql_types::{Bound, Token};
 
 use crate::bind::keys::{key_value, partition_key, partition_keys, with_key};
-use crate::bind::project::RowContext;
+use crate::bind::project::{GroupLimits, Groups, RowContext};
 use crate::bind::token::token_range;
-use crate::error::{PlanError, PlanErrorKind};
+use crate::error::{PlanError, PlanErrorKind, Topic};
 use crate::expr::{BindContext, BindValues, Term};
 use crate::plan::{Choice, FilterTerm, FilterTest, ReadPlan};
 
@@ -67,6 +67,11 @@ impl ReadPlan {
         )?;
         let resume = match paging.state {
             None => None,
+            Some(state) if self.is_aggregate() => Some(Box::new(Position {
+                remaining_rows: None,
+                remaining_in_partition: None,
+                ..self.resume(state)?
+            })),
             Some(state) => Some(Box::new(self.resume(state)?)),
         };
         let rows = match paging.rows {
@@ -87,9 +92,8 @@ impl ReadPlan {
             return Err(PlanError::invalid(
                 "Cannot page queries with both ORDER BY and a IN restriction on the partition key",
             )
-            .help(
-                "disable paging for this query, or leave one of them out and sort in the client",
-            ));
+            .help("disable paging for this query, or leave one of them out and sort in the client")
+            .about(Topic::Paging));
         }
         // LIMIT counts in the order of all partitions; each of them may have the first rows.
         let (row_limit, per_partition_limit) = match (across, row_limit) {
@@ -108,9 +112,9 @@ impl ReadPlan {
             statics: self.statics,
             distinct: self.distinct,
             filter: self.filter(values, ctx)?,
-            // LIMIT counts the rows of the result, and an aggregate has one.
+            // Limits count the rows of the result, which are groups then.
             row_limit: row_limit.filter(|_| !self.is_aggregate()),
-            per_partition_limit,
+            per_partition_limit: per_partition_limit.filter(|_| !self.is_aggregate()),
             page: PageLimit {
                 rows,
                 bytes: paging.bytes,
@@ -141,10 +145,37 @@ impl ReadPlan {
         }))
     }
 
+    /// What takes the rows of an aggregate, for one page of the client.
+    ///
+    /// # Errors
+    /// As [`ReadPlan::bind`].
+    pub fn groups<V: BindValues + ?Sized>(
+        &self,
+        values: &V,
+        ctx: &BindContext,
+        paging: &Paging<'_>,
+    ) -> Result<Groups, PlanError> {
+        let limit = |term: &Option<Term>, clause| {
+            self.row_limit(term.as_ref(), clause, values, ctx)
+                .map(|limit| limit.unwrap_or(u64::MAX))
+        };
+        let limits = GroupLimits {
+            all: limit(&self.limit, "LIMIT")?,
+            per_partition: limit(&self.per_partition_limit, "PER PARTITION LIMIT")?,
+            page: paging.rows.map_or(u64::MAX, u64::from),
+            bytes: paging.bytes,
+        };
+        Ok(Groups::new(
+            limits,
+            paging.state.map(|state| self.resume(state)).transpose()?,
+        ))
+    }
+
     fn resume(&self, state: &[u8]) -> Result<Position, PlanError> {
         let damaged = |why: String| {
             PlanError::invalid(format!("Invalid value for the paging state: {why}"))
                 .kind(PlanErrorKind::Protocol)
+                .about(Topic::Paging)
         };
         let position = Position::decode(state).map_err(|error| damaged(error.to_string()))?;
         let keys = self.table.partition_key().len();
@@ -258,11 +289,25 @@ fn comparison<V: BindValues + ?Sized>(
         ColumnKind::Clustering => FilterColumn::Clustering(term.column.position),
         ColumnKind::Static | ColumnKind::Regular => FilterColumn::Cell(term.column.number),
     };
-    let name = &term.column.name;
+    Ok(Comparison {
+        column,
+        predicate: predicate(&term.test, &term.column.name, values, ctx)?,
+    })
+}
+
+fn predicate<V: BindValues + ?Sized>(
+    test: &FilterTest,
+    name: &str,
+    values: &V,
+    ctx: &BindContext,
+) -> Result<Predicate, PlanError> {
+    /// Matching may take this many steps for each letter of a text.
+    const PATTERN_MAX: usize = 512;
+    let inner = |test| predicate(test, name, values, ctx).map(Box::new);
     let operand = |term: &Term| {
         key_value(term, name, values, ctx).map(|value| Bytes::copy_from_slice(&value))
     };
-    let predicate = match &term.test {
+    Ok(match test {
         FilterTest::Compare(op, value) => Predicate::Compare(operator(*op), operand(value)?),
         FilterTest::In(choice) => Predicate::In(choice.operands(name, values, ctx)?),
         FilterTest::Contains(value) => Predicate::Contains(operand(value)?),
@@ -271,8 +316,18 @@ fn comparison<V: BindValues + ?Sized>(
             key: operand(key)?,
             value: operand(value)?,
         },
-    };
-    Ok(Comparison { column, predicate })
+        FilterTest::Like(pattern) => match operand(pattern)? {
+            pattern if pattern.len() <= PATTERN_MAX => Predicate::Like(pattern),
+            _ => {
+                return Err(PlanError::invalid(format!(
+                    "a pattern of LIKE has at most {PATTERN_MAX} bytes"
+                ))
+                .about(Topic::Limit));
+            }
+        },
+        FilterTest::Not(test) => Predicate::Not(inner(test)?),
+        FilterTest::Part(key, test) => Predicate::Part(operand(key)?, inner(test)?),
+    })
 }
 
 fn operator(op: ast::ComparisonOperator) -> Operator {

@@ -10,7 +10,7 @@ use cql_types::{
     BoundKind, ComponentOrder, CqlType, bound_bytes, encode_clustering, encode_clustering_prefix,
 };
 
-use crate::bind::keys::{COMBINATIONS_MAX, KeyValue, with_key};
+use crate::bind::keys::{KeyValue, check_combinations, with_key};
 use crate::error::PlanError;
 use crate::expr::{BindContext, BindValues, Term};
 use crate::plan::{ClusteringRestriction, PrefixPart, RangeOp};
@@ -45,21 +45,8 @@ impl ClusteringRestriction {
                 .clustering()
                 .get(column)
                 .map_or("", |column| &*column.name);
-            let choices = match part {
-                PrefixPart::Single(choice) => choice
-                    .values(name, values, ctx)?
-                    .into_iter()
-                    .map(|value| vec![value])
-                    .collect(),
-                PrefixPart::Tuple(width, tuples) => tuples.tuples(name, *width, values, ctx)?,
-            };
-            if all.len().saturating_mul(choices.len()) > COMBINATIONS_MAX {
-                return Err(PlanError::invalid(format!(
-                    "clustering key cartesian product size {} is greater than maximum {COMBINATIONS_MAX}",
-                    all.len().saturating_mul(choices.len())
-                ))
-                .help("ask for fewer values at a time"));
-            }
+            let choices = part.tuples(name, values, ctx)?;
+            check_rows(all.len().saturating_mul(choices.len()), ctx)?;
             all = all
                 .iter()
                 .flat_map(|start| {
@@ -96,7 +83,13 @@ impl ClusteringRestriction {
             });
         }
         let mut slices = Vec::new();
-        for prefix in self.prefixes(table, values, ctx)? {
+        let prefixes = self.prefixes(table, values, ctx)?;
+        let mut holes = 0;
+        for hole in &self.holes {
+            holes += hole.tuples("NOT IN", values, ctx)?.len();
+        }
+        check_rows(prefixes.len() * holes, ctx)?;
+        for prefix in prefixes {
             let prefix: Vec<&[u8]> = prefix.iter().map(|value| &**value).collect();
             if prefix.len() == types.len() {
                 slices.push(Slice::row(&full_key(types, &prefix)?));
@@ -120,7 +113,13 @@ impl ClusteringRestriction {
             .clustering()
             .get(from.width)
             .map_or("", |column| &*column.name);
-        let mut intervals: Option<Vec<Slice>> = None;
+        let mut holes = Vec::new();
+        for hole in &self.holes {
+            holes.append(&mut hole.tuples(name, values, ctx)?);
+        }
+        let mut intervals = (!holes.is_empty())
+            .then(|| from.around(&holes))
+            .transpose()?;
         for range in &self.ranges {
             let tuple = range.tuple.values(name, range.width, values, ctx)?;
             let these = from.range(range.op, &tuple)?;
@@ -135,6 +134,29 @@ impl ClusteringRestriction {
                 end: from.after(),
             }]
         }))
+    }
+}
+
+fn check_rows(count: usize, ctx: &BindContext) -> Result<(), PlanError> {
+    check_combinations(count, ctx.key_limits.rows, "clustering")
+}
+
+impl PrefixPart {
+    /// The values of its columns, for each choice.
+    fn tuples<'v, V: BindValues + ?Sized>(
+        &'v self,
+        name: &str,
+        values: &'v V,
+        ctx: &BindContext,
+    ) -> Result<Vec<Vec<KeyValue<'v>>>, PlanError> {
+        match self {
+            Self::Single(choice) => Ok(choice
+                .values(name, values, ctx)?
+                .into_iter()
+                .map(|value| vec![value])
+                .collect()),
+            Self::Tuple(width, tuples) => tuples.tuples(name, *width, values, ctx),
+        }
     }
 }
 
@@ -176,6 +198,7 @@ pub(crate) fn full_key(
 }
 
 /// An encoded prefix, and the types it was encoded with.
+#[derive(Clone)]
 struct Encoded<'t> {
     types: &'t [(CqlType, ComponentOrder)],
     /// How many columns it covers.
@@ -217,6 +240,29 @@ impl<'t> Encoded<'t> {
             width: self.width + 1,
             bytes,
         })
+    }
+
+    /// The intervals below this prefix that begin with none of these tuples.
+    fn around(&self, tuples: &[Vec<KeyValue<'_>>]) -> Result<Vec<Slice>, PlanError> {
+        let mut holes = Vec::with_capacity(tuples.len());
+        for tuple in tuples {
+            let hole = tuple
+                .iter()
+                .try_fold(self.clone(), |prefix, value| prefix.longer(value))?;
+            holes.push((hole.before(), hole.after()));
+        }
+        holes.sort();
+        let (mut start, mut intervals) = (self.before(), Vec::new());
+        for (end, behind) in holes.into_iter().chain([(self.after(), self.after())]) {
+            if start < end {
+                intervals.push(Slice {
+                    start: start.clone(),
+                    end,
+                });
+            }
+            start = start.max(behind);
+        }
+        Ok(intervals)
     }
 
     /// The intervals of `(c0, c1, ...) op tuple` below this prefix.

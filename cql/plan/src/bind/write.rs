@@ -3,6 +3,7 @@
 //! Binding costs one allocation for the partition key and one for the row; what a statement says is resolved once, when it is
 //! prepared.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cql_mutation::{
@@ -36,6 +37,18 @@ fn too_much_repeated() -> PlanError {
 }
 
 impl Writes {
+    /// Notes the terms of a statement and of its table.
+    #[inline]
+    fn meet<V: BindValues + ?Sized>(
+        &mut self,
+        plan: &WritePlan,
+        values: &V,
+        ctx: &BindContext,
+    ) -> Result<(), PlanError> {
+        self.is_rate_limited |= plan.table.options.rate_limit.writes.is_some();
+        self.allow(plan.timeout.as_ref(), values, ctx)
+    }
+
     /// Notes the timeout of a statement, if it has one.
     #[inline]
     fn allow<V: BindValues + ?Sized>(
@@ -71,7 +84,7 @@ impl BatchPlan {
         for (index, statement) in self.statements.iter().enumerate() {
             let ctx = ctx.of_statement(index)?;
             if statement.lists.is_some() {
-                out.allow(statement.timeout.as_ref(), values, &ctx)?;
+                out.meet(statement, values, &ctx)?;
                 // All statements share the values, so they are kept once.
                 let values = kept.get_or_insert_with(|| OwnedValues::of(values));
                 let draft = Draft::new(statement, Arc::clone(values), &ctx)?;
@@ -95,12 +108,24 @@ impl WritePlan {
         ctx: &BindContext,
         out: &mut Writes,
     ) -> Result<(), PlanError> {
-        out.allow(self.timeout.as_ref(), values, ctx)?;
+        out.meet(self, values, ctx)?;
         if self.lists.is_some() {
             out.drafts
                 .push(Draft::new(self, OwnedValues::of(values), ctx)?);
             return Ok(());
         }
+        match &self.json {
+            None => self.mutations(values, ctx, out),
+            Some(json) => self.mutations(&json.read(&self.table, values, ctx)?, ctx, out),
+        }
+    }
+
+    fn mutations<V: BindValues + ?Sized>(
+        &self,
+        values: &V,
+        ctx: &BindContext,
+        out: &mut Writes,
+    ) -> Result<(), PlanError> {
         if self
             .partition
             .iter()
@@ -218,11 +243,19 @@ impl WritePlan {
             }
             return Ok(update);
         }
+        let rows = self.clustering.prefixes(&self.table, values, ctx)?;
+        if rows.is_empty() {
+            // An empty IN leaves the static columns alone, too.
+            return Ok(PartitionUpdate::default());
+        }
         let mut builder = PartitionUpdateBuilder::from(update);
-        let mut bytes = 0;
-        for clustering in self.clustering.prefixes(&self.table, values, ctx)? {
+        let (mut bytes, mut done) = (0, BTreeSet::new());
+        for clustering in rows {
             let parts: Vec<&[u8]> = clustering.iter().map(|value| &**value).collect();
-            if let Some((key, row)) = self.row(&parts, values, stamp, &mut cells)? {
+            // A row that IN names twice is written once, or its list would grow twice.
+            if let Some((key, row)) = self.row(&parts, values, stamp, &mut cells)?
+                && done.insert(key.clone())
+            {
                 if bytes > REPEATED_BYTES_MAX {
                     return Err(too_much_repeated());
                 }

@@ -32,6 +32,8 @@ pub(crate) struct Arranger<'a> {
     singles: Vec<(usize, ClusteringTest, Span)>,
     /// By the position of the first column and the number of columns.
     tuples: Vec<(usize, usize, TupleTest, Span)>,
+    /// `!=` and `NOT IN`, by the position of the first column.
+    holes: Vec<(usize, PrefixPart, Span)>,
 }
 
 impl<'a> Arranger<'a> {
@@ -40,6 +42,7 @@ impl<'a> Arranger<'a> {
             table,
             singles: Vec::new(),
             tuples: Vec::new(),
+            holes: Vec::new(),
         }
     }
 
@@ -49,6 +52,10 @@ impl<'a> Arranger<'a> {
 
     pub(crate) fn tuple(&mut self, position: usize, width: usize, test: TupleTest, span: Span) {
         self.tuples.push((position, width, test, span));
+    }
+
+    pub(crate) fn hole(&mut self, position: usize, values: PrefixPart, span: Span) {
+        self.holes.push((position, values, span));
     }
 
     /// The restriction, and what must be filtered.
@@ -67,9 +74,14 @@ impl<'a> Arranger<'a> {
             clustering.prefix.push(part);
         }
         clustering.ranges = self.ranges_at(next);
+        clustering.holes = self
+            .holes
+            .extract_if(.., |hole| hole.0 == next)
+            .map(|hole| hole.1)
+            .collect();
         match filtering {
             Filtering::Refused => {
-                self.refuse_rest(next, !clustering.ranges.is_empty())?;
+                self.refuse_rest(next, clustering.has_range())?;
                 Ok((clustering, Vec::new()))
             }
             Filtering::Allowed => {
@@ -83,7 +95,8 @@ impl<'a> Arranger<'a> {
     fn refuse_rest(&self, next: usize, ranged: bool) -> Result<(), PlanError> {
         let single = self.singles.first().map(|(at, _, span)| (*at, *span));
         let tuple = self.tuples.first().map(|(at, _, _, span)| (*at, *span));
-        let Some((position, span)) = single.or(tuple) else {
+        let hole = self.holes.first().map(|(at, _, span)| (*at, *span));
+        let Some((position, span)) = single.or(tuple).or(hole) else {
             return Ok(());
         };
         let (column, before) = (self.name_at(position), self.name_at(next));
@@ -120,6 +133,21 @@ impl<'a> Arranger<'a> {
             }
         }
         let columns = self.table.clustering();
+        let mut filters = Vec::new();
+        for (position, values, span) in self.holes {
+            let (PrefixPart::Single(choice), Some(column)) =
+                (values, columns.get(position).cloned())
+            else {
+                return Err(
+                    PlanError::invalid("Multicolumn NOT IN filters are not supported").at(span),
+                );
+            };
+            filters.push(FilterTerm {
+                column,
+                test: FilterTest::Not(Box::new(FilterTest::In(choice))),
+                span,
+            });
+        }
         Ok(singles
             .into_iter()
             .filter_map(|(position, test, span)| {
@@ -133,6 +161,7 @@ impl<'a> Arranger<'a> {
                 };
                 Some(FilterTerm { column, test, span })
             })
+            .chain(filters)
             .collect())
     }
 

@@ -173,7 +173,7 @@ pub(crate) fn delete_action(
     }
 }
 
-fn user_field<'d>(
+pub(crate) fn user_field<'d>(
     def: &'d cql_types::UdtType,
     field: &cql_syntax::Name,
 ) -> Result<(u16, &'d CqlType), PlanError> {

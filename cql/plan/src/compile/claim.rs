@@ -18,6 +18,8 @@ pub(crate) enum Claim {
     End,
     /// `CONTAINS` and `[key] =`.
     Part,
+    /// `!=`, `NOT IN` and `LIKE`, which leave out some of a range.
+    Hole,
 }
 
 impl Claim {
@@ -89,7 +91,9 @@ impl Claims {
     ) -> Result<(), PlanError> {
         for (other, earlier) in self.0.iter().filter(|(other, _)| other.meets(subject)) {
             let message = match (earlier, claim) {
-                (Claim::Part, Claim::Part) => continue,
+                (Claim::Part | Claim::Hole, Claim::Part | Claim::Hole)
+                | (Claim::Hole, Claim::Start | Claim::End)
+                | (Claim::Start | Claim::End, Claim::Hole) => continue,
                 (Claim::Start | Claim::End, Claim::Start | Claim::End)
                     if other.first != subject.first =>
                 {
@@ -114,7 +118,10 @@ impl Claims {
             };
             return Err(PlanError::invalid(message).at(span));
         }
-        self.0.push((subject, claim));
+        // Each once, or a long clause would be compared with all of itself.
+        if !self.0.contains(&(subject, claim)) {
+            self.0.push((subject, claim));
+        }
         Ok(())
     }
 }

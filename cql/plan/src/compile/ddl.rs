@@ -93,6 +93,9 @@ fn create_table(create: &ast::CreateTable, scope: &Scope<'_>) -> Result<CreateTa
         if_not_exists: create.if_not_exists,
         ..CreateTable::default()
     };
+    if let Some(model) = &create.like {
+        table.like = Some((scope.keyspace_of(model)?, owned(&model.name)));
+    }
     let inline: Vec<&ast::ColumnDefinition> = create
         .columns
         .iter()
@@ -104,6 +107,7 @@ fn create_table(create: &ast::CreateTable, scope: &Scope<'_>) -> Result<CreateTa
             table.partition_key = key.partition.iter().map(owned).collect();
             table.clustering = key.clustering.iter().map(owned).collect();
         }
+        ([], []) if table.like.is_some() => {}
         ([], []) => {
             return Err(
                 PlanError::invalid("No PRIMARY KEY specified (exactly one required)")
@@ -125,9 +129,7 @@ fn create_table(create: &ast::CreateTable, scope: &Scope<'_>) -> Result<CreateTa
     }
     for option in &create.options {
         match option {
-            ast::TableOption::CompactStorage(span) => {
-                return Err(PlanError::unsupported("COMPACT STORAGE", *span));
-            }
+            ast::TableOption::CompactStorage(_) => table.is_compact = true,
             // Several clauses add up.
             ast::TableOption::ClusteringOrder(columns, _) => {
                 table.clustering_order.extend(columns.iter().map(ordered));
@@ -168,9 +170,7 @@ fn alter_table(alter: &ast::AlterTable, scope: &Scope<'_>) -> Result<AlterTable,
                 Some(expr) => Some(WriteTime(whole_number(expr)?)),
             },
         },
-        ast::AlterTableAction::DropCompactStorage => {
-            return Err(PlanError::unsupported("COMPACT STORAGE", alter.name.span()));
-        }
+        ast::AlterTableAction::DropCompactStorage => AlterTableAction::DropCompactStorage,
         ast::AlterTableAction::Rename { if_exists, names } => AlterTableAction::Rename {
             columns: pairs(names),
             if_exists: *if_exists,

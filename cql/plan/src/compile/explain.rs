@@ -6,9 +6,10 @@ use cql_mutation::{ColumnSet, Order, Statics};
 use cql_schema::{Column, Table};
 use cql_types::CqlType;
 
+use crate::error::PlanError;
 use crate::plan::{
-    Choice, ClusteringRestriction, PrefixPart, PreparedKind, ReadPlan, ResultColumn, Target,
-    TupleChoice, WritePlan,
+    Choice, ClusteringRestriction, ExplainPlan, PrefixPart, PreparedKind, ReadPlan, ResultColumn,
+    Target, TupleChoice, WritePlan,
 };
 
 /// The column of an answer to EXPLAIN.
@@ -21,8 +22,31 @@ pub(crate) fn columns() -> Arc<[ResultColumn]> {
     }])
 }
 
-/// The lines for a plan.
-pub(crate) fn lines(kind: &PreparedKind) -> Vec<String> {
+pub(crate) fn explain(
+    explained: PreparedKind,
+    columns: Option<Arc<[ResultColumn]>>,
+    analyzes: bool,
+) -> Result<PreparedKind, PlanError> {
+    if analyzes
+        && !matches!(
+            explained,
+            PreparedKind::Read(_) | PreparedKind::Write(_) | PreparedKind::Batch(_)
+        )
+    {
+        return Err(PlanError::invalid(
+            "EXPLAIN ANALYZE runs only statements that read or write rows",
+        )
+        .help("remove ANALYZE"));
+    }
+    Ok(PreparedKind::Explain(Box::new(ExplainPlan {
+        lines: lines(&explained),
+        analyzes,
+        explained,
+        columns,
+    })))
+}
+
+fn lines(kind: &PreparedKind) -> Vec<String> {
     match kind {
         PreparedKind::Read(plan) => read(plan),
         PreparedKind::Write(plan) => write(plan),
@@ -39,7 +63,7 @@ pub(crate) fn lines(kind: &PreparedKind) -> Vec<String> {
         PreparedKind::Nothing => vec!["nothing: there is no such object".to_owned()],
         PreparedKind::Use(keyspace) => vec![format!("use keyspace {keyspace}")],
         PreparedKind::Describe(_) => vec!["read the schema".to_owned()],
-        PreparedKind::Explain(lines) => lines.clone(),
+        PreparedKind::Explain(plan) => plan.lines.clone(),
     }
 }
 
@@ -75,6 +99,11 @@ fn read(plan: &ReadPlan) -> Vec<String> {
             "filter: {} (tested on every row read)",
             filters.join(", ")
         ));
+        lines.extend(
+            restrictions
+                .better_key(table)
+                .map(|key| format!("advice: a table with {key} needs no filter")),
+        );
     }
     lines.push(format!("columns: {}", read_columns(plan)));
     if plan.distinct {
@@ -83,7 +112,9 @@ fn read(plan: &ReadPlan) -> Vec<String> {
     if plan.order == Order::Reverse {
         lines.push("order: against the clustering order".to_owned());
     }
-    if plan.is_aggregate() {
+    if plan.projection.grouping.is_some() {
+        lines.push("the rows of a group become one".to_owned());
+    } else if plan.is_aggregate() {
         lines.push("all rows become one".to_owned());
     }
     if plan.limit.is_some() {
@@ -205,5 +236,11 @@ fn rows(clustering: &ClusteringRestriction, table: &Table) -> String {
         };
         parts.push(format!("{} {side}", names(position, range.width)));
     }
+    parts.extend(
+        clustering
+            .holes
+            .iter()
+            .map(|hole| format!("{} but for some values", names(position, hole.width()))),
+    );
     parts.join(" and ")
 }

@@ -1,11 +1,12 @@
 //! Planning INSERT, UPDATE, DELETE and BATCH.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cql_schema::{ColumnKind, Table};
+use cql_schema::{Column, ColumnKind, Table};
 use cql_syntax::{
-    Batch, BatchKind, BatchStatementKind, Condition, Delete, Insert, InsertSource, Relation, Span,
-    Update, Using, UsingKind,
+    Batch, BatchKind, BatchStatementKind, Condition, Delete, Expr, Insert, InsertSource, Name,
+    Relation, Span, Update, Using, UsingKind,
 };
 use cql_types::{CqlType, quoted};
 
@@ -16,8 +17,8 @@ use crate::compile::resolve::{Scope, column};
 use crate::error::{PlanError, PlanErrorKind};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{
-    Action, BatchPlan, Choice, ClusteringRestriction, Operation, PrefixPart, Restrictions, Target,
-    WritePlan,
+    Action, BatchPlan, Choice, ClusteringRestriction, JsonRow, Operation, PrefixPart, Restrictions,
+    Target, WritePlan,
 };
 
 pub(crate) fn insert(
@@ -30,38 +31,36 @@ pub(crate) fn insert(
     if let Some(span) = insert.if_not_exists {
         return Err(PlanError::unsupported("IF NOT EXISTS on INSERT", span));
     }
-    let InsertSource::Values {
-        columns,
-        values,
-        values_span,
-    } = &insert.source
-    else {
-        return Err(PlanError::unsupported("INSERT JSON", insert.table.span()));
+    let (terms, json) = match &insert.source {
+        InsertSource::Values {
+            columns,
+            values,
+            values_span,
+        } => (
+            inserted(columns, values, *values_span, table, variables)?,
+            None,
+        ),
+        InsertSource::Json { value, default } => {
+            let text = Term::compile(
+                value,
+                Receiver {
+                    name: "[json]",
+                    ty: &CqlType::Text,
+                },
+                variables,
+            )?;
+            let row = JsonRow {
+                text,
+                default: *default,
+                span: value.span,
+            };
+            (json_markers(table), Some(row))
+        }
     };
-    if columns.len() != values.len() {
-        return Err(PlanError::invalid("Unmatched column names/values")
-            .at(*values_span)
-            .help(format!(
-                "{} columns are named, {} values are given",
-                columns.len(),
-                values.len()
-            )));
-    }
     let mut partition: Vec<Option<Choice>> = vec![None; table.partition_key().len()];
     let mut clustering: Vec<Option<Term>> = vec![None; table.clustering().len()];
     let mut operations = Vec::new();
-    let mut seen: Vec<&str> = Vec::with_capacity(columns.len());
-    for (name, value) in columns.iter().zip(values) {
-        let column = column(table, name)?;
-        if seen.contains(&name.as_str()) {
-            return Err(PlanError::invalid(format!(
-                "The column names contains duplicates: {}",
-                name.as_str()
-            ))
-            .at(name.span));
-        }
-        seen.push(name.as_str());
-        let term = Term::compile(value, receiver(column), variables)?;
+    for (column, term) in terms {
         let position = usize::from(column.position);
         match column.kind {
             ColumnKind::PartitionKey => {
@@ -99,16 +98,49 @@ pub(crate) fn insert(
         partition,
         clustering: ClusteringRestriction {
             prefix,
-            ranges: Vec::new(),
+            ..ClusteringRestriction::default()
         },
         target,
         static_operations,
         operations,
         lists: None,
+        json,
         timestamp: using.timestamp,
         timeout: using.timeout,
         ttl: using.ttl,
     })
+}
+
+/// Each column of an INSERT with its value.
+fn inserted<'t>(
+    columns: &[Name],
+    values: &[Expr],
+    values_span: Span,
+    table: &'t Table,
+    variables: &mut Variables,
+) -> Result<Vec<(&'t Column, Term)>, PlanError> {
+    if columns.len() != values.len() {
+        return Err(PlanError::invalid("Unmatched column names/values")
+            .at(values_span)
+            .help(format!(
+                "{} columns are named, {} values are given",
+                columns.len(),
+                values.len()
+            )));
+    }
+    let (mut terms, mut seen) = (Vec::with_capacity(columns.len()), BTreeSet::new());
+    for (name, value) in columns.iter().zip(values) {
+        let column = column(table, name)?;
+        if !seen.insert(name.as_str()) {
+            return Err(PlanError::invalid(format!(
+                "The column names contains duplicates: {}",
+                name.as_str()
+            ))
+            .at(name.span));
+        }
+        terms.push((column, Term::compile(value, receiver(column), variables)?));
+    }
+    Ok(terms)
 }
 
 /// The clustering key of an INSERT, which must name all of it.
@@ -147,6 +179,7 @@ pub(crate) fn update(
     refuse_condition(update.condition.as_ref())?;
     let using = Times::compile(&update.using, variables)?;
     let mut operations = Vec::with_capacity(update.assignments.len());
+    let (mut changed, mut set) = (BTreeSet::new(), BTreeSet::new());
     for assignment in &update.assignments {
         let column = assigned(table, &assignment.target)?;
         let action = assignment_action(
@@ -157,14 +190,13 @@ pub(crate) fn update(
             &assignment.value,
         )?;
         // What sets the whole column goes with nothing else, and a field is set once.
-        let conflict = operations.iter().any(|other: &Operation| {
-            other.number == column.number
-                && match (&other.action, &action) {
-                    (Action::Set(_), _) | (_, Action::Set(_)) => true,
-                    (Action::SetField(one, _), Action::SetField(other, _)) => one == other,
-                    _ => false,
-                }
-        });
+        let is_first = changed.insert(column.number);
+        let conflict = set.contains(&(column.number, None))
+            || match action {
+                Action::Set(_) => !(set.insert((column.number, None)) && is_first),
+                Action::SetField(field, _) => !set.insert((column.number, Some(field))),
+                _ => false,
+            };
         if conflict {
             return Err(PlanError::invalid(format!(
                 "Multiple incompatible setting of column {}",
@@ -190,7 +222,7 @@ pub(crate) fn update(
         .at(update.table.span()));
     }
     if target == Target::Cells {
-        if !restrictions.clustering.ranges.is_empty() {
+        if restrictions.clustering.has_range() {
             return Err(PlanError::invalid(
                 "Slice restrictions are not supported on the clustering columns in UPDATE statements",
             )
@@ -208,6 +240,7 @@ pub(crate) fn update(
         static_operations,
         operations,
         lists,
+        json: None,
         timestamp: using.timestamp,
         timeout: using.timeout,
         ttl: using.ttl,
@@ -237,8 +270,7 @@ pub(crate) fn delete(
     let restrictions = written_rows(&delete.relations, table, delete.table.span(), variables)?;
     let span = delete.table.span();
     let clustering = restrictions.clustering;
-    let complete =
-        clustering.ranges.is_empty() && clustering.prefix_len() == table.clustering().len();
+    let complete = !clustering.has_range() && clustering.prefix_len() == table.clustering().len();
     let only_statics = operations.iter().all(|operation| operation.is_static);
     let target = match (operations.is_empty(), clustering.is_empty()) {
         (true, true) if !table.clustering().is_empty() => Target::Partitions,
@@ -253,7 +285,7 @@ pub(crate) fn delete(
                 )
                 .at(span));
             }
-            if !clustering.ranges.is_empty() {
+            if clustering.has_range() {
                 return Err(PlanError::invalid(
                     "Range deletions are not supported for specific columns",
                 )
@@ -273,6 +305,7 @@ pub(crate) fn delete(
         static_operations,
         operations,
         lists,
+        json: None,
         timestamp: using.timestamp,
         timeout: using.timeout,
         ttl: None,
@@ -456,4 +489,15 @@ fn refuse_filters(restrictions: &Restrictions) -> Result<(), PlanError> {
         ));
     }
     Ok(())
+}
+
+/// A JSON object is bound as if it were the values of a marker for each column.
+fn json_markers(table: &Table) -> Vec<(&Column, Term)> {
+    let numbered = table.columns().iter().zip(JsonRow::FIRST_MARKER..);
+    numbered
+        .map(|(column, index)| {
+            let (ty, name) = (column.ty.clone(), Arc::clone(&column.name));
+            (column, Term::Marker { index, ty, name })
+        })
+        .collect()
 }

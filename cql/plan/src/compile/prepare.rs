@@ -9,7 +9,7 @@ use cql_types::{CqlType, TableId, Uuid};
 use crate::compile::absent::drops_nothing;
 use crate::compile::resolve::Scope;
 use crate::compile::{ddl, describe, explain, modify, select};
-use crate::error::PlanError;
+use crate::error::{About as _, PlanError, Topic};
 use crate::expr::Variables;
 use crate::plan::{Prepared, PreparedKind, ResultColumn};
 
@@ -28,14 +28,23 @@ pub fn prepare(
 ) -> Result<Prepared, PlanError> {
     let scope = Scope { schema, keyspace };
     let mut variables = Variables::new(statement.markers().len());
-    let (kind, columns) = match &statement.kind {
-        StatementKind::Explain(explained) => {
-            let (kind, _) = plan(explained, statement.span, &scope, &mut variables)?;
-            let kind = PreparedKind::Explain(explain::lines(&kind));
-            (kind, Some(explain::columns()))
-        }
-        other => plan(other, statement.span, &scope, &mut variables)?,
+    let planned = match &statement.kind {
+        StatementKind::Explain {
+            analyzes,
+            explained,
+        } => plan(explained, statement.span, &scope, &mut variables).and_then(|(kind, columns)| {
+            Ok((
+                explain::explain(kind, columns, *analyzes)?,
+                Some(explain::columns()),
+            ))
+        }),
+        other => plan(other, statement.span, &scope, &mut variables),
     };
+    // What is about no one part is about the whole.
+    let (kind, columns) = planned.map_err(|error| PlanError {
+        span: error.span.or(Some(statement.span)),
+        ..error
+    })?;
     let (variables, pk_indexes) = variables.finish()?;
     let markers = variables.iter().map(|variable| &variable.ty);
     let results = columns.iter().flat_map(|columns| columns.iter());
@@ -65,18 +74,20 @@ fn plan(
     variables: &mut Variables,
 ) -> Result<Planned, PlanError> {
     let kind = match statement {
-        StatementKind::Insert(one) => {
-            PreparedKind::Write(Arc::new(modify::insert(one, scope, variables)?))
+        StatementKind::Insert(one) => PreparedKind::Write(Arc::new(
+            modify::insert(one, scope, variables).about(Topic::Write)?,
+        )),
+        StatementKind::Update(one) => PreparedKind::Write(Arc::new(
+            modify::update(one, scope, variables).about(Topic::Write)?,
+        )),
+        StatementKind::Delete(one) => PreparedKind::Write(Arc::new(
+            modify::delete(one, scope, variables).about(Topic::Write)?,
+        )),
+        StatementKind::Batch(one) => {
+            PreparedKind::Batch(modify::batch(one, scope, variables).about(Topic::Batch)?)
         }
-        StatementKind::Update(one) => {
-            PreparedKind::Write(Arc::new(modify::update(one, scope, variables)?))
-        }
-        StatementKind::Delete(one) => {
-            PreparedKind::Write(Arc::new(modify::delete(one, scope, variables)?))
-        }
-        StatementKind::Batch(one) => PreparedKind::Batch(modify::batch(one, scope, variables)?),
         StatementKind::Select(one) => {
-            let (plan, result) = select::select(one, scope, variables)?;
+            let (plan, result) = select::select(one, scope, variables).about(Topic::Selection)?;
             return Ok((PreparedKind::Read(plan), Some(result)));
         }
         StatementKind::Use(name) => {
@@ -86,6 +97,7 @@ fn plan(
                     "Keyspace '{}' does not exist",
                     name.as_str()
                 ))
+                .about(Topic::Keyspace)
                 .at(name.span)
                 .did_you_mean(name.as_str(), known));
             }
@@ -97,7 +109,7 @@ fn plan(
             return Ok((PreparedKind::Describe(plan), Some(result)));
         }
         other if drops_nothing(other, scope)? => PreparedKind::Nothing,
-        other => match ddl::plan(other, scope)? {
+        other => match ddl::plan(other, scope).about(Topic::Definition)? {
             Some(change) => PreparedKind::Schema(change),
             None => return Err(PlanError::unsupported(other.verb(), span)),
         },
@@ -115,8 +127,8 @@ fn tables(kind: &PreparedKind) -> Vec<(TableId, Uuid)> {
         | PreparedKind::Use(_)
         | PreparedKind::Truncate(_)
         | PreparedKind::Nothing
-        | PreparedKind::Describe(_)
-        | PreparedKind::Explain(_) => Vec::new(),
+        | PreparedKind::Describe(_) => Vec::new(),
+        PreparedKind::Explain(plan) => return tables(&plan.explained),
     };
     let mut versions: Vec<_> = tables
         .iter()

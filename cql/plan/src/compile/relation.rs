@@ -4,19 +4,20 @@ use std::sync::Arc;
 
 use cql_schema::{Column, ColumnKind, Table};
 use cql_syntax::{
-    ComparisonOperator, Expr, ExprKind, InValues, Left, Marker, Name, Relation, Span, Test,
+    ComparisonOperator, Expr, ExprKind, InValues, Left, Marker, Name, Relation, Span, Spanned, Test,
 };
 use cql_types::CqlType;
 
 use crate::compile::arrange::{Arranger, ClusteringTest, TupleTest};
-use crate::compile::assignment::{compile_part, part_name};
+use crate::compile::assignment::{compile_part, part_name, receiver, user_field};
 use crate::compile::claim::{Claim, Claims, Subject};
 use crate::compile::resolve;
 use crate::compile::token::names_of;
-use crate::error::{PlanError, PlanErrorKind};
+use crate::error::{About as _, PlanError, PlanErrorKind, Topic};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{
-    Choice, FilterTerm, FilterTest, RangeOp, Restrictions, TokenBound, TupleChoice, TupleTerm,
+    Choice, FilterTerm, FilterTest, PrefixPart, RangeOp, Restrictions, TokenBound, TupleChoice,
+    TupleTerm,
 };
 
 /// Whether relations that no slice expresses may be tested row by row.
@@ -38,14 +39,11 @@ impl Restrictions {
     ) -> Result<Self, PlanError> {
         let mut compiler = Compiler::new(table, variables, filtering);
         for relation in relations {
-            compiler.relation(relation)?;
+            compiler.relation(relation).about(Topic::Where)?;
         }
-        compiler.finish()
+        compiler.finish().about(Topic::Where)
     }
 }
-
-/// What may stand in the place of `!=`.
-const NO_INEQUALITY: &str = "WHERE finds rows by =, IN and ranges, and leaves none out";
 
 /// Sorts the relations of one WHERE clause by what they restrict.
 pub(crate) struct Compiler<'a, 'v> {
@@ -94,6 +92,19 @@ impl<'a, 'v> Compiler<'a, 'v> {
 impl Compiler<'_, '_> {
     /// Takes the next relation.
     pub(crate) fn relation(&mut self, relation: &Relation) -> Result<(), PlanError> {
+        if let Test::Between(low, high) = &relation.test {
+            let bounds = [
+                (ComparisonOperator::GreaterOrEqual, low),
+                (ComparisonOperator::LessOrEqual, high),
+            ];
+            return bounds.into_iter().try_for_each(|(op, bound)| {
+                self.relation(&Relation {
+                    left: relation.left.clone(),
+                    test: Test::Compare(Spanned::new(op, relation.span), bound.clone()),
+                    span: relation.span,
+                })
+            });
+        }
         match &relation.left {
             Left::Column(name) => self.single(name, relation),
             Left::Columns(names) => self.tuple(names, relation),
@@ -105,8 +116,9 @@ impl Compiler<'_, '_> {
                 self.tokens.push(bound);
                 Ok(())
             }
-            Left::Element { column, key } => self.entry(column, key, relation),
-            Left::Field { .. } | Left::Index(_) => Err(PlanError::unsupported(
+            Left::Element { column, key } => self.element(column, key, relation),
+            Left::Field { column, field } => self.field(column, field, relation),
+            Left::Index(_) => Err(PlanError::unsupported(
                 "this kind of restriction",
                 relation.span,
             )
@@ -115,196 +127,211 @@ impl Compiler<'_, '_> {
     }
 
     fn single(&mut self, name: &Name, relation: &Relation) -> Result<(), PlanError> {
-        let column = resolve::column(self.table, name)?.clone();
-        let to = Receiver {
-            name: &column.name,
-            ty: &column.ty,
+        let (column, span) = (resolve::column(self.table, name)?, relation.span);
+        let test = self.test(relation, receiver(column))?;
+        let claim = match &test {
+            FilterTest::Compare(op, _) => Claim::of(RangeOp::of(*op)),
+            FilterTest::In(_) => Claim::Value,
+            FilterTest::Not(_) | FilterTest::Like(_) => Claim::Hole,
+            _ => Claim::Part,
         };
-        let span = relation.span;
-        match &relation.test {
-            Test::Compare(op, expr) => {
-                let term = Term::compile(expr, to, self.variables)?;
-                self.compared(column, op.node, term, span)
-            }
-            Test::Between(low, high) => {
-                let low = Term::compile(low, to, self.variables)?;
-                let high = Term::compile(high, to, self.variables)?;
-                self.compared(
-                    column.clone(),
-                    ComparisonOperator::GreaterOrEqual,
-                    low,
-                    span,
-                )?;
-                self.compared(column, ComparisonOperator::LessOrEqual, high, span)
-            }
-            Test::In(list) => {
-                let choice = self.choice(list, &column)?;
-                self.claims
-                    .add(Subject::column(&column), Claim::Value, &column.name, span)?;
-                match column.kind {
-                    ColumnKind::PartitionKey => self.partition_choice(&column, choice),
-                    ColumnKind::Clustering => {
-                        let test = ClusteringTest::Choice(choice);
-                        self.clustering
-                            .single(usize::from(column.position), test, span);
-                    }
-                    ColumnKind::Static | ColumnKind::Regular => {
-                        self.filter(column, FilterTest::In(choice), span);
-                    }
-                }
-                Ok(())
-            }
-            Test::Contains(expr) => {
-                let element = match &column.ty {
-                    CqlType::List { element, .. } | CqlType::Set { element, .. } => element,
-                    CqlType::Map { value, .. } => value,
-                    _ => {
-                        return Err(PlanError::invalid(format!(
-                            "Cannot use CONTAINS on non-collection column {}",
-                            column.name
-                        ))
-                        .at(span));
-                    }
-                };
-                let term =
-                    compile_part(expr, &part_name("value", &column), element, self.variables)?;
-                self.part(column.clone(), FilterTest::Contains(term), span)
-            }
-            Test::ContainsKey(expr) => {
-                let CqlType::Map { key, .. } = &column.ty else {
-                    return Err(PlanError::invalid(format!(
-                        "Cannot use CONTAINS KEY on non-map column {}",
-                        column.name
-                    ))
-                    .at(span));
-                };
-                let term = compile_part(expr, &part_name("key", &column), key, self.variables)?;
-                self.part(column.clone(), FilterTest::ContainsKey(term), span)
-            }
-            Test::IsNotNull => Err(PlanError::invalid(format!(
-                "Unsupported restriction: {} IS NOT NULL",
-                column.name
-            ))
-            .at(span)),
-            Test::Like(_) => Err(PlanError::unsupported("LIKE", span)),
-            Test::NotIn(_) | Test::NotContains(_) | Test::NotContainsKey(_) | Test::Matches(_) => {
-                Err(PlanError::unsupported("this operator", span))
-            }
-        }
-    }
-
-    fn compared(
-        &mut self,
-        column: Column,
-        op: ComparisonOperator,
-        term: Term,
-        span: Span,
-    ) -> Result<(), PlanError> {
-        if column.ty.is_multi_cell() {
-            return Err(PlanError::invalid(format!(
-                "Collection column '{}' ({}) cannot be restricted by a '{}' relation",
-                column.name,
-                column.ty,
-                op.symbol()
-            ))
-            .at(span));
-        }
-        if op == ComparisonOperator::NotEqual {
-            return Err(PlanError::invalid(format!(
-                "Unsupported \"!=\" relation: {} != ...",
-                column.name
-            ))
-            .at(span)
-            .help(NO_INEQUALITY));
-        }
+        self.claims
+            .add(Subject::column(column), claim, &column.name, span)?;
         let position = usize::from(column.position);
-        let range = RangeOp::of(op);
-        if range.is_some() && column.ty.contains_duration() {
-            return Err(PlanError::invalid(format!(
-                "Slice restrictions are not supported on {}: durations have no order",
-                column.name
-            ))
-            .at(span));
-        }
-        self.claims.add(
-            Subject::column(&column),
-            Claim::of(range),
-            &column.name,
-            span,
-        )?;
-        match (column.kind, range) {
-            (ColumnKind::Static | ColumnKind::Regular, _) => {
-                self.filter(column, FilterTest::Compare(op, term), span);
+        match (column.kind, test) {
+            (ColumnKind::PartitionKey, FilterTest::Compare(ComparisonOperator::Equal, term)) => {
+                self.partition_choice(column, Choice::One(term))
             }
-            (ColumnKind::PartitionKey, None) => self.partition_choice(&column, Choice::One(term)),
-            (ColumnKind::PartitionKey, Some(_)) if self.filtering == Filtering::Allowed => {
-                self.filter(column, FilterTest::Compare(op, term), span);
+            (ColumnKind::PartitionKey, FilterTest::In(choice)) => {
+                self.partition_choice(column, choice)
             }
-            (ColumnKind::PartitionKey, Some(_)) => {
-                return Err(PlanError::invalid(
-                    "Only EQ and IN relation are supported on the partition key (unless you use the token() function or ALLOW FILTERING)",
-                )
-                .at(span));
+            (ColumnKind::PartitionKey, FilterTest::Compare(..))
+                if self.filtering == Filtering::Refused =>
+            {
+                let why = "Only EQ and IN relation are supported on the partition key (unless you use the token() function or ALLOW FILTERING)";
+                return Err(PlanError::invalid(why).at(span));
             }
-            (ColumnKind::Clustering, None) => {
-                let test = ClusteringTest::Choice(Choice::One(term));
+            (ColumnKind::Clustering, FilterTest::Compare(op, term)) => {
+                let test = match RangeOp::of(op) {
+                    Some(op) => ClusteringTest::Range(op, term),
+                    None => ClusteringTest::Choice(Choice::One(term)),
+                };
                 self.clustering.single(position, test, span);
             }
-            (ColumnKind::Clustering, Some(op)) => {
+            (ColumnKind::Clustering, FilterTest::In(choice)) => {
                 self.clustering
-                    .single(position, ClusteringTest::Range(op, term), span);
+                    .single(position, ClusteringTest::Choice(choice), span)
             }
+            (ColumnKind::Clustering, FilterTest::Not(test)) => match *test {
+                FilterTest::In(choice) => {
+                    self.clustering
+                        .hole(position, PrefixPart::Single(choice), span)
+                }
+                _ => self.filter(column, FilterTest::Not(test), span),
+            },
+            (_, test) => self.filter(column, test, span),
         }
         Ok(())
     }
 
-    /// `column[key] = value`.
-    fn entry(&mut self, name: &Name, key: &Expr, relation: &Relation) -> Result<(), PlanError> {
-        let column = resolve::column(self.table, name)?.clone();
-        let span = relation.span;
-        let CqlType::Map {
-            key: key_ty,
-            value: value_ty,
-            frozen,
-        } = &column.ty
-        else {
+    /// The operator and the right side of a relation on a column, or on a part of one.
+    fn test(&mut self, relation: &Relation, of: Receiver<'_>) -> Result<FilterTest, PlanError> {
+        let Receiver { name, ty } = of;
+        let refuse = |why: String| Err(PlanError::invalid(why).at(relation.span));
+        let whole = |op| {
+            refuse(format!(
+                "Collection column '{name}' ({ty}) cannot be restricted by a '{op}' relation"
+            ))
+        };
+        let test = match (&relation.test, ty) {
+            (Test::Compare(op, _), _) if ty.is_multi_cell() => return whole(op.node.symbol()),
+            (Test::In(_) | Test::NotIn(_), _) if ty.is_multi_cell() => return whole("IN"),
+            (Test::Compare(op, _), _)
+                if RangeOp::of(op.node).is_some() && ty.contains_duration() =>
+            {
+                return refuse(format!(
+                    "Slice restrictions are not supported on {name}: durations have no order"
+                ));
+            }
+            (Test::Compare(op, expr), _) => {
+                let term = Term::compile(expr, of, self.variables)?;
+                match op.node {
+                    ComparisonOperator::NotEqual => FilterTest::In(Choice::One(term)),
+                    op => FilterTest::Compare(op, term),
+                }
+            }
+            (Test::In(list) | Test::NotIn(list), _) => FilterTest::In(self.choice(list, of)?),
+            (
+                Test::Contains(expr) | Test::NotContains(expr),
+                CqlType::List { element: ty, .. }
+                | CqlType::Set { element: ty, .. }
+                | CqlType::Map { value: ty, .. },
+            ) => FilterTest::Contains(compile_part(
+                expr,
+                &format!("value({name})"),
+                ty,
+                self.variables,
+            )?),
+            (Test::Contains(_) | Test::NotContains(_), _) => {
+                return refuse(format!(
+                    "Cannot use CONTAINS on non-collection column {name}"
+                ));
+            }
+            (Test::ContainsKey(expr) | Test::NotContainsKey(expr), CqlType::Map { key, .. }) => {
+                FilterTest::ContainsKey(compile_part(
+                    expr,
+                    &format!("key({name})"),
+                    key,
+                    self.variables,
+                )?)
+            }
+            (Test::ContainsKey(_) | Test::NotContainsKey(_), _) => {
+                return refuse(format!("Cannot use CONTAINS KEY on non-map column {name}"));
+            }
+            (Test::Like(expr), CqlType::Ascii | CqlType::Text) => {
+                FilterTest::Like(Term::compile(expr, of, self.variables)?)
+            }
+            (Test::Like(_), _) => {
+                return refuse(format!(
+                    "LIKE is allowed only on string types, which {name} is not"
+                ));
+            }
+            (Test::IsNotNull, _) => {
+                return refuse(format!("Unsupported restriction: {name} IS NOT NULL"));
+            }
+            (Test::Between(..) | Test::Matches(_), _) => {
+                unreachable!("it became two bounds, or belongs to an index")
+            }
+        };
+        Ok(if is_negated(&relation.test) {
+            FilterTest::Not(Box::new(test))
+        } else {
+            test
+        })
+    }
+
+    /// `column[key]` of a map or a list.
+    fn element(&mut self, name: &Name, key: &Expr, relation: &Relation) -> Result<(), PlanError> {
+        let (column, span) = (resolve::column(self.table, name)?, relation.span);
+        let (role, key_ty, ty) = match &column.ty {
+            CqlType::Map { frozen: true, .. } => {
+                return Err(PlanError::invalid(format!(
+                    "Map-entry equality predicates on frozen map column {} are not supported",
+                    column.name
+                ))
+                .at(span)
+                .help("compare the whole map, or its keys and values by CONTAINS"));
+            }
+            CqlType::Map { key, value, .. } => ("key", &**key, value),
+            CqlType::List { element, .. } => ("idx", &CqlType::Int, element),
+            ty => {
+                return Err(PlanError::invalid(format!(
+                    "Column {} of type {ty} has no entries to compare",
+                    column.name
+                ))
+                .at(span));
+            }
+        };
+        let key = compile_part(key, &part_name(role, column), key_ty, self.variables)?;
+        let test = match (
+            self.test(
+                relation,
+                Receiver {
+                    name: &part_name("value", column),
+                    ty,
+                },
+            )?,
+            &column.ty,
+        ) {
+            // Replicas of older versions know this one.
+            (FilterTest::Compare(ComparisonOperator::Equal, value), CqlType::Map { .. }) => {
+                FilterTest::Entry(key, value)
+            }
+            (test, _) => FilterTest::Part(key, Box::new(test)),
+        };
+        self.part(column, test, span)
+    }
+
+    /// `column.field` of a user type.
+    fn field(&mut self, name: &Name, field: &Name, relation: &Relation) -> Result<(), PlanError> {
+        let column = resolve::column(self.table, name)?;
+        let CqlType::Udt { def, .. } = &column.ty else {
             return Err(PlanError::invalid(format!(
-                "Column {} of type {} has no entries to compare",
+                "Column {} of type {} has no fields",
                 column.name, column.ty
             ))
-            .at(span));
+            .at(relation.span));
         };
-        if *frozen {
-            return Err(PlanError::invalid(format!(
-                "Map-entry equality predicates on frozen map column {} are not supported",
-                column.name
-            ))
-            .at(span)
-            .help("compare the whole map, or its keys and values by CONTAINS"));
-        }
-        let Test::Compare(op, expr) = &relation.test else {
-            return Err(PlanError::unsupported("this operator on a map entry", span)
-                .kind(PlanErrorKind::Syntax));
-        };
-        if op.node != ComparisonOperator::Equal {
-            return Err(PlanError::unsupported("this operator on a map entry", span));
-        }
-        let key = compile_part(key, &part_name("key", &column), key_ty, self.variables)?;
-        let name = part_name("value", &column);
-        let value = compile_part(expr, &name, value_ty, self.variables)?;
-        self.part(column.clone(), FilterTest::Entry(key, value), span)
+        let (index, ty) = user_field(def, field)?;
+        let test = self.test(
+            relation,
+            Receiver {
+                name: &format!("{}.{}", column.name, field.as_str()),
+                ty,
+            },
+        )?;
+        let index = Term::Constant(Arc::from(i32::from(index).to_be_bytes()));
+        self.part(
+            column,
+            FilterTest::Part(index, Box::new(test)),
+            relation.span,
+        )
     }
 
     /// Adds a condition on a part of a column.
-    fn part(&mut self, column: Column, test: FilterTest, span: Span) -> Result<(), PlanError> {
+    fn part(&mut self, column: &Column, test: FilterTest, span: Span) -> Result<(), PlanError> {
         self.claims
-            .add(Subject::column(&column), Claim::Part, &column.name, span)?;
+            .add(Subject::column(column), Claim::Part, &column.name, span)?;
         self.filter(column, test, span);
         Ok(())
     }
 
-    fn filter(&mut self, column: Column, test: FilterTest, span: Span) {
-        self.filters.push(FilterTerm { column, test, span });
+    fn filter(&mut self, column: &Column, test: FilterTest, span: Span) {
+        self.filters.push(FilterTerm {
+            column: column.clone(),
+            test,
+            span,
+        });
     }
 
     fn partition_choice(&mut self, column: &Column, choice: Choice) {
@@ -313,31 +340,18 @@ impl Compiler<'_, '_> {
         }
     }
 
-    fn choice(&mut self, list: &InValues, column: &Column) -> Result<Choice, PlanError> {
-        if column.ty.is_multi_cell() {
-            return Err(PlanError::invalid(format!(
-                "Collection column '{}' ({}) cannot be restricted by a 'IN' relation",
-                column.name, column.ty
-            )));
-        }
+    fn choice(&mut self, list: &InValues, of: Receiver<'_>) -> Result<Choice, PlanError> {
         match list {
-            InValues::List(items) => {
-                let terms = items
-                    .iter()
-                    .map(|item| {
-                        let to = Receiver {
-                            name: &column.name,
-                            ty: &column.ty,
-                        };
-                        Term::compile(item, to, self.variables)
-                    })
-                    .collect::<Result<Vec<_>, _>>()?;
-                Ok(Choice::Many(terms))
-            }
-            InValues::Marker(marker) => {
-                let ty = list_of(&column.ty);
-                Ok(Choice::List(self.list_marker(marker, &column.name, &ty)))
-            }
+            InValues::List(items) => items
+                .iter()
+                .map(|item| Term::compile(item, of, self.variables))
+                .collect::<Result<_, _>>()
+                .map(Choice::Many),
+            InValues::Marker(marker) => Ok(Choice::List(self.list_marker(
+                marker,
+                of.name,
+                &list_of(of.ty),
+            ))),
         }
     }
 
@@ -372,6 +386,7 @@ impl Compiler<'_, '_> {
             }
         }
         let claim = match &relation.test {
+            test if is_negated(test) => Claim::Hole,
             Test::Compare(op, _) => Claim::of(RangeOp::of(op.node)),
             _ => Claim::Value,
         };
@@ -382,27 +397,19 @@ impl Compiler<'_, '_> {
         let test = match &relation.test {
             Test::Compare(op, expr) => {
                 let tuple = self.tuple_term(expr, &columns)?;
-                match (op.node, RangeOp::of(op.node)) {
-                    (ComparisonOperator::Equal, _) => TupleTest::Choice(TupleChoice::One(tuple)),
-                    (_, Some(op)) => TupleTest::Range(op, tuple),
-                    (_, None) => {
-                        return Err(PlanError::invalid(format!(
-                            "Unsupported \"!=\" relation: ({}) != ...",
-                            names_of(&columns)
-                        ))
-                        .at(span)
-                        .help(NO_INEQUALITY));
-                    }
+                match RangeOp::of(op.node) {
+                    Some(op) => TupleTest::Range(op, tuple),
+                    None => TupleTest::Choice(TupleChoice::One(tuple)),
                 }
             }
-            Test::In(InValues::List(items)) => {
+            Test::In(InValues::List(items)) | Test::NotIn(InValues::List(items)) => {
                 let tuples = items
                     .iter()
                     .map(|item| self.tuple_term(item, &columns))
                     .collect::<Result<_, _>>()?;
                 TupleTest::Choice(TupleChoice::Many(tuples))
             }
-            Test::In(InValues::Marker(marker)) => {
+            Test::In(InValues::Marker(marker)) | Test::NotIn(InValues::Marker(marker)) => {
                 let ty = list_of(&tuple_type(&columns));
                 let name = marker_name(&columns);
                 TupleTest::Choice(TupleChoice::List(self.list_marker(marker, &name, &ty)))
@@ -414,7 +421,13 @@ impl Compiler<'_, '_> {
                 );
             }
         };
-        self.clustering.tuple(position, columns.len(), test, span);
+        match test {
+            TupleTest::Choice(choice) if claim == Claim::Hole => {
+                self.clustering
+                    .hole(position, PrefixPart::Tuple(columns.len(), choice), span)
+            }
+            test => self.clustering.tuple(position, columns.len(), test, span),
+        }
         Ok(())
     }
 
@@ -459,6 +472,16 @@ impl Compiler<'_, '_> {
                 _ => Err(PlanError::invalid("a tuple is expected here").at(expr.span)),
             },
         }
+    }
+}
+
+fn is_negated(test: &Test) -> bool {
+    match test {
+        Test::Compare(op, _) => op.node == ComparisonOperator::NotEqual,
+        test => matches!(
+            test,
+            Test::NotIn(_) | Test::NotContains(_) | Test::NotContainsKey(_)
+        ),
     }
 }
 

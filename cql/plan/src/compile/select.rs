@@ -4,17 +4,15 @@ use std::sync::Arc;
 
 use cql_mutation::{Order, Statics};
 use cql_schema::{Column, ColumnKind, Table};
-use cql_syntax::{OrderBy, OrderByColumn, Select, Selectors};
+use cql_syntax::{OrderBy, OrderByColumn, Select};
 use cql_types::{ComponentOrder, CqlType};
 
 use crate::compile::modify::Times;
 use crate::compile::relation::Filtering;
 use crate::compile::resolve::{Scope, column};
-use crate::error::PlanError;
+use crate::error::{About as _, PlanError, Topic};
 use crate::expr::{Receiver, Term, Variables};
-use crate::plan::{
-    Choice, FilterTerm, PrefixPart, Projection, ReadPlan, Restrictions, ResultColumn, TupleChoice,
-};
+use crate::plan::{FilterTerm, Projection, ReadPlan, Restrictions, ResultColumn};
 
 /// Plans a SELECT and names the columns of its result.
 pub(crate) fn select(
@@ -24,35 +22,33 @@ pub(crate) fn select(
 ) -> Result<(ReadPlan, Arc<[ResultColumn]>), PlanError> {
     let (keyspace, table) = scope.table(&select.from)?;
     variables.enter(table);
-    refuse_unsupported(select)?;
-    let projection = match &select.selectors {
-        Selectors::All(_) => Projection::all(table),
-        Selectors::List(list) => Projection::compile(list, table, keyspace, variables)?,
-    };
     let filtering = match select.allow_filtering {
         Some(_) => Filtering::Allowed,
         None => Filtering::Refused,
     };
     let restrictions = Restrictions::compile(&select.relations, table, variables, filtering)?;
+    let projection = Projection::compile(select, &restrictions, table, keyspace, variables)
+        .about(Topic::Selection)?;
+    let is_one_row = projection.is_aggregate() && projection.grouping.is_none();
     if select.distinct {
-        check_distinct(select, &projection, &restrictions, table)?;
+        check_distinct(select, &projection, &restrictions, table).about(Topic::Distinct)?;
     }
-    check_restrictions(select, &restrictions, table)?;
+    check_restrictions(select, &restrictions, table).about(Topic::Filtering)?;
     check_statics(select, &projection, &restrictions, table)?;
-    if let (Some(limit), true) = (&select.per_partition_limit, projection.is_aggregate()) {
+    if let (Some(limit), true) = (&select.per_partition_limit, is_one_row) {
         return Err(PlanError::invalid(
             "PER PARTITION LIMIT is not allowed with aggregate queries.",
         )
         .at(limit.span));
     }
-    let order = order(select, &restrictions, table)?;
+    let order = order(select, &restrictions, table).about(Topic::OrderBy)?;
     let ordered_across = select
         .order_by
         .iter()
         .filter_map(|part| table.column(part.column.as_str()))
         .map(|column| usize::from(column.position) + 1)
         .max()
-        .filter(|_| !restrictions.names_one_partition() && !projection.is_aggregate());
+        .filter(|_| !restrictions.names_one_partition() && !is_one_row);
     let int = |name| Receiver {
         name,
         ty: &CqlType::Int,
@@ -87,16 +83,7 @@ pub(crate) fn select(
         (false, true) => Statics::Fetch,
         (false, false) => Statics::Skip,
     };
-    let mut warnings = Vec::new();
-    if projection.is_aggregate() {
-        if !restrictions.mentions_partition() {
-            warnings.push("Aggregation query used without partition key".to_owned());
-        } else if restrictions.has_partition_in() {
-            warnings.push(
-                "Aggregation query used on multiple partition keys (IN restriction)".to_owned(),
-            );
-        }
-    }
+    let warnings = warnings(&projection, &restrictions);
     let result = projection.result_columns(table);
     let plan = ReadPlan {
         table: Arc::clone(table),
@@ -115,15 +102,18 @@ pub(crate) fn select(
     Ok((plan, result))
 }
 
-fn refuse_unsupported(select: &Select) -> Result<(), PlanError> {
-    let from = select.from.span();
-    if select.json {
-        return Err(PlanError::unsupported("SELECT JSON", from));
+fn warnings(projection: &Projection, restrictions: &Restrictions) -> Vec<String> {
+    let mut warnings = Vec::new();
+    if projection.is_aggregate() {
+        if !restrictions.mentions_partition() {
+            warnings.push("Aggregation query used without partition key".to_owned());
+        } else if restrictions.has_partition_in() {
+            warnings.push(
+                "Aggregation query used on multiple partition keys (IN restriction)".to_owned(),
+            );
+        }
     }
-    if let Some(first) = select.group_by.first() {
-        return Err(PlanError::unsupported("GROUP BY", first.span));
-    }
-    Ok(())
+    warnings
 }
 
 fn check_distinct(
@@ -232,8 +222,10 @@ fn check_restrictions(
             .filter(|(choice, _)| choice.is_none())
             .map(|(_, column)| &*column.name)
             .collect();
-        return Err(if partial_key {
+        return Err(if restrictions.filters.is_empty() {
             error.help(format!("or restrict {} too", missing.join(", ")))
+        } else if let Some(key) = restrictions.better_key(table) {
+            error.help(format!("or keep the rows in a table with {key}"))
         } else {
             error
         });
@@ -253,18 +245,6 @@ fn order(select: &Select, restrictions: &Restrictions, table: &Table) -> Result<
         )
         .at(span));
     }
-    let fixed = restrictions
-        .clustering
-        .prefix
-        .iter()
-        .take_while(|part| {
-            matches!(
-                part,
-                PrefixPart::Single(Choice::One(_)) | PrefixPart::Tuple(_, TupleChoice::One(_))
-            )
-        })
-        .map(PrefixPart::width)
-        .sum::<usize>();
     let mut expected = 0;
     let mut reversed = None;
     for part in last_of_each(&select.order_by) {
@@ -276,7 +256,12 @@ fn order(select: &Select, restrictions: &Restrictions, table: &Table) -> Result<
         };
         let position = usize::from(column.position);
         // Columns with one value do not matter for the order.
-        while expected < position && expected < fixed {
+        while expected < position
+            && table
+                .clustering()
+                .get(expected)
+                .is_some_and(|column| restrictions.is_fixed(column))
+        {
             expected += 1;
         }
         if column.kind != ColumnKind::Clustering || position != expected {

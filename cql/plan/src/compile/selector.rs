@@ -3,17 +3,19 @@
 use std::sync::Arc;
 
 use cql_schema::{Keyspace, Table};
-use cql_syntax::{Expr, ExprKind, Literal, QualifiedName, Selector, Span};
-use cql_types::{CqlType, UdtType};
+use cql_syntax::{Expr, ExprKind, Literal, QualifiedName, Select, Selector, Selectors, Span};
+use cql_types::{ComponentOrder, CqlType, UdtType};
 
 use crate::compile::fact::cell_fact;
+use crate::compile::group::grouping;
 use crate::compile::resolve::column;
-use crate::error::PlanError;
+use crate::error::{About as _, PlanError, Topic};
 use crate::expr::{
-    Aggregate, Compiler, ELEMENT, FIELD, Function, Labels, Names, Receiver, SLICE, Term, Typed,
-    Variables, call, cast, is_constant, is_open, label, named_call, token_by,
+    Aggregate, Compiler, ELEMENT, FIELD, Function, JSON_ROW, LIST, Labels, Names, Receiver, SLICE,
+    Term, Typed, Variables, call, cast, is_constant, is_open, label, named_call, token_by,
+    usual_type,
 };
-use crate::plan::{Item, Projection, Source};
+use crate::plan::{Item, Projection, Restrictions, Source};
 
 /// The names that a selection may use: columns of a table, and aggregates.
 pub(crate) struct Selection<'a> {
@@ -31,15 +33,15 @@ pub(crate) type Selecting<'c, 'a> = Compiler<'c, Selection<'a>>;
 const MARKER: &str = "[selection]";
 
 impl Projection {
-    /// A list of selectors.
+    /// What a SELECT shows, of rows or of their groups.
     pub(crate) fn compile(
-        selectors: &[Selector],
+        select: &Select,
+        restrictions: &Restrictions,
         table: &Table,
         keyspace: &Keyspace,
         variables: &mut Variables,
     ) -> Result<Self, PlanError> {
         let mut projection = Self::empty();
-        let mut items = Vec::with_capacity(selectors.len());
         let names = &mut Selection {
             projection: &mut projection,
             table,
@@ -47,16 +49,53 @@ impl Projection {
             labels: Labels::default(),
         };
         let mut compiler = Compiler { names, variables };
-        for selector in selectors {
-            let Typed { term, ty } = compiler.typed(&selector.expr)?;
-            let name = match &selector.alias {
-                Some(alias) => Arc::from(alias.as_str()),
-                None => Arc::from(compiler.names.labels.of(&selector.expr)),
-            };
-            items.push(Item { term, name, ty });
+        let mut items = match &select.selectors {
+            Selectors::All(_) => compiler.names.projection.all(table),
+            Selectors::List(list) => list
+                .iter()
+                .map(|selector| item(&mut compiler, selector))
+                .collect::<Result<_, _>>()?,
+        };
+        let by = select
+            .group_by
+            .iter()
+            .map(|expr| Ok((compiler.typed(expr)?.term, expr.span)));
+        projection.grouping = by
+            .collect::<Result<_, _>>()
+            .and_then(|by| grouping(by, select, restrictions, table))
+            .about(Topic::GroupBy)?;
+        if select.json {
+            items = vec![as_json(items, select.from.span())];
         }
         projection.show(items);
         Ok(projection)
+    }
+}
+
+fn item(compiler: &mut Selecting<'_, '_>, selector: &Selector) -> Result<Item, PlanError> {
+    let Typed { term, ty } = compiler.typed(&selector.expr)?;
+    let name = match &selector.alias {
+        Some(alias) => Arc::from(alias.as_str()),
+        None => Arc::from(compiler.names.labels.of(&selector.expr)),
+    };
+    Ok(Item { term, name, ty })
+}
+
+fn as_json(items: Vec<Item>, span: Span) -> Item {
+    let fields = items.into_iter().flat_map(|Item { term, name, ty }| {
+        [
+            Typed {
+                term: Term::Constant(name.into()),
+                ty: CqlType::Text,
+            },
+            Typed { term, ty },
+        ]
+    });
+    let Typed { term, ty } = call(&JSON_ROW, fields.collect(), CqlType::Text, span);
+    Item {
+        term,
+        name: Arc::from("[json]"),
+        ty,
     }
 }
 
@@ -83,8 +122,19 @@ impl Names for Selection<'_> {
                 let from = compiler.typed(value)?;
                 let from_ty = from.ty.clone();
                 let cast = cast(compiler, value, from, to, expr.span)?;
-                if cast.ty == from_ty {
-                    compiler.names.labels.idle.push(expr.span);
+                // For Cassandra a descending column has a type of its own, so its cast is named.
+                let descends = match &value.kind {
+                    ExprKind::Column(name) => {
+                        column(compiler.names.table, name)?.order == ComponentOrder::Desc
+                    }
+                    _ => false,
+                };
+                if cast.ty == from_ty && !descends {
+                    compiler
+                        .names
+                        .labels
+                        .idle
+                        .insert((expr.span.start, expr.span.end));
                 }
                 Ok(cast)
             }
@@ -98,12 +148,12 @@ impl Names for Selection<'_> {
                 &SLICE,
                 expr.span,
             ),
-            ExprKind::List(items) | ExprKind::Set(items) | ExprKind::Tuple(items) => {
-                constructor(compiler, items, expr)
-            }
-            ExprKind::Literal(_) | ExprKind::Marker(_) | ExprKind::Map(_) | ExprKind::Udt(_) => {
-                Err(untyped(expr))
-            }
+            ExprKind::List(_)
+            | ExprKind::Set(_)
+            | ExprKind::Tuple(_)
+            | ExprKind::Map(_)
+            | ExprKind::Literal(_) => constructor(compiler, expr),
+            ExprKind::Marker(_) | ExprKind::Udt(_) => Err(untyped(expr)),
             // The compiler knows them.
             ExprKind::Call { .. }
             | ExprKind::TypeHint { .. }
@@ -123,6 +173,9 @@ impl Names for Selection<'_> {
             .keyspace
             .as_ref()
             .is_none_or(|keyspace| keyspace.as_str() == "system");
+        if is_native && arguments.is_empty() && matches!(text, "count_rows" | "countRows") {
+            return Ok(compiler.names.aggregate(Aggregate::Count, rows()));
+        }
         let Some(aggregate) = Aggregate::find(text).filter(|_| is_native) else {
             return named_call(compiler, name, arguments, span);
         };
@@ -286,9 +339,11 @@ fn part(
 ) -> Result<Selected, PlanError> {
     let whole = compiler.typed(base)?;
     let name = label(base);
+    let index = Arc::new(CqlType::Int);
     let (role, key_ty, element) = match &whole.ty {
         CqlType::Map { key, value, .. } => ("key", key, value),
         CqlType::Set { element, .. } => ("value", element, element),
+        CqlType::List { element, .. } if keys.len() == 1 => ("idx", &index, element),
         ty => {
             return Err(PlanError::invalid(format!(
                 "Element selection is only allowed on sets and maps, but {name} is of type {}",
@@ -325,37 +380,100 @@ fn part(
     Ok(call(function, arguments, returns, span))
 }
 
-/// A list, set or tuple of what has types of its own: a list or set has the type of the first of them.
-fn constructor(
-    compiler: &mut Selecting<'_, '_>,
-    items: &[Expr],
-    expr: &Expr,
-) -> Result<Selected, PlanError> {
-    let ty = match &expr.kind {
-        ExprKind::Tuple(_) if items.len() > 1 && !items.iter().any(is_open) => {
-            let types = items.iter().map(|item| Ok(compiler.typed(item)?.ty));
-            CqlType::Tuple(types.collect::<Result<_, PlanError>>()?)
-        }
-        ExprKind::List(_) | ExprKind::Set(_) => {
-            let typed = items.iter().find(|item| !is_open(item));
-            let element = Arc::new(compiler.typed(typed.ok_or_else(|| untyped(expr))?)?.ty);
-            match &expr.kind {
-                ExprKind::List(_) => CqlType::List {
-                    element,
-                    frozen: false,
-                },
-                _ => CqlType::Set {
-                    element,
-                    frozen: false,
-                },
+/// A constant, or a value with parts, where nothing asks for a type. Each part is compiled once, however deep it lies.
+fn constructor(compiler: &mut Selecting<'_, '_>, expr: &Expr) -> Result<Selected, PlanError> {
+    let frozen = false;
+    let (ty, parts) = match &expr.kind {
+        ExprKind::Tuple(items) => {
+            if let [only] = &items[..] {
+                return compiler.typed(only);
             }
+            let fields = items.iter().map(|item| {
+                compiler
+                    .typed(item)
+                    .map(|field| (field.ty.freeze(), field.term))
+            });
+            let (types, parts): (Vec<_>, _) = fields.collect::<Result<_, _>>()?;
+            (CqlType::Tuple(types.into()), parts)
         }
-        _ => return Err(untyped(expr)),
+        ExprKind::List(items) => {
+            let (element, parts) = alike(compiler, items.iter(), expr)?;
+            let parts = parts
+                .into_iter()
+                .map(|term| Typed {
+                    term,
+                    ty: (*element).clone(),
+                })
+                .collect();
+            return Ok(call(
+                &LIST,
+                parts,
+                CqlType::List { element, frozen },
+                expr.span,
+            ));
+        }
+        ExprKind::Set(items) => {
+            let (element, parts) = alike(compiler, items.iter(), expr)?;
+            (CqlType::Set { element, frozen }, parts)
+        }
+        ExprKind::Map(entries) => {
+            let (key, keys) = alike(compiler, entries.iter().map(|entry| &entry.0), expr)?;
+            let (value, values) = alike(compiler, entries.iter().map(|entry| &entry.1), expr)?;
+            (
+                CqlType::Map { key, value, frozen },
+                keys.into_iter()
+                    .zip(values)
+                    .flat_map(<[_; 2]>::from)
+                    .collect(),
+            )
+        }
+        _ => {
+            let ty = match usual_type(expr).ok_or_else(|| untyped(expr))? {
+                CqlType::Ascii => CqlType::Text,
+                ty => ty,
+            };
+            return Ok(Typed {
+                term: compiler.receive(
+                    expr,
+                    Receiver {
+                        name: MARKER,
+                        ty: &ty,
+                    },
+                )?,
+                ty,
+            });
+        }
     };
+    Ok(Typed {
+        term: Term::Parts {
+            ty: ty.clone(),
+            parts,
+        },
+        ty,
+    })
+}
+
+/// The elements of a collection, with the type of the first that has one of its own.
+fn alike<'e>(
+    compiler: &mut Selecting<'_, '_>,
+    items: impl Iterator<Item = &'e Expr> + Clone,
+    whole: &Expr,
+) -> Result<(Arc<CqlType>, Vec<Term<Source>>), PlanError> {
+    let model = items
+        .clone()
+        .min_by_key(|item| is_open(item))
+        .ok_or_else(|| untyped(whole))?;
+    let Typed { term, ty } = compiler.typed(model)?;
     let to = Receiver {
         name: MARKER,
         ty: &ty,
     };
-    let term = compiler.receive(expr, to)?;
-    Ok(Typed { term, ty })
+    let parts = items.map(|item| {
+        if std::ptr::eq(item, model) {
+            Ok(term.clone())
+        } else {
+            compiler.receive(item, to)
+        }
+    });
+    Ok((Arc::new(ty.freeze()), parts.collect::<Result<_, _>>()?))
 }

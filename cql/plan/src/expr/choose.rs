@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cql_syntax::{Expr, QualifiedName, Span, TypeName};
 use cql_types::CqlType;
 
+use super::functions::FROM_JSON;
 use crate::error::PlanError;
 use crate::expr::compile::{Compiler, Names, Typed, assignable};
 use crate::expr::constant::{is_open, may_be, usual_type};
@@ -172,8 +173,12 @@ fn unknown(name: &QualifiedName) -> PlanError {
         "writetime",
         "ttl",
     ];
-    if let "to_json" | "tojson" | "from_json" | "fromjson" = function {
-        return PlanError::unsupported(format!("{function}()"), name.span());
+    if FROM_JSON.names.contains(&function) {
+        return PlanError::invalid(format!(
+            "{function}() takes one text, and cannot be used where its type is not known"
+        ))
+        .at(name.span())
+        .help("write its type before it, as (int) from_json(?)");
     }
     let known = all().flat_map(|function| function.names).copied();
     match &name.keyspace {

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use cql_syntax::{Expr, ExprKind, QualifiedName, Span, TypeName};
 use cql_types::{CqlType, UdtType, parse_type};
 
-use crate::error::PlanError;
+use super::functions::FROM_JSON;
+use crate::error::{About as _, PlanError, Topic};
 use crate::expr::choose;
 use crate::expr::constant::{constant, is_open, usual_type};
 use crate::expr::label::label;
@@ -140,6 +141,25 @@ impl<N: Names> Compiler<'_, N> {
             }
             ExprKind::Udt(entries) => self.fields(entries, expr.span, to)?,
             ExprKind::Tuple(items) => self.tuple(items, expr.span, to)?,
+            ExprKind::Call {
+                function,
+                arguments,
+            } if arguments.len() == 1 && FROM_JSON.names.contains(&function.name.as_str()) => {
+                let (name, ty) = (&N::argument(function.name.as_str(), 0), &CqlType::Text);
+                let texts = arguments.iter().map(|text| {
+                    Ok(Typed {
+                        term: self.receive(text, Receiver { name, ty })?,
+                        ty: CqlType::Text,
+                    })
+                });
+                choose::call(
+                    &FROM_JSON,
+                    texts.collect::<Result<_, PlanError>>()?,
+                    to.ty.clone(),
+                    expr.span,
+                )
+                .term
+            }
             // Where the type is not known, the hint is no more than a comment.
             ExprKind::TypeHint { ty, value } if self.hint(ty, expr.span).is_err() => {
                 return self.receive(value, to);
@@ -181,7 +201,7 @@ impl<N: Names> Compiler<'_, N> {
             ExprKind::Call {
                 function,
                 arguments,
-            } => N::call(self, function, arguments, expr.span),
+            } => N::call(self, function, arguments, expr.span).about(Topic::Function),
             ExprKind::TypeHint { ty, value } => {
                 let ty = self.hint(ty, expr.span)?;
                 let term = self.receive(value, Receiver { name, ty: &ty })?;
@@ -342,7 +362,9 @@ impl Term {
         variables: &mut Variables,
     ) -> Result<Self, PlanError> {
         let names = &mut NoRow;
-        Compiler { names, variables }.receive(expr, to)
+        Compiler { names, variables }
+            .receive(expr, to)
+            .about(Topic::Value)
     }
 }
 

@@ -68,7 +68,7 @@ fn takes_constant(ty: &CqlType, literal: &Literal) -> bool {
             Ty::Ascii | Ty::Text | Ty::Inet | Ty::Date | Ty::Time | Ty::Timestamp
         ),
         Literal::Uuid(_) => matches!(ty, Ty::Uuid | Ty::TimeUuid),
-        Literal::Blob(_) => matches!(ty, Ty::Blob),
+        Literal::Blob(_) => matches!(ty, Ty::Blob | Ty::Custom(_)),
         Literal::Duration(_) => matches!(ty, Ty::Duration),
     }
 }

@@ -17,16 +17,18 @@ mod math;
 mod operator;
 mod part;
 mod precise;
+mod text;
 mod time;
 mod vector;
 
-pub(crate) use collection::GREATEST;
+pub(crate) use collection::{GREATEST, LIST};
 pub(crate) use convert::{CAST, can_cast};
 pub(crate) use function::{Function, Given, Returned, Shape};
 pub(crate) use ids::mix;
 pub(crate) use operator::{operator, result_of};
 pub(crate) use part::{ELEMENT, FACT, FACT_OF_PART, FACTS_OF_SLICE, FIELD, ONLY_FIELDS, SLICE};
-pub(crate) use time::CURRENT_TIMESTAMP;
+pub(crate) use text::{FROM_JSON, JSON_ROW};
+pub(crate) use time::{CURRENT_TIMESTAMP, is_monotonic};
 pub(crate) use vector::token_by;
 
 /// All functions with names.
@@ -39,6 +41,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Function> {
         collection::TABLE,
         vector::TABLE,
         mask::TABLE,
+        text::TABLE,
     ]
     .into_iter()
     .flatten()

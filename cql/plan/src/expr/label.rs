@@ -1,6 +1,8 @@
 //! The name of a result column that has no alias: drivers and programs look their cells up by it.
 
-use cql_syntax::{Expr, ExprKind, Literal, Span};
+use std::collections::BTreeSet;
+
+use cql_syntax::{Expr, ExprKind, Literal};
 
 /// The name of an expression.
 pub(crate) fn label(expr: &Expr) -> String {
@@ -11,7 +13,7 @@ pub(crate) fn label(expr: &Expr) -> String {
 #[derive(Debug, Default)]
 pub(crate) struct Labels {
     /// Where conversions stand that change nothing: they are not shown.
-    pub(crate) idle: Vec<Span>,
+    pub(crate) idle: BTreeSet<(u32, u32)>,
 }
 
 impl Labels {
@@ -20,7 +22,11 @@ impl Labels {
         let label = |expr: &Expr| self.of(expr);
         let list = |items: &[Expr]| items.iter().map(label).collect::<Vec<_>>().join(", ");
         match &expr.kind {
-            ExprKind::Cast { value, .. } if self.idle.contains(&expr.span) => label(value),
+            ExprKind::Cast { value, .. }
+                if self.idle.contains(&(expr.span.start, expr.span.end)) =>
+            {
+                label(value)
+            }
             ExprKind::Column(name) => name.as_str().to_owned(),
             ExprKind::Literal(Literal::Null) => "NULL".to_owned(),
             ExprKind::Literal(Literal::String(text)) => format!("'{text}'"),
@@ -46,6 +52,7 @@ impl Labels {
                 function,
                 arguments,
             } => match (function.name.as_str(), arguments.as_slice()) {
+                ("count_rows" | "countRows", []) => "count".to_owned(),
                 ("count", [one]) if is_constant(one) => "count".to_owned(),
                 (name, arguments) => format!("system.{name}({})", list(arguments)),
             },

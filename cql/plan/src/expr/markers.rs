@@ -6,7 +6,7 @@ use cql_schema::{ColumnKind, Table};
 use cql_syntax::Marker;
 use cql_types::CqlType;
 
-use crate::error::PlanError;
+use crate::error::{PlanError, Topic};
 use crate::expr::term::Term;
 
 /// The column, argument or clause that a term is for.
@@ -42,7 +42,8 @@ pub fn check_count(markers: &[Variable], values: usize) -> Result<(), PlanError>
     Err(PlanError::invalid(format!(
         "Invalid amount of bind variables: expected {} but {values} were bound",
         markers.len()
-    )))
+    ))
+    .about(Topic::Markers))
 }
 
 /// Collects the markers while a statement is compiled.

@@ -11,7 +11,7 @@ use cql_types::{
     Bound, CqlType, normalize, push_count, push_element, push_vector_element, validate,
 };
 
-use crate::error::PlanError;
+use crate::error::{PlanError, PlanErrorKind, Topic};
 use crate::expr::functions::{Function, Given};
 use crate::expr::values::{BindContext, BindValues};
 
@@ -55,6 +55,20 @@ pub(crate) struct Call<C> {
     pub(crate) returns: CqlType,
     /// Tells the calls of one statement apart.
     pub(crate) serial: u64,
+}
+
+impl<C> Call<C> {
+    /// Names the function in its error.
+    #[cold]
+    fn failed(&self, mut error: PlanError) -> PlanError {
+        if let PlanErrorKind::Calculation(failed) = &mut error.kind
+            && let Some(name) = self.function.names.first()
+        {
+            failed.name = name;
+            failed.argument_types = self.types.iter().map(ToString::to_string).collect();
+        }
+        error.about(Topic::Function)
+    }
 }
 
 /// A row that terms read.
@@ -148,6 +162,7 @@ impl<C> Term<C> {
             Self::Marker { index, ty, name } => match values.get(*index) {
                 Bound::Value(bytes) => normalize(ty, bytes).map(Bound::Value).map_err(|error| {
                     PlanError::invalid(format!("Invalid value for {name}: {error}"))
+                        .about(Topic::Value)
                 })?,
                 Bound::Null => Bound::Null,
                 Bound::Unset => Bound::Unset,
@@ -167,7 +182,11 @@ impl<C> Term<C> {
                     ctx,
                     serial: call.serial,
                 };
-                match call.function.call(&given)? {
+                match call
+                    .function
+                    .call(&given)
+                    .map_err(|error| call.failed(error))?
+                {
                     Some(bytes) => Bound::Value(Cow::Owned(bytes)),
                     None => Bound::Null,
                 }

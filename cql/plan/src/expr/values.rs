@@ -47,6 +47,25 @@ pub struct BindContext {
     /// The number of the statement in its batch, from 0: elements that it adds to a list come behind those of the
     /// statements before it.
     pub statement: u16,
+    /// How much `IN` may ask for.
+    pub key_limits: KeyLimits,
+}
+
+/// How many keys one statement may name, the combinations of several `IN` counted.
+#[derive(Debug, Clone, Copy)]
+pub struct KeyLimits {
+    /// Partitions.
+    pub partitions: u16,
+    /// Rows or ranges of each.
+    pub rows: u16,
+}
+
+impl KeyLimits {
+    /// Those of a node that is not told otherwise.
+    pub const USUAL: Self = Self {
+        partitions: 20_000,
+        rows: 20_000,
+    };
 }
 
 impl BindContext {

@@ -55,6 +55,11 @@ impl Choice {
 }
 
 impl TupleChoice {
+    /// As [`Choice::is_single_valued`].
+    pub(crate) fn is_single_valued(&self) -> bool {
+        matches!(self, Self::One(_)) || matches!(self, Self::Many(tuples) if tuples.len() == 1)
+    }
+
     /// The same as a choice for each column; none if only the columns together have it.
     pub(crate) fn by_column(self, width: usize) -> Option<Vec<Choice>> {
         match self {

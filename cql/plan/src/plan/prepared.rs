@@ -51,7 +51,20 @@ pub enum PreparedKind {
     /// DESCRIBE: rows made of the schema.
     Describe(DescribePlan),
     /// EXPLAIN: one row a line, each with one text cell.
-    Explain(Vec<String>),
+    Explain(Box<ExplainPlan>),
+}
+
+/// A planned EXPLAIN.
+#[derive(Debug)]
+pub struct ExplainPlan {
+    /// What can be said without values and without a cluster.
+    pub lines: Vec<String>,
+    /// Whether the statement is run, too.
+    pub analyzes: bool,
+    /// The statement.
+    pub explained: PreparedKind,
+    /// The columns of its result.
+    pub columns: Option<Arc<[ResultColumn]>>,
 }
 
 /// A planned DESCRIBE.

@@ -14,8 +14,9 @@ use crate::expr::{Aggregate, ELEMENT, Term};
 #[derive(Debug)]
 pub struct Projection {
     pub(crate) items: Vec<Item>,
-    /// Sums, counts and so on, over all rows.
+    /// Sums, counts and so on, over all rows or those of a group.
     pub(crate) aggregates: Vec<Aggregated>,
+    pub(crate) grouping: Option<Grouping>,
     /// The static and regular columns that are looked up.
     pub(crate) slots: Vec<Slot>,
     /// The slot of each column number; [`NO_SLOT`] where there is none.
@@ -56,6 +57,15 @@ pub(crate) struct Aggregated {
     pub(crate) ty: CqlType,
 }
 
+/// GROUP BY: which neighbours in a partition are one group.
+#[derive(Debug)]
+pub(crate) struct Grouping {
+    /// So many clustering columns are equal.
+    pub(crate) columns: usize,
+    /// And so is this function of the next one.
+    pub(crate) function: Option<Term<Source>>,
+}
+
 /// A part of a row that a selection can read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Source {
@@ -76,25 +86,24 @@ impl Source {
 }
 
 impl Projection {
-    /// `*`.
-    pub(crate) fn all(table: &Table) -> Self {
-        let mut projection = Self::empty();
-        // In the order in which the ecosystem shows them: keys, statics, regulars.
-        for column in table.columns() {
-            let term = Term::Column(projection.read(column));
-            projection.items.push(Item {
-                term,
+    /// `*`, in the order in which the ecosystem shows them: keys, statics, regulars.
+    pub(crate) fn all(&mut self, table: &Table) -> Vec<Item> {
+        table
+            .columns()
+            .iter()
+            .map(|column| Item {
+                term: Term::Column(self.read(column)),
                 name: Arc::clone(&column.name),
                 ty: column.ty.clone(),
-            });
-        }
-        projection
+            })
+            .collect()
     }
 
     pub(crate) fn empty() -> Self {
         Self {
             items: Vec::new(),
             aggregates: Vec::new(),
+            grouping: None,
             slots: Vec::new(),
             slot_of: Vec::new(),
             reads_partition: false,
@@ -107,12 +116,15 @@ impl Projection {
     /// Sets the columns of the result. What stands beside aggregates and reads a row shows the first one.
     pub(crate) fn show(&mut self, items: Vec<Item>) {
         self.items = items;
-        let has_marker = self.terms().any(Term::has_marker);
+        let has_marker = self
+            .terms()
+            .chain(self.grouping.iter().flat_map(|by| &by.function))
+            .any(Term::has_marker);
         self.has_marker = has_marker;
         let work: usize = self.terms().map(Term::size).sum();
         let beside_key = work.saturating_sub(KEY_COLUMNS);
         self.repeats = (beside_key / self.slots.len().max(1)).max(1) as u64;
-        if self.aggregates.is_empty() {
+        if !self.is_aggregate() {
             return;
         }
         let mut items = std::mem::take(&mut self.items);
@@ -157,9 +169,9 @@ impl Projection {
         Term::Column(Source::Total(self.aggregates.len() - 1))
     }
 
-    /// Whether the result is one row about all rows.
+    /// Whether a row of the result is about all rows, or about a group.
     pub(crate) fn is_aggregate(&self) -> bool {
-        !self.aggregates.is_empty()
+        !self.aggregates.is_empty() || self.grouping.is_some()
     }
 
     /// How often the result looks at what was read, about: once if it shows columns. It tells how long rows take.

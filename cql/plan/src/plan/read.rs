@@ -46,7 +46,7 @@ impl ReadPlan {
         &self.warnings
     }
 
-    /// Whether the answer is one row that counts all others: pages are then fetched until none is left.
+    /// Whether a row of the answer stands for many: these go to [`ReadPlan::groups`].
     #[must_use]
     pub fn is_aggregate(&self) -> bool {
         self.projection.is_aggregate()

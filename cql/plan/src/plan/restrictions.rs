@@ -2,6 +2,7 @@
 
 use cql_schema::{Column, ColumnKind, Table};
 use cql_syntax::{ComparisonOperator, Span};
+use cql_types::quoted;
 
 use crate::expr::Term;
 use crate::plan::choice::{Choice, TupleChoice, TupleTerm};
@@ -42,6 +43,72 @@ impl Restrictions {
     pub(crate) fn has_partition_in(&self) -> bool {
         let mut choices = self.partition.iter().flatten();
         choices.any(|choice| !choice.is_single_valued())
+    }
+
+    /// Whether a column is restricted to one value.
+    pub(crate) fn is_fixed(&self, column: &Column) -> bool {
+        let position = usize::from(column.position);
+        let by_key = match column.kind {
+            ColumnKind::PartitionKey => {
+                matches!(self.partition.get(position), Some(Some(choice)) if choice.is_single_valued())
+            }
+            ColumnKind::Clustering => self
+                .clustering
+                .prefix
+                .iter()
+                .flat_map(|part| std::iter::repeat_n(part, part.width()))
+                .nth(position)
+                .is_some_and(|part| match part {
+                    PrefixPart::Single(choice) => choice.is_single_valued(),
+                    PrefixPart::Tuple(_, choice) => choice.is_single_valued(),
+                }),
+            ColumnKind::Static | ColumnKind::Regular => false,
+        };
+        by_key
+            || self.filters.iter().any(|filter| {
+                filter.column.name == column.name
+                    && match &filter.test {
+                        FilterTest::Compare(op, _) => *op == ComparisonOperator::Equal,
+                        FilterTest::In(choice) => choice.is_single_valued(),
+                        _ => false,
+                    }
+            })
+    }
+
+    /// A primary key under which these relations need no filter, if there is one: first the columns with values, then the one with
+    /// a range, then what keeps the rows apart.
+    pub(crate) fn better_key(&self, table: &Table) -> Option<String> {
+        let (named, rest) = table.clustering().split_at(self.clustering.prefix_len());
+        let partition = table
+            .partition_key()
+            .iter()
+            .zip(&self.partition)
+            .filter(|(_, choice)| choice.is_some());
+        let mut values: Vec<&Column> = partition.map(|(column, _)| column).chain(named).collect();
+        let mut range = rest.first().filter(|_| self.clustering.has_range());
+        for FilterTerm { column, test, .. } in &self.filters {
+            match test {
+                FilterTest::Compare(ComparisonOperator::Equal, _) | FilterTest::In(_) => {
+                    values.push(column)
+                }
+                FilterTest::Compare(..) if range.is_none_or(|other| other == column) => {
+                    range = Some(column)
+                }
+                _ => return None,
+            }
+        }
+        let others = table
+            .partition_key()
+            .iter()
+            .chain(rest)
+            .filter(|column| !values.contains(column) && range != Some(column));
+        let clustering: String = range
+            .into_iter()
+            .chain(others)
+            .map(|column| format!(", {}", quoted(&column.name)))
+            .collect();
+        let partition = Vec::from_iter(values.iter().map(|column| quoted(&column.name))).join(", ");
+        (!values.is_empty()).then(|| format!("PRIMARY KEY (({partition}){clustering})"))
     }
 
     /// Whether there is but one partition.
@@ -88,6 +155,12 @@ pub(crate) enum FilterTest {
     ContainsKey(Term),
     /// `column[key] = value`.
     Entry(Term, Term),
+    /// `LIKE`.
+    Like(Term),
+    /// `NOT IN` and `NOT CONTAINS`.
+    Not(Box<FilterTest>),
+    /// Of the part that has this key, or this index among elements or fields.
+    Part(Term, Box<FilterTest>),
 }
 
 /// The restrictions of the clustering columns.
@@ -97,6 +170,8 @@ pub(crate) struct ClusteringRestriction {
     pub(crate) prefix: Vec<PrefixPart>,
     /// Ranges over the columns that follow the prefix.
     pub(crate) ranges: Vec<RangeBound>,
+    /// `!=` and `NOT IN` of these: holes in the range.
+    pub(crate) holes: Vec<PrefixPart>,
 }
 
 impl ClusteringRestriction {
@@ -107,7 +182,12 @@ impl ClusteringRestriction {
 
     /// Whether no column is restricted.
     pub(crate) fn is_empty(&self) -> bool {
-        self.prefix.is_empty() && self.ranges.is_empty()
+        self.prefix.is_empty() && !self.has_range()
+    }
+
+    /// Whether something is said of the columns behind the prefix.
+    pub(crate) fn has_range(&self) -> bool {
+        !self.ranges.is_empty() || !self.holes.is_empty()
     }
 
     /// Whether it names one row.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cql_mutation::ColumnSet;
 use cql_schema::{Column, ColumnKind, ColumnNumber, Table};
-use cql_syntax::Span;
+use cql_syntax::{JsonDefault, Span};
 use cql_types::CqlType;
 
 use crate::expr::Term;
@@ -27,6 +27,20 @@ pub struct WritePlan {
     pub(crate) timestamp: Option<Term>,
     pub(crate) timeout: Option<Term>,
     pub(crate) ttl: Option<Term>,
+    pub(crate) json: Option<JsonRow>,
+}
+
+/// INSERT JSON: the object that has the values. The plan takes each column from a marker that no statement can have.
+#[derive(Debug)]
+pub(crate) struct JsonRow {
+    pub(crate) text: Term,
+    pub(crate) default: JsonDefault,
+    pub(crate) span: Span,
+}
+
+impl JsonRow {
+    /// The marker of the table's first column.
+    pub(crate) const FIRST_MARKER: usize = 1 << u16::BITS;
 }
 
 /// The rows that a write changes.

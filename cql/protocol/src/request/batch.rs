@@ -4,7 +4,7 @@ use cql_types::Consistency;
 
 use crate::error::ProtocolError;
 use crate::read::Reader;
-use crate::request::query::Tail;
+use crate::request::query::{Tail, read_flags};
 use crate::request::values::{Values, skip};
 use crate::version::Version;
 
@@ -21,6 +21,8 @@ pub struct Batch<'a> {
     pub timestamp: Option<i64>,
     /// The keyspace of names without one, in place of that of USE.
     pub keyspace: Option<&'a str>,
+    /// The second at which expiry is judged, in place of the node's; version 5.
+    pub now: Option<i32>,
     statements: &'a [u8],
     count: u16,
     version: Version,
@@ -92,11 +94,12 @@ impl<'a> Batch<'a> {
         }
         let consistency = reader.consistency("consistency")?;
         // The flag for values by name comes after the values, so it never meant anything.
-        let flags = reader.byte("batch flags")?;
+        let flags = read_flags(reader, version, "batch flags")?;
         let Tail {
             serial_consistency,
             timestamp,
             keyspace,
+            now,
         } = Tail::read(reader, flags)?;
         Ok(Self {
             kind,
@@ -104,6 +107,7 @@ impl<'a> Batch<'a> {
             serial_consistency,
             timestamp,
             keyspace,
+            now,
             statements,
             count,
             version,

@@ -9,7 +9,8 @@ use crate::opcode::Opcode;
 use crate::request::batch::{BatchKind, StatementSource};
 use crate::request::maps::EventType;
 use crate::request::query::{
-    KEYSPACE, NAMES, PAGE_SIZE, PAGING_STATE, SERIAL_CONSISTENCY, SKIP_METADATA, TIMESTAMP, VALUES,
+    KEYSPACE, NAMES, NOW, PAGE_SIZE, PAGING_STATE, SERIAL_CONSISTENCY, SKIP_METADATA, TIMESTAMP,
+    VALUES,
 };
 use crate::version::Version;
 use crate::write;
@@ -53,6 +54,10 @@ pub struct OutgoingParameters<'a> {
     pub timestamp: Option<i64>,
     /// The keyspace of names without one.
     pub keyspace: Option<&'a str>,
+    /// The second at which expiry is judged, in place of the node's; version 5.
+    pub now: Option<i32>,
+    /// Which columns an EXECUTE expects; before version 5 only with the extension.
+    pub metadata_id: Option<&'a [u8]>,
 }
 
 impl OutgoingParameters<'_> {
@@ -68,6 +73,8 @@ impl OutgoingParameters<'_> {
             serial_consistency: None,
             timestamp: None,
             keyspace: None,
+            now: None,
+            metadata_id: None,
         }
     }
 }
@@ -138,7 +145,10 @@ impl RequestEncoder {
     /// PREPARE.
     pub fn prepare(&self, out: &mut BytesMut, stream: i16, statement: &str) {
         self.frame(out, stream, Opcode::Prepare, |out| {
-            write::long_string(out, statement)
+            write::long_string(out, statement);
+            if self.version.has_v5() {
+                out.put_u32(0);
+            }
         });
     }
 
@@ -152,7 +162,7 @@ impl RequestEncoder {
     ) {
         self.frame(out, stream, Opcode::Query, |out| {
             write::long_string(out, statement);
-            write_parameters(out, parameters);
+            write_parameters(out, self.version, parameters);
         });
     }
 
@@ -166,7 +176,10 @@ impl RequestEncoder {
     ) {
         self.frame(out, stream, Opcode::Execute, |out| {
             write::short_bytes(out, id);
-            write_parameters(out, parameters);
+            if self.version.has_v5() || parameters.metadata_id.is_some() {
+                write::short_bytes(out, parameters.metadata_id.unwrap_or_default());
+            }
+            write_parameters(out, self.version, parameters);
         });
     }
 
@@ -191,7 +204,11 @@ impl RequestEncoder {
             out.put_u16(batch.consistency.code());
             let serial = batch.serial_consistency.map_or(0, |_| SERIAL_CONSISTENCY);
             let timestamp = batch.timestamp.map_or(0, |_| TIMESTAMP);
-            out.put_u8(serial | timestamp | batch.keyspace.map_or(0, |_| KEYSPACE));
+            write_flags(
+                out,
+                self.version,
+                serial | timestamp | batch.keyspace.map_or(0, |_| KEYSPACE),
+            );
             write_tail(
                 out,
                 batch.serial_consistency,
@@ -255,7 +272,11 @@ impl RequestEncoder {
     }
 }
 
-fn write_parameters(out: &mut BytesMut, parameters: &OutgoingParameters<'_>) {
+fn write_flags(out: &mut BytesMut, version: Version, flags: u32) {
+    out.put_uint(flags.into(), if version.has_v5() { 4 } else { 1 });
+}
+
+fn write_parameters(out: &mut BytesMut, version: Version, parameters: &OutgoingParameters<'_>) {
     let OutgoingParameters {
         consistency,
         values,
@@ -265,6 +286,8 @@ fn write_parameters(out: &mut BytesMut, parameters: &OutgoingParameters<'_>) {
         serial_consistency,
         timestamp,
         keyspace,
+        now,
+        metadata_id: _,
     } = *parameters;
     let mut flags = match values {
         OutgoingValues::Positional([]) | OutgoingValues::Named([]) => 0,
@@ -278,13 +301,14 @@ fn write_parameters(out: &mut BytesMut, parameters: &OutgoingParameters<'_>) {
         (serial_consistency.is_some(), SERIAL_CONSISTENCY),
         (timestamp.is_some(), TIMESTAMP),
         (keyspace.is_some(), KEYSPACE),
+        (now.is_some(), NOW),
     ] {
         if is_set {
             flags |= flag;
         }
     }
     out.put_u16(consistency.code());
-    out.put_u8(flags);
+    write_flags(out, version, flags);
     match values {
         OutgoingValues::Positional([]) | OutgoingValues::Named([]) => {}
         OutgoingValues::Positional(values) => write_positional(out, values),
@@ -303,6 +327,9 @@ fn write_parameters(out: &mut BytesMut, parameters: &OutgoingParameters<'_>) {
         write::bytes(out, state);
     }
     write_tail(out, serial_consistency, timestamp, keyspace);
+    if let Some(now) = now {
+        out.put_i32(now);
+    }
 }
 
 fn write_positional(out: &mut BytesMut, values: &[Bound<&[u8]>]) {

@@ -7,14 +7,17 @@ use crate::read::Reader;
 use crate::request::values::Values;
 use crate::version::Version;
 
-pub(crate) const VALUES: u8 = 0x01;
-pub(crate) const SKIP_METADATA: u8 = 0x02;
-pub(crate) const PAGE_SIZE: u8 = 0x04;
-pub(crate) const PAGING_STATE: u8 = 0x08;
-pub(crate) const SERIAL_CONSISTENCY: u8 = 0x10;
-pub(crate) const TIMESTAMP: u8 = 0x20;
-pub(crate) const NAMES: u8 = 0x40;
-pub(crate) const KEYSPACE: u8 = 0x80;
+pub(crate) const VALUES: u32 = 0x01;
+pub(crate) const SKIP_METADATA: u32 = 0x02;
+pub(crate) const PAGE_SIZE: u32 = 0x04;
+pub(crate) const PAGING_STATE: u32 = 0x08;
+pub(crate) const SERIAL_CONSISTENCY: u32 = 0x10;
+pub(crate) const TIMESTAMP: u32 = 0x20;
+pub(crate) const NAMES: u32 = 0x40;
+pub(crate) const KEYSPACE: u32 = 0x80;
+pub(crate) const NOW: u32 = 0x100;
+/// The one flag of PREPARE.
+const IN_KEYSPACE: u32 = 0x01;
 
 /// QUERY: a statement as text.
 #[derive(Debug, Clone)]
@@ -53,31 +56,80 @@ pub struct QueryParameters<'a> {
     pub timestamp: Option<i64>,
     /// The keyspace of names without one, in place of that of USE.
     pub keyspace: Option<&'a str>,
+    /// The second at which expiry is judged, in place of the node's; version 5.
+    pub now: Option<i32>,
+    /// Which columns the client of an EXECUTE expects, if its connection has such ids.
+    pub metadata_id: Option<&'a [u8]>,
 }
 
 impl<'a> Query<'a> {
     pub(crate) fn read(reader: &mut Reader<'a>, version: Version) -> Result<Self, ProtocolError> {
         Ok(Self {
             text: reader.long_string("statement")?,
-            parameters: QueryParameters::read(reader, version)?,
+            parameters: QueryParameters::read(reader, version, false)?,
         })
     }
 }
 
 impl<'a> Execute<'a> {
-    pub(crate) fn read(reader: &mut Reader<'a>, version: Version) -> Result<Self, ProtocolError> {
+    pub(crate) fn read(
+        reader: &mut Reader<'a>,
+        version: Version,
+        has_metadata_id: bool,
+    ) -> Result<Self, ProtocolError> {
         Ok(Self {
             id: reader.short_bytes("statement id")?,
-            parameters: QueryParameters::read(reader, version)?,
+            parameters: QueryParameters::read(reader, version, has_metadata_id)?,
         })
+    }
+}
+
+/// PREPARE: a statement to keep.
+#[derive(Debug, Clone, Copy)]
+pub struct Prepare<'a> {
+    /// The CQL text of the statement.
+    pub text: &'a str,
+    /// The keyspace of names without one, in place of that of USE; version 5.
+    pub keyspace: Option<&'a str>,
+}
+
+impl<'a> Prepare<'a> {
+    pub(crate) fn read(reader: &mut Reader<'a>, version: Version) -> Result<Self, ProtocolError> {
+        let text = reader.long_string("statement")?;
+        let has_keyspace =
+            version.has_v5() && read_flags(reader, version, "prepare flags")? & IN_KEYSPACE != 0;
+        let keyspace = has_keyspace
+            .then(|| reader.string("keyspace"))
+            .transpose()?;
+        Ok(Self { text, keyspace })
+    }
+}
+
+#[inline]
+pub(crate) fn read_flags(
+    reader: &mut Reader<'_>,
+    version: Version,
+    what: &'static str,
+) -> Result<u32, ProtocolError> {
+    if version.has_v5() {
+        reader.int(what).map(i32::cast_unsigned)
+    } else {
+        reader.byte(what).map(u32::from)
     }
 }
 
 impl<'a> QueryParameters<'a> {
     #[inline]
-    fn read(reader: &mut Reader<'a>, version: Version) -> Result<Self, ProtocolError> {
+    fn read(
+        reader: &mut Reader<'a>,
+        version: Version,
+        has_metadata_id: bool,
+    ) -> Result<Self, ProtocolError> {
+        let metadata_id = has_metadata_id
+            .then(|| reader.short_bytes("result metadata id"))
+            .transpose()?;
         let consistency = reader.consistency("consistency")?;
-        let flags = reader.byte("query flags")?;
+        let flags = read_flags(reader, version, "query flags")?;
         let values = match flags & VALUES {
             0 => Values::none(),
             _ => Values::read(reader, version, flags & NAMES != 0)?,
@@ -98,6 +150,7 @@ impl<'a> QueryParameters<'a> {
             serial_consistency,
             timestamp,
             keyspace,
+            now,
         } = Tail::read(reader, flags)?;
         Ok(Self {
             consistency,
@@ -108,6 +161,8 @@ impl<'a> QueryParameters<'a> {
             serial_consistency,
             timestamp,
             keyspace,
+            now,
+            metadata_id,
         })
     }
 }
@@ -117,10 +172,11 @@ pub(crate) struct Tail<'a> {
     pub(crate) serial_consistency: Option<Consistency>,
     pub(crate) timestamp: Option<i64>,
     pub(crate) keyspace: Option<&'a str>,
+    pub(crate) now: Option<i32>,
 }
 
 impl<'a> Tail<'a> {
-    pub(crate) fn read(reader: &mut Reader<'a>, flags: u8) -> Result<Self, ProtocolError> {
+    pub(crate) fn read(reader: &mut Reader<'a>, flags: u32) -> Result<Self, ProtocolError> {
         let serial_consistency = match flags & SERIAL_CONSISTENCY {
             0 => None,
             _ => Some(reader.consistency("serial consistency")?),
@@ -147,10 +203,15 @@ impl<'a> Tail<'a> {
             0 => None,
             _ => Some(reader.string("keyspace")?),
         };
+        let now = match flags & NOW {
+            0 => None,
+            _ => Some(reader.int("now in seconds")?),
+        };
         Ok(Self {
             serial_consistency,
             timestamp,
             keyspace,
+            now,
         })
     }
 }

@@ -9,9 +9,10 @@ use crate::opcode::Opcode;
 use crate::read::Reader;
 use crate::response::error::ErrorBody;
 use crate::response::event::{Event, SchemaChange};
-use crate::response::metadata::{GLOBAL_TABLE, HAS_MORE_PAGES, LWT_MARK, NO_METADATA};
+use crate::response::metadata::{
+    GLOBAL_TABLE, HAS_MORE_PAGES, LWT_MARK, METADATA_CHANGED, NO_METADATA,
+};
 use crate::type_option::read_type;
-use crate::version::Version;
 
 /// A response.
 #[derive(Debug, Clone, PartialEq)]
@@ -68,6 +69,8 @@ pub struct OwnedMetadata {
     pub columns: Vec<OwnedColumn>,
     /// Where the next page begins.
     pub paging_state: Option<Vec<u8>>,
+    /// The id of the columns, if they are new to the client and its connection has such ids.
+    pub id: Option<Vec<u8>>,
 }
 
 /// A column.
@@ -109,7 +112,7 @@ impl Response {
         let reader = &mut reader;
         let owned = |token: Option<&[u8]>| token.map(<[u8]>::to_vec);
         let response = match frame.opcode {
-            Opcode::Error => Self::Error(ErrorBody::read(reader)?),
+            Opcode::Error => Self::Error(ErrorBody::read(reader, frame.version)?),
             Opcode::Ready => Self::Ready,
             Opcode::Authenticate => Self::Authenticate(reader.string("authenticator")?.to_owned()),
             Opcode::Supported => {
@@ -148,7 +151,7 @@ impl ResultBody {
             1 => Self::Void,
             2 => Self::Rows(Rows::read(reader, frame)?),
             3 => Self::SetKeyspace(reader.string("keyspace")?.to_owned()),
-            4 => Self::Prepared(OwnedPrepared::read(reader, frame.version)?),
+            4 => Self::Prepared(OwnedPrepared::read(reader, frame)?),
             5 => Self::SchemaChange(SchemaChange::read(reader)?),
             other => return Err(ProtocolError::unknown("kind of result", at, other)),
         })
@@ -182,6 +185,15 @@ impl Rows {
         let total = self.count.saturating_mul(self.metadata.count);
         (0..total).map_while(move |_| reader.bytes("cell").ok())
     }
+}
+
+fn read_metadata_id(
+    reader: &mut Reader<'_>,
+    is_there: bool,
+) -> Result<Option<Vec<u8>>, ProtocolError> {
+    is_there
+        .then(|| reader.short_bytes("result metadata id").map(<[u8]>::to_vec))
+        .transpose()
 }
 
 fn read_columns(
@@ -224,6 +236,7 @@ impl OwnedMetadata {
             0 => None,
             _ => reader.bytes("paging state")?.map(<[u8]>::to_vec),
         };
+        let id = read_metadata_id(reader, flags & METADATA_CHANGED != 0)?;
         let columns = match flags & NO_METADATA {
             0 => read_columns(reader, flags, count)?,
             _ => Vec::new(),
@@ -232,23 +245,28 @@ impl OwnedMetadata {
             count,
             columns,
             paging_state,
+            id,
         })
     }
 }
 
 impl OwnedPrepared {
-    fn read(reader: &mut Reader<'_>, version: Version) -> Result<Self, ProtocolError> {
+    fn read(reader: &mut Reader<'_>, frame: &Frame) -> Result<Self, ProtocolError> {
         let id = reader.short_bytes("statement id")?.to_vec();
+        let metadata_id = read_metadata_id(reader, frame.has_metadata_ids)?;
         let flags = reader.int("metadata flags")?.cast_unsigned();
         let count = reader.count("number of variables")?;
         let mut partition_key = Vec::new();
-        if version.has_v4() {
+        if frame.version.has_v4() {
             for _ in 0..reader.count("number of partition key variables")? {
                 partition_key.push(reader.short("index of a partition key variable")?);
             }
         }
         let variables = read_columns(reader, flags, count)?;
-        let result = OwnedMetadata::read(reader)?;
+        let result = OwnedMetadata {
+            id: metadata_id,
+            ..OwnedMetadata::read(reader)?
+        };
         Ok(Self {
             id,
             variables,

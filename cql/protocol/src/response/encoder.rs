@@ -1,6 +1,7 @@
 //! Writes responses into a connection's output buffer.
 
 use std::fmt;
+use std::net::{IpAddr, Ipv4Addr};
 
 use bytes::{BufMut, BytesMut};
 use cql_types::Uuid;
@@ -41,8 +42,8 @@ pub struct Encoder {
     pub extensions: Extensions,
     /// Largest body, in bytes.
     pub max_body: usize,
-    /// A warning for every answer but events, such as that a flag of the request was in vain; not for version 3.
-    pub notice: Option<&'static str>,
+    /// The node that answers, for errors that name a replica.
+    pub node: IpAddr,
 }
 
 /// Extensions that change how responses look.
@@ -52,6 +53,8 @@ pub struct Extensions {
     pub lwt_mark: bool,
     /// The error for too many requests of one partition has its own code.
     pub rate_limit_error: bool,
+    /// The columns of results have ids, as in version 5.
+    pub metadata_id: bool,
 }
 
 /// Which request is answered, and what comes before the answer.
@@ -95,7 +98,7 @@ impl Encoder {
             compression: None,
             extensions: Extensions::default(),
             max_body: MAX_BODY,
-            notice: None,
+            node: Ipv4Addr::UNSPECIFIED.into(),
         }
     }
 
@@ -114,12 +117,12 @@ impl Encoder {
             payload,
         } = head;
         let warnings = if self.version.has_v4() { warnings } else { &[] };
-        let notice = self.notice.filter(|_| self.version.has_v4());
+
         let payload = if self.version.has_v4() { payload } else { &[] };
         let mut flags = 0;
         for (is_set, flag) in [
             (tracing_id.is_some(), TRACING),
-            (!warnings.is_empty() || notice.is_some(), WARNING),
+            (!warnings.is_empty(), WARNING),
             (!payload.is_empty(), CUSTOM_PAYLOAD),
         ] {
             flags |= if is_set { flag } else { 0 };
@@ -129,9 +132,7 @@ impl Encoder {
             out.put_slice(id.as_bytes());
         }
         if flags & WARNING != 0 {
-            let warnings = bounded(warnings).iter().map(String::as_str);
-            let warnings: Vec<&str> = notice.into_iter().chain(warnings).collect();
-            write::string_list(out, &warnings);
+            write::string_list(out, bounded(warnings));
         }
         if !payload.is_empty() {
             write::bytes_map(out, payload);
@@ -162,7 +163,12 @@ impl Encoder {
                 "The response is too large for a frame",
             );
             let mut frame = self.frame(out, Head::new(head.stream), Opcode::Error);
-            error.write(frame.body(), self.version, self.extensions.rate_limit_error);
+            error.write(
+                frame.body(),
+                self.version,
+                self.extensions.rate_limit_error,
+                self.node,
+            );
             frame.complete();
         }
     }
@@ -187,16 +193,16 @@ impl Encoder {
     }
 
     /// AUTH_SUCCESS.
-    pub fn auth_success(&self, out: &mut BytesMut, stream: i16, token: Option<&[u8]>) {
-        self.small(
-            out,
-            Head::new(stream),
-            Opcode::AuthSuccess,
-            |out| match token {
-                Some(token) => write::bytes(out, token),
-                None => out.put_i32(-1),
-            },
-        );
+    pub fn auth_success<'h>(
+        &self,
+        out: &mut BytesMut,
+        head: impl Into<Head<'h>>,
+        token: Option<&[u8]>,
+    ) {
+        self.small(out, head.into(), Opcode::AuthSuccess, |out| match token {
+            Some(token) => write::bytes(out, token),
+            None => out.put_i32(-1),
+        });
     }
 
     /// SUPPORTED: options by name, and the values that each may have.
@@ -218,7 +224,12 @@ impl Encoder {
     /// ERROR.
     pub fn error<'h>(&self, out: &mut BytesMut, head: impl Into<Head<'h>>, error: &ErrorBody) {
         self.small(out, head.into(), Opcode::Error, |out| {
-            error.write(out, self.version, self.extensions.rate_limit_error);
+            error.write(
+                out,
+                self.version,
+                self.extensions.rate_limit_error,
+                self.node,
+            );
         });
     }
 
@@ -232,7 +243,12 @@ impl Encoder {
             return;
         };
         let mut content = BytesMut::new();
-        body.write(&mut content, Version::LOWEST, false);
+        body.write(
+            &mut content,
+            Version::LOWEST,
+            false,
+            Ipv4Addr::UNSPECIFIED.into(),
+        );
         let [_, stream] = error.stream.to_be_bytes();
         out.put_slice(&[old | RESPONSE, 0, stream, Opcode::Error.code()]);
         out.put_i32(write::int(content.len()));
@@ -274,7 +290,12 @@ impl Encoder {
     ) {
         self.small(out, head.into(), Opcode::Result, |out| {
             out.put_u32(PREPARED);
-            prepared.write(out, self.version, self.extensions.lwt_mark);
+            prepared.write(
+                out,
+                self.version,
+                self.extensions.lwt_mark,
+                self.extensions.metadata_id || self.version.has_v5(),
+            );
         });
     }
 
@@ -291,13 +312,30 @@ impl Encoder {
         RowsWriter::new(frame)
     }
 
+    /// Gives the id of its trace to the one frame in `out`, which is whole and not compressed.
+    ///
+    /// # Panics
+    /// There is no frame.
+    pub fn name_trace(&self, out: &mut BytesMut, id: Uuid) {
+        let (end, id) = (out.len(), id.as_bytes());
+        out.put_slice(id);
+        out.copy_within(HEADER..end, HEADER + id.len());
+        out.split_at_mut(HEADER).1.put_slice(id);
+        let mut frame = FrameWriter {
+            out,
+            start: 0,
+            finished: false,
+            compression: None,
+            max_body: self.max_body,
+            left_out: 0,
+        };
+        frame.set_flag(TRACING);
+        frame.complete();
+    }
+
     /// EVENT.
     pub fn event(&self, out: &mut BytesMut, event: &Event) {
-        let encoder = Self {
-            notice: None,
-            ..*self
-        };
-        encoder.small(out, Head::new(EVENT_STREAM), Opcode::Event, |out| {
+        self.small(out, Head::new(EVENT_STREAM), Opcode::Event, |out| {
             event.write(out)
         });
     }

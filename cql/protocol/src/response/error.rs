@@ -5,6 +5,7 @@
 mod fields;
 
 use std::fmt;
+use std::net::IpAddr;
 
 use bytes::{BufMut, BytesMut};
 use cql_types::Consistency;
@@ -14,7 +15,7 @@ use crate::read::Reader;
 use crate::version::Version;
 use crate::write;
 use fields::Field;
-pub use fields::{RateLimitedOperation, WriteType};
+pub use fields::{Failures, RateLimitedOperation, WriteType};
 
 /// Makes of the table: the codes, the errors with their fields, and how these are written and read.
 macro_rules! errors {
@@ -48,16 +49,16 @@ macro_rules! errors {
                 match self { $( Self::$name { .. } => ErrorCode::$name, )+ }
             }
 
-            fn write_fields(&self, out: &mut BytesMut) {
+            fn write_fields(&self, out: &mut BytesMut, version: Version) {
                 match self { $(
-                    Self::$name $({ $($field),+ })? => { $( $( Field::write($field, out); )+ )? }
+                    Self::$name $({ $($field),+ })? => { $( $( Field::write($field, out, version); )+ )? }
                 )+ }
             }
 
-            fn read_fields(code: u32, reader: &mut Reader<'_>) -> Result<Self, ProtocolError> {
+            fn read_fields(code: u32, reader: &mut Reader<'_>, version: Version) -> Result<Self, ProtocolError> {
                 Ok(match code {
                     $( $code => Self::$name $({
-                        $( $field: Field::read(reader, stringify!($field))?, )+
+                        $( $field: Field::read(reader, stringify!($field), version)?, )+
                     })?, )+
                     _ => return Err(ProtocolError::unknown("error code", 0, format_args!("{code:#06x}"))),
                 })
@@ -119,7 +120,7 @@ errors! {
         /// Replicas that must answer.
         block_for: u32,
         /// Replicas that failed.
-        failures: u32,
+        failures: Failures,
         /// The replica asked for the rows, not only their digest, answered.
         data_present: bool,
     };
@@ -141,13 +142,13 @@ errors! {
         /// Replicas that must confirm.
         block_for: u32,
         /// Replicas that failed.
-        failures: u32,
+        failures: Failures,
         /// What was written.
         write_type: WriteType,
     };
     /// The change log could not be written. Version 3: `Invalid`.
     CdcWriteFailure = 0x1600;
-    /// A conditional write may or may not have been applied. Sent as a timeout of kind CAS.
+    /// A conditional write may or may not have been applied. Before version 5: a timeout of kind CAS.
     CasWriteUnknown = 0x1700 {
         /// Level asked for.
         consistency: Consistency,
@@ -192,6 +193,8 @@ pub struct ErrorBody {
     pub message: String,
     /// For a program: the code and its fields.
     pub kind: ErrorKind,
+    /// Where a server explains it, if not under its code. It is not sent by itself.
+    pub topic: Option<&'static str>,
 }
 
 impl ErrorKind {
@@ -202,7 +205,7 @@ impl ErrorKind {
                 consistency,
                 received,
                 block_for,
-            } => Self::WriteTimeout {
+            } if !version.has_v5() => Self::WriteTimeout {
                 consistency,
                 received,
                 block_for,
@@ -248,7 +251,15 @@ impl ErrorBody {
         Self {
             message: message.into(),
             kind,
+            topic: None,
         }
+    }
+
+    /// The same with a topic.
+    #[must_use]
+    pub fn about(mut self, topic: &'static str) -> Self {
+        self.topic = Some(topic);
+        self
     }
 
     /// The error that tells of an id that is not known.
@@ -264,19 +275,41 @@ impl ErrorBody {
         )
     }
 
-    pub(crate) fn write(&self, out: &mut BytesMut, version: Version, rate_limit_error: bool) {
-        let kind = self.kind.understood_by(version, rate_limit_error);
+    pub(crate) fn write(
+        &self,
+        out: &mut BytesMut,
+        version: Version,
+        rate_limit_error: bool,
+        node: IpAddr,
+    ) {
+        let mut kind = self.kind.understood_by(version, rate_limit_error);
+        if let ErrorKind::ReadFailure { failures, .. } | ErrorKind::WriteFailure { failures, .. } =
+            &mut kind
+            && failures.reasons.is_empty()
+        {
+            failures.reasons.push((node, Failures::UNKNOWN));
+        }
         out.put_u32(kind.code().code());
         write::string(out, &self.message);
-        kind.write_fields(out);
+        kind.write_fields(out, version);
+        if version.has_v5()
+            && let ErrorKind::WriteTimeout {
+                write_type: WriteType::Cas,
+                ..
+            } = kind
+        {
+            // The contentions of a conditional write, which nobody counts.
+            out.put_u16(0);
+        }
     }
 
-    pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, ProtocolError> {
+    pub(crate) fn read(reader: &mut Reader<'_>, version: Version) -> Result<Self, ProtocolError> {
         let code = reader.int("error code")?.cast_unsigned();
         let message = reader.string("error message")?.to_owned();
         Ok(Self {
             message,
-            kind: ErrorKind::read_fields(code, reader)?,
+            kind: ErrorKind::read_fields(code, reader, version)?,
+            topic: None,
         })
     }
 }

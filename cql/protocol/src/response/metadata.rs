@@ -1,7 +1,11 @@
 //! Columns of results and of bind variables.
 
+use std::sync::OnceLock;
+
 use bytes::{BufMut, Bytes, BytesMut};
 use cql_types::{CqlType, length_u32};
+use sha2::digest::consts::U16;
+use sha2::{Digest as _, Sha256};
 
 use crate::type_option;
 use crate::version::Version;
@@ -10,6 +14,7 @@ use crate::write;
 pub(crate) const GLOBAL_TABLE: u32 = 1;
 pub(crate) const HAS_MORE_PAGES: u32 = 2;
 pub(crate) const NO_METADATA: u32 = 4;
+pub(crate) const METADATA_CHANGED: u32 = 8;
 pub(crate) const LWT_MARK: u32 = 0x8000_0000;
 
 /// One column or bind variable.
@@ -31,8 +36,10 @@ pub struct ColumnsMetadata {
     count: u32,
     flags: u32,
     newest: Bytes,
-    /// For version 3, if that differs.
-    v3: Option<Bytes>,
+    /// For versions 3 and 4, if these differ.
+    older: Option<[Bytes; 2]>,
+    /// Statements that are not prepared never need it.
+    id: OnceLock<[u8; 16]>,
 }
 
 impl ColumnsMetadata {
@@ -45,21 +52,24 @@ impl ColumnsMetadata {
                 .all(|other| (other.keyspace, other.table) == (first.keyspace, first.table)),
             None => false,
         };
-        let v3 = columns
+        let differs = columns
             .iter()
             .any(|column| type_option::depends_on_version(column.ty));
         Self {
             count: length_u32(columns.len()),
             flags: if same_table { GLOBAL_TABLE } else { 0 },
-            newest: encode(columns, same_table, Version::V4),
-            v3: v3.then(|| encode(columns, same_table, Version::V3)),
+            newest: encode(columns, same_table, Version::V5),
+            older: differs.then(|| {
+                [Version::V3, Version::V4].map(|version| encode(columns, same_table, version))
+            }),
+            id: OnceLock::new(),
         }
     }
 
     /// Bytes that it takes.
     #[must_use]
     pub fn encoded_bytes(&self) -> usize {
-        self.newest.len() + self.v3.as_ref().map_or(0, Bytes::len)
+        self.newest.len() + self.older.iter().flatten().map(Bytes::len).sum::<usize>()
     }
 
     /// How many columns.
@@ -68,10 +78,17 @@ impl ColumnsMetadata {
         self.count
     }
 
+    /// Stands for the names and types; the same on every node.
+    #[must_use]
+    pub fn id(&self) -> &[u8; 16] {
+        self.id
+            .get_or_init(|| Sha256::digest(&self.newest).split::<U16>().0.into())
+    }
+
     fn bytes(&self, version: Version) -> &Bytes {
-        match (version, &self.v3) {
-            (Version::V3, Some(v3)) => v3,
-            (Version::V3 | Version::V4, _) => &self.newest,
+        match (version, &self.older) {
+            (Version::V3, Some([older, _])) | (Version::V4, Some([_, older])) => older,
+            _ => &self.newest,
         }
     }
 }
@@ -93,23 +110,34 @@ fn encode(columns: &[ColumnSpec<'_>], same_table: bool, version: Version) -> Byt
     out.freeze()
 }
 
+/// Whether an answer describes its columns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Described {
+    /// The client has their names and types.
+    No,
+    /// It is sent them.
+    Yes,
+    /// It has others, and is sent these with their id.
+    AsChanged,
+}
+
 /// Everything before the rows of a result.
 #[derive(Debug, Clone, Copy)]
 pub struct RowsMetadata<'a> {
     /// Names and types, encoded once for all answers.
     pub columns: &'a ColumnsMetadata,
-    /// Leave names and types out: the client has them.
-    pub skip: bool,
+    /// Whether the client is sent them.
+    pub described: Described,
     /// Where the next page begins; `None` on the last one.
     pub paging_state: Option<&'a [u8]>,
 }
 
 impl RowsMetadata<'_> {
     pub(crate) fn write(&self, out: &mut BytesMut, version: Version) {
-        let mut flags = if self.skip {
-            NO_METADATA
-        } else {
-            self.columns.flags
+        let mut flags = match self.described {
+            Described::No => NO_METADATA,
+            Described::Yes => self.columns.flags,
+            Described::AsChanged => self.columns.flags | METADATA_CHANGED,
         };
         if self.paging_state.is_some() {
             flags |= HAS_MORE_PAGES;
@@ -119,7 +147,10 @@ impl RowsMetadata<'_> {
         if let Some(state) = self.paging_state {
             write::bytes(out, state);
         }
-        if !self.skip {
+        if self.described == Described::AsChanged {
+            write::short_bytes(out, self.columns.id());
+        }
+        if self.described != Described::No {
             out.put_slice(self.columns.bytes(version));
         }
     }
@@ -142,8 +173,17 @@ pub struct Prepared<'a> {
 }
 
 impl Prepared<'_> {
-    pub(crate) fn write(&self, out: &mut BytesMut, version: Version, lwt_mark: bool) {
+    pub(crate) fn write(
+        &self,
+        out: &mut BytesMut,
+        version: Version,
+        lwt_mark: bool,
+        has_metadata_id: bool,
+    ) {
         write::short_bytes(out, self.id);
+        if has_metadata_id {
+            write::short_bytes(out, self.result.map_or(&[0; 16], |columns| columns.id()));
+        }
         let mark = if self.is_lwt && lwt_mark { LWT_MARK } else { 0 };
         out.put_u32(self.variables.flags | mark);
         out.put_u32(self.variables.count);
@@ -161,7 +201,7 @@ impl Prepared<'_> {
         match self.result {
             Some(columns) => RowsMetadata {
                 columns,
-                skip: false,
+                described: Described::Yes,
                 paging_state: None,
             }
             .write(out, version),

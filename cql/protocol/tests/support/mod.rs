@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_protocol::{
-    BatchKind, ColumnSpec, ColumnsMetadata, Consistency, Encoder, ErrorBody, ErrorKind, Event,
-    EventType, Frame, FrameDecoder, Head, Limits, OutgoingBatch, OutgoingBatchStatement,
-    OutgoingParameters, OutgoingValues, Peer, Prepared, RateLimitedOperation, RequestEncoder,
-    RowsMetadata, SchemaChange, SchemaChangeKind, SchemaTarget, StatementSource, StatusChange,
-    TopologyChange, Version, WriteType,
+    BatchKind, ColumnSpec, ColumnsMetadata, Consistency, Described, Encoder, ErrorBody, ErrorKind,
+    Event, EventType, Failures, Frame, FrameDecoder, Head, Limits, OutgoingBatch,
+    OutgoingBatchStatement, OutgoingParameters, OutgoingValues, Peer, Prepared,
+    RateLimitedOperation, RequestEncoder, RowsMetadata, SchemaChange, SchemaChangeKind,
+    SchemaTarget, StatementSource, StatusChange, TopologyChange, Version, WriteType,
 };
 use cql_types::{Bound, CqlType, UdtType};
 
@@ -144,7 +144,7 @@ pub(crate) fn errors() -> Vec<ErrorBody> {
             consistency,
             received,
             block_for,
-            failures: 1,
+            failures: Failures::from(1),
             data_present: false,
         },
         ErrorKind::FunctionFailure {
@@ -156,7 +156,7 @@ pub(crate) fn errors() -> Vec<ErrorBody> {
             consistency,
             received,
             block_for,
-            failures: 1,
+            failures: Failures::from(1),
             write_type: WriteType::Simple,
         },
         ErrorKind::CdcWriteFailure,
@@ -331,7 +331,7 @@ fn rows(
     };
     let metadata = RowsMetadata {
         columns,
-        skip: false,
+        described: Described::Yes,
         paging_state: paging,
     };
     let mut rows = encoder.rows(out, head, &metadata);
@@ -358,7 +358,7 @@ fn two_tables(encoder: &Encoder, out: &mut BytesMut) {
     let columns = ColumnsMetadata::new(&[spec("a", "x"), spec("b", "y")]);
     let metadata = RowsMetadata {
         columns: &columns,
-        skip: false,
+        described: Described::Yes,
         paging_state: None,
     };
     let mut rows = encoder.rows(out, 13, &metadata);

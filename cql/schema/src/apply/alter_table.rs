@@ -6,6 +6,7 @@ use cql_types::{ComponentOrder, CqlType, WriteTime};
 
 use super::table::{MAX_COLUMNS, find, read_column, static_without_clustering};
 use super::work::{Work, table_refused};
+use crate::apply::table::NOT_COMPACT;
 use crate::change::{AlterTable, AlterTableAction, ColumnDefinition, PropertyValue};
 use crate::delta::Delta;
 use crate::error::SchemaError;
@@ -38,6 +39,7 @@ pub(super) fn alter(alter: &AlterTable, work: &mut Work<'_>) -> Result<Delta, Sc
             let dropped_at = timestamp.unwrap_or_else(|| work.proposer.write_time());
             drop_columns(&mut parts, table, columns, *if_exists, dropped_at)?;
         }
+        AlterTableAction::DropCompactStorage => warnings.push(NOT_COMPACT.to_owned()),
         AlterTableAction::Rename { columns, if_exists } => {
             rename(&mut parts, table, columns, *if_exists)?;
         }

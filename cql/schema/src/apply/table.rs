@@ -17,6 +17,9 @@ use crate::types;
 /// Most columns of a table at one time.
 pub(super) const MAX_COLUMNS: usize = 8_192;
 
+pub(super) const NOT_COMPACT: &str =
+    "COMPACT STORAGE has no effect here: the table is an ordinary one with the same columns";
+
 pub(super) fn create(create: &CreateTable, work: &mut Work<'_>) -> Result<Delta, SchemaError> {
     let keyspace = Arc::clone(work.keyspace(&create.keyspace)?);
     if keyspace.tables.contains_key(create.name.as_str()) {
@@ -27,8 +30,31 @@ pub(super) fn create(create: &CreateTable, work: &mut Work<'_>) -> Result<Delta,
         };
     }
     names::check_table(&create.name)?;
-    let columns = columns(create, &keyspace)?;
-    let altered = TableOptions::default().with(&create.properties)?;
+    let (columns, options) = match &create.like {
+        None => (columns(create, &keyspace)?, TableOptions::default()),
+        Some((home, name)) => {
+            let Some(model) = find(work.keyspace(home)?, name, false)? else {
+                unreachable!("a missing table is an error")
+            };
+            (
+                columns_like(model, create, &keyspace)?,
+                model.options.clone(),
+            )
+        }
+    };
+    let mut altered = options.with(&create.properties)?;
+    altered
+        .warnings
+        .extend(create.is_compact.then(|| NOT_COMPACT.to_owned()));
+    let by_bytes = columns
+        .iter()
+        .filter(|column| column.kind == ColumnKind::Clustering && column.ty.contains_custom());
+    altered.warnings.extend(by_bytes.map(|column| {
+        format!(
+            "{} has a custom type, and is ordered by its bytes",
+            column.name
+        )
+    }));
     let id = match altered.id {
         Some(id) => match work.schema.table_by_id(id) {
             None => id,
@@ -62,6 +88,42 @@ pub(super) fn create(create: &CreateTable, work: &mut Work<'_>) -> Result<Delta,
     let mut delta = work.put_table(&keyspace, table);
     delta.warnings = altered.warnings;
     Ok(delta)
+}
+
+/// The columns of another table, as if they were written here: user types are those of the new table's keyspace.
+fn columns_like(
+    model: &Table,
+    create: &CreateTable,
+    keyspace: &Keyspace,
+) -> Result<Vec<Column>, SchemaError> {
+    let names = |columns: &[Column]| {
+        columns
+            .iter()
+            .map(|column| column.name.to_string())
+            .collect()
+    };
+    let mut written = CreateTable {
+        columns: model
+            .columns()
+            .iter()
+            .map(|column| ColumnDefinition {
+                name: column.name.to_string(),
+                ty: column.ty.to_string(),
+                is_static: column.kind == ColumnKind::Static,
+            })
+            .collect(),
+        partition_key: names(model.partition_key()),
+        clustering: names(model.clustering()),
+        ..create.clone()
+    };
+    if written.clustering_order.is_empty() {
+        written.clustering_order = model
+            .clustering()
+            .iter()
+            .map(|column| (column.name.to_string(), column.order))
+            .collect();
+    }
+    columns(&written, keyspace)
 }
 
 /// All columns, with their kinds, positions, orders and numbers.

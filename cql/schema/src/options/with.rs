@@ -8,6 +8,8 @@ use crate::options::caching::caching;
 use crate::options::compaction::compaction;
 use crate::options::compression::compression;
 use crate::options::property::{Reader, parse_boolean};
+use crate::options::rate_limit::{KEYS, RateLimit};
+use crate::options::rule::{Rule, check_all};
 use crate::options::{MAX_TTL_SECONDS, TableOptions, speculative};
 
 /// Options after a statement's properties were applied.
@@ -120,6 +122,7 @@ impl Altered {
             "additional_write_policy" => {
                 options.additional_write_policy = speculative_retry(property)?;
             }
+            RateLimit::NAME => options.rate_limit = rate_limit(property)?,
             "read_repair" => options.read_repair = read_repair(property)?,
             "allow_auto_snapshot" => options.allow_auto_snapshot = property.boolean()?,
             "incremental_backups" => options.incremental_backups = property.boolean()?,
@@ -194,13 +197,6 @@ fn accept_without_effect(property: Reader<'_>) -> Result<Option<String>, SchemaE
         "paxos_grace_seconds" => property.integer(0, MAX_INT)? == 864_000,
         "dclocal_read_repair_chance" | "read_repair_chance" => share(property)? == 0.0,
         "cdc" => return refuse_unless_off(property, "cdc is not supported yet"),
-        "per_partition_rate_limit" => {
-            return if property.map()?.is_empty() {
-                Ok(None)
-            } else {
-                Err(property.invalid("per_partition_rate_limit is not supported yet".to_owned()))
-            };
-        }
         "tablets" => {
             property.map()?;
             false
@@ -241,4 +237,11 @@ fn refuse_unless_off(property: Reader<'_>, message: &str) -> Result<Option<Strin
     } else {
         Ok(None)
     }
+}
+
+fn rate_limit(property: Reader<'_>) -> Result<RateLimit, SchemaError> {
+    let (map, rules) = (property.map()?, KEYS.map(|key| (key, Rule::Whole(1))));
+    check_all(property, &map, RateLimit::NAME, &[&rules])?;
+    let [reads, writes] = KEYS.map(|key| map.get(key)?.parse().ok());
+    Ok(RateLimit { reads, writes })
 }

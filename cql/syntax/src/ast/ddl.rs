@@ -54,6 +54,8 @@ pub struct CreateTable {
     pub if_not_exists: bool,
     /// The new table.
     pub name: QualifiedName,
+    /// `LIKE` this table, in place of columns and keys.
+    pub like: Option<QualifiedName>,
     /// The columns in the order of the text.
     pub columns: Vec<ColumnDefinition>,
     /// The `PRIMARY KEY (...)` clauses. A table needs one, here or at a column; the grammar takes any number.

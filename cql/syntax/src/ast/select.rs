@@ -99,7 +99,7 @@ pub enum Left {
         /// The key of the element.
         key: Expr,
     },
-    /// `a.f`; in conditions (`IF`) only.
+    /// `a.f`
     Field {
         /// The column of a UDT.
         column: Name,

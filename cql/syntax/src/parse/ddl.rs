@@ -114,7 +114,14 @@ pub(super) fn create_table(input: Tokens<'_>) -> Parsed<'_, CreateTable> {
     let (input, _) = table_word(input)?;
     let (input, if_not_exists) = if_not_exists(input)?;
     let (input, name) = qualified("a table")(input)?;
-    let (input, declared) = in_parens(loose_list(declaration))(input)?;
+    let (input, (like, declared)) = match input.keyword_at(0) {
+        Some(Keyword::Like) => qualified("a table")
+            .map(|model| (Some(model), Vec::new()))
+            .parse(input.advance())?,
+        _ => in_parens(loose_list(declaration))
+            .map(|declared| (None, declared))
+            .parse(input)?,
+    };
     let (input, options) = table_options(input)?;
     let (mut columns, mut primary_keys) = (Vec::new(), Vec::new());
     for one in declared {
@@ -126,6 +133,7 @@ pub(super) fn create_table(input: Tokens<'_>) -> Parsed<'_, CreateTable> {
     let create = CreateTable {
         if_not_exists,
         name,
+        like,
         columns,
         primary_keys,
         options,

@@ -8,6 +8,7 @@ use super::tokens::{Expected, Parsed, Tokens, keyword, name, qualified};
 use super::{access, ddl, describe, dml, objects, select};
 use crate::ast::{Statement, StatementKind};
 use crate::keyword::Keyword;
+use crate::parse::tokens::given;
 
 /// Any statement.
 pub(super) fn statement(input: Tokens<'_>) -> Parsed<'_, Statement> {
@@ -85,10 +86,14 @@ fn kind(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
             describe::describe.map(StatementKind::Describe).parse(rest)
         }
         Some(Keyword::Explain) => {
+            let (rest, analyzes) = given([Keyword::Analyze])(rest)?;
             let (left, explained) = kind(rest.deeper()?)?;
             Ok((
                 left.back_to(input),
-                StatementKind::Explain(Box::new(explained)),
+                StatementKind::Explain {
+                    analyzes,
+                    explained: Box::new(explained),
+                },
             ))
         }
         _ => {

@@ -32,6 +32,10 @@ impl Display for AlterKeyspace {
 impl Display for CreateTable {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         let exists = flag(self.if_not_exists, IF_NOT_EXISTS);
+        if let Some(model) = &self.like {
+            write!(f, "CREATE TABLE {exists}{} LIKE {model}", self.name)?;
+            return clause(f, " WITH ", &self.options);
+        }
         write!(f, "CREATE TABLE {exists}{} (", self.name)?;
         commas(f, &self.columns)?;
         if !self.columns.is_empty() && !self.primary_keys.is_empty() {

@@ -203,7 +203,12 @@ impl<'a> Reader<'a> {
     /// A value of `ty` whose mark has been read.
     fn payload(&mut self, ty: &CqlType, out: &mut Vec<u8>) -> Result<(), KeyError> {
         match ty {
-            CqlType::Ascii | CqlType::Blob | CqlType::Duration | CqlType::Inet | CqlType::Text => {
+            CqlType::Ascii
+            | CqlType::Blob
+            | CqlType::Custom(_)
+            | CqlType::Duration
+            | CqlType::Inet
+            | CqlType::Text => {
                 self.unescape(out)?;
             }
             CqlType::TinyInt => self.signed::<1>(out)?,

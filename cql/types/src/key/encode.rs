@@ -113,13 +113,23 @@ fn element(ty: &CqlType, value: Option<&[u8]>, out: &mut Vec<u8>) -> Result<(), 
 pub(super) const fn is_escaped(ty: &CqlType) -> bool {
     matches!(
         ty,
-        CqlType::Ascii | CqlType::Blob | CqlType::Duration | CqlType::Inet | CqlType::Text
+        CqlType::Ascii
+            | CqlType::Blob
+            | CqlType::Custom(_)
+            | CqlType::Duration
+            | CqlType::Inet
+            | CqlType::Text
     )
 }
 
 fn payload(ty: &CqlType, value: &[u8], out: &mut Vec<u8>) -> Result<(), ValueError> {
     match ty {
-        CqlType::Ascii | CqlType::Blob | CqlType::Duration | CqlType::Inet | CqlType::Text => {
+        CqlType::Ascii
+        | CqlType::Blob
+        | CqlType::Custom(_)
+        | CqlType::Duration
+        | CqlType::Inet
+        | CqlType::Text => {
             escape(value, out);
         }
         CqlType::TinyInt => out.extend(signed::<1>(ty, value)?),

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::{PACKAGE, ResolveUdt, SCALARS, TypeParseError, parse_java_class_name};
+use super::{PACKAGE, ResolveUdt, SCALARS, TypeParseError, java_class_name, parse_java_class_name};
 use crate::ty::{CqlType, MAX_TYPE_DEPTH, UdtType};
 
 /// Whether a class name not inside `FrozenType` means one cell or many.
@@ -139,13 +139,22 @@ impl<'a> Parser<'a> {
         if let Some((ty, _, _)) = SCALARS.iter().find(|(_, _, name)| *name == class) {
             return Ok(ty.clone());
         }
+        if class == "LegacyTimeUUIDType" {
+            return Ok(CqlType::TimeUuid); // what Cassandra 5.0 calls the least or greatest of them
+        }
         if class == "DateType" {
             return Ok(CqlType::Timestamp); // the class of timestamps in old schemas
+        }
+        if let "LexicalUUIDType" | "EmptyType" = class {
+            return Ok(CqlType::Custom(format!("{PACKAGE}{class}").into()));
         }
         self.expect('(', "(")?;
         let frozen = cells == Cells::One;
         let ty = match class {
             "FrozenType" => self.class(Cells::One)?.freeze(),
+            "CompositeType" | "DynamicCompositeType" => {
+                CqlType::Custom(format!("{PACKAGE}{class}({})", self.components()?).into())
+            }
             "ReversedType" => self.class(cells)?,
             "ListType" => CqlType::List {
                 element: self.part()?,
@@ -191,6 +200,32 @@ impl<'a> Parser<'a> {
         };
         self.expect(')', ")")?;
         Ok(ty)
+    }
+
+    /// The classes in a composite by their full names, each behind its alias if it has one.
+    fn components(&mut self) -> Result<String, TypeParseError> {
+        let mut components = Vec::new();
+        while components.is_empty() || self.eat(',') {
+            let mut ahead = Self { ..*self };
+            let alias = match ahead.word("a class name")? {
+                alias if ahead.eat('=') && ahead.eat('>') => {
+                    *self = ahead;
+                    format!("{alias}=>")
+                }
+                _ => String::new(),
+            };
+            let is_reversed = self
+                .rest()
+                .trim_start_matches(PACKAGE)
+                .starts_with("ReversedType");
+            let class = java_class_name(&self.class(Cells::One)?);
+            components.push(if is_reversed {
+                format!("{alias}{PACKAGE}ReversedType({class})")
+            } else {
+                alias + &class
+            });
+        }
+        Ok(components.join(","))
     }
 
     fn part(&mut self) -> Result<Arc<CqlType>, TypeParseError> {

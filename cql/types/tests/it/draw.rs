@@ -135,7 +135,7 @@ impl Draw<'_> {
         }
         let mut out = Vec::new();
         match ty {
-            CqlType::Blob => out = self.bytes(6),
+            CqlType::Blob | CqlType::Custom(_) => out = self.bytes(6),
             CqlType::Ascii | CqlType::Text => {
                 const CHARS: [char; 6] = ['\0', 'a', 'b', '\'', '\u{1}', '\u{7f}'];
                 let mut text: String = (0..self.below(5))

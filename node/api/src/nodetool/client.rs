@@ -6,7 +6,7 @@ use std::time::Duration;
 use axum::Json;
 use axum::body::{Body, Bytes, to_bytes};
 use axum::http::header::{CONNECTION, HOST};
-use axum::http::{Request, StatusCode};
+use axum::http::{Method, Request, StatusCode};
 use hyper::client::conn::http1::handshake;
 use hyper_util::rt::TokioIo;
 use serde::Deserialize;
@@ -33,13 +33,21 @@ struct Refusal {
 impl Client<'_> {
     /// The answer at a path, or what to tell the operator.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
+        let body = self.ask(Method::GET, path).await?;
+        Ok(Json::from_bytes(&body)
+            .map_err(|error| format!("this is not the answer of a node: {error}"))?
+            .0)
+    }
+
+    /// The same for any method and answer.
+    pub(super) async fn ask(&self, method: Method, path: &str) -> Result<Bytes, String> {
         let Self { host, port } = self;
         let no_node = |why: &dyn Error| {
             format!(
                 "no node answers at {host}:{port}: {why}; name its REST address with --host and --port"
             )
         };
-        let answer = timeout(PATIENCE, self.exchange(path))
+        let answer = timeout(PATIENCE, self.exchange(method, path))
             .await
             .map_err(|late| no_node(&late))?;
         let (status, body) = answer.map_err(|error| no_node(&*error))?;
@@ -48,12 +56,18 @@ impl Client<'_> {
                 Json::from_bytes(&body).map_err(|error| no_node(&error))?;
             return Err(message);
         }
-        Ok(Json::from_bytes(&body).map_err(|error| no_node(&error))?.0)
+        Ok(body)
     }
 
-    async fn exchange(&self, path: &str) -> Result<(StatusCode, Bytes), Box<dyn Error>> {
+    async fn exchange(
+        &self,
+        method: Method,
+        path: &str,
+    ) -> Result<(StatusCode, Bytes), Box<dyn Error>> {
         let stream = TcpStream::connect((self.host, self.port)).await?;
-        let request = Request::get(path)
+        let request = Request::builder()
+            .method(method)
+            .uri(path)
             .header(HOST, stream.peer_addr()?.to_string())
             .header(CONNECTION, "close")
             .body(Body::empty())?;

@@ -1,19 +1,31 @@
-//! The pages about what this version lacks, for who has no checkout: messages to clients name them.
+//! The pages about what this version lacks and about errors, for who has no checkout: messages to clients name them.
 
 use axum::http::header::CONTENT_TYPE;
 use axum::response::IntoResponse;
 
 use super::endpoint::{Endpoint, Run};
+use crate::rest::endpoint::Answered;
 
-pub(super) const ENDPOINTS: &[Endpoint] = &[Endpoint::get(
-    "/limits",
-    "what this version does not do yet, and where it answers otherwise than Apache Cassandra",
-    Run::Now(|_, _| {
-        let pages = concat!(
-            include_str!("../../../../docs/limits.md"),
-            "\n",
-            include_str!("../../../../docs/cql-differences.md"),
-        );
-        Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], pages).into_response())
-    }),
-)];
+pub(super) const ENDPOINTS: &[Endpoint] = &[
+    Endpoint::get(
+        "/limits",
+        "what this version does not do yet, and where it answers otherwise than Apache Cassandra",
+        Run::Now(|_, _| {
+            let pages = concat!(
+                include_str!("../../../../docs/limits.md"),
+                "\n",
+                include_str!("../../../../docs/cql-differences.md"),
+            );
+            text(pages)
+        }),
+    ),
+    Endpoint::get(
+        "/errors",
+        "what the code at the end of an error means, and what to do",
+        Run::Now(|_, _| text(include_str!("../../../../docs/errors.md"))),
+    ),
+];
+
+fn text(page: &'static str) -> Answered {
+    Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], page).into_response())
+}

@@ -5,7 +5,9 @@ use std::fmt::Write;
 use serde::Serialize;
 
 use super::endpoint::{Answered, Endpoint, Need, Run, json};
-use super::{config, gossip, hints, injection, limits, page, raft, ring, storage_service, system};
+use super::{
+    config, gossip, hints, injection, limits, page, raft, ring, storage_service, system, traces,
+};
 
 /// The listing itself.
 const ENDPOINTS: &[Endpoint] = &[Endpoint::get(
@@ -25,6 +27,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         gossip::ENDPOINTS,
         hints::ENDPOINTS,
         raft::ENDPOINTS,
+        traces::ENDPOINTS,
         system::ENDPOINTS,
         config::ENDPOINTS,
         injection::ENDPOINTS,

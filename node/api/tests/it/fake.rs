@@ -15,7 +15,7 @@ use node_api::{
 };
 use node_env::injection::Point;
 use node_env::metrics::Histogram;
-use node_env::{Injections, metrics};
+use node_env::{Injections, Published, Sampling, metrics};
 
 /// How the fake node behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -33,6 +33,7 @@ pub(crate) enum Mood {
 /// A node made of constants.
 pub(crate) struct FakeNode {
     pub(crate) mood: Mood,
+    sampling: Published<Sampling>,
     /// Work that it was asked for, in order.
     pub(crate) asked: Mutex<Vec<String>>,
 }
@@ -40,7 +41,11 @@ pub(crate) struct FakeNode {
 impl FakeNode {
     pub(crate) fn new(mood: Mood) -> Arc<Self> {
         let asked = Mutex::default();
-        Arc::new(Self { mood, asked })
+        Arc::new(Self {
+            mood,
+            asked,
+            sampling: Published::new(Sampling::default()),
+        })
     }
 
     fn known<T>(&self, value: T) -> Result<T, OperatorError> {
@@ -237,6 +242,10 @@ impl Operator for FakeNode {
 
     fn move_tablet(&self, wanted: TabletMove) -> BoxFuture<'static, Result<(), OperatorError>> {
         self.work(wanted.to_string())
+    }
+
+    fn sampling(&self) -> &Published<Sampling> {
+        &self.sampling
     }
 
     fn leader(&self) -> HostId {

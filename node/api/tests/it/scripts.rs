@@ -143,10 +143,10 @@ fn every_endpoint_is_in_a_script() {
         let listing = to_bytes(listing.await.unwrap().into_body(), 1 << 20).await;
         let axum::Json(listing) = axum::Json::<Vec<Listed>>::from_bytes(&listing.unwrap()).unwrap();
         assert!(listing.len() > 40, "{} endpoints", listing.len());
-        // The pages that it shows would be in the script, and differ with each change of them.
+        // The pages that these show would be in the script, and differ with each change of them.
         let listing = listing
             .into_iter()
-            .filter(|listed| listed.path != "/limits");
+            .filter(|listed| !["/limits", "/errors"].contains(&&*listed.path));
         for Listed { method, path } in listing {
             let used = requests.iter().any(|(used_method, used)| {
                 *used_method == method && is_at(&path, used.split(['?', ' ']).next().unwrap())

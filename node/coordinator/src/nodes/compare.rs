@@ -93,6 +93,9 @@ impl Coordinator {
             }
         }
         let reconciled = reconcile(command, table, &answers);
+        self.nodes
+            .tracer
+            .note_read(self.shard(), &reconciled.result);
         if table.options.read_repair == "BLOCKING" && self.broken != Some(BrokenRule::ReadsRepair) {
             let bytes = REPAIR_BYTES.min(self.replica.store().batch_max() / 2);
             let repairs = hosts.iter().zip(&answers).flat_map(|(host, answer)| {

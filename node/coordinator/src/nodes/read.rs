@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use cql_mutation::{Partitions, ReadCommand, ReadResult};
 use cql_schema::{Table, speculation_delay};
-use cql_types::{Consistency, HostId, length_u32};
+use cql_types::{Consistency, HostId};
 use futures_util::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use node_cluster::ClusterState;
 use node_env::Deadline;
 use node_rpc::verb;
 use smallvec::SmallVec;
 
-use super::{all_know, quorum};
+use super::{addresses, all_know, quorum};
 use crate::coordinator::Coordinator;
 use crate::error::{Answers, ReadError};
 use crate::quorum::{Quorum, Verdict};
@@ -59,6 +60,11 @@ impl Coordinator {
         quorum
             .check_alive(|host| self.nodes.is_up(host))
             .map_err(ReadError::Unavailable)?;
+        if command.filter.is_extended() && !self.state().all_have("extended_filters") {
+            return Err(ReadError::Refused {
+                why: "some node does not know this kind of filter; upgrade it first".to_owned(),
+            });
+        }
         let read = ReplicatedRead {
             table,
             deadline,
@@ -108,6 +114,7 @@ impl Coordinator {
             let first = digests.next();
             if digests.any(|digest| Some(digest) != first) {
                 self.counters.digest_mismatches.add(1);
+                self.note(|| "Digest mismatch: the replicas are compared and repaired".to_owned());
                 return Ok(None);
             }
         }
@@ -153,7 +160,7 @@ impl Coordinator {
                 next = pending.next() => next,
                 () = &mut timer => {
                     if read.deadline.has_passed() {
-                        return Err(too_few(&quorum, &errors, has_rows));
+                        return Err(too_few(&self.state(), &quorum, &errors, has_rows));
                     }
                     timer.as_mut().reset(read.deadline.instant());
                     let is_always = delay.take() == Some(Duration::ZERO);
@@ -162,6 +169,7 @@ impl Coordinator {
                         && (is_always || self.nodes.speculation.borrow_mut().take_extra())
                     {
                         self.counters.speculative_reads.add(1);
+                        self.note(|| "A replica is slow: speculating with one more".to_owned());
                         pending.push(ask(*host, Form::Rows));
                         asked.push(*host);
                     }
@@ -169,7 +177,7 @@ impl Coordinator {
                 }
             };
             let Some((host, form, answer)) = next else {
-                return Err(too_few(&quorum, &errors, has_rows));
+                return Err(too_few(&self.state(), &quorum, &errors, has_rows));
             };
             quorum.count(host, answer.is_ok());
             match answer {
@@ -181,7 +189,7 @@ impl Coordinator {
                 Err(error @ (ReadError::Refused { .. } | ReadError::RowOutgrowsPage)) => {
                     return Err(error);
                 }
-                Err(error) => errors.push(error),
+                Err(error) => errors.push((host, error)),
             }
         }
         if read.may_speculate {
@@ -222,20 +230,25 @@ impl Coordinator {
     }
 }
 
-fn too_few(quorum: &Quorum, errors: &[ReadError], has_rows: bool) -> ReadError {
+fn too_few(
+    state: &ClusterState,
+    quorum: &Quorum,
+    errors: &[(HostId, ReadError)],
+    has_rows: bool,
+) -> ReadError {
     let failed = errors
         .iter()
-        .filter(|error| !matches!(error, ReadError::Timeout { .. }));
+        .filter(|(_, error)| !matches!(error, ReadError::Timeout { .. }));
     ReadError::TooFew {
         answers: Answers {
             required: quorum.required(),
             received: quorum.received(),
-            failed: length_u32(failed.count()),
+            failed: addresses(state, failed.map(|(host, _)| *host)),
         },
         has_rows,
         why: errors.last().map_or_else(
             || "the others did not answer in time".to_owned(),
-            ToString::to_string,
+            |(_, error)| error.to_string(),
         ),
     }
 }

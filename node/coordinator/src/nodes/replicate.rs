@@ -16,14 +16,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cql_mutation::Mutation;
-use cql_types::{Consistency, HostId, WriteTime, length_u32};
+use cql_types::{Consistency, HostId, WriteTime};
 use node_env::{BrokenRule, Deadline};
 use node_replica::{ApplyError, Letter, Origin, Permit, ShardView, Write};
 use node_rpc::{CallError, Peer, Recipient, verb};
 use tokio::sync::oneshot;
 
-use super::peer;
 use super::slots::{Decision, Misses, Slot, may_be_applied};
+use super::{addresses, peer};
 use crate::coordinator::Coordinator;
 use crate::error::{Answers, WriteError};
 use crate::hints::Receipt;
@@ -124,7 +124,8 @@ impl Coordinator {
                         why: format!("node {host} is down"),
                     }),
                 );
-            } else if !peer(state, host).is_some_and(send) {
+            } else if self.nodes.tracer.current().is_some() || !peer(state, host).is_some_and(send)
+            {
                 let (coordinator, request) = (Rc::clone(self), request.clone());
                 self.nodes
                     .in_background("wait for a connection", async move {
@@ -141,6 +142,7 @@ impl Coordinator {
 
     /// This node's part of a slot.
     fn apply_for(self: &Rc<Self>, number: usize, mut write: Write, deadline: Deadline) {
+        self.note(|| "Writing to the replica on this node".to_owned());
         let slots = &self.nodes.slots;
         match owner_here(&self.state(), &write.mutations) {
             Some(other) if other != self.shard() => {
@@ -270,7 +272,7 @@ impl Coordinator {
         let answers = Answers {
             required: quorum.required(),
             received: quorum.received(),
-            failed: length_u32(failed.count()),
+            failed: addresses(&self.state(), failed.map(|(host, _)| *host)),
         };
         match errors.pop() {
             Some((_, WriteError::Unknown { why })) => WriteError::TooFew { answers, why },

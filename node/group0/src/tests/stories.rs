@@ -98,9 +98,10 @@ impl Story {
             };
             let part = state.topology.nodes.get(&host(id));
             let part = part.map_or("unknown", |node| node.state.stored());
-            let users = state.schema.tables().filter(|table| {
-                !["system", "system_schema", "system_virtual_schema"].contains(&&*table.keyspace)
-            });
+            let users = state
+                .schema
+                .tables()
+                .filter(|table| !table.keyspace.starts_with("system"));
             let tables: Vec<String> = users
                 .map(|table| format!("{}.{}", table.keyspace, table.name))
                 .collect();

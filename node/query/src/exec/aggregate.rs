@@ -1,11 +1,11 @@
-//! Aggregates: one row about all pages of a read.
+//! Aggregates: a page of groups, made of as many pages of rows as it takes.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{ReadCommand, ReadResult};
-use cql_plan::{PlanError, Totals};
+use cql_plan::{Groups, PlanError};
 use cql_protocol::ErrorBody;
 use node_coordinator::{Coordinator, LogPosition, ShardView};
 use tokio::task::yield_now;
@@ -45,10 +45,16 @@ impl Aggregation {
     }
 
     /// Reads all pages, the first one with the state in which the statement was planned.
-    pub(super) async fn answer(mut self, state: Rc<ShardView>) -> Result<Answer, ErrorBody> {
+    pub(super) async fn answer(
+        mut self,
+        state: Rc<ShardView>,
+        groups: Box<Groups>,
+    ) -> Result<Answer, ErrorBody> {
         let mut bytes = BytesMut::new();
-        let written = match self.add_up(state).await? {
-            Ok(totals) => self.reply.write_totals(totals, &self.summary, &mut bytes),
+        let written = match self.add_up(state, groups).await? {
+            Ok(mut groups) => self
+                .reply
+                .write_groups(&mut groups, &self.summary, &mut bytes),
             Err(error) => Err(self.reply.failure(&error)),
         };
         self.reply.check_written(written, &mut bytes);
@@ -62,10 +68,11 @@ impl Aggregation {
     async fn add_up(
         &mut self,
         mut state: Rc<ShardView>,
-    ) -> Result<Result<Totals, PlanError>, ErrorBody> {
+        mut groups: Box<Groups>,
+    ) -> Result<Result<Box<Groups>, PlanError>, ErrorBody> {
         let table = Arc::clone(self.reply.select.plan.table());
         let level = self.reply.terms.level;
-        let mut totals = Totals::default();
+
         loop {
             let (table, command) = (Arc::clone(&table), self.command.clone());
             let page = self
@@ -79,15 +86,17 @@ impl Aggregation {
             }
             self.position = self.position.max(page.depends_on);
             for part in std::mem::take(&mut page.parts) {
-                totals = match self.add(totals, part).await? {
-                    Ok(totals) => totals,
+                let rows = part.row_count();
+                groups = match self.add(groups, part).await? {
+                    Ok(groups) => groups,
                     Err(error) => return Ok(Err(error)),
                 };
+                self.reply.context.advance(rows);
                 yield_now().await;
             }
-            self.command.resume = page.more.take();
+            self.command.resume = groups.read_on(page.more.take());
             if self.command.resume.is_none() {
-                return Ok(Ok(totals));
+                return Ok(Ok(groups));
             }
             state = self.coordinator.state();
         }
@@ -96,30 +105,20 @@ impl Aggregation {
     /// Adds a part of a page; one that takes long on another thread.
     async fn add(
         &self,
-        mut totals: Totals,
+        mut groups: Box<Groups>,
         part: ReadResult,
-    ) -> Result<Result<Totals, PlanError>, ErrorBody> {
+    ) -> Result<Result<Box<Groups>, PlanError>, ErrorBody> {
         let RowsReply {
             select, context, ..
         } = &self.reply;
         if !self.reply.takes_long(&part) {
-            let added = totals.add(
-                select.plan.projection(),
-                select.plan.table(),
-                &part,
-                context,
-            );
-            return Ok(added.map(|()| totals));
+            let added = groups.add(&select.plan, &part, context);
+            return Ok(added.map(|()| groups));
         }
         let (select, context) = (Arc::clone(select), context.clone());
         let adding = self.offload.run(move || {
-            let added = totals.add(
-                select.plan.projection(),
-                select.plan.table(),
-                &part,
-                &context,
-            );
-            added.map(|()| totals)
+            let added = groups.add(&select.plan, &part, &context);
+            added.map(|()| groups)
         });
         adding.await
     }

@@ -10,10 +10,11 @@ use cql_plan::{BindContext, Writes};
 use cql_protocol::{
     Batch, BatchKind, BatchStatement, ErrorBody, KeptStatements, StatementSource, WriteType,
 };
-use cql_types::WriteTime;
+use cql_types::{Seconds, WriteTime};
 use tokio::task::yield_now;
 
 use crate::answer::Answer;
+use crate::exec::batch_limits::{PARTITION_BYTES_MAX, check_bytes};
 use crate::exec::executor::Executor;
 use crate::exec::outcome::Outcome;
 use crate::exec::write::{StatementDraft, WriteExecution};
@@ -64,6 +65,7 @@ impl Binding {
             .and_then(|values| plan.bind(&values, &context.of_statement(index)?, writes))
             .map_err(|error| failure::plan(&error, &statement.text))?;
         self.writing.reply.terms.timeout = writes.timeout;
+        self.writing.reply.is_rate_limited = writes.is_rate_limited;
         let drafts = std::mem::take(&mut writes.drafts);
         self.drafts
             .extend(StatementDraft::all_of(&statement.text, drafts));
@@ -85,14 +87,20 @@ impl Binding {
                 gathered.add(mutation);
             }
             if index % STATEMENTS_PER_TURN == STATEMENTS_PER_TURN - 1 {
-                self.writing.check_size(bytes)?;
+                check_bytes(
+                    bytes,
+                    self.writing
+                        .limits
+                        .batch_fail_bytes
+                        .max(PARTITION_BYTES_MAX),
+                )?;
                 yield_now().await;
             }
         }
         drop(statements);
         let mutations: Vec<Mutation> = gathered.finish().collect();
         yield_now().await;
-        self.writing.run_large(mutations, bytes, self.drafts).await
+        self.writing.run_large(mutations, self.drafts).await
     }
 }
 
@@ -119,6 +127,7 @@ impl Executor {
             keyspace: batch.keyspace.map(Arc::from).or(session.keyspace.clone()),
             context: BindContext {
                 timestamp: batch.timestamp.map_or(context.timestamp, WriteTime),
+                now: batch.now.map_or(context.now, |now| Seconds(now.into())),
                 ..context
             },
             writes: Writes::default(),

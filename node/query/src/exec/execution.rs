@@ -1,10 +1,11 @@
 //! One execution of a statement, as a value.
 
-use cql_plan::BindContext;
+use cql_plan::{BindContext, Paging};
 use cql_protocol::{ErrorBody, QueryParameters};
-use cql_types::WriteTime;
+use cql_types::{Seconds, WriteTime};
 
 use crate::failure;
+use crate::limits::QueryLimits;
 use crate::responder::Responder;
 use crate::statement::Statement;
 use crate::values::MarkerValues;
@@ -24,6 +25,22 @@ pub(super) struct Execution<'r> {
 }
 
 impl<'r> Execution<'r> {
+    /// The page that the client asks for, within the limits of a page or of a whole answer.
+    #[inline]
+    pub(super) fn paging(&self, is_paged: bool, limits: &QueryLimits) -> Paging<'r> {
+        // One more than allowed: who comes there fails, and too much is seen without being held.
+        Paging {
+            rows: self.parameters.page_size,
+            state: self.parameters.paging_state,
+            bytes: if is_paged {
+                limits.page_bytes
+            } else {
+                limits.unpaged_bytes + 1
+            },
+            tombstones: limits.tombstone_fail + 1,
+        }
+    }
+
     /// An execution with the node's clock and chance.
     ///
     /// # Errors
@@ -44,6 +61,9 @@ impl<'r> Execution<'r> {
             values,
             context: BindContext {
                 timestamp: parameters.timestamp.map_or(context.timestamp, WriteTime),
+                now: parameters
+                    .now
+                    .map_or(context.now, |now| Seconds(now.into())),
                 ..context
             },
         })

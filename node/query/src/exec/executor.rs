@@ -10,6 +10,7 @@ use node_group0::Group0Handle;
 
 use crate::exec::offload::OffloadQueue;
 use crate::limits::QueryLimits;
+use crate::rates::Rates;
 use crate::statement_cache::StatementCache;
 
 /// Runs the requests of all connections of one shard. A clone does the same.
@@ -19,6 +20,7 @@ pub struct Executor {
     pub(super) statements: StatementCache,
     pub(super) group0: Group0Handle,
     pub(super) limits: Setting<QueryLimits>,
+    pub(super) rates: Rc<Rates>,
     pub(super) offload: Rc<OffloadQueue>,
 }
 
@@ -29,6 +31,7 @@ impl Executor {
         statements: StatementCache,
         group0: Group0Handle,
         limits: Setting<QueryLimits>,
+        rates: Rates,
         spawn: Arc<dyn Spawn>,
     ) -> Self {
         Self {
@@ -36,6 +39,7 @@ impl Executor {
             statements,
             group0,
             limits,
+            rates: Rc::new(rates),
             offload: Rc::new(OffloadQueue::new(spawn)),
         }
     }
@@ -55,6 +59,7 @@ impl Executor {
             now: time.seconds(),
             unique: self.coordinator.unique(),
             statement: 0,
+            key_limits: self.limits.get().keys,
         }
     }
 }

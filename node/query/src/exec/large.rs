@@ -13,25 +13,22 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use cql_mutation::ReadCommand;
-use cql_plan::{BindContext, Writes};
+use cql_plan::BindContext;
 use cql_protocol::{ErrorBody, Frame, Opcode, QueryParameters, Request};
 use node_cluster::ClusterState;
 use node_coordinator::ShardView;
 
+use super::bound::Bound;
 use crate::answer::Answer;
 use crate::exec::execution::Execution;
 use crate::exec::executor::Executor;
 use crate::exec::outcome::Outcome;
-use crate::exec::rows::RowsReply;
-use crate::exec::write::StatementDraft;
-use crate::exec::written::WriteReply;
 use crate::failure;
 use crate::inbound::Room;
 use crate::limits::QueryLimits;
 use crate::responder::Responder;
 use crate::session::Session;
-use crate::statement::{Statement, StatementKind, Utility};
+use crate::statement::Statement;
 use crate::statement_cache::{Recent, StatementCache, StatementId, statement_id};
 
 /// With more bytes than this values take a turn's time to bind; a text takes that with a quarter of it.
@@ -60,12 +57,8 @@ struct Parser {
 enum Parsed {
     /// To keep a statement.
     Prepare(StatementId, Arc<Statement>),
-    /// To read.
-    Read(Box<(ReadCommand, RowsReply)>),
-    /// To write what the statement with this text says.
-    Write(Arc<str>, WriteReply, Writes),
-    /// To carry out what needs none of its values.
-    Utility(Arc<Utility>),
+    /// To carry it out.
+    Run(Bound),
 }
 
 impl Parser {
@@ -86,10 +79,14 @@ impl Parser {
                 let statement = recent.current(&self.statements, &self.state, execute.id)?;
                 self.bind(statement, &execute.parameters)
             }
-            Request::Prepare(text) => {
-                let statement = Statement::plan(&self.state, keyspace, text)?;
-                let id = statement_id(keyspace, text);
-                Ok(Parsed::Prepare(id, Arc::new(statement)))
+            Request::Prepare(prepare) => {
+                let keyspace = prepare.keyspace.or(keyspace);
+                let id = statement_id(keyspace, prepare.text);
+                Ok(Parsed::Prepare(
+                    id,
+                    self.statements
+                        .plan(&self.state, &id, keyspace, prepare.text)?,
+                ))
             }
             other => unreachable!("{} is never large", other.opcode()),
         }
@@ -102,22 +99,11 @@ impl Parser {
     ) -> Result<Parsed, ErrorBody> {
         let responder = self.responder;
         let execution = Execution::new(responder, statement, parameters, self.context)?;
-        match &statement.kind {
-            StatementKind::Read(select) => {
-                let command = execution
-                    .command(select, &self.limits)
-                    .map_err(|error| failure::plan(&error, &select.text))?;
-                let reply = RowsReply::new(&execution, select, &self.limits)?;
-                Ok(Parsed::Read(Box::new((command, reply))))
-            }
-            StatementKind::Write(write) => {
-                let (reply, writes) = execution.writes(write)?;
-                Ok(Parsed::Write(Arc::clone(&statement.text), reply, writes))
-            }
-            // Others of the connection may have gone on meanwhile.
-            StatementKind::Use(_) => Err(failure::invalid("USE takes no request of this size")),
-            StatementKind::Utility(utility) => Ok(Parsed::Utility(Arc::clone(utility))),
-        }
+        // Others of the connection may have gone on meanwhile.
+        let bound = execution.bind(&statement.kind, &self.limits)?;
+        bound
+            .map(Parsed::Run)
+            .ok_or_else(|| failure::invalid("USE takes no request of this size"))
     }
 }
 
@@ -159,16 +145,7 @@ impl Executor {
         let mut bytes = BytesMut::new();
         let outcome = match parsed? {
             Parsed::Prepare(id, statement) => self.prepared(responder, id, statement, &mut bytes),
-            Parsed::Read(read) => {
-                let (command, reply) = *read;
-                self.fetch(state, &command, reply, &mut bytes)?
-            }
-            Parsed::Write(text, reply, writes) => {
-                let drafts = StatementDraft::all_of(&text, writes.drafts).collect();
-                let writing = self.writing(state, reply);
-                writing.run(writes.mutations, drafts, &mut bytes)?
-            }
-            Parsed::Utility(utility) => self.utility(responder, &state, &utility, &mut bytes)?,
+            Parsed::Run(bound) => self.carry_out(responder, state, bound, &mut bytes)?,
         };
         self.answer(outcome, bytes).await
     }

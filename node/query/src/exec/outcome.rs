@@ -13,6 +13,10 @@ use crate::exec::written::WriteReply;
 use crate::responder::Responder;
 
 /// The outcome of a request in the turn in which it was decoded.
+#[expect(
+    clippy::large_enum_variant,
+    reason = "a box would be an allocation for each request to another shard"
+)]
 pub(crate) enum Outcome {
     /// The answer is in the output buffer.
     Answered(Hold),

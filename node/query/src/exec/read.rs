@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{Partitions, ReadCommand};
-use cql_plan::{Paging, PlanError};
-use cql_protocol::ErrorBody;
+use cql_plan::PlanError;
+use cql_protocol::{ErrorBody, RateLimitedOperation};
 use node_coordinator::{ReadError, ReadOutcome, ReadPage, ShardView};
 
 use crate::answer::Hold;
@@ -27,18 +27,10 @@ impl Execution<'_> {
         select: &Select,
         limits: &QueryLimits,
     ) -> Result<ReadCommand, PlanError> {
-        // One more than allowed: who comes there fails, and too much is seen without being held.
-        let paging = Paging {
-            rows: self.parameters.page_size,
-            state: self.parameters.paging_state,
-            bytes: if select.is_paged(self.parameters) {
-                limits.page_bytes
-            } else {
-                limits.unpaged_bytes + 1
-            },
-            tombstones: limits.tombstone_fail + 1,
-        };
-        select.plan.bind(&self.values, &self.context, &paging)
+        let is_paged = self.parameters.page_size.is_some() || select.plan.is_aggregate();
+        select
+            .plan
+            .bind(&self.values, &self.context, &self.paging(is_paged, limits))
     }
 }
 
@@ -79,10 +71,19 @@ impl Executor {
                     reply.select.plan.table().token(key)
                 });
         }
-        if reply.select.plan.is_aggregate() {
+        if let Partitions::Keys(keys) = &command.partitions {
+            let table = reply.select.plan.table();
+            self.rates.admit(
+                table,
+                RateLimitedOperation::Read,
+                keys.iter().map(|key| table.token(key)),
+                self.coordinator.clock(),
+            )?;
+        }
+        if let Some(groups) = reply.groups.take() {
             let (coordinator, offload) = (Rc::clone(&self.coordinator), Rc::clone(&self.offload));
             let pages = Aggregation::new(coordinator, offload, command.clone(), reply);
-            return Ok(Outcome::later(responder, pages.answer(state)));
+            return Ok(Outcome::later(responder, pages.answer(state, groups)));
         }
         let table = reply.select.plan.table();
         let read = self.coordinator.read(&state, table, command, reply.terms);

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{Across, AcrossParts, Position, ReadResult, ReadStats};
-use cql_plan::{PlanError, RowContext, RowSink, Totals};
-use cql_protocol::{ErrorBody, Head, RowsMetadata, RowsWriter};
+use cql_plan::{Groups, PlanError, RowContext, RowSink};
+use cql_protocol::{Described, ErrorBody, Head, RowsMetadata, RowsWriter};
 use cql_schema::Table;
 use cql_types::length_usize;
 use node_coordinator::{PART_BYTES_MAX, ReadPage, Terms};
@@ -35,7 +35,9 @@ pub(crate) struct RowsReply {
     pub(super) context: RowContext,
     /// How the rows of several partitions are ordered together.
     across: Option<Across>,
-    skip_metadata: bool,
+    /// For the rows of an aggregate.
+    pub(super) groups: Option<Box<Groups>>,
+    described: Described,
     is_paged: bool,
     /// The most bytes of rows that an answer without paging may hold.
     unpaged_bytes: u64,
@@ -67,6 +69,17 @@ impl RowsReply {
             ..
         } = execution;
         let failed = |error| failure::plan(&error, &select.text);
+        let is_paged = parameters.page_size.is_some();
+        let groups = if select.plan.is_aggregate() {
+            Some(Box::new(
+                select
+                    .plan
+                    .groups(values, context, &execution.paging(is_paged, limits))
+                    .map_err(failed)?,
+            ))
+        } else {
+            None
+        };
         Ok(Self {
             responder: execution.responder,
             select: Arc::clone(select),
@@ -77,8 +90,13 @@ impl RowsReply {
             routing: None,
             context: select.plan.row_context(values, context),
             across: select.plan.across(values, context).map_err(failed)?,
-            skip_metadata: parameters.skip_metadata,
-            is_paged: select.is_paged(parameters),
+            described: match parameters.metadata_id {
+                Some(id) if id != select.columns.id() => Described::AsChanged,
+                _ if parameters.skip_metadata => Described::No,
+                _ => Described::Yes,
+            },
+            is_paged,
+            groups,
             unpaged_bytes: limits.unpaged_bytes,
             tombstone_warn: limits.tombstone_warn,
         })
@@ -188,18 +206,27 @@ impl RowsReply {
         finish(writer)
     }
 
-    /// Writes the one row of an aggregate.
-    pub(super) fn write_totals(
+    /// Writes the rows of an aggregate.
+    pub(super) fn write_groups(
         &self,
-        totals: Totals,
-        summary: &Summary<'_>,
+        groups: &mut Groups,
+        read: &Summary<'_>,
         out: &mut BytesMut,
     ) -> Result<(), ErrorBody> {
-        let mut writer = self.begin(summary, out)?;
-        let projection = self.select.plan.projection();
-        let mut sink = Sink::new(&mut writer, projection.width());
-        let filled = totals.finish(projection, &self.context, &mut sink);
-        filled.map_err(|error| self.failure(&error))?;
+        let plan = &self.select.plan;
+        let more = groups
+            .finish(plan, &self.context)
+            .map_err(|error| self.failure(&error))?;
+        let mut writer = self.begin(
+            &Summary {
+                // Only an answer that was cut for its size is too large: a single row has its own bound.
+                bytes: more.as_ref().map_or(0, |_| groups.byte_count()),
+                more: more.as_ref(),
+                ..*read
+            },
+            out,
+        )?;
+        groups.write(&mut Sink::new(&mut writer, plan.projection().width()));
         finish(writer)
     }
 
@@ -229,7 +256,7 @@ impl RowsReply {
         let paging_state = answer.more.map(Position::encode);
         let metadata = RowsMetadata {
             columns: &self.select.columns,
-            skip: self.skip_metadata,
+            described: self.described,
             paging_state: paging_state.as_deref(),
         };
         let payload = self.routing.as_ref().map(Routing::payload);

@@ -33,6 +33,8 @@ impl Executor {
                     agreed.map_err(|error| failure::truncate(&error, &text))?
                 }
             };
+            coordinator
+                .note(|| "The change is agreed; waiting until the other nodes have it".to_owned());
             coordinator.tell_schema().await;
             let mut bytes = BytesMut::new();
             match &agreed.done {

@@ -1,9 +1,7 @@
-//! Statements that look at no values: DDL, TRUNCATE, DESCRIBE and EXPLAIN.
-
-use std::slice;
+//! Statements that look at no values: DDL, TRUNCATE and DESCRIBE.
 
 use bytes::BytesMut;
-use cql_protocol::{ColumnsMetadata, ErrorBody, RowsMetadata};
+use cql_protocol::{ColumnsMetadata, Described, ErrorBody, RowsMetadata};
 use node_cluster::ClusterState;
 
 use crate::exec::executor::Executor;
@@ -30,15 +28,12 @@ impl Executor {
                 let rows = rows.map_err(|error| failure::plan(&error, &utility.text))?;
                 write_text_rows(responder, columns, rows.iter().map(Vec::as_slice), out)?;
             }
-            UtilityKind::Explain(columns, lines) => {
-                write_text_rows(responder, columns, lines.iter().map(slice::from_ref), out)?;
-            }
         }
         Ok(Outcome::READY)
     }
 }
 
-fn write_text_rows<'t>(
+pub(super) fn write_text_rows<'t>(
     responder: Responder,
     columns: &ColumnsMetadata,
     rows: impl Iterator<Item = &'t [String]>,
@@ -46,7 +41,7 @@ fn write_text_rows<'t>(
 ) -> Result<(), ErrorBody> {
     let metadata = RowsMetadata {
         columns,
-        skip: false,
+        described: Described::Yes,
         paging_state: None,
     };
     let Responder {

@@ -6,25 +6,28 @@
 //! Between the last read and the write no turn ends if this shard owns both.
 //! What is large is bound in one turn and written in the next.
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{Mutation, PageLimit, ReadCommand, ReadResult};
 use cql_plan::{Draft, Writes};
-use cql_protocol::{ErrorBody, WriteType};
+use cql_protocol::{ErrorBody, RateLimitedOperation, WriteType};
 use node_coordinator::{
     Coordinator, LogPosition, ReadError, ShardView, Terms, WriteError, WriteOutcome,
 };
 use tokio::task::yield_now;
 
 use crate::answer::{Answer, Hold, Work};
+use crate::exec::batch_limits::check_batch;
 use crate::exec::execution::Execution;
 use crate::exec::executor::Executor;
 use crate::exec::outcome::Outcome;
 use crate::exec::written::WriteReply;
 use crate::failure;
 use crate::limits::QueryLimits;
+use crate::rates::Rates;
 use crate::routing::Routing;
 use crate::statement::WriteStatement;
 
@@ -80,6 +83,7 @@ impl Execution<'_> {
         bound.map_err(|error| failure::plan(&error, &self.statement.text))?;
         let mut reply = WriteReply::new(self.responder, self.parameters.consistency, kind);
         reply.terms.timeout = writes.timeout;
+        reply.is_rate_limited = writes.is_rate_limited;
         Ok((reply, writes))
     }
 }
@@ -105,6 +109,7 @@ impl Executor {
             coordinator: Rc::clone(&self.coordinator),
             state,
             limits: self.limits.get(),
+            rates: Rc::clone(&self.rates),
             reply,
         }
     }
@@ -114,7 +119,8 @@ impl Executor {
 pub(super) struct WriteExecution {
     coordinator: Rc<Coordinator>,
     pub(super) state: Rc<ShardView>,
-    limits: QueryLimits,
+    pub(super) limits: QueryLimits,
+    rates: Rc<Rates>,
     pub(super) reply: WriteReply,
 }
 
@@ -138,17 +144,16 @@ impl WriteExecution {
         })))
     }
 
-    /// Writes a batch of many statements, which was gathered by partition and had so many bytes before.
+    /// Writes a batch of many statements, which was gathered by partition.
     pub(super) async fn run_large(
         mut self,
         mutations: Vec<Mutation>,
-        bytes: usize,
         drafts: Vec<StatementDraft>,
     ) -> Result<Answer, ErrorBody> {
         if !drafts.is_empty() {
             return Ok(self.read_and_write(mutations, drafts).await);
         }
-        self.reply.warning = self.check_size(bytes)?;
+        self.admit(&mutations)?;
         let written = self.write_in_turns(mutations).await;
         self.reply.answer(written)
     }
@@ -186,20 +191,28 @@ impl WriteExecution {
         Ok(position)
     }
 
-    /// Refuses a batch that is too large; the warning that a large one gets.
-    pub(super) fn check_size(&self, bytes: usize) -> Result<Option<String>, ErrorBody> {
-        let QueryLimits {
-            batch_warn_bytes: warn,
-            batch_fail_bytes: fail,
-            ..
-        } = self.limits;
-        if bytes > fail {
-            return Err(failure::invalid(format!(
-                "Batch too large: {bytes} bytes, at most {fail} are allowed; write it in parts"
-            )));
+    /// Refuses what is too large, or comes too often, and notes what the client is warned of.
+    #[inline]
+    fn admit(&mut self, mutations: &[Mutation]) -> Result<(), ErrorBody> {
+        if self.reply.kind != WriteType::Simple {
+            self.reply.warnings =
+                check_batch(mutations, self.reply.kind, &self.state.schema, &self.limits)?;
         }
-        let is_large = bytes > warn;
-        Ok(is_large.then(|| format!("Batch of {bytes} bytes is larger than {warn} bytes")))
+        if self.reply.is_rate_limited {
+            for (table, token) in
+                BTreeSet::from_iter(mutations.iter().map(|one| (one.table, one.token)))
+            {
+                if let Some(table) = self.state.schema.table_by_id(table) {
+                    self.rates.admit(
+                        table,
+                        RateLimitedOperation::Write,
+                        [token].into_iter(),
+                        self.coordinator.clock(),
+                    )?;
+                }
+            }
+        }
+        Ok(())
     }
 
     async fn read_and_write(
@@ -304,10 +317,7 @@ impl WriteExecution {
                     one.token
                 });
         }
-        if self.reply.kind != WriteType::Simple {
-            let bytes = mutations.iter().map(Mutation::encoded_len).sum();
-            self.reply.warning = self.check_size(bytes)?;
-        }
+        self.admit(&mutations)?;
         let logged = self.reply.kind == WriteType::Batch;
         let terms = self.reply.terms;
         Ok(self

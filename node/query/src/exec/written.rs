@@ -18,8 +18,9 @@ pub(crate) struct WriteReply {
     /// For a driver that has asked the wrong shard.
     pub(super) routing: Option<Routing>,
     pub(super) kind: WriteType,
-    /// For a batch that is large, but not too large.
-    pub(super) warning: Option<String>,
+    /// Of a batch.
+    pub(super) warnings: Vec<String>,
+    pub(super) is_rate_limited: bool,
 }
 
 impl WriteReply {
@@ -29,7 +30,8 @@ impl WriteReply {
             terms: consistency.into(),
             routing: None,
             kind,
-            warning: None,
+            warnings: Vec::new(),
+            is_rate_limited: false,
         }
     }
 
@@ -38,7 +40,7 @@ impl WriteReply {
         let payload = self.routing.as_ref().map(Routing::payload);
         let head = Head {
             payload: payload.as_slice(),
-            ..self.responder.head(self.warning.as_slice())
+            ..self.responder.head(&self.warnings)
         };
         self.responder.encoder.void(out, head);
         Hold {

@@ -40,9 +40,13 @@ pub const VERSIONS: Versions = Versions {
     features: &[
         "agreed_tables_by_difference",
         "batch_log_copies",
+        "custom_types",
         "digest_reads",
+        "extended_filters",
         "hints",
+        "rate_limits",
         "topology_barrier",
+        "traces",
         "truncation_fence",
     ],
 };

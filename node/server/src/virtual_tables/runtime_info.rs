@@ -13,7 +13,10 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
         ("gossip_active", "false".to_owned()),
         ("incremental_backup_enabled", "false".to_owned()),
         ("load", engine.disk_bytes.to_string()),
-        ("trace_probability", "0".to_owned()),
+        (
+            "trace_probability",
+            node.clients.sampling.load().probability.to_string(),
+        ),
         ("uptime", uptime.as_secs().to_string()),
     ];
     add_group(view, rows, "generic", generic)?;

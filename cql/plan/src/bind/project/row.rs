@@ -168,7 +168,10 @@ impl<'r, 'c> View<'r, 'c> {
             .then_some(&self.scratch)
     }
 
-    fn compute<'v>(&'v self, term: &'v Term<Source>) -> Result<Option<Cow<'v, [u8]>>, PlanError> {
+    pub(super) fn compute<'v>(
+        &'v self,
+        term: &'v Term<Source>,
+    ) -> Result<Option<Cow<'v, [u8]>>, PlanError> {
         // Each row has chance of its own.
         let ctx = BindContext {
             unique: mix(self.ctx.ctx.unique.wrapping_add(self.rows)),

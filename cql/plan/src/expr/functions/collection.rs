@@ -7,10 +7,10 @@ use crate::expr::aggregate::{Aggregate, Total};
 
 pub(super) static TABLE: &[Function] = &[
     Function::new(&["map_keys"], &[Shape::Map], Returned::Keys, |given| {
-        sequence(entries(given).map(|(key, _)| key))
+        sequence(entries(given).map(|(key, _)| Some(key)))
     }),
     Function::new(&["map_values"], &[Shape::Map], Returned::Values, |given| {
-        sequence(entries(given).map(|(_, value)| value))
+        sequence(entries(given).map(|(_, value)| Some(value)))
     }),
     Function::new(
         &["collection_count"],
@@ -54,16 +54,22 @@ pub(crate) static GREATEST: Function = Function::new(&[], &[], Returned::First, 
     total(given, Aggregate::Max)
 });
 
+/// `[a, b]` in a selection, whose columns may be null.
+pub(crate) static LIST: Function = Function::new(&[], &[], Returned::First, |given| {
+    sequence(given.values.iter().map(Option::as_deref))
+})
+.with_nulls();
+
 fn entries<'m>(given: &'m Given<'_>) -> MapIter<'m> {
     MapIter::trusted(given.value(0).unwrap_or_default())
 }
 
 /// A list, or a set if the parts are in order.
-fn sequence<'m>(parts: impl Iterator<Item = &'m [u8]> + Clone) -> Answer {
+fn sequence<'m>(parts: impl Iterator<Item = Option<&'m [u8]>> + Clone) -> Answer {
     let mut out = Vec::new();
     push_count(parts.clone().count(), &mut out)?;
     for part in parts {
-        push_element(Some(part), &mut out)?;
+        push_element(part, &mut out)?;
     }
     Ok(Some(out))
 }

@@ -74,10 +74,14 @@ fn hash(given: &Given<'_>) -> Answer {
         "SHA-512" => Sha512::digest(value).to_vec(),
         "SHA-512/224" => Sha512_224::digest(value).to_vec(),
         "SHA-512/256" => Sha512_256::digest(value).to_vec(),
+        "SHA3-224" => sha3::Sha3_224::digest(value).to_vec(),
+        "SHA3-256" => sha3::Sha3_256::digest(value).to_vec(),
+        "SHA3-384" => sha3::Sha3_384::digest(value).to_vec(),
+        "SHA3-512" => sha3::Sha3_512::digest(value).to_vec(),
         _ => {
             return Err(
                 PlanError::invalid(format!("Hash algorithm not found: {algorithm}"))
-                    .help("write MD5, SHA-1, SHA-256 or another of SHA-2"),
+                    .help("write MD5, SHA-1, SHA-256 or another of SHA-2 or SHA-3"),
             );
         }
     }))
@@ -88,7 +92,7 @@ fn hidden(ty: &CqlType) -> Result<Vec<u8>, PlanError> {
     let constant = |text| Ok(parse_scalar(ty, text)?);
     match ty {
         CqlType::Ascii | CqlType::Text => constant("****"),
-        CqlType::Blob => Ok(Vec::new()),
+        CqlType::Blob | CqlType::Custom(_) => Ok(Vec::new()),
         CqlType::Boolean => constant("false"),
         CqlType::Date => constant("1970-01-01"),
         CqlType::Duration => constant("0s"),
@@ -150,8 +154,8 @@ fn covered(given: &Given<'_>, is_covered: fn(usize, usize, usize) -> bool) -> An
         return Ok(None);
     };
     let cover = match given.value(3).map(String::from_utf8_lossy) {
-        None => '*',
-        Some(padding) => match padding.chars().collect::<Vec<_>>().as_slice() {
+        None => b'*'.into(),
+        Some(padding) => match padding.encode_utf16().collect::<Vec<_>>().as_slice() {
             [one] => *one,
             chars => {
                 return Err(PlanError::invalid(format!(
@@ -165,13 +169,18 @@ fn covered(given: &Given<'_>, is_covered: fn(usize, usize, usize) -> bool) -> An
         let margin = given.fixed(index).map_or(0, i32::from_be_bytes);
         usize::try_from(margin).unwrap_or(0) // a negative one is none
     };
-    let (begin, end) = (margin(1), text.chars().count().saturating_sub(margin(2)));
-    let hidden = text.chars().enumerate().map(|(at, char)| {
+    let (begin, end) = (
+        margin(1),
+        text.encode_utf16().count().saturating_sub(margin(2)),
+    );
+    // Cassandra counts as Java does, in halves for an emoji, and shows a half alone as `?`.
+    let units = text.encode_utf16().enumerate().map(|(at, unit)| {
         if is_covered(at, begin, end) {
             cover
         } else {
-            char
+            unit
         }
     });
+    let hidden = char::decode_utf16(units).map(|char| char.unwrap_or('?'));
     Ok(Some(hidden.collect::<String>().into_bytes()))
 }

@@ -114,9 +114,17 @@ fn calculate(op: ArithmeticOp, given: &Given<'_>) -> Answer {
             Some(Number::Whole(whole)) if *given.returns == CqlType::Decimal => {
                 Number::Double(whole as f64)
             }
+            Some(Number::Float(float)) if *given.returns == CqlType::Decimal => {
+                Number::Double(float.into())
+            }
             Some(number) => number,
         };
-        Number::decode(given.returns, &number.encode(given.returns)?)
+        Number::decode(
+            given.returns,
+            &number
+                .encode(given.returns)
+                .map_err(|error| failed(error.message))?,
+        )
     };
     let divides = matches!(op, ArithmeticOp::Divide | ArithmeticOp::Remainder);
     match (number(0, left)?, number(1, right)?) {

@@ -27,7 +27,7 @@ pub(crate) static ONLY_FIELDS: Function = Function::new(&[], &[], Returned::Firs
     Ok(Some(out))
 });
 
-/// The value of a map's key, or the element of a set if it is there.
+/// The value of a map's key or a list's index, or the element of a set if it is there.
 pub(crate) static ELEMENT: Function = Function::new(&[], &[], Returned::First, |given| {
     let (whole, key) = (
         given.value(0).unwrap_or_default(),
@@ -40,6 +40,9 @@ pub(crate) static ELEMENT: Function = Function::new(&[], &[], Returned::First, |
         CqlType::Set { element: ty, .. } => ListIter::trusted(whole)
             .flatten()
             .find(|found| compare(ty, found, key).is_eq()),
+        CqlType::List { .. } => given
+            .fixed(1)
+            .and_then(|index| ListIter::trusted(whole).nth(u32::from_be_bytes(index) as usize)?),
         other => unreachable!("an element of {other}"),
     };
     Ok(found.map(<[u8]>::to_vec))
@@ -74,7 +77,8 @@ fn slice(given: &Given<'_>) -> Answer {
         }
         other => unreachable!("a slice of {other}"),
     }
-    if count == 0 {
+    // Without cells a column is null; a frozen one may be empty.
+    if count == 0 && given.ty(0).is_multi_cell() {
         return Ok(None);
     }
     let mut out = Vec::with_capacity(4 + parts.len());
@@ -92,7 +96,7 @@ pub(crate) static FACT: Function = Function::new(&[], &[], Returned::First, |giv
 pub(crate) static FACT_OF_PART: Function = Function::new(&[], &[], Returned::First, |given| {
     let wanted = given.value(1).unwrap_or_default();
     let place = match given.ty(0) {
-        CqlType::Udt { .. } => given.fixed(1).map(i32::from_be_bytes),
+        CqlType::Udt { .. } | CqlType::List { .. } => given.fixed(1).map(i32::from_be_bytes),
         _ => (0..)
             .zip(given.keys())
             .find(|(_, (ty, key))| compare(ty, key, wanted).is_eq())

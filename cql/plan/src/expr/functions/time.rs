@@ -67,6 +67,9 @@ pub(super) static TABLE: &[Function] = &[
     Function::new(TO_TIMESTAMP, &[DATE], NEW_TIMESTAMP, to_ms),
     Function::new(TO_DATE, &[TIMEUUID], NEW_DATE, to_date),
     Function::new(TO_DATE, &[TIMESTAMP], NEW_DATE, to_date),
+    // Cassandra had these up to version 4, and ScyllaDB has them.
+    Function::new(&["dateof"], &[TIMEUUID], NEW_TIMESTAMP, to_ms),
+    Function::new(&["unixtimestampof"], &[TIMEUUID], NEW_BIGINT, to_ms),
     Function::new(TO_UNIX, &[TIMEUUID], NEW_BIGINT, to_ms),
     Function::new(TO_UNIX, &[TIMESTAMP], NEW_BIGINT, to_ms),
     Function::new(TO_UNIX, &[DATE], NEW_BIGINT, to_ms),
@@ -93,6 +96,11 @@ pub(super) static TABLE: &[Function] = &[
         floor_time,
     ),
 ];
+
+/// Whether a later first argument never gives an earlier result, so that rows with equal results are neighbours.
+pub(crate) fn is_monotonic(function: &Function) -> bool {
+    [FLOOR, TO_DATE, TO_TIMESTAMP, TO_UNIX].contains(&function.names)
+}
 
 fn now_ms(given: &Given<'_>) -> Answer {
     Ok(Some(bigint(given.ctx.node_time.div_euclid(1_000))))

@@ -12,17 +12,25 @@ const FLOAT: Returned = Returned::Is(CqlType::Float);
 pub(super) static TABLE: &[Function] = &[
     Function::new(&["similarity_cosine"], VECTORS, FLOAT, |given| {
         let (a, b) = vectors(given)?;
-        let (lengths, product) = (dot(&a, &a) * dot(&b, &b), dot(&a, &b));
-        if lengths == 0.0 {
+        let (lengths, product) = (f64::from(dot(&a, &a)) * f64::from(dot(&b, &b)), dot(&a, &b));
+        if [a, b]
+            .iter()
+            .any(|vector| vector.iter().all(|part| *part == 0.0))
+        {
             return Err(PlanError::invalid(
                 "Function system.similarity_cosine doesn't support all-zero vectors.",
             ));
         }
-        similarity((1.0 + product / lengths.sqrt()) / 2.0)
+        #[expect(
+            clippy::cast_possible_truncation,
+            reason = "this one step is in doubles, as in Cassandra"
+        )]
+        let cosine = (f64::from(product) / lengths.sqrt()) as f32;
+        similarity((1.0 + cosine) / 2.0)
     }),
     Function::new(&["similarity_euclidean"], VECTORS, FLOAT, |given| {
         let (a, b) = vectors(given)?;
-        let apart: Vec<f64> = a.iter().zip(&b).map(|(a, b)| a - b).collect();
+        let apart: Vec<f32> = a.iter().zip(&b).map(|(a, b)| a - b).collect();
         similarity(1.0 / (1.0 + dot(&apart, &apart)))
     }),
     Function::new(&["similarity_dot_product"], VECTORS, FLOAT, |given| {
@@ -54,12 +62,12 @@ fn token(given: &Given<'_>, partitioner: Partitioner) -> Answer {
     Ok(Some(token.0.to_be_bytes().to_vec()))
 }
 
-fn vectors(given: &Given<'_>) -> Result<(Vec<f64>, Vec<f64>), PlanError> {
-    let read = |index| -> Vec<f64> {
+fn vectors(given: &Given<'_>) -> Result<(Vec<f32>, Vec<f32>), PlanError> {
+    let read = |index| -> Vec<f32> {
         let (floats, _) = given.value(index).unwrap_or_default().as_chunks::<4>();
         floats
             .iter()
-            .map(|bytes| f32::from_be_bytes(*bytes).into())
+            .map(|bytes| f32::from_be_bytes(*bytes))
             .collect()
     };
     let (a, b) = (read(0), read(1));
@@ -72,11 +80,10 @@ fn vectors(given: &Given<'_>) -> Result<(Vec<f64>, Vec<f64>), PlanError> {
     }
 }
 
-fn dot(a: &[f64], b: &[f64]) -> f64 {
+fn dot(a: &[f32], b: &[f32]) -> f32 {
     a.iter().zip(b).map(|(a, b)| a * b).sum()
 }
 
-#[expect(clippy::cast_possible_truncation, reason = "the result is a float")]
-fn similarity(value: f64) -> Answer {
-    Ok(Some((value as f32).to_be_bytes().to_vec()))
+fn similarity(value: f32) -> Answer {
+    Ok(Some(value.to_be_bytes().to_vec()))
 }

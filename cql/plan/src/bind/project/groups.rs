@@ -1,0 +1,293 @@
+//! The rows of a selection with aggregates: one for each group, and without GROUP BY one for all.
+//!
+//! The rows of a group are neighbours, so one group is open at a time, and a page ends between two. Its paging state is the
+//! position behind the last row that was counted, with the limits in groups. Replicas know nothing of groups.
+
+use std::borrow::Cow;
+
+use cql_mutation::{Order, Position, ReadResult};
+use cql_types::{Bound, PartitionKey, Token, TupleIter, length_usize, push_element};
+
+use crate::bind::project::row::{RowCells, View};
+use crate::bind::project::{RowContext, RowSink};
+use crate::error::{PlanError, Topic};
+use crate::expr::{BindContext, Row, Total, mix};
+use crate::plan::{Aggregated, Projection, ReadPlan, Source};
+
+/// The most bytes that the values of all aggregates of a statement may have: it can name the same large one many times.
+const KEPT_BYTES_MAX: usize = 32 << 20;
+
+/// How many groups a statement and its page may have, and how many bytes the page.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct GroupLimits {
+    pub(crate) all: u64,
+    pub(crate) per_partition: u64,
+    pub(crate) page: u64,
+    pub(crate) bytes: u64,
+}
+
+/// One page of groups in the making.
+#[derive(Debug)]
+pub struct Groups {
+    limits: GroupLimits,
+    open: Option<OpenGroup>,
+    closed: Vec<ClosedGroup>,
+    bytes: u64,
+    /// The partition of the last group, and how many more that may have.
+    partition: Option<(Token, PartitionKey)>,
+    left_in_partition: u64,
+    /// Of the last row that was counted; `None` if that stands for its whole partition.
+    clustering: Option<Vec<u8>>,
+    is_full: bool,
+}
+
+#[derive(Debug, Default)]
+struct OpenGroup {
+    /// What the clustering keys of its rows begin with, and what their function gives.
+    prefix: Vec<u8>,
+    function: Option<Vec<u8>>,
+    rank: Vec<u8>,
+    totals: Vec<Total>,
+}
+
+#[derive(Debug)]
+struct ClosedGroup {
+    /// Its place in an order over several partitions.
+    rank: Vec<u8>,
+    /// As the fields of a tuple.
+    cells: Vec<u8>,
+}
+
+impl Groups {
+    pub(crate) fn new(mut limits: GroupLimits, resume: Option<Position>) -> Self {
+        limits.all = resume
+            .as_ref()
+            .and_then(|at| at.remaining_rows)
+            .unwrap_or(limits.all);
+        Self {
+            limits,
+            open: None,
+            closed: Vec::new(),
+            bytes: 0,
+            left_in_partition: resume
+                .as_ref()
+                .and_then(|at| at.remaining_in_partition)
+                .unwrap_or(limits.per_partition),
+            partition: resume.map(|at| (at.token, at.key)),
+            clustering: None,
+            is_full: false,
+        }
+    }
+
+    /// Takes the next rows, as many as the page has room for.
+    ///
+    /// # Errors
+    /// `INVALID` when a value cannot be computed or added.
+    pub fn add(
+        &mut self,
+        plan: &ReadPlan,
+        result: &ReadResult,
+        ctx: &RowContext,
+    ) -> Result<(), PlanError> {
+        let mut cells = RowCells::new(&plan.projection);
+        let mut view = View::new(&plan.projection, &plan.table, ctx, &mut cells);
+        for row in result.iter() {
+            if self.is_full {
+                break;
+            }
+            view.enter(&row);
+            if let Some(grouping) = &plan.projection.grouping {
+                let function = grouping
+                    .function
+                    .as_ref()
+                    .map(|term| view.compute(term))
+                    .transpose()?
+                    .flatten()
+                    .map(Cow::into_owned);
+                let is_same_partition = self
+                    .partition
+                    .as_ref()
+                    .is_some_and(|(_, key)| key.as_bytes() == row.partition.key);
+                let belongs = |open: &OpenGroup| {
+                    row.clustering
+                        .is_some_and(|key| key.starts_with(&open.prefix))
+                        && open.function == function
+                };
+                if !(is_same_partition && self.open.as_ref().is_some_and(belongs)) {
+                    self.close(plan, ctx)?;
+                    if self.is_full || is_same_partition && self.left_in_partition == 0 {
+                        continue;
+                    }
+                    if !is_same_partition {
+                        self.partition = result
+                            .partition_key(&row.partition)
+                            .map(|key| (row.partition.token, key));
+                        self.left_in_partition = self.limits.per_partition;
+                    }
+                    self.left_in_partition -= 1;
+                    let prefix = |columns| row.clustering_prefix(&plan.table, columns);
+                    self.open = Some(OpenGroup {
+                        prefix: prefix(grouping.columns),
+                        function,
+                        rank: plan.ordered_across.map(prefix).unwrap_or_default(),
+                        totals: Vec::new(),
+                    });
+                }
+                match row.clustering {
+                    Some(key) => key.clone_into(self.clustering.get_or_insert_default()),
+                    None => self.clustering = None,
+                }
+            }
+            self.open
+                .get_or_insert_default()
+                .add(&plan.projection, &mut view)?;
+        }
+        Ok(())
+    }
+
+    /// Where to read on, behind rows that were added and end at `more`; `None` if the page needs no more.
+    #[must_use]
+    pub fn read_on(&self, more: Option<Box<Position>>) -> Option<Box<Position>> {
+        let mut more = more.filter(|_| !self.is_full)?;
+        if self.left_in_partition == 0
+            && self.open.is_none()
+            && self
+                .partition
+                .as_ref()
+                .is_some_and(|(_, key)| *key == more.key)
+        {
+            more.clustering = None;
+        }
+        Some(more)
+    }
+
+    /// Ends the page; gives where the next one begins, if there may be one.
+    ///
+    /// # Errors
+    /// As [`Projection::rows`].
+    pub fn finish(
+        &mut self,
+        plan: &ReadPlan,
+        ctx: &RowContext,
+    ) -> Result<Option<Position>, PlanError> {
+        let left = self.limits.all.saturating_sub(self.closed.len() as u64);
+        let more = self
+            .partition
+            .take()
+            .filter(|_| self.is_full && left > 0)
+            .map(|(token, key)| Position {
+                token,
+                key,
+                clustering: self
+                    .clustering
+                    .take()
+                    .filter(|_| self.left_in_partition > 0)
+                    .map(Into::into),
+                partition_has_rows: true,
+                remaining_rows: Some(left),
+                remaining_in_partition: Some(self.left_in_partition),
+            });
+        if plan.projection.grouping.is_none() {
+            // Also no rows have a count.
+            self.open.get_or_insert_default();
+        }
+        self.close(plan, ctx)?;
+        self.closed.sort_by(|a, b| match plan.order {
+            Order::Forward => a.rank.cmp(&b.rank),
+            Order::Reverse => b.rank.cmp(&a.rank),
+        });
+        self.closed.truncate(length_usize(self.limits.all));
+        Ok(more)
+    }
+
+    /// The bytes that the groups take; no fewer than those of the page if it has ended because of them.
+    #[must_use]
+    pub fn byte_count(&self) -> u64 {
+        self.bytes
+    }
+
+    /// Writes the rows of a finished page.
+    pub fn write<S: RowSink>(&self, sink: &mut S) {
+        for group in &self.closed {
+            sink.begin_row();
+            TupleIter::trusted(&group.cells).for_each(|cell| sink.cell(cell));
+        }
+    }
+
+    fn close(&mut self, plan: &ReadPlan, ctx: &RowContext) -> Result<(), PlanError> {
+        let Some(OpenGroup {
+            rank, mut totals, ..
+        }) = self.open.take()
+        else {
+            return Ok(());
+        };
+        let (projection, count) = (&plan.projection, self.closed.len() as u64 + 1);
+        totals.resize(projection.aggregates.len(), Total::default());
+        let totals = projection
+            .aggregates
+            .iter()
+            .zip(&totals)
+            .map(|(of, total)| total.finish(of.aggregate, &of.ty));
+        let totals = Finished(totals.collect::<Result<_, _>>()?);
+        // Each group has chance of its own.
+        let own = BindContext {
+            unique: mix(ctx.ctx.unique.wrapping_sub(count)),
+            ..ctx.ctx
+        };
+        let mut cells = Vec::new();
+        for item in &projection.items {
+            match item.term.evaluate_for(&totals, &ctx.values, &own)? {
+                Bound::Value(bytes) => push_element(Some(&bytes), &mut cells)?,
+                Bound::Null | Bound::Unset => push_element(None, &mut cells)?,
+            }
+            check_kept(cells.len())?;
+        }
+        self.bytes += (size_of::<ClosedGroup>() + rank.len() + cells.len()) as u64;
+        self.closed.push(ClosedGroup { rank, cells });
+        // In an order over several partitions, the last of them may have the first groups.
+        self.is_full = self.bytes >= self.limits.bytes
+            || plan.ordered_across.is_none() && count >= self.limits.all.min(self.limits.page);
+        Ok(())
+    }
+}
+
+impl OpenGroup {
+    fn add(&mut self, projection: &Projection, view: &mut View<'_, '_>) -> Result<(), PlanError> {
+        self.totals
+            .resize_with(projection.aggregates.len(), Total::default);
+        let mut kept = 0;
+        for (Aggregated { aggregate, of, ty }, total) in
+            projection.aggregates.iter().zip(&mut self.totals)
+        {
+            if total.is_open(*aggregate) {
+                view.emit(of, |value| total.add(*aggregate, ty, value))?;
+            }
+            kept += total.kept_bytes();
+            check_kept(kept)?;
+        }
+        Ok(())
+    }
+}
+
+fn check_kept(bytes: usize) -> Result<(), PlanError> {
+    if bytes <= KEPT_BYTES_MAX {
+        return Ok(());
+    }
+    let why = format!(
+        "the aggregates of this statement keep more than {KEPT_BYTES_MAX} bytes; ask for fewer at a time"
+    );
+    Err(PlanError::invalid(why).about(Topic::Limit))
+}
+
+/// The results of all aggregates.
+struct Finished(Vec<Option<Vec<u8>>>);
+
+impl Row<Source> for Finished {
+    fn value(&self, source: &Source) -> Option<Cow<'_, [u8]>> {
+        match source {
+            Source::Total(index) => self.0.get(*index)?.as_deref().map(Cow::Borrowed),
+            // Beside aggregates everything else is one too.
+            other => unreachable!("{other:?} after the last row"),
+        }
+    }
+}

@@ -1,0 +1,146 @@
+//! EXPLAIN: to the lines of the plan come the nodes and shards that the values lead to, and with ANALYZE what happened there.
+
+use std::ops::{self, RangeInclusive};
+use std::rc::Rc;
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use cql_mutation::Partitions;
+use cql_protocol::ErrorBody;
+use cql_schema::Table;
+use cql_types::{TableId, Token};
+use node_coordinator::{Counts, ShardView, Step};
+
+use super::bound::Bound;
+use super::executor::Executor;
+use super::outcome::Outcome;
+use super::utility::write_text_rows;
+use crate::answer::{Answer, is_error};
+use crate::responder::Responder;
+use crate::statement::Explain;
+
+/// A read gets advice when it passes so many rows or tombstones for each row that it keeps.
+const WASTE: u64 = 10;
+
+impl Executor {
+    pub(super) fn explain(
+        &self,
+        responder: Responder,
+        state: Rc<ShardView>,
+        explain: Arc<Explain>,
+        bound: Option<Bound>,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        let mut lines = explain.lines.clone();
+        for (node, shards) in self.coordinator.places(bound.iter().flat_map(tokens)) {
+            let shards = Vec::from_iter(shards.iter().map(ToString::to_string));
+            lines.push(format!("kept by {node}: shard {}", shards.join(", ")));
+        }
+        let bound = bound.filter(|_| explain.analyzes);
+        let write = move |lines: &[String], out: &mut BytesMut| {
+            write_text_rows(responder, &explain.columns, lines.chunks(1), out)
+        };
+        let Some(bound) = bound else {
+            return write(&lines, out).map(|()| Outcome::READY);
+        };
+        if let Bound::Read(read) = &bound
+            && read.0.page.rows != u64::MAX
+            && !read.1.select.plan.is_aggregate()
+        {
+            lines.push(format!(
+                "run for one page of at most {} rows",
+                read.0.page.rows
+            ));
+        }
+        let (executor, (trace, recording), mut bytes) = (
+            self.clone(),
+            self.coordinator.begin_trace(),
+            BytesMut::new(),
+        );
+        let outcome = trace.during(|| self.carry_out(responder, state, bound, &mut bytes))?;
+        Ok(Outcome::later(responder, async move {
+            let answer = trace
+                .follow(executor.durable_answer(responder, outcome, bytes))
+                .await;
+            if is_error(&answer.bytes) {
+                return Ok(answer);
+            }
+            drop(trace);
+            lines.extend(analysis(&recording.steps().await));
+            let mut bytes = BytesMut::new();
+            write(&lines, &mut bytes)?;
+            Ok(Answer::new(bytes, answer.hold))
+        }))
+    }
+}
+
+type Tokens = Vec<(TableId, RangeInclusive<Token>)>;
+
+fn tokens(bound: &Bound) -> Tokens {
+    match bound {
+        Bound::Read(read) => read_tokens(read.1.select.plan.table(), &read.0.partitions),
+        Bound::Write(_, _, writes) => {
+            let drafts = writes
+                .drafts
+                .iter()
+                .flat_map(|draft| read_tokens(draft.table(), &draft.command().partitions));
+            writes
+                .mutations
+                .iter()
+                .map(|one| (one.table, one.token..=one.token))
+                .chain(drafts)
+                .collect()
+        }
+        Bound::Utility(_) | Bound::Explain(..) => Vec::new(),
+    }
+}
+
+fn read_tokens(table: &Table, partitions: &Partitions) -> Tokens {
+    let inside = |bound: &ops::Bound<Token>, step, end| match *bound {
+        ops::Bound::Included(token) => token,
+        ops::Bound::Excluded(token) => Token(token.0.saturating_add(step)),
+        ops::Bound::Unbounded => Token(end),
+    };
+    match partitions {
+        Partitions::Keys(keys) => keys
+            .iter()
+            .map(|key| table.token(key))
+            .map(|token| (table.id, token..=token))
+            .collect(),
+        Partitions::Range { start, end } => vec![(
+            table.id,
+            inside(start, 1, i64::MIN)..=inside(end, -1, i64::MAX),
+        )],
+    }
+}
+
+fn analysis(steps: &[Step]) -> Vec<String> {
+    let mut lines = Vec::from_iter(steps.iter().map(|step| {
+        format!(
+            "{} µs, {}: {}",
+            step.at.as_micros(),
+            step.node,
+            step.activity
+        )
+    }));
+    let all = steps
+        .iter()
+        .map(|step| step.counts)
+        .fold(Counts::default(), Counts::plus);
+    if all.scanned > 0 || all.tombstones > 0 {
+        lines.push(format!("replicas read {all}"));
+    }
+    let kept = all.rows.max(1);
+    if all.tombstones / kept >= WASTE {
+        lines.push(format!(
+            "advice: {} tombstones for each row; delete ranges or partitions, and bind unset instead of null",
+            all.tombstones / kept
+        ));
+    } else if all.scanned / kept >= WASTE {
+        lines.push(format!(
+            "advice: the filter keeps one row of {}; name more of the key",
+            all.scanned / kept
+        ));
+    }
+    lines
+}

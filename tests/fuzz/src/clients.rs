@@ -1,0 +1,132 @@
+//! What clients and authors of tables send. Where a target has several forms, the first byte chooses.
+
+use std::sync::{Arc, LazyLock};
+
+use bytes::BytesMut;
+use cql_plan::{BindContext, KeyLimits, Paging, PreparedKind, Writes};
+use cql_protocol::{Compression, FrameDecoder, Limits, Peer, Request, Segments};
+use cql_schema::{Keyspace, KeyspaceKind, Replication, Schema, Table};
+use cql_types::{
+    Bound, ComponentOrder, CqlType, Seconds, UdtType, Uuid, WriteTime, json, normalize, parse_type,
+};
+
+static TYPES: LazyLock<Vec<CqlType>> = LazyLock::new(|| {
+    let names = "ascii bigint blob boolean date decimal double duration float inet int smallint text time timestamp timeuuid \
+                 tinyint uuid varint list<int> set<decimal> map<frozen<set<text>>,int> tuple<int,list<u>> vector<text,2> vector<float,2> u";
+    let def = Arc::new(UdtType {
+        keyspace: "k".into(),
+        name: "u".into(),
+        fields: vec![("x".into(), CqlType::Int), ("Y".into(), CqlType::Text)],
+    });
+    names
+        .split(' ')
+        .map(|name| parse_type(name, &|_| Some(Arc::clone(&def))).expect("these are types"))
+        .collect()
+});
+
+/// `t (pk, c1, c2)`, with a column of each type from `a` to `z`.
+static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
+    let mut table = Table::builder("k", "t")
+        .partition_key("pk", CqlType::Int)
+        .clustering("c1", CqlType::Int, ComponentOrder::Desc)
+        .clustering("c2", CqlType::Timestamp, ComponentOrder::Asc);
+    for (name, ty) in ('a'..).zip(&*TYPES) {
+        table = table.regular(&name.to_string(), ty.clone());
+    }
+    let keyspace = Keyspace::new("k", KeyspaceKind::User, Replication::Simple { rf: 1 })
+        .with_table(table.build().expect("this is a table"));
+    Schema::from_parts(vec![keyspace], Uuid::nil())
+});
+
+fn chosen<'b, T: Clone>(forms: &[T], bytes: &'b [u8]) -> Option<(T, &'b [u8])> {
+    let (first, rest) = bytes.split_first()?;
+    Some((forms.get(usize::from(*first))?.clone(), rest))
+}
+
+/// Frames of all versions, plain or with either compression.
+pub(crate) fn requests(bytes: &[u8]) {
+    let Some((compression, bytes)) = chosen(Compression::ALL, bytes) else {
+        return;
+    };
+    let (mut decoder, mut input) = (
+        FrameDecoder::new(Peer::Client, Limits::default()),
+        BytesMut::from(bytes),
+    );
+    decoder.set_compression(Some(compression));
+    while let Ok(Some(frame)) = decoder.decode(&mut input) {
+        if let Ok(Request::Batch(batch)) = Request::decode(&frame) {
+            assert_eq!(batch.statements().count(), batch.len());
+        }
+    }
+}
+
+pub(crate) fn segments(bytes: &[u8]) {
+    let Some((segments, bytes)) = chosen(&[Segments::Plain, Segments::Lz4], bytes) else {
+        return;
+    };
+    let mut input = BytesMut::from(bytes);
+    while segments.read(&mut input, &mut BytesMut::new()) == Ok(true) {}
+}
+
+/// A statement is parsed, planned and bound.
+pub(crate) fn cql(bytes: &[u8]) {
+    let text = &String::from_utf8_lossy(bytes);
+    let Ok(statement) = cql_syntax::parse_statement(text) else {
+        return;
+    };
+    let values = &vec![Bound::Value(&[0, 0, 0, 1][..]); statement.markers().len()][..];
+    let ctx = &BindContext {
+        timestamp: WriteTime(1),
+        node_time: 1,
+        now: Seconds(1),
+        unique: 1,
+        statement: 0,
+        key_limits: KeyLimits::USUAL,
+    };
+    let paging = &Paging {
+        rows: None,
+        state: None,
+        bytes: 1 << 20,
+        tombstones: 1,
+    };
+    let bound =
+        cql_plan::prepare(&statement, &SCHEMA, Some("k")).and_then(|prepared| {
+            match prepared.kind {
+                PreparedKind::Write(plan) => plan.bind(values, ctx, &mut Writes::default()),
+                PreparedKind::Batch(plan) => plan.bind(values, ctx, &mut Writes::default()),
+                PreparedKind::Read(plan) if plan.is_aggregate() => plan
+                    .groups(values, ctx, paging)?
+                    .finish(&plan, &plan.row_context(values, ctx))
+                    .map(drop),
+                PreparedKind::Read(plan) => plan.bind(values, ctx, paging).map(drop),
+                _ => Ok(()),
+            }
+        });
+    drop(bound.map_err(|error| error.render(text)));
+}
+
+/// A value that is taken equals itself, and has a text and JSON.
+pub(crate) fn values(bytes: &[u8]) {
+    if let Some((ty, bytes)) = chosen(&TYPES, bytes)
+        && let Ok(value) = normalize(&ty, bytes)
+    {
+        assert!(cql_types::compare(&ty, &value, &value).is_eq());
+        drop(cql_types::to_literal(&ty, &value));
+        let object = json::object([("a", &ty, Some(&*value))].into_iter()).expect("it is short");
+        assert!(json::fields(&object).is_ok(), "{object}");
+    }
+}
+
+pub(crate) fn json(bytes: &[u8]) {
+    if let Some((ty, text)) = chosen(&TYPES, bytes)
+        && let Ok(Some(value)) = json::from_json(&ty, &String::from_utf8_lossy(text))
+    {
+        assert_eq!(cql_types::validate(&ty, &value), Ok(()));
+    }
+}
+
+pub(crate) fn dsl(bytes: &[u8]) {
+    let mut sources = schema_dsl::Sources::default();
+    sources.add("any.tables", String::from_utf8_lossy(bytes));
+    drop(schema_dsl::compile(&sources));
+}

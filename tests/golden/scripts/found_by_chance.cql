@@ -1,0 +1,27 @@
+# What the generated statements of `tests/oracle` have found.
+CREATE TYPE pair (x int, y int);
+-- created type $KS.pair
+CREATE TABLE t (p int, c int, d int, s int STATIC, l list<int>, f frozen<set<int>>, u pair, PRIMARY KEY (p, c, d));
+-- created table $KS.t
+UPDATE t SET l = l + [1], f = {1} WHERE p = 1 AND c IN (1, 1) AND d = 1;
+-- ok
+UPDATE t SET s = 1, l = [2] WHERE p = 1 AND c IN () AND d = 1;
+-- ok
+UPDATE t USING TIMESTAMP 5 SET u = {x: 1} WHERE p = 1 AND c = 1 AND d = 1;
+-- ok
+UPDATE t USING TIMESTAMP 5 SET u = {y: 2} WHERE p = 1 AND c = 1 AND d = 1;
+-- ok
+SELECT l, s, u, f[2..], [s] FROM t;
+-- l list<int> | s int | u pair       | f[2..] set<int> | [s] list<int>
+-- [1]         | null  | {x: 1, y: 2} | {}              | 0x00000001ffffffff
+SELECT count(*) FROM t WHERE p = 1 AND (c) IN ((1)) GROUP BY p, d;
+-- count bigint
+-- 1
+SELECT (decimal) 1.5 % (decimal) 2.25 AS a, (decimal) 23 % (decimal) 2.25 AS b FROM t;
+-- a decimal | b decimal
+-- 1.5       | 0.5
+SELECT (double) NaN - (decimal) 1 FROM t;
+-- error FUNCTION_FAILURE: the operation 'double - decimal' failed: the number has no value of type decimal [errors#function]
+SELECT similarity_dot_product((vector<float, 1>) [3e38], [1.5]) AS a FROM t;
+-- a float
+-- Infinity

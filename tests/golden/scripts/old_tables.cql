@@ -1,0 +1,85 @@
+# What the schemas of older applications have, and tables that are made of others.
+CREATE TABLE wide (key blob, column1 blob, value blob, PRIMARY KEY (key, column1)) WITH COMPACT STORAGE AND CLUSTERING ORDER BY (column1 DESC) AND comment = 'old';
+-- differs from Cassandra: A table `WITH COMPACT STORAGE` is an ordinary one, and a warning says so.
+-- created table $KS.wide
+-- warning: COMPACT STORAGE has no effect here: the table is an ordinary one with the same columns
+INSERT INTO wide (key, column1, value) VALUES (0x01, 0x02, 0x03);
+-- ok
+SELECT * FROM wide;
+-- key blob | column1 blob | value blob
+-- 0x01     | 0x02         | 0x03
+ALTER TABLE wide DROP COMPACT STORAGE;
+-- differs from Cassandra: A table `WITH COMPACT STORAGE` is an ordinary one, and a warning says so.
+-- ok
+-- warning: COMPACT STORAGE has no effect here: the table is an ordinary one with the same columns
+CREATE TABLE classes (id 'Int32Type' PRIMARY KEY, c 'org.apache.cassandra.db.marshal.CompositeType(UTF8Type, ReversedType(Int32Type))', d 'DynamicCompositeType(s => UTF8Type)', u 'LexicalUUIDType');
+-- created table $KS.classes
+SELECT column_name, type FROM system_schema.columns WHERE keyspace_name = '$KS' AND table_name = 'classes';
+-- each row:
+--   column_name text
+--   type text
+-- row 1:
+--   'c'
+--   '''org.apache.cassandra.db.marshal.CompositeType(org.apache.cassandra.db.marshal.UTF8Type,org.apache.cassandra.db.marshal.ReversedType(org.apache.cassandra.db.marshal.Int32Type))'''
+-- row 2:
+--   'd'
+--   '''org.apache.cassandra.db.marshal.DynamicCompositeType(s=>org.apache.cassandra.db.marshal.UTF8Type)'''
+-- row 3:
+--   'id'
+--   'int'
+-- row 4:
+--   'u'
+--   '''org.apache.cassandra.db.marshal.LexicalUUIDType'''
+INSERT INTO classes (id, c) VALUES (1, 0x00016100);
+-- ok
+SELECT c FROM classes;
+-- each row:
+--   c 'org.apache.cassandra.db.marshal.CompositeType(org.apache.cassandra.db.marshal.UTF8Type,org.apache.cassandra.db.marshal.ReversedType(org.apache.cassandra.db.marshal.Int32Type))'
+-- row 1:
+--   0x00016100
+CREATE TABLE copy LIKE wide WITH per_partition_rate_limit = {'max_reads_per_second': 100};
+-- differs from Cassandra: `CREATE TABLE ... LIKE`, as in Cassandra 6, and `per_partition_rate_limit`, as in ScyllaDB.
+-- created table $KS.copy
+DESCRIBE TABLE copy;
+-- differs from Cassandra: `CREATE TABLE ... LIKE`, as in Cassandra 6, and `per_partition_rate_limit`, as in ScyllaDB.
+-- each row:
+--   keyspace_name text
+--   type text
+--   name text
+--   create_statement text
+-- row 1:
+--   '$KS'
+--   'table'
+--   'copy'
+--   'CREATE TABLE $KS.copy (
+--       key blob,
+--       column1 blob,
+--       value blob,
+--       PRIMARY KEY (key, column1)
+--   ) WITH CLUSTERING ORDER BY (column1 DESC)
+--       AND additional_write_policy = ''99p''
+--       AND allow_auto_snapshot = true
+--       AND bloom_filter_fp_chance = 0.01
+--       AND caching = {''keys'': ''ALL'', ''rows_per_partition'': ''NONE''}
+--       AND cdc = false
+--       AND comment = ''old''
+--       AND compaction = {''class'': ''org.apache.cassandra.db.compaction.SizeTieredCompactionStrategy'', ''max_threshold'': ''32'', ''min_threshold'': ''4''}
+--       AND compression = {''chunk_length_in_kb'': ''16'', ''class'': ''org.apache.cassandra.io.compress.LZ4Compressor''}
+--       AND memtable = ''default''
+--       AND crc_check_chance = 1.0
+--       AND default_time_to_live = 0
+--       AND extensions = {}
+--       AND gc_grace_seconds = 864000
+--       AND incremental_backups = true
+--       AND max_index_interval = 2048
+--       AND memtable_flush_period_in_ms = 0
+--       AND min_index_interval = 128
+--       AND read_repair = ''BLOCKING''
+--       AND speculative_retry = ''99p''
+--       AND per_partition_rate_limit = {''max_reads_per_second'': ''100''};'
+CREATE TABLE other LIKE wyde;
+-- differs from Cassandra: `CREATE TABLE ... LIKE`, as in Cassandra 6, and `per_partition_rate_limit`, as in ScyllaDB.
+-- error INVALID: Table '$KS.wyde' doesn't exist (line 1:24 'wyde'); did you mean 'wide'? [errors#definition]
+ALTER TABLE copy WITH per_partition_rate_limit = {'max_read_per_second': 100};
+-- differs from Cassandra: `CREATE TABLE ... LIKE`, as in Cassandra 6, and `per_partition_rate_limit`, as in ScyllaDB.
+-- error CONFIG_ERROR: Properties specified [max_read_per_second] are not understood by per_partition_rate_limit (line 1:22 'per_partition_rate_limit'); did you mean 'max_reads_per_second'? [errors#definition]

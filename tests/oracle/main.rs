@@ -1,0 +1,256 @@
+//! The same statements for a node and for Apache Cassandra; rows, their order, metadata and the codes of errors must be equal.
+//!
+//! ```text
+//!  seed ─► a table ─► 50 programs, each of writes and reads on the emptied table ─► both servers ─► verdicts
+//!                                                   a difference ─► fewer and fewer writes ─► a golden script
+//! ```
+//!
+//! `MESSINA_ORACLE_AGAINST=127.0.0.1:9142` names the Cassandra, and `MESSINA_ORACLE_SEEDS=0..400` the tables.
+//! Without one, the node is compared with `answers.txt`, which a run with `UPDATE_GOLDENFILES=1` records: a line for each program,
+//! in it a checksum of each answer of Cassandra, or `-` for a statement that is left out because its answers differ for a reason.
+
+#![expect(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    clippy::print_stdout,
+    clippy::disallowed_methods,
+    reason = "a test may stop at the first surprise, talks to who started it, and keeps a file of the repository"
+)]
+
+mod reads;
+mod server;
+mod table;
+mod values;
+mod verdict;
+mod writes;
+
+use std::collections::BTreeMap;
+use std::env::var;
+use std::net::SocketAddr;
+use std::ops::Range;
+
+use messina_tests::node::Node;
+
+use crate::server::{Server, Step};
+use crate::table::Table;
+use crate::values::Draw;
+use crate::verdict::{ONLY_HERE, SAME, SAME_ERROR, is_error, verdict};
+
+const PROGRAMS: usize = 50;
+const STEPS: i64 = 50;
+/// The tables whose answers are recorded, and the programs of each.
+const RECORDED: (Range<u64>, usize) = (0..40, 5);
+const ANSWERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/answers.txt");
+const UNEXPLAINED: &str = "unexplained";
+
+struct Schema {
+    table: Table,
+    definitions: Vec<String>,
+    programs: Vec<Vec<Step>>,
+}
+
+impl Schema {
+    fn new(seed: u64) -> Self {
+        let mut draw = Draw::new(seed);
+        let table = Table::new(&mut draw);
+        let definitions = table.definitions(&draw);
+        let mut step = |time| {
+            let text = if time <= 10 || draw.one_in(4) {
+                writes::write(&table, &mut draw)
+            } else {
+                reads::select(&table, &mut draw)
+            };
+            Step {
+                text,
+                is_prepared: draw.one_in(6),
+                page: *draw.pick(&[None, None, Some(1), Some(2), Some(3), Some(5_000)]),
+                time,
+            }
+        };
+        let programs = (0..PROGRAMS)
+            .map(|_| (1..=STEPS).map(&mut step).collect())
+            .collect();
+        Self {
+            table,
+            definitions,
+            programs,
+        }
+    }
+}
+
+fn checksum(answer: &[String]) -> String {
+    format!(
+        "{:05x}",
+        crc32fast::hash(answer.join("\n").as_bytes()) >> 12
+    )
+}
+
+struct Both<'t> {
+    table: &'t Table,
+    theirs: Server,
+    ours: Server,
+}
+
+struct Compared {
+    verdict: &'static str,
+    theirs: Vec<String>,
+    ours: Vec<String>,
+}
+
+impl Both<'_> {
+    /// Up to the first difference that nothing explains.
+    async fn run(&mut self, program: &[Step]) -> Vec<Compared> {
+        let (clearing, mut all) = (self.table.clearing(), Vec::new());
+        self.theirs.begin(&clearing).await;
+        self.ours.begin(&clearing).await;
+        for step in program {
+            let theirs = self.theirs.ask(step).await;
+            let is_read = step.text.starts_with("SELECT");
+            // What was not written there must not be written here. EXPLAIN checks a statement and its values.
+            let ours = if is_error(&theirs) && !is_read {
+                self.ours
+                    .ask(&Step {
+                        text: format!("EXPLAIN {}", step.text),
+                        ..step.clone()
+                    })
+                    .await
+            } else {
+                self.ours.ask(step).await
+            };
+            let mut found = verdict(step, &theirs, &ours);
+            if found.is_none() && is_read && step.page.is_some() && !is_error(&theirs) {
+                let whole = self
+                    .theirs
+                    .ask(&Step {
+                        page: None,
+                        ..step.clone()
+                    })
+                    .await;
+                found = verdict(step, &whole, &ours)
+                    .map(|_| "Cassandra has this answer only without paging");
+            }
+            if found.is_none()
+                && ours == ["error FUNCTION_FAILURE"]
+                && !self.theirs.accepts(step).await
+            {
+                found = Some(ONLY_HERE);
+            }
+            all.push(Compared {
+                verdict: found.unwrap_or(UNEXPLAINED),
+                theirs,
+                ours,
+            });
+            if found.is_none() {
+                break;
+            }
+        }
+        all
+    }
+
+    /// A script with the steps that the difference in the last one needs.
+    async fn shrunk(&mut self, program: &[Step], mut last: Compared) -> String {
+        let mut program = program.to_vec();
+        let end = program.last().unwrap().time;
+        program.retain(|step| step.time == end || !step.text.starts_with("SELECT"));
+        for index in (0..program.len() - 1).rev() {
+            let mut shorter = program.clone();
+            shorter.remove(index);
+            if let Some(compared) = self
+                .run(&shorter)
+                .await
+                .pop()
+                .filter(|compared| compared.verdict == UNEXPLAINED)
+            {
+                (program, last) = (shorter, compared);
+            }
+        }
+        format!(
+            "{}\n-- {}\n# here: {}",
+            Vec::from_iter(program.iter().map(Step::script)).join("\n"),
+            last.theirs.join("\n-- "),
+            last.ours.join("\n#       ")
+        )
+    }
+}
+
+async fn compare(node: SocketAddr, cassandra: SocketAddr) {
+    let (seeds, programs) = var("MESSINA_ORACLE_SEEDS").map_or(RECORDED, |seeds| {
+        let (first, end) = seeds.split_once("..").unwrap();
+        (first.parse().unwrap()..end.parse().unwrap(), PROGRAMS)
+    });
+    let (mut counts, mut record) = (BTreeMap::<&str, u64>::new(), String::new());
+    for seed in seeds {
+        let schema = Schema::new(seed);
+        let mut both = Both {
+            table: &schema.table,
+            theirs: Server::open(cassandra, seed, &schema.definitions).await,
+            ours: Server::open(node, seed, &schema.definitions).await,
+        };
+        for program in &schema.programs[..programs] {
+            let mut all = both.run(program).await;
+            all.iter()
+                .for_each(|one| *counts.entry(one.verdict).or_default() += 1);
+            let sums = all.iter().map(|one| {
+                if [SAME, SAME_ERROR].contains(&one.verdict) {
+                    checksum(&one.theirs)
+                } else {
+                    "-".to_owned()
+                }
+            });
+            record += &(Vec::from_iter(sums).join(" ") + "\n");
+            if let Some(last) = all.pop_if(|last| last.verdict == UNEXPLAINED) {
+                println!(
+                    "# seed {seed}\n{};\n{}\n",
+                    schema.definitions.join(";\n"),
+                    both.shrunk(&program[..=all.len()], last).await
+                );
+                // The next ones of this table are mostly the same.
+                break;
+            }
+        }
+    }
+    println!("{} statements: {counts:#?}", counts.values().sum::<u64>());
+    assert_eq!(counts.get(UNEXPLAINED), None);
+    if var("UPDATE_GOLDENFILES").is_ok() && programs == RECORDED.1 {
+        std::fs::write(ANSWERS, record).unwrap();
+    }
+}
+
+async fn replay(node: SocketAddr) {
+    let record = std::fs::read_to_string(ANSWERS).unwrap();
+    let mut lines = record.lines();
+    for seed in RECORDED.0 {
+        let schema = Schema::new(seed);
+        let mut ours = Server::open(node, seed, &schema.definitions).await;
+        for program in &schema.programs[..RECORDED.1] {
+            ours.begin(&schema.table.clearing()).await;
+            for (step, theirs) in program
+                .iter()
+                .zip(lines.next().unwrap().split(' '))
+                .filter(|(_, theirs)| *theirs != "-")
+            {
+                let answer = ours.ask(step).await;
+                assert_eq!(
+                    checksum(&answer),
+                    theirs,
+                    "seed {seed}: {}\n{answer:#?}",
+                    step.script()
+                );
+            }
+        }
+    }
+}
+
+#[tokio::test]
+async fn answers_are_those_of_cassandra() {
+    let node = Node::start(
+        env!("CARGO_BIN_EXE_messina-node"),
+        2,
+        &["--commitlog-sync", "periodic"],
+    )
+    .await;
+    match var("MESSINA_ORACLE_AGAINST") {
+        Ok(address) => compare(node.address(), address.parse().unwrap()).await,
+        Err(_) => replay(node.address()).await,
+    }
+}

@@ -1,0 +1,218 @@
+//! A table, and relations on its columns.
+
+use cql_types::CqlType;
+
+use crate::values::{Draw, commas};
+
+pub(crate) struct Column {
+    pub(crate) name: String,
+    pub(crate) ty: CqlType,
+    /// What a column of the key may be, and what the others often are.
+    usual: Vec<String>,
+    usual_json: Vec<String>,
+}
+
+pub(crate) struct Table {
+    pub(crate) partition: Vec<Column>,
+    pub(crate) clustering: Vec<Column>,
+    pub(crate) statics: Vec<Column>,
+    pub(crate) regulars: Vec<Column>,
+    /// For each clustering column.
+    pub(crate) descends: Vec<bool>,
+}
+
+/// A constant that a prepared statement binds instead.
+pub(crate) fn bindable(constant: &str) -> String {
+    format!("‹{constant}›")
+}
+
+pub(crate) fn names<'c>(columns: impl IntoIterator<Item = &'c Column>) -> String {
+    commas(columns.into_iter().map(|column| &column.name))
+}
+
+pub(crate) fn values<'c>(columns: impl IntoIterator<Item = &'c Column>, draw: &mut Draw) -> String {
+    commas(columns.into_iter().map(|column| column.usual(draw)))
+}
+
+impl Column {
+    pub(crate) fn usual(&self, draw: &mut Draw) -> String {
+        bindable(draw.pick::<String>(&self.usual))
+    }
+
+    pub(crate) fn usual_json(&self, draw: &mut Draw) -> &String {
+        draw.pick(&self.usual_json)
+    }
+
+    pub(crate) fn named(&self, draw: &mut Draw) -> String {
+        match draw.below(6) {
+            0 => format!(
+                "{} IN ({})",
+                self.name,
+                draw.list(0, 4, |draw| self.usual(draw))
+            ),
+            _ => format!("{} = {}", self.name, self.usual(draw)),
+        }
+    }
+
+    pub(crate) fn filter(&self, draw: &mut Draw) -> String {
+        let name = &self.name;
+        match (&self.ty, draw.below(4)) {
+            (CqlType::Map { key, .. }, 0) => {
+                format!("{name} CONTAINS KEY {}", bindable(&draw.constant(key)))
+            }
+            (CqlType::Map { key, value, .. }, 1) => format!(
+                "{name}[{}] = {}",
+                draw.constant(key),
+                bindable(&draw.constant(value))
+            ),
+            (
+                CqlType::Map { value: part, .. }
+                | CqlType::List { element: part, .. }
+                | CqlType::Set { element: part, .. },
+                ..3,
+            ) => format!("{name} CONTAINS {}", bindable(&draw.constant(part))),
+            _ if draw.one_in(2) => self.named(draw),
+            _ => format!("{name} {} {}", draw.word("<|<=|>|>="), self.usual(draw)),
+        }
+    }
+}
+
+impl Table {
+    pub(crate) fn new(draw: &mut Draw) -> Self {
+        let (partition, clustering) = (1 + draw.below(4) / 3, draw.below(4));
+        let statics = draw.below(3).min(clustering);
+        let mut columns = |letter: char, count, depth: Option<u8>| {
+            Vec::from_iter((0..count).map(|number| {
+                let ty = match depth {
+                    Some(depth) => draw.key_type(depth),
+                    None => draw.ty(2),
+                };
+                let (usual, usual_json) =
+                    std::iter::repeat_with(|| (draw.clone().constant(&ty), draw.json(&ty)))
+                        .filter(|(value, _)| {
+                            letter != 'p' || !value.contains("''") && value != "0x"
+                        })
+                        .take(3)
+                        .collect();
+                Column {
+                    name: format!("{letter}{number}"),
+                    ty,
+                    usual,
+                    usual_json,
+                }
+            }))
+        };
+        Self {
+            partition: columns('p', partition, Some(1)),
+            clustering: columns('c', clustering, Some(1)),
+            statics: columns('s', statics, None),
+            regulars: columns('v', 7, None),
+            descends: (0..clustering).map(|_| draw.one_in(3)).collect(),
+        }
+    }
+
+    pub(crate) fn key(&self) -> impl Iterator<Item = &Column> {
+        self.partition.iter().chain(&self.clustering)
+    }
+
+    pub(crate) fn cells(&self) -> Vec<&Column> {
+        self.statics.iter().chain(&self.regulars).collect()
+    }
+
+    pub(crate) fn columns(&self) -> Vec<&Column> {
+        self.key().chain(self.cells()).collect()
+    }
+
+    /// The first clustering columns with their directions, or the opposite ones.
+    pub(crate) fn order(&self, is_reverse: bool) -> Vec<String> {
+        self.clustering
+            .iter()
+            .zip(&self.descends)
+            .map(|(column, descends)| {
+                format!(
+                    "{} {}",
+                    column.name,
+                    if *descends == is_reverse {
+                        "ASC"
+                    } else {
+                        "DESC"
+                    }
+                )
+            })
+            .collect()
+    }
+
+    pub(crate) fn definitions(&self, draw: &Draw) -> Vec<String> {
+        let types = draw.user_types.iter().map(|def| {
+            format!(
+                "CREATE TYPE {} ({})",
+                def.name,
+                commas(def.fields.iter().map(|(name, ty)| format!("{name} {ty}")))
+            )
+        });
+        let columns = commas(self.columns().iter().map(|Column { name, ty, .. }| {
+            format!(
+                "{name} {ty}{}",
+                if name.starts_with('s') { " STATIC" } else { "" }
+            )
+        }));
+        let rest = if self.clustering.is_empty() {
+            "))".to_owned()
+        } else {
+            format!(
+                ", {})) WITH CLUSTERING ORDER BY ({})",
+                names(&self.clustering),
+                commas(self.order(false))
+            )
+        };
+        types
+            .chain([format!(
+                "CREATE TABLE t ({columns}, PRIMARY KEY (({}){rest}",
+                names(&self.partition)
+            )])
+            .collect()
+    }
+
+    /// Deletes all that programs write; TRUNCATE takes Cassandra far longer.
+    pub(crate) fn clearing(&self) -> String {
+        let all = self
+            .partition
+            .iter()
+            .map(|column| format!("{} IN ({})", column.name, commas(&column.usual)));
+        format!("DELETE FROM t WHERE {}", Vec::from_iter(all).join(" AND "))
+    }
+
+    /// Names partitions, and so many of the clustering columns.
+    pub(crate) fn named(&self, clustering: usize, draw: &mut Draw) -> Vec<String> {
+        self.key()
+            .take(self.partition.len() + clustering)
+            .map(|column| column.named(draw))
+            .collect()
+    }
+
+    /// Names partitions, and any rows of them.
+    pub(crate) fn rows(&self, draw: &mut Draw) -> Vec<String> {
+        let prefix = draw
+            .below(self.clustering.len() + 1)
+            .saturating_sub(draw.below(2));
+        let (mut relations, rest) = (self.named(prefix, draw), &self.clustering[prefix..]);
+        let operators = ["", "", ">|>=", "<|<=", ">|>= <|<=", "=|IN"];
+        for operators in draw
+            .pick(&operators)
+            .split_terminator(' ')
+            .filter(|_| !rest.is_empty())
+        {
+            let columns = &rest[..=draw.below(rest.len())];
+            let tuple = |draw: &mut Draw| format!("({})", values(columns, draw));
+            relations.push(match draw.word(operators) {
+                "IN" => format!("({}) IN ({})", names(columns), draw.list(1, 3, tuple)),
+                // Beside `(c) < (..)`, Cassandra takes the tuple of `c > (1, 2)` for the values of two columns.
+                operator if draw.one_in(2) || matches!(rest[0].ty, CqlType::Tuple(_)) => {
+                    format!("({}) {operator} {}", names(columns), tuple(draw))
+                }
+                operator => format!("{} {operator} {}", rest[0].name, rest[0].usual(draw)),
+            });
+        }
+        relations
+    }
+}

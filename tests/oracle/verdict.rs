@@ -1,0 +1,43 @@
+//! What two answers to one statement say of the node.
+
+use crate::server::Step;
+
+pub(crate) const SAME: &str = "the same answer";
+pub(crate) const SAME_ERROR: &str = "the same error";
+pub(crate) const ONLY_HERE: &str = "accepted only here";
+
+pub(crate) fn is_error(answer: &[String]) -> bool {
+    answer[0].starts_with("error ")
+}
+
+/// `None` is a difference that nothing explains. The others stand in `docs/cql-differences.md`.
+pub(crate) fn verdict(step: &Step, theirs: &[String], ours: &[String]) -> Option<&'static str> {
+    let says = |words| step.text.contains(words);
+    let is_same_with = |from, to| words(theirs, from, to) == words(ours, from, to);
+    Some(match theirs[0].strip_prefix("error ") {
+        None if theirs == ours => SAME,
+        Some(_) if theirs == ours => SAME_ERROR,
+        Some("SERVER_ERROR" | "PROTOCOL_ERROR" | "READ_FAILURE" | "WRITE_FAILURE") => {
+            "Cassandra breaks down"
+        }
+        Some(_) if !is_error(ours) => ONLY_HERE,
+        _ if says("mask_") && says(" + ") && is_same_with("ascii", "text") => {
+            "the sum of two ascii is ascii everywhere"
+        }
+        _ if ["blob_as_duration", "blob_as_time(", "blob_as_decimal"]
+            .into_iter()
+            .any(says)
+            && is_error(ours) =>
+        {
+            "bytes that are no value stay a blob"
+        }
+        _ if is_same_with("2.14748365E9", "2.1474836E9") => "a float has its shortest digits",
+        _ if says("JSON") && is_same_with("\"\"", "null") => "null in a list is null in JSON",
+        _ => return None,
+    })
+}
+
+/// An answer without its layout, and with one word for another.
+fn words(answer: &[String], from: &str, to: &str) -> String {
+    answer.concat().replace(from, to).replace(' ', "")
+}
