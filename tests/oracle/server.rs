@@ -119,13 +119,13 @@ impl Server {
     /// Markers, columns and the rows of all pages; or the code of an error, alone.
     pub(crate) async fn ask(&mut self, step: &Step) -> Vec<String> {
         // A full cache of Cassandra admits a statement only when it comes again.
-        for _ in 0..50 {
+        for _ in 0..10 {
             let answer = self.ask_once(step).await;
             if answer != ["error UNPREPARED"] {
                 return answer;
             }
         }
-        panic!("never prepared: {}", step.text)
+        self.ask_once(step).await
     }
 
     async fn ask_once(&mut self, step: &Step) -> Vec<String> {

@@ -20,6 +20,7 @@ pub(crate) fn verdict(step: &Step, theirs: &[String], ours: &[String]) -> Option
         Some("SERVER_ERROR" | "PROTOCOL_ERROR" | "READ_FAILURE" | "WRITE_FAILURE") => {
             "Cassandra breaks down"
         }
+        Some("UNPREPARED") => "Cassandra has no room for it",
         Some(_) if !is_error(ours) => ONLY_HERE,
         _ if says("mask_") && says(" + ") && is_same_with("ascii", "text") => {
             "the sum of two ascii is ascii everywhere"

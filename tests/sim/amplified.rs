@@ -94,3 +94,54 @@ fn user_types_that_double_with_every_level_are_refused() {
         node.stop().await;
     });
 }
+
+#[test]
+fn a_short_statement_does_not_grow_into_much() {
+    run(1, async {
+        let mut machine = Machine::new(1);
+        machine.options.query.limits.unpaged_bytes = 1 << 13;
+        let node = machine.boot(1).await.unwrap();
+        let mut client = node.connect(0).await.unwrap();
+        let each = |text: &str, count| {
+            Vec::from_iter((0..count).map(|at: u32| text.replace('#', &at.to_string()))).join(",")
+        };
+        let (long, numbers) = ("x".repeat(VALUE_BYTES), each("#", 1_000));
+        for text in [
+            "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
+            &format!("CREATE TYPE k.u ({})", each("f# int", 200)),
+            "CREATE TABLE k.t (p text, q int, c text, d int, v text, l list<frozen<u>>, PRIMARY KEY ((p, q), c, d))",
+            &format!(
+                "UPDATE k.t SET v = '{long:.3000}' WHERE p = '' AND q IN (1, 2) AND c IN ('a', 'b', 'c') AND d = 1"
+            ),
+        ] {
+            client.query(text).await.unwrap();
+        }
+        for text in [
+            &format!("SELECT v FROM k.t WHERE p = '{long}' AND q IN ({numbers})"),
+            &format!(
+                "SELECT v FROM k.t WHERE p = '' AND q = 1 AND c = '{long}' AND d IN ({numbers})"
+            ),
+            &format!(
+                "SELECT v FROM k.t WHERE p = '' AND q = 1 AND c = '{long}' AND d NOT IN ({numbers})"
+            ),
+            &format!("SELECT v FROM k.t WHERE v LIKE '%{long:.100}_y' ALLOW FILTERING"),
+            &format!(
+                r#"EXPLAIN INSERT INTO k.t JSON '{{"p": "", "q": 1, "c": "", "d": 1, "l": [{}]}}'"#,
+                each("{}", 1_000)
+            ),
+            "SELECT to_json(to_json([to_json(to_json(v))])) FROM k.t",
+            // The first of these groups are behind those that fit.
+            "SELECT v FROM k.t WHERE p = '' AND q IN (1, 2) GROUP BY p, q, c ORDER BY c LIMIT 2",
+        ] {
+            assert_refused(&mut client, text, &one()).await;
+        }
+        let class = format!(
+            "ALTER TABLE k.t ADD w 'CompositeType({})'",
+            each("UTF8Type", 100)
+        );
+        assert_eq!(
+            client.query(&class).await.unwrap_err().code(),
+            Some(ErrorCode::SyntaxError)
+        );
+    });
+}

@@ -367,7 +367,8 @@ impl FrameDecoder {
             return None;
         }
         let (stream, old_header) = match number {
-            1 | 2 => {
+            // A client that has spoken a version of ours is answered with our header, which segments count on.
+            1 | 2 if !self.started => {
                 let [_, _, stream, ..] = buffer.first_chunk::<OLD_HEADER>()?;
                 (i16::from(stream.cast_signed()), Some(number))
             }

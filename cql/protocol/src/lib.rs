@@ -52,8 +52,8 @@ pub use response::{
     ColumnSpec, ColumnsMetadata, Described, Encoder, ErrorBody, ErrorCode, ErrorKind, Event,
     Extensions, Failures, FrameTooLarge, FrameWriter, Head, OwnedColumn, OwnedMetadata,
     OwnedPrepared, Prepared, RateLimitedOperation, Response, ResultBody, Rows, RowsMetadata,
-    RowsWriter, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange, TopologyChange,
-    WriteType,
+    RowsWriter, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange, Supported,
+    TopologyChange, WriteType,
 };
 pub use segment::{SegmentWriter, Segments};
 pub use version::Version;

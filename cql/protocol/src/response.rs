@@ -11,7 +11,7 @@ mod metadata;
 mod rows;
 
 pub use decode::{OwnedColumn, OwnedMetadata, OwnedPrepared, Response, ResultBody, Rows};
-pub use encoder::{Encoder, Extensions, FrameTooLarge, FrameWriter, Head};
+pub use encoder::{Encoder, Extensions, FrameTooLarge, FrameWriter, Head, Supported};
 pub use error::{ErrorBody, ErrorCode, ErrorKind, Failures, RateLimitedOperation, WriteType};
 pub use event::{
     Event, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange, TopologyChange,

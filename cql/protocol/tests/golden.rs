@@ -115,6 +115,18 @@ fn refused_versions(#[case] request: &str, #[case] answer: &str, #[case] number:
     assert_eq!(hex(&out), answer.replace(' ', "") + &hex(text.as_bytes()));
 }
 
+#[test]
+fn an_old_frame_after_startup_is_refused_with_the_usual_header() {
+    let mut decoder = FrameDecoder::new(Peer::Client, Limits::default());
+    decoder.start();
+    let error = decoder
+        .decode(&mut BytesMut::from(&from_hex("02000105 0000000000")[..]))
+        .unwrap_err();
+    let mut out = BytesMut::new();
+    Encoder::refuse(&mut out, &error);
+    assert!(hex(&out).starts_with("8500000000"));
+}
+
 fn from_hex(text: &str) -> Vec<u8> {
     let digits: Vec<u8> = text.bytes().filter(|byte| *byte != b' ').collect();
     digits

@@ -9,7 +9,8 @@ use cql_protocol::{
     BatchKind, ColumnSpec, ColumnsMetadata, Compression, Consistency, Described, Encoder,
     ErrorKind, EventType, Extensions, FrameDecoder, Head, Limits, OutgoingBatch,
     OutgoingBatchStatement, OutgoingParameters, OutgoingValues, Peer, Prepared, Request,
-    RequestEncoder, Response, ResultBody, RowsMetadata, StatementSource, Version, WriteType,
+    RequestEncoder, Response, ResultBody, RowsMetadata, StatementSource, Supported, Version,
+    WriteType,
 };
 use cql_types::{Bound, Uuid};
 use proptest::prelude::*;
@@ -42,7 +43,7 @@ fn small_responses(#[values(Version::V3, Version::V4)] version: Version) {
     );
     let supported = vec![("COMPRESSION".to_owned(), vec!["lz4".to_owned()])];
     assert_eq!(
-        response(|out| encoder.supported(out, 1, &[("COMPRESSION", &["lz4"])])),
+        response(|out| encoder.supported(out, 1, &Supported::new(&[("COMPRESSION", &["lz4"])]))),
         Response::Supported(supported)
     );
     assert_eq!(

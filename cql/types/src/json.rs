@@ -9,3 +9,10 @@ mod write;
 
 pub use read::{fields, from_json};
 pub use write::{object, to_json};
+
+/// The most bytes that so many may become, either way.
+///
+/// Two characters can stand for a user type with thousands of null fields, and the escapes in a key of a map double with each level.
+fn bytes_max(given: usize) -> usize {
+    given.saturating_add(2 << 10).min(1 << 20) * 64
+}

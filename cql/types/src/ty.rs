@@ -35,7 +35,7 @@ macro_rules! scalar {
 pub(crate) use scalar;
 
 /// How deep types may nest; bounds every recursion over values. Deeper ones are refused when parsed.
-pub const MAX_TYPE_DEPTH: usize = 32;
+pub const MAX_TYPE_DEPTH: usize = 34;
 
 /// How many parts a type may have, those of its parts included; bounds every loop over them. Only new types are refused.
 pub const MAX_TYPE_PARTS: usize = 20_000;
@@ -336,6 +336,8 @@ impl CqlType {
     /// types that name others twice double with every level.
     #[must_use]
     pub fn have_more_parts<'t>(types: impl IntoIterator<Item = &'t Self>, most: usize) -> bool {
+        /// So many bytes of a name count as one more part.
+        const NAME_BYTES: usize = 64;
         let mut left = most;
         let mut waiting: Vec<&Self> = types.into_iter().collect();
         while let Some(ty) = waiting.pop() {
@@ -348,7 +350,16 @@ impl CqlType {
                 Self::Udt { def, .. } => waiting.extend(def.fields.iter().map(|(_, ty)| ty)),
                 scalar!() => {}
             }
-            match left.checked_sub(1) {
+            let names = match ty {
+                Self::Custom(class) => class.len() / NAME_BYTES,
+                Self::Udt { def, .. } => def
+                    .fields
+                    .iter()
+                    .map(|(name, _)| name.len() / NAME_BYTES)
+                    .sum(),
+                _ => 0,
+            };
+            match left.checked_sub(1 + names) {
                 Some(rest) => left = rest,
                 None => return true,
             }

@@ -234,7 +234,8 @@ fn write_class(ty: &CqlType, frozen: Frozen, out: &mut String) {
             dimensions,
         } => {
             out.push_str("VectorType(");
-            write_class(element, frozen, out);
+            // Nobody has to write `frozen` here, and gocql cannot read it.
+            write_class(element, Frozen::Implied, out);
             out.push_str(" , ");
             out.push_str(&dimensions.to_string());
             out.push(')');

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_protocol::{Compression, ErrorCode, Limits, Version};
+use cql_protocol::{Compression, ErrorCode, Limits, Supported, Version};
 use cql_types::length_usize;
 use node_coordinator::Coordinator;
 use node_env::{Env, FailStop, Published, Sampling, Setting};
@@ -88,7 +88,7 @@ pub struct Service {
     /// Where events come from.
     pub(crate) events: EventHub,
     /// The answer to OPTIONS.
-    pub(crate) supported: Vec<(String, Vec<String>)>,
+    pub(crate) supported: Supported,
     /// Limits of frames.
     pub(crate) limits: Limits,
     /// The memory of large requests, of all shards.
@@ -137,7 +137,7 @@ impl Service {
         Self {
             executor,
             events,
-            supported,
+            supported: Supported::new(&supported),
             limits: Limits {
                 body: clients.frame_bytes,
                 ..Limits::default()

@@ -25,3 +25,10 @@ SELECT (double) NaN - (decimal) 1 FROM t;
 SELECT similarity_dot_product((vector<float, 1>) [3e38], [1.5]) AS a FROM t;
 -- a float
 -- Infinity
+SELECT to_json(blob_as_int(0x)) AS a FROM t;
+-- a text
+-- 'null'
+CREATE TABLE days (day timestamp PRIMARY KEY);
+-- created table $KS.days
+SELECT count(*) FROM days GROUP BY floor(day, 1h);
+-- error INVALID: Functions are not supported on the partition key columns in the GROUP BY clause (line 1:35 'floor(day, 1h)'); the key is day [errors#group-by]

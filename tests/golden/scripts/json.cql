@@ -13,8 +13,8 @@ SELECT JSON * FROM t;
 SELECT JSON id AS "Key", p.city, ttl(b), count(*) FROM t WHERE id = 1;
 -- [json] text
 -- '{"\"Key\"": 1, "p.city": null, "ttl(b)": null, "count": 1}'
-SELECT to_json(m), toJson(p.city) FROM t;
--- system.to_json(m) text     | system.tojson(p.city) text
+SELECT to_json(m), to_json(p.city) FROM t;
+-- system.to_json(m) text     | system.to_json(p.city) text
 -- '{"[2, 1]": "2020-01-01"}' | 'null'
 
 # What the object does not name is deleted, unless the default is unset.

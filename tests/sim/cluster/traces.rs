@@ -110,7 +110,7 @@ fn only_slow_requests_are_logged() {
             logs_slow: true,
             ..Sampling::default()
         });
-        members[2].inject("rpc_receive_write", Action::Delay(Duration::from_secs(1)));
+        members[2].inject("rpc_receive_traced", Action::Delay(Duration::from_secs(1)));
         members[0].insert(One, "k.t", 1).await.unwrap();
         members[0].insert(All, "k.t", 2).await.unwrap();
         sleep(HEALING).await;

@@ -302,11 +302,26 @@ fn part<'v>(ty: &'v CqlType, whole: &'v [u8], key: &[u8]) -> Option<(&'v CqlType
     }
 }
 
-/// Goes back to the last `%` only, so it takes the product of the two lengths at worst.
+/// With `_` or `\` it goes back to the last `%`, and takes the product of the two lengths at worst; else their sum.
 fn is_like(text: &[u8], pattern: &[u8]) -> bool {
     let (Ok(text), Ok(pattern)) = (str::from_utf8(text), str::from_utf8(pattern)) else {
         return false;
     };
+    if !pattern.contains(['_', '\\'])
+        && let Some((front, last)) = pattern.rsplit_once('%')
+    {
+        let (first, middle) = front.split_once('%').unwrap_or((front, ""));
+        let between = text
+            .strip_prefix(first)
+            .and_then(|text| text.strip_suffix(last));
+        return between
+            .and_then(|text| {
+                middle
+                    .split('%')
+                    .try_fold(text, |text, part| Some(text.split_once(part)?.1))
+            })
+            .is_some();
+    }
     let (mut text, mut pattern, mut retry) = (text.chars(), pattern.chars(), None);
     loop {
         let fits = match pattern.next() {
@@ -463,6 +478,22 @@ impl Predicate {
             Self::Part(key, predicate) => {
                 part(ty, value, key).is_some_and(|(ty, part)| predicate.holds(ty, part))
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::is_like;
+
+    proptest! {
+        /// An escape changes nothing but the way in which a pattern is matched.
+        #[test]
+        fn both_ways_of_like_agree(text in "[aé]{0,6}", pattern in "[aé%]{0,5}") {
+            let fits = |pattern: &str| is_like(text.as_bytes(), pattern.as_bytes());
+            prop_assert_eq!(fits(&pattern), fits(&pattern.replace('a', "\\a")));
         }
     }
 }

@@ -22,6 +22,18 @@ pub(crate) fn check_combinations(count: usize, most: u16, key: &str) -> Result<(
     )))
 }
 
+/// Bounds what keys take that repeat a long value.
+pub(crate) fn check_key_bytes(bytes: usize) -> Result<(), PlanError> {
+    const MOST: usize = 16 << 20;
+    if bytes <= MOST {
+        return Ok(());
+    }
+    let why = format!("the keys that the statement names have more than {MOST} bytes in all");
+    Err(PlanError::invalid(why)
+        .about(Topic::Limit)
+        .help("ask for fewer values at a time"))
+}
+
 /// A serialized value of a key column.
 pub(crate) type KeyValue<'v> = Cow<'v, [u8]>;
 
@@ -201,6 +213,12 @@ pub(crate) fn combinations<'v>(
     if count == 0 {
         return Ok(Vec::new());
     }
+    check_key_bytes(
+        lists
+            .iter()
+            .flat_map(|list| list.iter().map(|value| value.len() * (count / list.len())))
+            .sum(),
+    )?;
     let mut all = vec![Vec::with_capacity(lists.len())];
     for list in lists {
         let mut longer = Vec::with_capacity(all.len() * list.len());

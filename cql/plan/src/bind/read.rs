@@ -301,8 +301,6 @@ fn predicate<V: BindValues + ?Sized>(
     values: &V,
     ctx: &BindContext,
 ) -> Result<Predicate, PlanError> {
-    /// Matching may take this many steps for each letter of a text.
-    const PATTERN_MAX: usize = 512;
     let inner = |test| predicate(test, name, values, ctx).map(Box::new);
     let operand = |term: &Term| {
         key_value(term, name, values, ctx).map(|value| Bytes::copy_from_slice(&value))
@@ -316,18 +314,20 @@ fn predicate<V: BindValues + ?Sized>(
             key: operand(key)?,
             value: operand(value)?,
         },
-        FilterTest::Like(pattern) => match operand(pattern)? {
-            pattern if pattern.len() <= PATTERN_MAX => Predicate::Like(pattern),
-            _ => {
-                return Err(PlanError::invalid(format!(
-                    "a pattern of LIKE has at most {PATTERN_MAX} bytes"
-                ))
-                .about(Topic::Limit));
-            }
-        },
+        FilterTest::Like(pattern) => like(operand(pattern)?)?,
         FilterTest::Not(test) => Predicate::Not(inner(test)?),
         FilterTest::Part(key, test) => Predicate::Part(operand(key)?, inner(test)?),
     })
+}
+
+fn like(pattern: Bytes) -> Result<Predicate, PlanError> {
+    // Such a pattern may be tried at each letter of a text.
+    let is_slow = pattern.contains(&b'_') || pattern.contains(&b'\\');
+    if pattern.len() > if is_slow { 64 } else { 512 } {
+        let why = "a pattern of LIKE has at most 512 bytes, and 64 if it has _ or \\";
+        return Err(PlanError::invalid(why).about(Topic::Limit));
+    }
+    Ok(Predicate::Like(pattern))
 }
 
 fn operator(op: ast::ComparisonOperator) -> Operator {

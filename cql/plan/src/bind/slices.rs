@@ -10,7 +10,7 @@ use cql_types::{
     BoundKind, ComponentOrder, CqlType, bound_bytes, encode_clustering, encode_clustering_prefix,
 };
 
-use crate::bind::keys::{KeyValue, check_combinations, with_key};
+use crate::bind::keys::{KeyValue, check_combinations, check_key_bytes, with_key};
 use crate::error::PlanError;
 use crate::expr::{BindContext, BindValues, Term};
 use crate::plan::{ClusteringRestriction, PrefixPart, RangeOp};
@@ -47,6 +47,7 @@ impl ClusteringRestriction {
                 .map_or("", |column| &*column.name);
             let choices = part.tuples(name, values, ctx)?;
             check_rows(all.len().saturating_mul(choices.len()), ctx)?;
+            check_key_bytes(combined_bytes(&all, &choices))?;
             all = all
                 .iter()
                 .flat_map(|start| {
@@ -73,7 +74,7 @@ impl ClusteringRestriction {
             return Ok(Slices::all());
         }
         let types = table.clustering_types();
-        if self.has_one_prefix() {
+        if self.has_one_prefix() && self.holes.is_empty() {
             return self.with_prefix(table, values, ctx, |prefix| {
                 if prefix.len() == types.len() {
                     return Ok(Slices::new([Slice::row(&full_key(types, prefix)?)]));
@@ -84,11 +85,12 @@ impl ClusteringRestriction {
         }
         let mut slices = Vec::new();
         let prefixes = self.prefixes(table, values, ctx)?;
-        let mut holes = 0;
+        let mut holes = Vec::new();
         for hole in &self.holes {
-            holes += hole.tuples("NOT IN", values, ctx)?.len();
+            holes.append(&mut hole.tuples("NOT IN", values, ctx)?);
         }
-        check_rows(prefixes.len() * holes, ctx)?;
+        check_rows(prefixes.len() * holes.len(), ctx)?;
+        check_key_bytes(combined_bytes(&prefixes, &holes))?;
         for prefix in prefixes {
             let prefix: Vec<&[u8]> = prefix.iter().map(|value| &**value).collect();
             if prefix.len() == types.len() {
@@ -322,4 +324,15 @@ fn intersect(a: &[Slice], b: &[Slice]) -> Vec<Slice> {
         }
     }
     both
+}
+
+/// The bytes of all combinations of one of `starts` and one of `ends`.
+fn combined_bytes(starts: &[Vec<KeyValue<'_>>], ends: &[Vec<KeyValue<'_>>]) -> usize {
+    let bytes = |keys: &[Vec<KeyValue<'_>>]| {
+        keys.iter()
+            .flatten()
+            .map(|value| value.len())
+            .sum::<usize>()
+    };
+    bytes(starts) * ends.len() + bytes(ends) * starts.len()
 }

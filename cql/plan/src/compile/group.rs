@@ -72,8 +72,15 @@ pub(super) fn grouping(
                 span,
             );
         }
+        let is_call = matches!(term, Term::Call(_));
+        if is_call && place < partition {
+            return refuse(
+                "Functions are not supported on the partition key columns in the GROUP BY clause",
+                span,
+            );
+        }
         named = place + 1;
-        function = (matches!(term, Term::Call(_)) && place >= partition).then_some(term);
+        function = is_call.then_some(term);
     }
     match named.checked_sub(partition) {
         None => refuse(

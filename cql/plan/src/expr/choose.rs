@@ -6,10 +6,10 @@ use cql_syntax::{Expr, QualifiedName, Span, TypeName};
 use cql_types::CqlType;
 
 use super::functions::FROM_JSON;
-use crate::error::PlanError;
+use crate::error::{PlanError, Topic};
 use crate::expr::compile::{Compiler, Names, Typed, assignable};
 use crate::expr::constant::{is_open, may_be, usual_type};
-use crate::expr::functions::{CAST, Function, Returned, Shape, all, can_cast};
+use crate::expr::functions::{CAST, Function, Returned, Shape, TO_JSON, all, can_cast};
 use crate::expr::label::label;
 use crate::expr::markers::Receiver;
 use crate::expr::number::is_number;
@@ -97,6 +97,12 @@ pub(crate) fn named_call<N: Names>(
                 compiler.receive(expr, Receiver { name, ty })?
             }
         });
+    }
+    // Its escapes double with each level.
+    if function.names == TO_JSON && terms.iter().any(|term| term.nesting(TO_JSON) >= 3) {
+        return Err(PlanError::invalid("to_json nests at most 3 deep")
+            .at(span)
+            .about(Topic::Limit));
     }
     let returns = returned(&function.returns, &types);
     let arguments = terms.into_iter().zip(types);

@@ -27,6 +27,7 @@ pub(crate) use function::{Function, Given, Returned, Shape};
 pub(crate) use ids::mix;
 pub(crate) use operator::{operator, result_of};
 pub(crate) use part::{ELEMENT, FACT, FACT_OF_PART, FACTS_OF_SLICE, FIELD, ONLY_FIELDS, SLICE};
+pub(crate) use text::TO_JSON;
 pub(crate) use text::{FROM_JSON, JSON_ROW};
 pub(crate) use time::{CURRENT_TIMESTAMP, is_monotonic};
 pub(crate) use vector::token_by;

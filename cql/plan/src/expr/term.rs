@@ -117,6 +117,24 @@ impl<C> Term<C> {
         }
     }
 
+    /// How deep the calls of a function stand inside each other.
+    pub(crate) fn nesting(&self, names: &[&str]) -> usize {
+        let deepest = |terms: &[Self]| {
+            terms
+                .iter()
+                .map(|term| term.nesting(names))
+                .max()
+                .unwrap_or(0)
+        };
+        match self {
+            Self::Null | Self::Constant(_) | Self::Marker { .. } | Self::Column(_) => 0,
+            Self::Parts { parts, .. } => deepest(parts),
+            Self::Call(call) => {
+                deepest(&call.arguments) + usize::from(call.function.names == names)
+            }
+        }
+    }
+
     /// Whether it needs a value that the client binds.
     pub(crate) fn has_marker(&self) -> bool {
         match self {

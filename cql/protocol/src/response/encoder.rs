@@ -205,19 +205,10 @@ impl Encoder {
         });
     }
 
-    /// SUPPORTED: options by name, and the values that each may have.
-    pub fn supported<V: AsRef<str>>(
-        &self,
-        out: &mut BytesMut,
-        stream: i16,
-        options: &[(impl AsRef<str>, impl AsRef<[V]>)],
-    ) {
+    /// SUPPORTED.
+    pub fn supported(&self, out: &mut BytesMut, stream: i16, supported: &Supported) {
         self.small(out, Head::new(stream), Opcode::Supported, |out| {
-            write::count(out, options.len());
-            for (name, values) in options {
-                write::string(out, name.as_ref());
-                write::string_list(out, values.as_ref());
-            }
+            out.put_slice(&supported.0)
         });
     }
 
@@ -472,3 +463,21 @@ impl fmt::Display for FrameTooLarge {
 }
 
 impl std::error::Error for FrameTooLarge {}
+
+/// The body of SUPPORTED, encoded once: drivers ask for it as their heartbeat.
+#[derive(Debug, Clone)]
+pub struct Supported(BytesMut);
+
+impl Supported {
+    /// Of options by name, and the values that each may have.
+    #[must_use]
+    pub fn new<V: AsRef<str>>(options: &[(impl AsRef<str>, impl AsRef<[V]>)]) -> Self {
+        let mut body = BytesMut::new();
+        write::count(&mut body, options.len());
+        for (name, values) in options {
+            write::string(&mut body, name.as_ref());
+            write::string_list(&mut body, values.as_ref());
+        }
+        Self(body)
+    }
+}

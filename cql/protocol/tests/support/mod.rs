@@ -10,7 +10,7 @@ use cql_protocol::{
     Event, EventType, Failures, Frame, FrameDecoder, Head, Limits, OutgoingBatch,
     OutgoingBatchStatement, OutgoingParameters, OutgoingValues, Peer, Prepared,
     RateLimitedOperation, RequestEncoder, RowsMetadata, SchemaChange, SchemaChangeKind,
-    SchemaTarget, StatementSource, StatusChange, TopologyChange, Version, WriteType,
+    SchemaTarget, StatementSource, StatusChange, Supported, TopologyChange, Version, WriteType,
 };
 use cql_types::{Bound, CqlType, UdtType};
 
@@ -266,7 +266,7 @@ pub(crate) fn responses(encoder: &Encoder) -> Vec<(String, BytesMut)> {
         encoder.supported(
             out,
             5,
-            &[("CQL_VERSION", &["3.4.7"]), ("COMPRESSION", &["lz4"])],
+            &Supported::new(&[("CQL_VERSION", &["3.4.7"]), ("COMPRESSION", &["lz4"])]),
         );
     });
     for error in errors() {

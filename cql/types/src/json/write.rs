@@ -5,9 +5,6 @@ use crate::literal::push_hex;
 use crate::text::scalar_text;
 use crate::ty::CqlType;
 
-/// The longest text. A key of a map is JSON inside a string, so its escapes double with each level.
-const TEXT_MAX: usize = 64 << 20;
-
 /// A field or column: its name, its type, and its valid value or null.
 type Field<'f> = (&'f str, &'f CqlType, Option<&'f [u8]>);
 
@@ -19,25 +16,39 @@ type Field<'f> = (&'f str, &'f CqlType, Option<&'f [u8]>);
 /// ```
 ///
 /// # Errors
-/// For the client: the text would have more than 64 MiB.
+/// For the client: the text would have more than 64 MiB, or 128 KiB and 64 times the value.
 pub fn to_json(ty: &CqlType, value: Option<&[u8]>) -> Result<String, String> {
-    let mut json = Json::default();
+    let mut json = Json {
+        given: value.map_or(0, <[u8]>::len),
+        ..Json::default()
+    };
     json.value(ty, value)?;
-    Ok(json.0)
+    Ok(json.text)
 }
 
 /// An object of names, types and values. A name with capitals stands in a second pair of quotes.
 ///
 /// # Errors
 /// As [`to_json`].
-pub fn object<'f>(fields: impl Iterator<Item = Field<'f>>) -> Result<String, String> {
-    let mut json = Json::default();
+pub fn object<'f>(fields: impl Iterator<Item = Field<'f>> + Clone) -> Result<String, String> {
+    let given = fields
+        .clone()
+        .map(|(name, _, value)| name.len() + value.map_or(0, <[u8]>::len))
+        .sum();
+    let mut json = Json {
+        given,
+        ..Json::default()
+    };
     json.object(fields)?;
-    Ok(json.0)
+    Ok(json.text)
 }
 
 #[derive(Default)]
-struct Json(String);
+struct Json {
+    text: String,
+    /// The bytes that it is made from.
+    given: usize,
+}
 
 impl Json {
     fn value(&mut self, ty: &CqlType, value: Option<&[u8]>) -> Result<(), String> {
@@ -47,7 +58,7 @@ impl Json {
         match ty {
             CqlType::Blob | CqlType::Custom(_) => {
                 self.push("\"")?;
-                push_hex(bytes, &mut self.0);
+                push_hex(bytes, &mut self.text);
                 self.push("\"")
             }
             _ if bytes.is_empty() => self.string(""),
@@ -165,12 +176,13 @@ impl Json {
     }
 
     fn push(&mut self, text: &str) -> Result<(), String> {
-        if self.0.len() + text.len() > TEXT_MAX {
+        let most = super::bytes_max(self.given);
+        if self.text.len() + text.len() > most {
             return Err(format!(
-                "the JSON would have more than {TEXT_MAX} bytes; select less of the row"
+                "the JSON would have more than {most} bytes; select less of the row"
             ));
         }
-        self.0.push_str(text);
+        self.text.push_str(text);
         Ok(())
     }
 }

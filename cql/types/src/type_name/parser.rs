@@ -185,7 +185,7 @@ impl<'a> Parser<'a> {
                 frozen,
             },
             "VectorType" => {
-                let element = self.part()?;
+                let element = Arc::new(self.class(Cells::One)?.freeze());
                 self.expect(',', ",")?;
                 CqlType::Vector {
                     element,
@@ -218,14 +218,20 @@ impl<'a> Parser<'a> {
                 .rest()
                 .trim_start_matches(PACKAGE)
                 .starts_with("ReversedType");
-            let class = java_class_name(&self.class(Cells::One)?);
+            let class = java_class_name(&self.class(Cells::Many)?);
             components.push(if is_reversed {
                 format!("{alias}{PACKAGE}ReversedType({class})")
             } else {
                 alias + &class
             });
         }
-        Ok(components.join(","))
+        // So short a name is also flat enough to be read again.
+        Some(components.join(","))
+            .filter(|all| all.len() <= 2_048)
+            .ok_or(TypeParseError::Syntax {
+                at: self.at,
+                expected: "components of at most 2048 bytes, by their full names",
+            })
     }
 
     fn part(&mut self) -> Result<Arc<CqlType>, TypeParseError> {

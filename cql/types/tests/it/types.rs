@@ -131,7 +131,7 @@ const M: &str = "org.apache.cassandra.db.marshal.";
 )]
 #[case(
     "vector<frozen<list<int>>, 2>",
-    "VectorType(~FrozenType(~ListType(~Int32Type)) , 2)"
+    "VectorType(~ListType(~Int32Type) , 2)"
 )]
 #[case(
     "\"Address\"",

@@ -170,6 +170,13 @@ impl Groups {
         plan: &ReadPlan,
         ctx: &RowContext,
     ) -> Result<Option<Position>, PlanError> {
+        if self.is_full && plan.ordered_across.is_some() {
+            // The first groups may be among those that were not read.
+            let why = "the groups of these partitions are too large to be ordered together";
+            return Err(PlanError::invalid(why)
+                .about(Topic::Limit)
+                .help("ask for one partition at a time"));
+        }
         let left = self.limits.all.saturating_sub(self.closed.len() as u64);
         let more = self
             .partition

@@ -7,6 +7,8 @@ use crate::error::{PlanError, Topic};
 
 const INT: Returned = Returned::Is(CqlType::Int);
 
+pub(crate) const TO_JSON: &[&str] = &["to_json", "tojson"];
+
 pub(super) static TABLE: &[Function] = &[
     Function::new(&["length"], &[Shape::Text], INT, |given| {
         // In units of UTF-16, as Java counts.
@@ -16,10 +18,20 @@ pub(super) static TABLE: &[Function] = &[
         int(given.value(0).map_or(0, <[u8]>::len))
     }),
     Function::new(
-        &["to_json", "tojson"],
+        TO_JSON,
         &[Shape::Any],
         Returned::Is(CqlType::Text),
-        |given| text(json::to_json(given.ty(0), given.value(0))),
+        |given| {
+            // Unlike SELECT JSON, this takes an empty number for null.
+            let may_be_empty =
+                matches!(given.ty(0), CqlType::Ascii | CqlType::Text | CqlType::Blob);
+            text(json::to_json(
+                given.ty(0),
+                given
+                    .value(0)
+                    .filter(|value| may_be_empty || !value.is_empty()),
+            ))
+        },
     )
     .with_nulls(),
 ];
