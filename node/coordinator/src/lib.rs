@@ -47,9 +47,9 @@ pub use nodes::Nodes;
 pub use quorum::Unavailable;
 pub use read::{PART_BYTES_MAX, PendingRead, ReadOutcome, ReadPage};
 pub use terms::Terms;
-#[doc(hidden)]
 pub use trace::{Counts, Recording, Step, Trace};
 pub use traces::TracedRequest;
+#[doc(hidden)]
 pub use verbs::fuzz;
 pub use virtual_tables::{Turn, VirtualRead, VirtualTables};
 pub use write::{PendingWrite, WriteOutcome};
