@@ -155,6 +155,7 @@ impl ReadPlan {
         ctx: &BindContext,
         paging: &Paging<'_>,
     ) -> Result<Groups, PlanError> {
+        // A clause that is absent or unset limits nothing.
         let limit = |term: &Option<Term>, clause| {
             self.row_limit(term.as_ref(), clause, values, ctx)
                 .map(|limit| limit.unwrap_or(u64::MAX))

@@ -31,6 +31,7 @@ pub(super) fn check_batch(
     limits: &QueryLimits,
 ) -> Result<Vec<String>, ErrorBody> {
     let mut warnings = Vec::new();
+    // One partition key is one place to write to, so such a batch burdens no coordinator.
     if mutations
         .iter()
         .zip(mutations.iter().skip(1))
