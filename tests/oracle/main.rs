@@ -208,6 +208,8 @@ async fn compare(node: SocketAddr, cassandra: SocketAddr) {
                 break;
             }
         }
+        both.theirs.close().await;
+        both.ours.close().await;
     }
     println!("{} statements: {counts:#?}", counts.values().sum::<u64>());
     assert_eq!(counts.get(UNEXPLAINED), None);

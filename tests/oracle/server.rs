@@ -94,6 +94,14 @@ impl Server {
         }
     }
 
+    /// Drops the keyspace: many of them make Cassandra slow.
+    pub(crate) async fn close(mut self) {
+        self.connection
+            .query(&format!("DROP KEYSPACE {}", self.keyspace))
+            .await
+            .unwrap();
+    }
+
     /// Begins a program, by the statement that empties the table.
     pub(crate) async fn begin(&mut self, clearing: &str) {
         self.round += 1;

@@ -196,6 +196,8 @@ impl Table {
             .below(self.clustering.len() + 1)
             .saturating_sub(draw.below(2));
         let (mut relations, rest) = (self.named(prefix, draw), &self.clustering[prefix..]);
+        // With a tuple at one end of a range and a single column at the other, Cassandra misses rows.
+        let has_tuples = draw.one_in(2);
         let operators = ["", "", ">|>=", "<|<=", ">|>= <|<=", "=|IN"];
         for operators in draw
             .pick(&operators)
@@ -206,8 +208,7 @@ impl Table {
             let tuple = |draw: &mut Draw| format!("({})", values(columns, draw));
             relations.push(match draw.word(operators) {
                 "IN" => format!("({}) IN ({})", names(columns), draw.list(1, 3, tuple)),
-                // Beside `(c) < (..)`, Cassandra takes the tuple of `c > (1, 2)` for the values of two columns.
-                operator if draw.one_in(2) || matches!(rest[0].ty, CqlType::Tuple(_)) => {
+                operator if has_tuples => {
                     format!("({}) {operator} {}", names(columns), tuple(draw))
                 }
                 operator => format!("{} {operator} {}", rest[0].name, rest[0].usual(draw)),

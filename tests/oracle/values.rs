@@ -107,7 +107,7 @@ impl Draw {
     pub(crate) fn key_type(&mut self, depth: u8) -> CqlType {
         loop {
             let ty = self.ty(depth);
-            if !ty.contains_duration() {
+            if !ty.any(&|part| *part == CqlType::Duration) {
                 return ty.freeze();
             }
         }

@@ -32,7 +32,17 @@ pub(crate) fn verdict(step: &Step, theirs: &[String], ours: &[String]) -> Option
         {
             "bytes that are no value stay a blob"
         }
-        _ if is_same_with("2.14748365E9", "2.1474836E9") => "a float has its shortest digits",
+        _ if says("SELECT JSON")
+            && says(" IN ")
+            && says("ORDER BY")
+            && theirs.len() == ours.len()
+            && (says("LIMIT") || sorted(theirs) == sorted(ours)) =>
+        {
+            "rows of JSON are in their order"
+        }
+        _ if with_shortest_digits(theirs) == with_shortest_digits(ours) => {
+            "a float has its shortest digits"
+        }
         _ if says("JSON") && is_same_with("\"\"", "null") => "null in a list is null in JSON",
         _ => return None,
     })
@@ -41,4 +51,33 @@ pub(crate) fn verdict(step: &Step, theirs: &[String], ours: &[String]) -> Option
 /// An answer without its layout, and with one word for another.
 fn words(answer: &[String], from: &str, to: &str) -> String {
     answer.concat().replace(from, to).replace(' ', "")
+}
+
+fn sorted(answer: &[String]) -> Vec<&String> {
+    let mut lines = Vec::from_iter(answer);
+    lines.sort();
+    lines
+}
+
+/// The words of an answer, with one spelling for each float or double that has an exponent.
+fn with_shortest_digits(answer: &[String]) -> Vec<String> {
+    /// A float has no more before its exponent.
+    const FLOAT_LETTERS: usize = 10;
+    let words = answer
+        .iter()
+        .flat_map(|line| line.split([' ', '\'', '"', ',', '[', ']', '{', '}']))
+        .filter(|word| !word.is_empty());
+    words
+        .map(|word| {
+            match (
+                word.trim_start_matches('-').find('E'),
+                word.parse::<f32>(),
+                word.parse::<f64>(),
+            ) {
+                (Some(..=FLOAT_LETTERS), Ok(float), _) if float.is_normal() => format!("{float:E}"),
+                (Some(_), _, Ok(double)) => format!("{double:E}"),
+                _ => word.to_owned(),
+            }
+        })
+        .collect()
 }

@@ -131,6 +131,7 @@ fn options(seed: u64) -> NodeOptions {
         },
         large_answers: LargeAnswers::new(1, 64 << 20),
         query: QueryOptions {
+            snitch: "SimpleSnitch".to_owned(),
             limits: QueryLimits::default(),
             statement_bytes: 1 << 20,
             frame_bytes: 1 << 20,

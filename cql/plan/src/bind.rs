@@ -13,7 +13,7 @@ mod timeout;
 mod token;
 mod write;
 
-pub use describe::DescribeRow;
+pub use describe::DescribedObject;
 pub use draft::{Draft, Writes};
 pub use project::{Groups, RowContext, RowSink};
 pub use read::Paging;

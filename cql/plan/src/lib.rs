@@ -19,7 +19,7 @@ mod error;
 mod expr;
 mod plan;
 
-pub use bind::{DescribeRow, Draft, Groups, Paging, RowContext, RowSink, Writes};
+pub use bind::{DescribedObject, Draft, Groups, Paging, RowContext, RowSink, Writes};
 pub use compile::prepare;
 pub use error::{FailedCall, PlanError, PlanErrorKind, Topic};
 pub use expr::{BindContext, BindValues, KeyLimits, Variable, check_count};

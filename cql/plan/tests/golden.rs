@@ -142,7 +142,9 @@ fn bind_all(prepared: &Prepared, text: &str, given: &str) -> String {
 
 fn rows(session: &Session, text: &str, prepared: &Prepared) -> String {
     let rows = match &prepared.kind {
-        PreparedKind::Describe(plan) => plan.rows(&session.schema, "Test Cluster"),
+        PreparedKind::Describe(plan) => plan
+            .objects(&session.schema)
+            .map(|all| Vec::from_iter(all.iter().map(cql_plan::DescribedObject::row))),
         PreparedKind::Explain(plan) => {
             Ok(plan.lines.iter().map(|line| vec![line.clone()]).collect())
         }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use cql_types::{ComponentOrder, UdtType, quoted};
 
-use crate::keyspace::Keyspace;
+use crate::keyspace::{Keyspace, KeyspaceKind};
 use crate::options::{OptionMap, RateLimit};
 use crate::table::{Column, ColumnKind, Table};
 use crate::types;
@@ -36,6 +36,9 @@ pub fn describe_keyspace(keyspace: &Keyspace, internals: Internals) -> String {
 /// The statement that makes an empty keyspace.
 #[must_use]
 pub fn describe_keyspace_only(keyspace: &Keyspace) -> String {
+    if keyspace.kind == KeyspaceKind::Virtual {
+        return for_reference(&format!("KEYSPACE {};", quoted(&keyspace.name)));
+    }
     let mut factors = keyspace.replication.factors();
     factors.insert(
         "class".to_owned(),
@@ -86,36 +89,7 @@ pub fn describe_type(def: &UdtType) -> String {
 /// The statement that makes a table.
 #[must_use]
 pub fn describe_table(table: &Table, internals: Internals) -> String {
-    let mut out = format!(
-        "CREATE TABLE {}.{} (\n",
-        quoted(&table.keyspace),
-        quoted(&table.name)
-    );
-    let single = table.partition_key().len() == 1 && table.clustering().is_empty();
-    // As in the ecosystem, columns in parts stand behind the others of their kind.
-    let mut columns: Vec<&Column> = table.columns().iter().collect();
-    columns.sort_by_key(|column| {
-        (
-            column.kind == ColumnKind::Regular,
-            column.ty.is_multi_cell(),
-        )
-    });
-    let mut lines: Vec<String> = columns
-        .into_iter()
-        .map(|column| {
-            let suffix = match column.kind {
-                ColumnKind::PartitionKey if single => " PRIMARY KEY",
-                ColumnKind::Static => " static",
-                ColumnKind::PartitionKey | ColumnKind::Clustering | ColumnKind::Regular => "",
-            };
-            format!("    {} {}{suffix}", quoted(&column.name), column.ty)
-        })
-        .collect();
-    if !single {
-        lines.push(format!("    PRIMARY KEY ({})", primary_key(table)));
-    }
-    out += &lines.join(",\n");
-    out.push_str("\n) WITH ");
+    let mut out = format!("CREATE {} WITH ", table_with_columns(table));
     let mut options = options(table);
     let rate_limit = table.options.rate_limit.to_map();
     if !rate_limit.is_empty() {
@@ -155,6 +129,56 @@ pub fn describe_table(table: &Table, internals: Internals) -> String {
         }
     }
     out
+}
+
+/// A virtual table, which no statement makes.
+#[must_use]
+pub fn describe_virtual_table(table: &Table) -> String {
+    let order = (!table.clustering().is_empty()).then(|| clustering_order(table) + "\n    AND ");
+    for_reference(&format!(
+        "{} WITH {}comment = {};",
+        table_with_columns(table),
+        order.unwrap_or_default(),
+        text(&table.options.comment)
+    ))
+}
+
+/// In a comment, so that the description of everything can be run.
+fn for_reference(definition: &str) -> String {
+    format!("/*\nWarning: this is virtual, and no statement makes it.\nVIRTUAL {definition}\n*/")
+}
+
+fn table_with_columns(table: &Table) -> String {
+    let mut out = format!(
+        "TABLE {}.{} (\n",
+        quoted(&table.keyspace),
+        quoted(&table.name)
+    );
+    let single = table.partition_key().len() == 1 && table.clustering().is_empty();
+    // As in the ecosystem, columns in parts stand behind the others of their kind.
+    let mut columns: Vec<&Column> = table.columns().iter().collect();
+    columns.sort_by_key(|column| {
+        (
+            column.kind == ColumnKind::Regular,
+            column.ty.is_multi_cell(),
+        )
+    });
+    let mut lines: Vec<String> = columns
+        .into_iter()
+        .map(|column| {
+            let suffix = match column.kind {
+                ColumnKind::PartitionKey if single => " PRIMARY KEY",
+                ColumnKind::Static => " static",
+                ColumnKind::PartitionKey | ColumnKind::Clustering | ColumnKind::Regular => "",
+            };
+            format!("    {} {}{suffix}", quoted(&column.name), column.ty)
+        })
+        .collect();
+    if !single {
+        lines.push(format!("    PRIMARY KEY ({})", primary_key(table)));
+    }
+    out += &lines.join(",\n");
+    out + "\n)"
 }
 
 fn primary_key(table: &Table) -> String {

@@ -45,6 +45,7 @@ pub use change::{
 pub use delta::{ChangeKind, ChangeTarget, Delta, Diff, SchemaChange};
 pub use describe::{
     Internals, describe_keyspace, describe_keyspace_only, describe_table, describe_type,
+    describe_virtual_table,
 };
 pub use error::{SchemaError, SchemaErrorKind};
 pub use keyspace::{Keyspace, KeyspaceKind, Tablets};

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use cql_types::{
     ComponentOrder, CqlType, PartitionKey, Partitioner, TableId, Token, Uuid, WriteTime,
+    timeuuid_micros,
 };
 
 use crate::options::TableOptions;
@@ -421,6 +422,12 @@ impl Table {
     #[must_use]
     pub fn next_column(&self) -> u16 {
         self.next_column
+    }
+
+    /// Whether it may be otherwise than it was made: the id and the first version of a table carry the same time.
+    #[must_use]
+    pub fn may_be_altered(&self) -> bool {
+        timeuuid_micros(&self.id.0) != timeuuid_micros(&self.version)
     }
 }
 

@@ -24,6 +24,7 @@ mod calendar;
 mod collections;
 mod compare;
 mod consistency;
+mod custom;
 mod decimal;
 mod duration;
 mod error;
@@ -54,6 +55,7 @@ pub use collections::{
 };
 pub use compare::compare;
 pub use consistency::{Consistency, SerialConsistency};
+pub use custom::parse_custom;
 pub use decimal::{DIGITS_MAX, Decimal, can_calculate, product};
 pub use duration::CqlDuration;
 pub use error::ValueError;

@@ -296,9 +296,16 @@ impl CqlType {
     }
 
     /// Is or contains a `duration`, which has no order: not for keys, set elements or map keys.
+    /// One inside a vector does not count: Cassandra orders such vectors by their bytes.
     #[must_use]
     pub fn contains_duration(&self) -> bool {
-        self.any(&|ty| matches!(ty, Self::Duration))
+        match self {
+            Self::List { element, .. } | Self::Set { element, .. } => element.contains_duration(),
+            Self::Map { key, value, .. } => key.contains_duration() || value.contains_duration(),
+            Self::Tuple(parts) => parts.iter().any(Self::contains_duration),
+            Self::Udt { def, .. } => def.fields.iter().any(|(_, ty)| ty.contains_duration()),
+            scalar!() | Self::Vector { .. } => *self == Self::Duration,
+        }
     }
 
     /// Is or contains a custom type.

@@ -142,7 +142,7 @@ const SCALARS: [(CqlType, &str, &str); 20] = [
     (CqlType::Varint, "varint", "IntegerType"),
 ];
 
-const PACKAGE: &str = "org.apache.cassandra.db.marshal.";
+pub(crate) const PACKAGE: &str = "org.apache.cassandra.db.marshal.";
 
 /// The text of `system_schema.columns.type`: `frozen` only where a type could also be multi-cell,
 /// and on tuples.

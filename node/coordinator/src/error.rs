@@ -177,6 +177,8 @@ pub enum ReadError {
     },
     /// A row is longer than the answer may be. The coordinator asks again with more room, if there is any.
     RowOutgrowsPage,
+    /// The page came over so many tombstones, which it may not.
+    Tombstones(u64),
 }
 
 impl fmt::Display for ReadError {
@@ -188,6 +190,11 @@ impl fmt::Display for ReadError {
             | Self::Timeout { why }
             | Self::Failed { why } => f.write_str(why),
             Self::TooFew { answers, why, .. } => write!(f, "{answers}; {why}"),
+            Self::Tombstones(count) => write!(
+                f,
+                "the read came over {count} tombstones, more than tombstone_failure_threshold allows; \
+                 read a smaller range, or delete whole ranges and partitions instead of rows and cells"
+            ),
             Self::RowOutgrowsPage => f.write_str("a row is longer than the answer may be"),
         }
     }

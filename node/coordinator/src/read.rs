@@ -276,7 +276,7 @@ impl Coordinator {
     /// limit nobody could go on, so the answer is whole.
     ///
     /// # Errors
-    /// [`ReadError::Failed`] if it comes over as many tombstones as the page may have, [`ReadError::Overloaded`] if there
+    /// [`ReadError::Tombstones`] if it comes over as many tombstones as the page may have, [`ReadError::Overloaded`] if there
     /// is no memory for it in time, and the others.
     ///
     /// # Cancel safety
@@ -688,13 +688,7 @@ fn check_tombstones(stats: &ReadStats, limit: &PageLimit) -> Result<(), ReadErro
     if stats.tombstones < limit.tombstones {
         return Ok(());
     }
-    Err(ReadError::Failed {
-        why: format!(
-            "the read came over {} tombstones, more than tombstone_failure_threshold allows; \
-             read a smaller range, or delete whole ranges and partitions instead of rows and cells",
-            stats.tombstones
-        ),
-    })
+    Err(ReadError::Tombstones(stats.tombstones))
 }
 
 fn read_error(error: FetchError, page: &PageLimit) -> ReadError {

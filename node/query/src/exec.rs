@@ -16,6 +16,7 @@ mod aggregate;
 mod batch;
 mod batch_limits;
 mod bound;
+mod describe;
 mod execution;
 mod executor;
 mod explain;
@@ -79,7 +80,7 @@ impl Executor {
         let state = self.coordinator.state();
         let parameters = &execute.parameters;
         let recent = &mut session.recent;
-        let statement = recent.current(&self.statements, &state, execute.id)?;
+        let statement = recent.current(&self.clients.statements, &state, execute.id)?;
         if parameters.skip_metadata
             && parameters.metadata_id.is_none()
             && session.known_columns.learn(execute.id, statement)
@@ -131,10 +132,10 @@ impl Executor {
         let state = self.coordinator.state();
         let keyspace = keyspace.or(session.keyspace.as_deref());
         let id = statement_id(keyspace, text);
-        let cached = self.statements.get(&id);
+        let cached = self.clients.statements.get(&id);
         let statement = match cached.filter(|statement| statement.is_current(&state)) {
             Some(statement) => statement,
-            None => self.statements.plan(&state, &id, keyspace, text)?,
+            None => self.clients.statements.plan(&state, &id, keyspace, text)?,
         };
         session.known_columns.learn(&id, &statement);
         Ok(self.prepared(responder, id, statement, out))
@@ -152,7 +153,7 @@ impl Executor {
             encoder, stream, ..
         } = responder;
         encoder.prepared(out, stream, &statement.description(&id));
-        self.statements.insert(id, statement);
+        self.clients.statements.insert(id, statement);
         Outcome::READY
     }
 
@@ -181,9 +182,12 @@ impl Executor {
                 let bound = execution.bind(&explain.explained, &self.limits.get())?;
                 self.explain(execution.responder, state, Arc::clone(explain), bound, out)
             }
-            StatementKind::Utility(utility) => {
-                self.utility(execution.responder, &state, utility, out)
-            }
+            StatementKind::Utility(utility) => self.utility(
+                execution.responder,
+                &execution.parameters.into(),
+                utility,
+                out,
+            ),
         }
     }
 }

@@ -78,7 +78,7 @@ pub(crate) fn write(error: &WriteError, consistency: Consistency, kind: WriteTyp
                 consistency,
                 received: 0,
                 block_for: 1,
-                failures: Failures::from(1),
+                failures: Failures::own(Failures::UNKNOWN),
                 write_type: kind,
             },
             error.to_string(),
@@ -100,9 +100,11 @@ fn unknown_write(message: String, consistency: Consistency, write_type: WriteTyp
 /// An answer was ready, and what it depends on will never be durable.
 pub(crate) fn never_durable(why: &str, work: Work) -> ErrorBody {
     match work {
-        Work::Read(consistency) => {
-            failed_read(format!("what was read may be lost: {why}"), consistency)
-        }
+        Work::Read(consistency) => failed_read(
+            format!("what was read may be lost: {why}"),
+            Failures::UNKNOWN,
+            consistency,
+        ),
         Work::Write(consistency, kind) => {
             let why = why.to_owned();
             unknown_write(WriteError::Unknown { why }.to_string(), consistency, kind)
@@ -110,12 +112,12 @@ pub(crate) fn never_durable(why: &str, work: Work) -> ErrorBody {
     }
 }
 
-fn failed_read(message: String, consistency: Consistency) -> ErrorBody {
+fn failed_read(message: String, reason: u16, consistency: Consistency) -> ErrorBody {
     let kind = ErrorKind::ReadFailure {
         consistency,
         received: 0,
         block_for: 1,
-        failures: Failures::from(1),
+        failures: Failures::own(reason),
         data_present: false,
     };
     ErrorBody::new(kind, message)
@@ -135,8 +137,13 @@ pub(crate) fn read(error: &ReadError, consistency: Consistency) -> ErrorBody {
             },
             error.to_string(),
         ),
+        ReadError::Tombstones(_) => failed_read(
+            error.to_string(),
+            Failures::TOO_MANY_TOMBSTONES,
+            consistency,
+        ),
         ReadError::Failed { .. } | ReadError::RowOutgrowsPage => {
-            failed_read(error.to_string(), consistency)
+            failed_read(error.to_string(), Failures::UNKNOWN, consistency)
         }
         ReadError::TooFew {
             answers, has_rows, ..
@@ -175,6 +182,7 @@ pub(crate) fn read_first(error: &ReadError, consistency: Consistency) -> ErrorBo
         | ReadError::Timeout { .. }
         | ReadError::TooFew { .. }
         | ReadError::RowOutgrowsPage
+        | ReadError::Tombstones(_)
         | ReadError::Failed { .. } => read(error, consistency),
     }
 }

@@ -16,6 +16,7 @@
 
 mod answer;
 mod client_memory;
+mod clients;
 mod connected;
 mod connection;
 mod counters;
@@ -37,6 +38,7 @@ mod statement_cache;
 mod turn;
 mod values;
 
+pub use clients::Clients;
 pub use connected::{ConnectedClient, ConnectedClients};
 pub use connection::{Ended, serve};
 pub use counters::{OpenConnection, RequestCounters};
@@ -46,7 +48,7 @@ pub use exec::Executor;
 pub use latency::Latencies;
 pub use limits::{QueryLimits, QueryOptions};
 pub use routing::ShardAwareness;
-pub use service::{Clients, Service};
+pub use service::Service;
 pub use statement_cache::StatementCache;
 
 use cql_protocol::{SchemaChange, SchemaChangeKind, SchemaTarget};

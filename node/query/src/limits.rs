@@ -5,8 +5,10 @@ use cql_plan::KeyLimits;
 use crate::routing::ShardAwareness;
 
 /// The limits of a node's clients, and the memory for them.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct QueryOptions {
+    /// The snitch, which clients only show.
+    pub snitch: String,
     /// Limits of one request.
     pub limits: QueryLimits,
     /// Bytes of prepared statements.

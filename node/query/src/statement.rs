@@ -8,7 +8,7 @@ use cql_plan::{
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
 use cql_schema::Change;
-use cql_types::{TableId, Uuid};
+use cql_types::{CqlType, TableId, Uuid};
 use node_cluster::ClusterState;
 
 use crate::failure;
@@ -24,7 +24,7 @@ pub(crate) struct Statement {
     pub(crate) kind: StatementKind,
     /// About what it takes in memory.
     pub(crate) bytes: usize,
-    /// Whether its result had other columns when it was prepared before.
+    /// Whether its result may have had other columns when a client prepared it before.
     pub(crate) has_changed: bool,
     /// The markers as described to clients.
     variables: ColumnsMetadata,
@@ -144,6 +144,10 @@ impl Statement {
             ty: &marker.ty,
         });
         let columns = columns.as_deref().unwrap_or_default();
+        // The node may have forgotten the statement since, by a restart for one. Columns that it names stay as they are.
+        let is_user_type = |ty: &CqlType| matches!(ty, CqlType::Udt { .. });
+        let has_changed = matches!(&kind, PreparedKind::Read(plan) if plan.table().may_be_altered()
+ && (columns.len() == plan.table().columns().len() || columns.iter().any(|column| column.ty.any(&is_user_type))));
         let items = columns.len() + markers.len();
         let columns = result_metadata(columns);
         let metadata_bytes = variables.encoded_bytes() + columns.encoded_bytes();
@@ -155,7 +159,7 @@ impl Statement {
             text,
             markers,
             bytes,
-            has_changed: false,
+            has_changed,
             variables,
             partition_key: pk_indexes,
             tables,

@@ -140,7 +140,7 @@ impl StatementCache {
         text: &str,
     ) -> Result<Arc<Statement>, ErrorBody> {
         let mut statement = Statement::plan(state, keyspace, text)?;
-        statement.has_changed = self
+        statement.has_changed |= self
             .get(id)
             .is_some_and(|old| old.has_changed || columns_id(&old) != columns_id(&statement));
         Ok(Arc::new(statement))

@@ -67,6 +67,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
         },
         large_answers: large_answers(config),
         query: QueryOptions {
+            snitch: options.endpoint_snitch.to_string(),
             limits: QueryLimits {
                 page_bytes: options.query_page_size_in_bytes,
                 unpaged_bytes: QueryLimits::default().unpaged_bytes.min(memory.requests),

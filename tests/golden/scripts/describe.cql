@@ -181,3 +181,8 @@ DESCRIBE KEYSPACE $KS;
 --       AND min_index_interval = 128
 --       AND read_repair = ''BLOCKING''
 --       AND speculative_retry = ''99p'';'
+@page 1 DESCRIBE TABLES;
+-- keyspace_name text | type text | name text
+-- '$KS'              | 'table'   | '"Mixed"'
+-- (more)
+-- '$KS'              | 'table'   | 'users'

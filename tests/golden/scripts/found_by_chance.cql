@@ -32,3 +32,13 @@ CREATE TABLE days (day timestamp PRIMARY KEY);
 -- created table $KS.days
 SELECT count(*) FROM days GROUP BY floor(day, 1h);
 -- error INVALID: Functions are not supported on the partition key columns in the GROUP BY clause (line 1:35 'floor(day, 1h)'); the key is day [errors#group-by]
+# Durations have an order inside a vector, and an empty IN looks at no list.
+CREATE TABLE spans (p int, c int, s list<int> STATIC, v vector<duration, 1>, PRIMARY KEY (p, c));
+-- created table $KS.spans
+INSERT INTO spans (p, c, v) VALUES (1, 1, [2h]);
+-- ok
+SELECT c FROM spans WHERE v > [1h] ALLOW FILTERING;
+-- c int
+-- 1
+DELETE s[3], v FROM spans WHERE p = 1 AND c IN ();
+-- ok

@@ -83,3 +83,21 @@ CREATE TABLE other LIKE wyde;
 ALTER TABLE copy WITH per_partition_rate_limit = {'max_read_per_second': 100};
 -- differs from Cassandra: `CREATE TABLE ... LIKE`, as in Cassandra 6, and `per_partition_rate_limit`, as in ScyllaDB.
 -- error CONFIG_ERROR: Properties specified [max_read_per_second] are not understood by per_partition_rate_limit (line 1:22 'per_partition_rate_limit'); did you mean 'max_reads_per_second'? [errors#definition]
+INSERT INTO classes (id, c, d, u) VALUES (2, 'a\:b:123', 's@x:s@yz', 550e8400-e29b-41d4-a716-446655440000);
+-- ok
+SELECT c, d, u FROM classes WHERE id = 2;
+-- each row:
+--   c 'org.apache.cassandra.db.marshal.CompositeType(org.apache.cassandra.db.marshal.UTF8Type,org.apache.cassandra.db.marshal.ReversedType(org.apache.cassandra.db.marshal.Int32Type))'
+--   d 'org.apache.cassandra.db.marshal.DynamicCompositeType(s=>org.apache.cassandra.db.marshal.UTF8Type)'
+--   u 'org.apache.cassandra.db.marshal.LexicalUUIDType'
+-- row 1:
+--   0x0003613a620000040000007b00
+--   0x80730001780080730002797a00
+--   0x550e8400e29b41d4a716446655440000
+INSERT INTO classes (id, c) VALUES (2, 'a:b');
+-- error INVALID: Unable to make int from 'b': expected an integer within the range of the type (line 1:39 ''a:b'') [errors#value]
+ALTER TABLE classes ADD n 'Int32Type()';
+-- updated table $KS.classes
+ALTER TABLE classes ADD r 'ReversedType(Int32Type)';
+-- differs from Cassandra: `ReversedType` as the type of a column: `CLUSTERING ORDER BY` says the same.
+-- error INVALID: ReversedType gives no order here (line 1:26 ''ReversedType(Int32Type)''); name the type inside it, and say WITH CLUSTERING ORDER BY (column DESC) [errors#definition]

@@ -297,6 +297,7 @@ fn options(folder: &Path, address: IpAddr, storage_port: u16) -> Outcome<NodeOpt
         },
         large_answers: LargeAnswers::new(1, 64 << 20),
         query: QueryOptions {
+            snitch: "SimpleSnitch".to_owned(),
             limits: QueryLimits::default(),
             statement_bytes: 1 << 20,
             frame_bytes: 16 << 20,

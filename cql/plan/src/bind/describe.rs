@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cql_schema::{
     Internals, Keyspace, KeyspaceKind, Schema, Table, describe_keyspace_only, describe_table,
-    describe_type,
+    describe_type, describe_virtual_table,
 };
 use cql_syntax::{DescribeTarget, Name, QualifiedName};
 use cql_types::{CqlType, UdtType, quoted};
@@ -12,28 +12,61 @@ use cql_types::{CqlType, UdtType, quoted};
 use crate::error::PlanError;
 use crate::plan::DescribePlan;
 
-/// One row of text cells.
-pub type DescribeRow = Vec<String>;
+/// What a row describes. Its text is made only if the row is on the page that is asked for.
+#[derive(Debug)]
+pub struct DescribedObject<'s>(&'s Keyspace, Part<'s>);
 
-/// The partitioner, as the ecosystem names it.
-const PARTITIONER: &str = "Murmur3Partitioner";
+#[derive(Debug)]
+enum Part<'s> {
+    Keyspace,
+    Type(&'s UdtType),
+    Table(&'s Table, Internals),
+    /// The kind and the name of an object, without its definition.
+    Name(&'static str, &'s str),
+}
 
-/// The snitch, which clients only show.
-const SNITCH: &str = "SimpleSnitch";
+impl DescribedObject<'_> {
+    /// Its cells.
+    #[must_use]
+    pub fn row(&self) -> Vec<String> {
+        let Self(keyspace, part) = self;
+        let (kind, name, definition) = match *part {
+            Part::Keyspace => (
+                "keyspace",
+                &*keyspace.name,
+                Some(describe_keyspace_only(keyspace)),
+            ),
+            Part::Type(def) => ("type", &*def.name, Some(describe_type(def))),
+            Part::Table(table, _) if keyspace.kind == KeyspaceKind::Virtual => {
+                ("table", &*table.name, Some(describe_virtual_table(table)))
+            }
+            Part::Table(table, internals) => (
+                "table",
+                &*table.name,
+                Some(describe_table(table, internals)),
+            ),
+            Part::Name(kind, name) => (kind, name, None),
+        };
+        let names = [
+            quoted(&keyspace.name).into_owned(),
+            kind.to_owned(),
+            quoted(name).into_owned(),
+        ];
+        names.into_iter().chain(definition).collect()
+    }
+}
 
 impl DescribePlan {
-    /// The rows of the answer.
+    /// What the rows of the answer describe; the cluster is no part of a schema.
     ///
     /// # Errors
     /// `INVALID` when what is described does not exist.
-    pub fn rows(&self, schema: &Schema, cluster_name: &str) -> Result<Vec<DescribeRow>, PlanError> {
+    pub fn objects<'a>(
+        &'a self,
+        schema: &'a Schema,
+    ) -> Result<Vec<DescribedObject<'a>>, PlanError> {
         let describer = Describer { plan: self, schema };
         match &self.target {
-            DescribeTarget::Cluster => Ok(vec![vec![
-                cluster_name.to_owned(),
-                PARTITIONER.to_owned(),
-                SNITCH.to_owned(),
-            ]]),
             DescribeTarget::Schema => Ok(describer.schema(&[KeyspaceKind::User])),
             DescribeTarget::FullSchema => Ok(describer.schema(&[
                 KeyspaceKind::User,
@@ -42,7 +75,7 @@ impl DescribePlan {
             ])),
             DescribeTarget::Keyspaces => Ok(schema
                 .keyspaces()
-                .map(|keyspace| name_row(keyspace, "keyspace", &keyspace.name))
+                .map(|keyspace| DescribedObject(keyspace, Part::Name("keyspace", &keyspace.name)))
                 .collect()),
             DescribeTarget::Tables => describer.names("table", |keyspace| {
                 keyspace.tables.keys().map(|name| &**name).collect()
@@ -50,18 +83,21 @@ impl DescribePlan {
             DescribeTarget::Types => describer.names("type", |keyspace| {
                 keyspace.types.keys().map(|name| &**name).collect()
             }),
-            DescribeTarget::Functions | DescribeTarget::Aggregates => Ok(Vec::new()),
+            DescribeTarget::Cluster | DescribeTarget::Functions | DescribeTarget::Aggregates => {
+                Ok(Vec::new())
+            }
             DescribeTarget::Keyspace(name) => {
                 let keyspace = describer.keyspace(name.as_ref())?;
                 Ok(describer.whole_keyspace(keyspace))
             }
-            DescribeTarget::OnlyKeyspace(name) => {
-                Ok(vec![keyspace_row(describer.keyspace(name.as_ref())?)])
-            }
+            DescribeTarget::OnlyKeyspace(name) => Ok(vec![DescribedObject(
+                describer.keyspace(name.as_ref())?,
+                Part::Keyspace,
+            )]),
             DescribeTarget::Table(name) => {
                 let keyspace = describer.keyspace(name.keyspace.as_ref())?;
                 match keyspace.tables.get(name.name.as_str()) {
-                    Some(table) => Ok(vec![describer.table_row(keyspace, table)]),
+                    Some(table) => Ok(vec![describer.table(keyspace, table)]),
                     None => Err(missing("Table", name, "keyspace ", keyspace)
                         .did_you_mean(name.name.as_str(), keyspace.tables.keys().map(|n| &**n))),
                 }
@@ -69,7 +105,7 @@ impl DescribePlan {
             DescribeTarget::Type(name) => {
                 let keyspace = describer.keyspace(name.keyspace.as_ref())?;
                 match keyspace.types.get(name.name.as_str()) {
-                    Some(def) => Ok(vec![type_row(keyspace, def)]),
+                    Some(def) => Ok(vec![DescribedObject(keyspace, Part::Type(def))]),
                     None => Err(missing("User defined type", name, "", keyspace)
                         .did_you_mean(name.name.as_str(), keyspace.types.keys().map(|n| &**n))),
                 }
@@ -89,9 +125,9 @@ struct Describer<'a> {
     schema: &'a Schema,
 }
 
-impl Describer<'_> {
+impl<'a> Describer<'a> {
     /// The keyspace of that name, or that of the session.
-    fn keyspace(&self, name: Option<&Name>) -> Result<&Keyspace, PlanError> {
+    fn keyspace(&self, name: Option<&Name>) -> Result<&'a Keyspace, PlanError> {
         let Some(text) = name.map(Name::as_str).or(self.plan.keyspace.as_deref()) else {
             return Err(
                 PlanError::invalid("No keyspace specified and no current keyspace")
@@ -120,7 +156,7 @@ impl Describer<'_> {
         }
     }
 
-    fn schema(&self, kinds: &[KeyspaceKind]) -> Vec<DescribeRow> {
+    fn schema(&self, kinds: &[KeyspaceKind]) -> Vec<DescribedObject<'a>> {
         self.schema
             .keyspaces()
             .filter(|keyspace| kinds.contains(&keyspace.kind))
@@ -129,38 +165,36 @@ impl Describer<'_> {
     }
 
     /// The keyspace, then its types in an order in which they can be made, then its tables.
-    fn whole_keyspace(&self, keyspace: &Keyspace) -> Vec<DescribeRow> {
-        let mut rows = vec![keyspace_row(keyspace)];
+    fn whole_keyspace(&self, keyspace: &'a Keyspace) -> Vec<DescribedObject<'a>> {
+        let mut rows = vec![DescribedObject(keyspace, Part::Keyspace)];
         rows.extend(
             in_order_of_use(keyspace)
                 .into_iter()
-                .map(|def| type_row(keyspace, def)),
+                .map(|def| DescribedObject(keyspace, Part::Type(def))),
         );
         rows.extend(
             keyspace
                 .tables
                 .values()
-                .map(|table| self.table_row(keyspace, table)),
+                .map(|table| self.table(keyspace, table)),
         );
         rows
     }
 
-    fn table_row(&self, keyspace: &Keyspace, table: &Table) -> DescribeRow {
-        let mut row = name_row(keyspace, "table", &table.name);
-        row.push(describe_table(table, self.internals()));
-        row
+    fn table(&self, keyspace: &'a Keyspace, table: &'a Table) -> DescribedObject<'a> {
+        DescribedObject(keyspace, Part::Table(table, self.internals()))
     }
 
     /// The names of one kind of object in the session's keyspace, or in all.
     fn names(
         &self,
-        kind: &str,
+        kind: &'static str,
         names: impl Fn(&Keyspace) -> Vec<&str>,
-    ) -> Result<Vec<DescribeRow>, PlanError> {
-        let rows = |keyspace: &Keyspace| -> Vec<DescribeRow> {
+    ) -> Result<Vec<DescribedObject<'a>>, PlanError> {
+        let rows = |keyspace: &'a Keyspace| -> Vec<DescribedObject<'a>> {
             names(keyspace)
                 .into_iter()
-                .map(|name| name_row(keyspace, kind, name))
+                .map(|name| DescribedObject(keyspace, Part::Name(kind, name)))
                 .collect()
         };
         match &self.plan.keyspace {
@@ -174,13 +208,17 @@ impl Describer<'_> {
     }
 
     /// An object of a kind that no keyspace has.
-    fn nothing(&self, what: &str, name: &QualifiedName) -> Result<Vec<DescribeRow>, PlanError> {
+    fn nothing(
+        &self,
+        what: &str,
+        name: &QualifiedName,
+    ) -> Result<Vec<DescribedObject<'a>>, PlanError> {
         let keyspace = self.keyspace(name.keyspace.as_ref())?;
         Err(missing(what, name, "", keyspace))
     }
 
     /// A keyspace, else a table of the session's keyspace.
-    fn named(&self, name: &QualifiedName) -> Result<Vec<DescribeRow>, PlanError> {
+    fn named(&self, name: &QualifiedName) -> Result<Vec<DescribedObject<'a>>, PlanError> {
         let text = name.name.as_str();
         if name.keyspace.is_none() {
             if let Some(keyspace) = self.schema.keyspace(text) {
@@ -192,7 +230,7 @@ impl Describer<'_> {
         }
         let keyspace = self.keyspace(name.keyspace.as_ref())?;
         match keyspace.tables.get(text) {
-            Some(table) => Ok(vec![self.table_row(keyspace, table)]),
+            Some(table) => Ok(vec![self.table(keyspace, table)]),
             None => Err(PlanError::invalid(format!(
                 "'{text}' not found in keyspace '{}'",
                 keyspace.name
@@ -210,26 +248,6 @@ fn missing(what: &str, name: &QualifiedName, of: &str, keyspace: &Keyspace) -> P
         keyspace.name
     ))
     .at(span)
-}
-
-fn name_row(keyspace: &Keyspace, kind: &str, name: &str) -> DescribeRow {
-    vec![
-        quoted(&keyspace.name).into_owned(),
-        kind.to_owned(),
-        quoted(name).into_owned(),
-    ]
-}
-
-fn keyspace_row(keyspace: &Keyspace) -> DescribeRow {
-    let mut row = name_row(keyspace, "keyspace", &keyspace.name);
-    row.push(describe_keyspace_only(keyspace));
-    row
-}
-
-fn type_row(keyspace: &Keyspace, def: &UdtType) -> DescribeRow {
-    let mut row = name_row(keyspace, "type", &def.name);
-    row.push(describe_type(def));
-    row
 }
 
 /// The types of a keyspace, each behind those that it uses.

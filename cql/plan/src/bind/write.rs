@@ -219,6 +219,14 @@ impl WritePlan {
             }
             Target::Insert | Target::Cells | Target::StaticCells | Target::Rows => {}
         }
+        let mut rows = Vec::new();
+        if self.target != Target::StaticCells && !self.clustering.names_one_row(&self.table) {
+            rows = self.clustering.prefixes(&self.table, values, ctx)?;
+            if rows.is_empty() {
+                // An empty IN leaves the static columns alone, too.
+                return Ok(PartitionUpdate::default());
+            }
+        }
         let mut cells = Cells::new(stamp, ctx, found);
         let mut update = PartitionUpdate::default();
         if !self.static_operations.is_empty() {
@@ -232,7 +240,7 @@ impl WritePlan {
         if self.target == Target::StaticCells {
             return Ok(update);
         }
-        if self.clustering.names_one_row(&self.table) {
+        if rows.is_empty() {
             let row = self
                 .clustering
                 .with_prefix(&self.table, values, ctx, |clustering| {
@@ -242,11 +250,6 @@ impl WritePlan {
                 update.rows = vec![row];
             }
             return Ok(update);
-        }
-        let rows = self.clustering.prefixes(&self.table, values, ctx)?;
-        if rows.is_empty() {
-            // An empty IN leaves the static columns alone, too.
-            return Ok(PartitionUpdate::default());
         }
         let mut builder = PartitionUpdateBuilder::from(update);
         let (mut bytes, mut done) = (0, BTreeSet::new());

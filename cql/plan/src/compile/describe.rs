@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use cql_schema::KeyspaceKind;
 use cql_syntax::{Describe, DescribeDetail, DescribeTarget};
 use cql_types::CqlType;
 
@@ -31,18 +32,33 @@ pub(crate) fn describe(
         | DescribeTarget::View(_)
         | DescribeTarget::Named(_) => &["keyspace_name", "type", "name", "create_statement"],
     };
+    let keyspace = scope.keyspace.and_then(|name| scope.schema.keyspace(name));
+    let has_ranges = describe.target == DescribeTarget::Cluster
+        && keyspace.is_some_and(|keyspace| keyspace.kind == KeyspaceKind::User);
+    let text = Arc::new(CqlType::Text);
+    let ranges = CqlType::Map {
+        key: Arc::clone(&text),
+        value: Arc::new(CqlType::List {
+            element: text,
+            frozen: true,
+        }),
+        frozen: true,
+    };
     let columns = names
         .iter()
-        .map(|name| ResultColumn {
+        .map(|name| (*name, CqlType::Text))
+        .chain(has_ranges.then_some(("range_ownership", ranges)))
+        .map(|(name, ty)| ResultColumn {
             keyspace: Arc::from("system"),
             table: Arc::from("describe"),
-            name: Arc::from(*name),
-            ty: CqlType::Text,
+            name: Arc::from(name),
+            ty,
         })
         .collect();
     let plan = DescribePlan {
         target: describe.target.clone(),
         keyspace: scope.keyspace.map(Arc::from),
+        has_ranges,
         internals: describe.detail != DescribeDetail::Plain,
     };
     (plan, columns)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cql_syntax::{Expr, ExprKind, Literal, Span};
-use cql_types::{CqlType, parse_scalar};
+use cql_types::{CqlType, parse_custom, parse_scalar};
 
 use crate::error::PlanError;
 use crate::expr::functions::CURRENT_TIMESTAMP;
@@ -36,7 +36,11 @@ pub(super) fn constant<C>(
     if *to.ty == CqlType::Timestamp && text.eq_ignore_ascii_case("now") {
         return Ok(current_timestamp());
     }
-    parse_scalar(to.ty, text)
+    let bytes = match to.ty {
+        CqlType::Custom(class) if !matches!(literal, Literal::Blob(_)) => parse_custom(class, text),
+        ty => parse_scalar(ty, text),
+    };
+    bytes
         .map(|bytes| Term::Constant(Arc::from(bytes)))
         .map_err(|error| PlanError::invalid(error.to_string()).at(span))
 }
@@ -45,6 +49,7 @@ pub(super) fn constant<C>(
 fn takes_constant(ty: &CqlType, literal: &Literal) -> bool {
     use CqlType as Ty;
     match literal {
+        _ if matches!(ty, Ty::Custom(_)) => true,
         Literal::Null => true,
         Literal::Boolean(_) => matches!(ty, Ty::Boolean),
         Literal::Integer(_) => matches!(
@@ -68,7 +73,7 @@ fn takes_constant(ty: &CqlType, literal: &Literal) -> bool {
             Ty::Ascii | Ty::Text | Ty::Inet | Ty::Date | Ty::Time | Ty::Timestamp
         ),
         Literal::Uuid(_) => matches!(ty, Ty::Uuid | Ty::TimeUuid),
-        Literal::Blob(_) => matches!(ty, Ty::Blob | Ty::Custom(_)),
+        Literal::Blob(_) => matches!(ty, Ty::Blob),
         Literal::Duration(_) => matches!(ty, Ty::Duration),
     }
 }

@@ -76,4 +76,6 @@ pub struct DescribePlan {
     pub keyspace: Option<Arc<str>>,
     /// Whether ids and dropped columns are shown.
     pub internals: bool,
+    /// Whether the description of the cluster says who keeps the session's keyspace.
+    pub has_ranges: bool,
 }

@@ -285,9 +285,10 @@ impl ErrorBody {
         let mut kind = self.kind.understood_by(version, rate_limit_error);
         if let ErrorKind::ReadFailure { failures, .. } | ErrorKind::WriteFailure { failures, .. } =
             &mut kind
-            && failures.reasons.is_empty()
+            && let [(replica, _)] = &mut failures.reasons[..]
+            && replica.is_unspecified()
         {
-            failures.reasons.push((node, Failures::UNKNOWN));
+            *replica = node;
         }
         out.put_u32(kind.code().code());
         write::string(out, &self.message);

@@ -137,6 +137,9 @@ impl<'a> Parser<'a> {
         let word = self.word("a class name")?;
         let class = word.strip_prefix(PACKAGE).unwrap_or(word);
         if let Some((ty, _, _)) = SCALARS.iter().find(|(_, _, name)| *name == class) {
+            if self.eat('(') {
+                self.expect(')', ")")?;
+            }
             return Ok(ty.clone());
         }
         if class == "LegacyTimeUUIDType" {

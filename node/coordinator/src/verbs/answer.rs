@@ -79,7 +79,10 @@ pub(super) fn of_read<T>(
         ReadError::Overloaded { .. } => OVERLOADED,
         ReadError::Refused { .. } => REFUSED,
         ReadError::Timeout { .. } => UNKNOWN,
-        ReadError::Failed { .. } | ReadError::Unavailable(_) | ReadError::TooFew { .. } => FAILED,
+        ReadError::Failed { .. }
+        | ReadError::Tombstones(_)
+        | ReadError::Unavailable(_)
+        | ReadError::TooFew { .. } => FAILED,
         ReadError::RowOutgrowsPage => ROW_OUTGROWS_PAGE,
     };
     failed(kind, &why)

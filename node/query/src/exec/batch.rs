@@ -135,12 +135,12 @@ impl Executor {
             recent: Recent::default(),
         };
         if batch.len() > STATEMENTS_PER_TURN {
-            let binding = binding.in_turns(self.statements.clone(), batch.keep());
+            let binding = binding.in_turns(self.clients.statements.clone(), batch.keep());
             return Ok(Outcome::later(responder, binding));
         }
         binding.writes.mutations.reserve(batch.len());
         for (index, one) in batch.statements().enumerate() {
-            binding.add(&self.statements, index, one)?;
+            binding.add(&self.clients.statements, index, one)?;
         }
         let (mutations, drafts) = (binding.writes.mutations, binding.drafts);
         binding.writing.run(mutations, drafts, out)

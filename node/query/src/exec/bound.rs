@@ -9,6 +9,7 @@ use cql_plan::Writes;
 use cql_protocol::ErrorBody;
 use node_coordinator::ShardView;
 
+use super::describe::Page;
 use super::execution::Execution;
 use super::executor::Executor;
 use super::outcome::Outcome;
@@ -24,7 +25,7 @@ pub(super) enum Bound {
     Read(Box<(ReadCommand, RowsReply)>),
     /// With the text of the statement.
     Write(Arc<str>, WriteReply, Writes),
-    Utility(Arc<Utility>),
+    Utility(Arc<Utility>, Page),
     Explain(Arc<Explain>, Option<Box<Bound>>),
 }
 
@@ -50,7 +51,9 @@ impl Execution<'_> {
                 Arc::clone(explain),
                 self.bind(&explain.explained, limits)?.map(Box::new),
             ),
-            StatementKind::Utility(utility) => Bound::Utility(Arc::clone(utility)),
+            StatementKind::Utility(utility) => {
+                Bound::Utility(Arc::clone(utility), self.parameters.into())
+            }
             StatementKind::Use(_) => return Ok(None),
         }))
     }
@@ -74,7 +77,7 @@ impl Executor {
                 self.writing(state, reply)
                     .run(writes.mutations, drafts, out)
             }
-            Bound::Utility(utility) => self.utility(responder, &state, &utility, out),
+            Bound::Utility(utility, page) => self.utility(responder, &page, &utility, out),
             Bound::Explain(explain, bound) => {
                 self.explain(responder, state, explain, bound.map(|bound| *bound), out)
             }

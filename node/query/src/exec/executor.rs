@@ -8,19 +8,18 @@ use node_coordinator::Coordinator;
 use node_env::{Setting, Spawn};
 use node_group0::Group0Handle;
 
+use crate::clients::Clients;
 use crate::exec::offload::OffloadQueue;
 use crate::limits::QueryLimits;
-use crate::rates::Rates;
-use crate::statement_cache::StatementCache;
 
 /// Runs the requests of all connections of one shard. A clone does the same.
 #[derive(Clone)]
 pub struct Executor {
     pub(super) coordinator: Rc<Coordinator>,
-    pub(super) statements: StatementCache,
+    pub(crate) clients: Rc<Clients>,
     pub(super) group0: Group0Handle,
     pub(super) limits: Setting<QueryLimits>,
-    pub(super) rates: Rc<Rates>,
+
     pub(super) offload: Rc<OffloadQueue>,
 }
 
@@ -28,18 +27,15 @@ impl Executor {
     /// An executor for one shard.
     pub(crate) fn new(
         coordinator: Rc<Coordinator>,
-        statements: StatementCache,
+        clients: &Clients,
         group0: Group0Handle,
-        limits: Setting<QueryLimits>,
-        rates: Rates,
         spawn: Arc<dyn Spawn>,
     ) -> Self {
         Self {
             coordinator,
-            statements,
+            clients: Rc::new(clients.clone()),
             group0,
-            limits,
-            rates: Rc::new(rates),
+            limits: Setting::from(&clients.limits),
             offload: Rc::new(OffloadQueue::new(spawn)),
         }
     }

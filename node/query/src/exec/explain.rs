@@ -14,7 +14,7 @@ use node_coordinator::{Counts, ShardView, Step};
 use super::bound::Bound;
 use super::executor::Executor;
 use super::outcome::Outcome;
-use super::utility::write_text_rows;
+use super::rows::write_cells;
 use crate::answer::{Answer, is_error};
 use crate::responder::Responder;
 use crate::statement::Explain;
@@ -38,7 +38,13 @@ impl Executor {
         }
         let bound = bound.filter(|_| explain.analyzes);
         let write = move |lines: &[String], out: &mut BytesMut| {
-            write_text_rows(responder, &explain.columns, lines.chunks(1), out)
+            write_cells(
+                responder,
+                &explain.columns,
+                lines.iter().map(|line| [Some(line)]),
+                None,
+                out,
+            )
         };
         let Some(bound) = bound else {
             return write(&lines, out).map(|()| Outcome::READY);
@@ -91,7 +97,7 @@ fn tokens(bound: &Bound) -> Tokens {
                 .chain(drafts)
                 .collect()
         }
-        Bound::Utility(_) | Bound::Explain(..) => Vec::new(),
+        Bound::Utility(..) | Bound::Explain(..) => Vec::new(),
     }
 }
 

@@ -120,7 +120,7 @@ impl Executor {
         let parser = Parser {
             responder,
             state: state.shared(),
-            statements: self.statements.clone(),
+            statements: self.clients.statements.clone(),
             keyspace: session.keyspace.clone(),
             context: self.context(),
             limits: self.limits.get(),

@@ -73,7 +73,7 @@ impl Executor {
         }
         if let Partitions::Keys(keys) = &command.partitions {
             let table = reply.select.plan.table();
-            self.rates.admit(
+            self.clients.rates.admit(
                 table,
                 RateLimitedOperation::Read,
                 keys.iter().map(|key| table.token(key)),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::BytesMut;
 use cql_mutation::{Across, AcrossParts, Position, ReadResult, ReadStats};
 use cql_plan::{Groups, PlanError, RowContext, RowSink};
-use cql_protocol::{Described, ErrorBody, Head, RowsMetadata, RowsWriter};
+use cql_protocol::{ColumnsMetadata, Described, ErrorBody, Head, RowsMetadata, RowsWriter};
 use cql_schema::Table;
 use cql_types::length_usize;
 use node_coordinator::{PART_BYTES_MAX, ReadPage, Terms};
@@ -354,4 +354,30 @@ impl RowSink for Sink<'_, '_> {
             self.writer.end_row();
         }
     }
+}
+
+/// Answers with rows that come from no table.
+pub(super) fn write_cells(
+    responder: Responder,
+    columns: &ColumnsMetadata,
+    rows: impl IntoIterator<Item: IntoIterator<Item = Option<impl AsRef<[u8]>>>>,
+    paging_state: Option<&[u8]>,
+    out: &mut BytesMut,
+) -> Result<(), ErrorBody> {
+    let metadata = RowsMetadata {
+        columns,
+        described: Described::Yes,
+        paging_state,
+    };
+    let mut writer = responder.encoder.rows(out, responder.stream, &metadata);
+    for row in rows {
+        for cell in row {
+            match cell {
+                Some(cell) => writer.cell(cell.as_ref()),
+                None => writer.null(),
+            }
+        }
+        writer.end_row();
+    }
+    finish(writer)
 }

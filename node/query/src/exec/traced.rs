@@ -76,7 +76,7 @@ impl Executor {
             tables: BTreeSet::new(),
             slow_ttl: None,
         };
-        self.describe(&Request::decode(frame).ok()?, &mut request);
+        self.note_parameters(&Request::decode(frame).ok()?, &mut request);
         Some(Traced {
             trace,
             recording,
@@ -153,7 +153,7 @@ impl Executor {
         answer
     }
 
-    fn describe(&self, request: &Request<'_>, traced: &mut TracedRequest) {
+    fn note_parameters(&self, request: &Request<'_>, traced: &mut TracedRequest) {
         let (sources, level, page) = match request {
             Request::Query(query) => (
                 vec![StatementSource::Text(query.text)],
@@ -183,9 +183,9 @@ impl Executor {
         };
         let texts = sources.into_iter().filter_map(|source| match source {
             StatementSource::Text(text) => Some(shown(text)),
-            StatementSource::Prepared(id) => {
-                Some(shown(&self.statements.get(id.try_into().ok()?)?.text))
-            }
+            StatementSource::Prepared(id) => Some(shown(
+                &self.clients.statements.get(id.try_into().ok()?)?.text,
+            )),
         });
         let parameters = [
             ("query", Some(Vec::from_iter(texts).join("; "))),

@@ -1,13 +1,11 @@
 //! Statements that look at no values: DDL, TRUNCATE and DESCRIBE.
 
 use bytes::BytesMut;
-use cql_protocol::{ColumnsMetadata, Described, ErrorBody, RowsMetadata};
-use node_cluster::ClusterState;
+use cql_protocol::ErrorBody;
 
+use super::describe::Page;
 use crate::exec::executor::Executor;
 use crate::exec::outcome::Outcome;
-use crate::exec::rows::finish;
-use crate::failure;
 use crate::responder::Responder;
 use crate::statement::{Utility, UtilityKind};
 
@@ -16,7 +14,7 @@ impl Executor {
     pub(super) fn utility(
         &self,
         responder: Responder,
-        state: &ClusterState,
+        page: &Page,
         utility: &Utility,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
@@ -24,35 +22,9 @@ impl Executor {
             UtilityKind::Agree(wanted) => return Ok(self.agree(responder, &utility.text, wanted)),
             UtilityKind::Nothing => responder.void(&[], out),
             UtilityKind::Describe(columns, plan) => {
-                let rows = plan.rows(&state.schema, &state.local.cluster_name);
-                let rows = rows.map_err(|error| failure::plan(&error, &utility.text))?;
-                write_text_rows(responder, columns, rows.iter().map(Vec::as_slice), out)?;
+                self.describe(responder, &utility.text, columns, plan, page, out)?;
             }
         }
         Ok(Outcome::READY)
     }
-}
-
-pub(super) fn write_text_rows<'t>(
-    responder: Responder,
-    columns: &ColumnsMetadata,
-    rows: impl Iterator<Item = &'t [String]>,
-    out: &mut BytesMut,
-) -> Result<(), ErrorBody> {
-    let metadata = RowsMetadata {
-        columns,
-        described: Described::Yes,
-        paging_state: None,
-    };
-    let Responder {
-        encoder, stream, ..
-    } = responder;
-    let mut writer = encoder.rows(out, stream, &metadata);
-    for row in rows {
-        for cell in row {
-            writer.cell(cell.as_bytes());
-        }
-        writer.end_row();
-    }
-    finish(writer)
 }

@@ -20,6 +20,7 @@ use node_coordinator::{
 use tokio::task::yield_now;
 
 use crate::answer::{Answer, Hold, Work};
+use crate::clients::Clients;
 use crate::exec::batch_limits::check_batch;
 use crate::exec::execution::Execution;
 use crate::exec::executor::Executor;
@@ -27,7 +28,6 @@ use crate::exec::outcome::Outcome;
 use crate::exec::written::WriteReply;
 use crate::failure;
 use crate::limits::QueryLimits;
-use crate::rates::Rates;
 use crate::routing::Routing;
 use crate::statement::WriteStatement;
 
@@ -109,7 +109,7 @@ impl Executor {
             coordinator: Rc::clone(&self.coordinator),
             state,
             limits: self.limits.get(),
-            rates: Rc::clone(&self.rates),
+            clients: Rc::clone(&self.clients),
             reply,
         }
     }
@@ -120,7 +120,7 @@ pub(super) struct WriteExecution {
     coordinator: Rc<Coordinator>,
     pub(super) state: Rc<ShardView>,
     pub(super) limits: QueryLimits,
-    rates: Rc<Rates>,
+    clients: Rc<Clients>,
     pub(super) reply: WriteReply,
 }
 
@@ -203,7 +203,7 @@ impl WriteExecution {
                 BTreeSet::from_iter(mutations.iter().map(|one| (one.table, one.token)))
             {
                 if let Some(table) = self.state.schema.table_by_id(table) {
-                    self.rates.admit(
+                    self.clients.rates.admit(
                         table,
                         RateLimitedOperation::Write,
                         [token].into_iter(),

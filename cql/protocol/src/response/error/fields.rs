@@ -202,13 +202,24 @@ impl Field for RateLimitedOperation {
 pub struct Failures {
     /// How many.
     pub count: u32,
-    /// The address of each, and the code of its reason; version 5 only. Without any, the node that answers is named.
+    /// The address of each, and the code of its reason; version 5 only. The unspecified address is the node that answers.
     pub reasons: Vec<(IpAddr, u16)>,
 }
 
 impl Failures {
     /// The code of a reason that only the message tells.
     pub const UNKNOWN: u16 = 0;
+    /// The code for a read that came over too many tombstones.
+    pub const TOO_MANY_TOMBSTONES: u16 = 1;
+
+    /// One failure, of the node that answers.
+    #[must_use]
+    pub fn own(reason: u16) -> Self {
+        Self {
+            count: 1,
+            reasons: vec![(IpAddr::from([0; 4]), reason)],
+        }
+    }
 }
 
 impl From<u32> for Failures {

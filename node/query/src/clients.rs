@@ -1,0 +1,77 @@
+//! State that the connections of all shards share.
+
+use std::sync::Arc;
+
+use cql_protocol::{Compression, ErrorCode, Version};
+use cql_types::length_usize;
+use node_env::{Published, Sampling};
+
+use crate::connected::ConnectedClients;
+use crate::inbound::RequestMemory;
+use crate::limits::{QueryLimits, QueryOptions};
+use crate::rates::Rates;
+use crate::routing::ShardAwareness;
+use crate::session::{METADATA_ID, RATE_LIMIT_ERROR};
+use crate::statement_cache::StatementCache;
+
+/// A node's state for the clients of all its shards. Clones share it.
+#[derive(Debug, Clone)]
+pub struct Clients {
+    /// Limits of requests; new ones count for the next request.
+    pub limits: Published<QueryLimits>,
+    /// Which requests are traced unasked.
+    pub sampling: Published<Sampling>,
+    pub(crate) rates: Rates,
+    /// Prepared statements.
+    pub statements: StatementCache,
+    /// Those who are connected, by shard.
+    pub connected: Arc<[Arc<ConnectedClients>]>,
+    /// The memory of large requests.
+    pub(crate) requests: RequestMemory,
+    pub(crate) frame_bytes: usize,
+    /// For requests under way and answers that wait, on one shard.
+    pub(crate) kept_bytes: usize,
+    /// The version of CQL that the node says it speaks.
+    cql_version: &'static str,
+    pub(crate) snitch: String,
+    pub(crate) shard_awareness: Option<ShardAwareness>,
+}
+
+impl Clients {
+    /// For a node with so many shards.
+    #[must_use]
+    pub fn new(options: &QueryOptions, shards: u32, cql_version: &'static str) -> Self {
+        // Many small requests may take as much as a few large ones.
+        let kept_bytes = options.request_bytes / u64::from(shards);
+        Self {
+            limits: Published::new(options.limits),
+            sampling: Published::new(Sampling::default()),
+            rates: Rates::default(),
+            statements: StatementCache::new(options.statement_bytes),
+            connected: (0..shards).map(|_| Arc::default()).collect(),
+            requests: RequestMemory::new(options.request_bytes),
+            frame_bytes: options.frame_bytes,
+            kept_bytes: length_usize(kept_bytes),
+            cql_version,
+            snitch: options.snitch.clone(),
+            shard_awareness: options.shard_awareness,
+        }
+    }
+
+    /// The part of the answer to OPTIONS that is the same on all shards.
+    pub(crate) fn supported(&self) -> Vec<(String, Vec<String>)> {
+        let versions = Version::ALL.iter().map(ToString::to_string);
+        let compressions = Compression::ALL.iter().map(|one| one.name().to_owned());
+        vec![
+            ("CQL_VERSION".to_owned(), vec![self.cql_version.to_owned()]),
+            ("COMPRESSION".to_owned(), compressions.collect()),
+            ("PROTOCOL_VERSIONS".to_owned(), versions.collect()),
+            ("CLIENT_OPTIONS".to_owned(), vec![String::new()]),
+            (METADATA_ID.to_owned(), vec![String::new()]),
+            (
+                RATE_LIMIT_ERROR.to_owned(),
+                vec![format!("ERROR_CODE={}", ErrorCode::RateLimitError.code())],
+            ),
+        ]
+    }
+}
