@@ -55,7 +55,9 @@ mod generated {
 
 pub use change::{AgreedRows, Change, Stamp};
 pub use error::{TableError, TableFailure};
-pub use generated::{system, system_schema, system_traces, system_virtual_schema, types};
+pub use generated::{
+    system, system_schema, system_traces, system_views, system_virtual_schema, types,
+};
 pub use home::{Distributed, Group0, Home, HomeKind, Local, ShardLocal, Virtual};
 pub use read::{Partition, Rows, TableReader};
 pub use table::{AnyTable, Table};

@@ -674,6 +674,7 @@ fn all_tables_make_schema_objects() {
             "system",
             "system_schema",
             "system_virtual_schema",
+            "system_views",
             "system_traces"
         ]
     );

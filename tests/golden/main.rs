@@ -4,6 +4,7 @@
 //! `GOLDEN_SCRIPT=name` runs one script only.
 //! `MESSINA_GOLDEN_AGAINST=host:port` asks another server, such as Apache Cassandra, and compares rows, columns and types exactly, errors by their code.
 //! All is asked several times: as it is written, row by row, prepared, and of what is flushed; the answers are the same.
+//! The scripts in `access` need logins, and a node each; those that begin with `own_` are about what Cassandra lacks.
 //! Where answers differ on purpose, the statement says so and `docs/cql-differences.md` explains it.
 #![expect(
     clippy::unwrap_used,
@@ -11,15 +12,17 @@
     reason = "a test may stop at the first surprise and talks to who started it"
 )]
 
+mod matrix;
 mod run;
 mod script;
+mod secrets;
 
 use std::fmt::Write as _;
-use std::net::SocketAddr;
+use std::net::{SocketAddr, ToSocketAddrs as _};
 use std::path::{Path, PathBuf};
 
 use cql_protocol::{Compression, Version};
-use messina_tests::client::Connection;
+use messina_tests::client::{Connection, SUPERUSER};
 use messina_tests::node::Node;
 use messina_tests::render::{comparable, is_bare_error, without_pages};
 
@@ -40,17 +43,17 @@ enum Measure {
     Meaning,
 }
 
-fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("golden/scripts")
-}
-
-fn scripts() -> Vec<(PathBuf, Script)> {
+fn scripts(folder: &str) -> Vec<(PathBuf, Script)> {
     let only = std::env::var("GOLDEN_SCRIPT").ok();
-    let mut files: Vec<PathBuf> = std::fs::read_dir(folder())
-        .unwrap()
-        .map(|entry| entry.unwrap().path())
-        .filter(|path| path.extension().is_some_and(|end| end == "cql"))
-        .collect();
+    let mut files: Vec<PathBuf> = std::fs::read_dir(
+        Path::new(env!("CARGO_MANIFEST_DIR"))
+            .join("golden")
+            .join(folder),
+    )
+    .unwrap()
+    .map(|entry| entry.unwrap().path())
+    .filter(|path| path.extension().is_some_and(|end| end == "cql"))
+    .collect();
     files.sort();
     files
         .into_iter()
@@ -105,7 +108,13 @@ async fn run(
     let connection = Connection::open_with(address, version, compression)
         .await
         .unwrap();
-    let mut runner = Runner::start(connection, script, manner).await;
+    let mut runner = Runner::start(
+        address,
+        connection.log_in(SUPERUSER, SUPERUSER).await.unwrap(),
+        script,
+        manner,
+    )
+    .await;
     let mut answers = Vec::new();
     let mut findings = String::new();
     for step in script.steps() {
@@ -140,45 +149,101 @@ fn rewrite(path: &Path, text: &str) {
 
 #[tokio::test]
 async fn every_script_gets_its_answers() {
-    let against = std::env::var("MESSINA_GOLDEN_AGAINST").ok();
-    let update = is_update();
-    let (node, address, measure) = match against {
+    let node = start(SHARDS).await;
+    let (address, measure) = other_server().map_or((node.address(), Measure::Letters), |address| {
+        (address, Measure::Meaning)
+    });
+    let mut all = String::new();
+    for (path, script) in scripts("scripts") {
+        all += &check(address, &path, &script, measure).await;
+    }
+    assert!(
+        all.is_empty(),
+        "{all}UPDATE_GOLDENFILES=1 accepts the answers of the node"
+    );
+}
+
+#[tokio::test]
+async fn roles_get_their_answers_and_no_secret_shows() {
+    let mut all = String::new();
+    for (path, script) in scripts("access") {
+        match other_server() {
+            Some(address) => {
+                if !script.name.starts_with("own_") && drop_roles(address).await {
+                    all += &check(address, &path, &script, Measure::Meaning).await;
+                }
+            }
+            None => {
+                let node = secrets::talkative_node().await;
+                all += &check(node.address(), &path, &script, Measure::Letters).await;
+                secrets::search(node, &script).await;
+            }
+        }
+    }
+    assert!(all.is_empty(), "{all}");
+}
+
+#[tokio::test]
+async fn roles_may_do_what_the_matrix_says() {
+    match other_server() {
         Some(address) => {
-            let address = tokio::net::lookup_host(address)
-                .await
-                .unwrap()
-                .next()
-                .unwrap();
-            (None, address, Measure::Meaning)
+            if drop_roles(address).await {
+                matrix::check(address, false).await;
+            }
         }
         None => {
-            let node = start(SHARDS).await;
-            let address = node.address();
-            (Some(node), address, Measure::Letters)
-        }
-    };
-    let mut all = String::new();
-    for (path, script) in scripts() {
-        let (answers, findings) = run(address, &script, measure, Manner::AsWritten).await;
-        if update {
-            // Of another server only the code of an error is worth keeping.
-            let kept: Vec<Vec<String>> = answers
-                .iter()
-                .map(|answer| match measure {
-                    Measure::Letters | Measure::Rows => answer.clone(),
-                    Measure::Meaning => comparable(answer),
-                })
-                .collect();
-            rewrite(&path, &script.with_answers(&kept));
-        } else {
-            all.push_str(&findings);
+            matrix::check(
+                Node::start(env!("CARGO_BIN_EXE_messina-node"), SHARDS, &secrets::LOGINS)
+                    .await
+                    .address(),
+                true,
+            )
+            .await
         }
     }
-    drop(node);
-    if !all.is_empty() {
-        println!("{all}");
-        panic!("answers differ; UPDATE_GOLDENFILES=1 accepts those of the node");
+}
+
+fn other_server() -> Option<SocketAddr> {
+    std::env::var("MESSINA_GOLDEN_AGAINST")
+        .ok()?
+        .to_socket_addrs()
+        .unwrap()
+        .next()
+}
+
+/// Drops all roles of another server but its superuser; gives whether it has logins at all.
+async fn drop_roles(address: SocketAddr) -> bool {
+    let mut connection = run::log_in(address, SUPERUSER, SUPERUSER).await.unwrap();
+    for mut row in connection
+        .query("LIST ROLES")
+        .await
+        .map(|answer| answer.cells())
+        .unwrap_or_default()
+    {
+        let role = String::from_utf8(row.remove(0).unwrap()).unwrap();
+        assert_eq!(
+            connection
+                .query(&format!("DROP ROLE '{role}'"))
+                .await
+                .is_err(),
+            role == SUPERUSER
+        );
     }
+    connection.needs_login
+}
+
+/// Runs a script as it is written; gives what is wrong, or writes the answers into it.
+async fn check(address: SocketAddr, path: &Path, script: &Script, measure: Measure) -> String {
+    let (mut answers, findings) = run(address, script, measure, Manner::AsWritten).await;
+    if !is_update() {
+        return findings;
+    }
+    if measure == Measure::Meaning {
+        // Of another server only the code of an error is worth keeping.
+        answers = answers.iter().map(|answer| comparable(answer)).collect();
+    }
+    rewrite(path, &script.with_answers(&answers));
+    String::new()
 }
 
 async fn start(shards: u32) -> Node {
@@ -191,7 +256,7 @@ async fn ask_again(node: &Node, measure: Measure, manner: Manner<'_>) {
         return;
     }
     let mut all = String::new();
-    for (_, script) in scripts() {
+    for (_, script) in scripts("scripts") {
         let (_, findings) = run(node.address(), &script, measure, manner).await;
         all.push_str(&findings);
     }
@@ -223,8 +288,10 @@ async fn rows_are_the_same_when_they_are_flushed() {
 fn every_difference_is_explained() {
     let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/cql-differences.md");
     let page = std::fs::read_to_string(page).unwrap_or_default();
-    let mut missing: Vec<String> = scripts()
+    let mut missing: Vec<String> = ["scripts", "access"]
+        .map(scripts)
         .iter()
+        .flatten()
         .flat_map(|(_, script)| script.steps())
         .filter_map(|step| step.differs.clone())
         .filter(|reason| !page.contains(reason))

@@ -1,13 +1,15 @@
 //! Runs a script on a connection.
 
 use std::collections::BTreeMap;
+use std::mem::replace;
+use std::net::SocketAddr;
 
 use cql_protocol::{
     BatchKind, Consistency, OutgoingBatch, OutgoingBatchStatement, OutgoingParameters,
-    OutgoingValues, OwnedColumn, OwnedPrepared, StatementSource,
+    OutgoingValues, OwnedColumn, OwnedPrepared, ResultBody, StatementSource,
 };
 use cql_types::Bound;
-use messina_tests::client::{Answer, ClientError, Connection};
+use messina_tests::client::{Answer, ClientError, Connection, SUPERUSER};
 use messina_tests::literal::Literals;
 use messina_tests::node::Node;
 use messina_tests::render::{Outcome, render};
@@ -16,6 +18,20 @@ use crate::script::{Action, Request, Script, Step};
 
 /// More pages than this are a server that never ends.
 const PAGES_MAX: usize = 100;
+
+/// That of all roles, and a mark that must show nowhere.
+pub(crate) const PASSWORD: &str = "planted7mark";
+
+pub(crate) async fn log_in(
+    address: SocketAddr,
+    role: &str,
+    password: &str,
+) -> Result<Connection, ClientError> {
+    Connection::open(address)
+        .await?
+        .log_in(role, password)
+        .await
+}
 
 /// How statements are asked. The answers are the same.
 #[derive(Clone, Copy)]
@@ -37,7 +53,11 @@ pub(crate) struct Runner<'n> {
     manner: Manner<'n>,
     /// Whether something may have been written since the last flush.
     has_written: bool,
+    address: SocketAddr,
     connection: Connection,
+    /// Whose that is, and the sessions of other roles.
+    role: String,
+    sessions: BTreeMap<String, Connection>,
     keyspace: String,
     prepared: BTreeMap<String, OwnedPrepared>,
 }
@@ -45,6 +65,7 @@ pub(crate) struct Runner<'n> {
 impl<'n> Runner<'n> {
     /// Makes an empty keyspace for the script and uses it.
     pub(crate) async fn start(
+        address: SocketAddr,
         mut connection: Connection,
         script: &Script,
         manner: Manner<'n>,
@@ -67,6 +88,9 @@ impl<'n> Runner<'n> {
         Self {
             manner,
             has_written: true,
+            address,
+            role: SUPERUSER.to_owned(),
+            sessions: BTreeMap::new(),
             connection,
             keyspace,
             prepared: BTreeMap::new(),
@@ -75,7 +99,10 @@ impl<'n> Runner<'n> {
 
     /// Runs a statement; gives the lines of its answer.
     pub(crate) async fn step(&mut self, step: &Step) -> Vec<String> {
-        let text = step.text.replace("$KS", &self.keyspace);
+        let text = step
+            .text
+            .replace("$KS", &self.keyspace)
+            .replace("$PASSWORD", PASSWORD);
         if let Manner::Flushed(node) = self.manner {
             let reads = text.contains("SELECT");
             if (reads || text.contains("EXECUTE")) && self.has_written {
@@ -91,8 +118,29 @@ impl<'n> Runner<'n> {
         render(&outcome, &self.keyspace)
     }
 
+    async fn change_to(&mut self, role: &str) -> Result<(), ClientError> {
+        if role != self.role {
+            let session = match self.sessions.remove(role) {
+                Some(session) => session,
+                None => {
+                    let mut session = log_in(self.address, role, PASSWORD).await?;
+                    session.query(&format!("USE {}", self.keyspace)).await?;
+                    session
+                }
+            };
+            self.sessions.insert(
+                replace(&mut self.role, role.to_owned()),
+                replace(&mut self.connection, session),
+            );
+        }
+        Ok(())
+    }
+
     async fn request(&mut self, text: &str) -> Result<Outcome, String> {
         let request = Request::parse(text)?;
+        self.change_to(request.role.unwrap_or(SUPERUSER))
+            .await
+            .map_err(|error| error.to_string())?;
         let consistency = match request.consistency {
             Some(name) => Consistency::from_name(name).ok_or("no such consistency")?,
             None => Consistency::One,
@@ -106,6 +154,14 @@ impl<'n> Runner<'n> {
         };
         parameters.timestamp = request.timestamp;
         match request.action {
+            Action::Login { role, password } => Ok(log_in(self.address, role, password)
+                .await
+                .map_or_else(Outcome::Failed, |_| {
+                    Outcome::Pages(vec![Answer {
+                        body: ResultBody::Void,
+                        warnings: Vec::new(),
+                    }])
+                })),
             Action::Query(statement) => Ok(self.query(statement, parameters).await),
             Action::Prepare { name, statement } => {
                 Ok(match self.connection.prepare(statement).await {

@@ -20,6 +20,7 @@
 //! A line is a statement; lines that begin with `--` are its answer.
 //! The first of them may be `-- differs from Cassandra: reason`.
 //! `$KS` stands for the keyspace of the script.
+//! `@as ann` runs a statement in the one session of that role, whose password is `$PASSWORD`; `LOGIN ann word` only logs in.
 
 use std::fmt::Write as _;
 
@@ -63,6 +64,7 @@ pub(crate) struct Step {
 /// What a statement asks for.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Request<'a> {
+    pub(crate) role: Option<&'a str>,
     pub(crate) page: Option<i32>,
     pub(crate) consistency: Option<&'a str>,
     pub(crate) timestamp: Option<i64>,
@@ -72,6 +74,8 @@ pub(crate) struct Request<'a> {
 /// What is done.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Action<'a> {
+    /// A new connection, which is closed again.
+    Login { role: &'a str, password: &'a str },
     /// QUERY.
     Query(&'a str),
     /// PREPARE, under a name of the script.
@@ -147,6 +151,7 @@ impl<'a> Request<'a> {
     /// Understands the text of a statement.
     pub(crate) fn parse(text: &'a str) -> Result<Self, String> {
         let mut request = Self {
+            role: None,
             page: None,
             consistency: None,
             timestamp: None,
@@ -166,6 +171,7 @@ impl<'a> Request<'a> {
             match name {
                 "page" => request.page = i32::try_from(number()?).ok(),
                 "timestamp" => request.timestamp = Some(number()?),
+                "as" => request.role = Some(value),
                 "consistency" => request.consistency = Some(value),
                 _ => return Err(format!("no option is called @{name}")),
             }
@@ -182,6 +188,12 @@ impl<'a> Action<'a> {
         if let Some(rest) = text.strip_prefix("PREPARE ") {
             let (name, statement) = rest.split_once(" AS ").ok_or("PREPARE name AS statement")?;
             return Ok(Self::Prepare { name, statement });
+        }
+        if let Some((role, password)) = call
+            .strip_prefix("LOGIN ")
+            .and_then(|rest| rest.split_once(' '))
+        {
+            return Ok(Self::Login { role, password });
         }
         if let Some(rest) = call.strip_prefix("EXECUTE ") {
             let (name, values) = rest.split_once(' ').ok_or("EXECUTE name (values)")?;

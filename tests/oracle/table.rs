@@ -196,15 +196,15 @@ impl Table {
             .below(self.clustering.len() + 1)
             .saturating_sub(draw.below(2));
         let (mut relations, rest) = (self.named(prefix, draw), &self.clustering[prefix..]);
-        // With a tuple at one end of a range and a single column at the other, Cassandra misses rows.
-        let has_tuples = draw.one_in(2);
+        // Where the two ends of a range name different columns, Cassandra misses or adds rows.
+        let (has_tuples, last) = (draw.one_in(2), draw.below(rest.len().max(1)));
         let operators = ["", "", ">|>=", "<|<=", ">|>= <|<=", "=|IN"];
         for operators in draw
             .pick(&operators)
             .split_terminator(' ')
             .filter(|_| !rest.is_empty())
         {
-            let columns = &rest[..=draw.below(rest.len())];
+            let columns = &rest[..=last];
             let tuple = |draw: &mut Draw| format!("({})", values(columns, draw));
             relations.push(match draw.word(operators) {
                 "IN" => format!("({}) IN ({})", names(columns), draw.list(1, 3, tuple)),

@@ -44,6 +44,18 @@ pub(crate) fn verdict(step: &Step, theirs: &[String], ours: &[String]) -> Option
             "a float has its shortest digits"
         }
         _ if says("JSON") && is_same_with("\"\"", "null") => "null in a list is null in JSON",
+        _ if is_same_with("\"0ns\"", "\"\"") => "a duration of zero has a unit",
+        _ if says("(-")
+            && (is_same_with("0xfff8", "0x7ff8") || is_same_with("0xffc0", "0x7fc0")) =>
+        {
+            "NaN has no sign"
+        }
+        _ if step.text.matches("..").count() > 1
+            && theirs.len() == ours.len()
+            && theirs.concat().contains("(0x)") =>
+        {
+            "slices that overlap have their values"
+        }
         _ => return None,
     })
 }

@@ -28,6 +28,18 @@ fn single(table: &Table, draw: &mut Draw) -> String {
     cells.retain(|column| column.name == certain.name || draw.one_in(5) == (kind >= 8));
     let key = Vec::from_iter(table.key().take(table.partition.len() + clustering));
     let row = table.named(clustering, draw).join(" AND ");
+    if row
+        .split(" AND ")
+        .any(|relation| relation.starts_with('c') && relation.contains(" IN ("))
+    {
+        // Cassandra writes a static list once for each row that is named.
+        cells.retain(|column| {
+            !(column.name.starts_with('s') && matches!(column.ty, CqlType::List { .. }))
+        });
+        if cells.is_empty() {
+            cells.push(&table.regulars[0]);
+        }
+    }
     let time = if draw.one_in(5) {
         format!(" USING TIMESTAMP $T{:03}", 1 + draw.below(20))
     } else {

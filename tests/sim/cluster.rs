@@ -2,6 +2,7 @@
 //!
 //! Those that leave everything to chance are played by the program `sim`.
 
+mod access;
 mod batches;
 mod clients;
 mod definitions;

@@ -22,6 +22,9 @@ use cql_types::Uuid;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+/// Name and password of the first superuser.
+pub const SUPERUSER: &str = "cassandra";
+
 /// Why a request has no result.
 #[derive(Debug)]
 pub enum ClientError {
@@ -134,6 +137,8 @@ pub struct Connection<S = TcpStream> {
     segments: Option<Segments>,
     wrapped: BytesMut,
     input: BytesMut,
+    /// Whether the server has asked for a password.
+    pub needs_login: bool,
     /// Whether requests ask for a trace.
     pub is_traced: bool,
     /// That of the last answer.
@@ -196,6 +201,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             segments: None,
             wrapped: BytesMut::new(),
             input: BytesMut::new(),
+            needs_login: false,
             is_traced: false,
             trace: None,
             output: BytesMut::new(),
@@ -208,8 +214,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         let (_, response) = connection
             .request(|encoder, out, stream| encoder.startup(out, stream, &options))
             .await?;
-        let Response::Ready = response else {
-            return Err(ClientError::Unexpected(Box::new(response)));
+        connection.needs_login = match response {
+            Response::Ready => false,
+            Response::Authenticate(_) => true,
+            other => return Err(ClientError::Unexpected(Box::new(other))),
         };
         connection.segments =
             Segments::agreed(version, compression).map_err(ClientError::Message)?;
@@ -217,6 +225,29 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         connection.encoder.compression = compression;
         connection.decoder.set_compression(compression);
         Ok(connection)
+    }
+
+    /// Logs in, if the server has asked for that.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    ///
+    /// # Cancel safety
+    /// Cancelling closes the connection.
+    pub async fn log_in(mut self, role: &str, password: &str) -> Result<Self, ClientError> {
+        if !self.needs_login {
+            return Ok(self);
+        }
+        let token = format!("\0{role}\0{password}");
+        match self
+            .request(|encoder, out, stream| {
+                encoder.auth_response(out, stream, Some(token.as_bytes()))
+            })
+            .await?
+        {
+            (_, Response::AuthSuccess(_)) => Ok(self),
+            (_, other) => Err(ClientError::Unexpected(Box::new(other))),
+        }
     }
 
     /// What the server says it can do.
@@ -360,7 +391,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     }
 
     /// Sends one request and waits for its answer.
-    async fn request(
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    ///
+    /// # Cancel safety
+    /// As [`Self::query`].
+    pub async fn request(
         &mut self,
         write: impl FnOnce(&RequestEncoder, &mut BytesMut, i16),
     ) -> Result<(Prelude, Response), ClientError> {

@@ -21,7 +21,7 @@ use cql_protocol::Version;
 use cql_types::{ShardId, Token};
 use messina::boot::{BootError, Control, Identity, NodeOptions, NodeShared, Shard, Wire, boot};
 use node_api::{OperatorError, TabletMove};
-use node_config::{Config, Host, Seed, Seeds};
+use node_config::{Authenticator, Authorizer, Config, Host, Secret, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
@@ -32,7 +32,7 @@ use node_rpc::simulation::SimNetwork;
 use node_storage::{LogOptions, PART_BYTES, SYNC_LOG_FRAMES, ShardStore, StorageOptions};
 use tokio::io::DuplexStream;
 
-use crate::client::{ClientError, Connection};
+use crate::client::{ClientError, Connection, SUPERUSER};
 use crate::hostile::{HostileFactory, Mood};
 
 /// A client's end of a connection.
@@ -74,6 +74,14 @@ pub struct Node {
     connections: TaskGroup,
     /// The port that the last client came from.
     last_port: Cell<u16>,
+}
+
+/// A hash of the least cost, for stories with many logins.
+#[must_use]
+pub fn cheap_hash(password: &str) -> String {
+    bcrypt::hash_with_salt(password, 4, [0; 16])
+        .unwrap()
+        .to_string()
 }
 
 fn options(seed: u64) -> NodeOptions {
@@ -131,6 +139,7 @@ fn options(seed: u64) -> NodeOptions {
         },
         large_answers: LargeAnswers::new(1, 64 << 20),
         query: QueryOptions {
+            policy: Default::default(),
             snitch: "SimpleSnitch".to_owned(),
             limits: QueryLimits::default(),
             statement_bytes: 1 << 20,
@@ -191,6 +200,17 @@ impl Machine {
         });
         machine.options.config = config.unwrap();
         machine
+    }
+
+    /// Its nodes ask for passwords, and check permissions.
+    #[must_use]
+    pub fn with_logins(mut self) -> Self {
+        let options = &mut self.options.config.options;
+        (options.authenticator, options.authorizer) =
+            (Authenticator::Password, Authorizer::Cassandra);
+        options.auth_superuser_salted_password = Some(Secret(cheap_hash(SUPERUSER)));
+        self.options.query.policy = messina::policy(options);
+        self
     }
 
     /// Starts a node with that many shards.
@@ -283,7 +303,21 @@ impl Node {
     /// # Cancel safety
     /// Cancelling closes the connection.
     pub async fn connect(&self, shard: usize) -> Result<Client, ClientError> {
-        Connection::start(self.pipe(shard, 64 << 10), Version::V4, None).await
+        self.log_in(shard, SUPERUSER).await
+    }
+
+    /// The same as a role whose password is its name, if there are logins.
+    ///
+    /// # Errors
+    /// The node refuses it.
+    ///
+    /// # Cancel safety
+    /// Cancelling closes the connection.
+    pub async fn log_in(&self, shard: usize, role: &str) -> Result<Client, ClientError> {
+        Connection::start(self.pipe(shard, 64 << 10), Version::V4, None)
+            .await?
+            .log_in(role, role)
+            .await
     }
 
     /// The client's end of a new connection that takes so many bytes without waiting.
@@ -297,7 +331,7 @@ impl Node {
         let client = (Ipv4Addr::LOCALHOST, port).into();
         self.connections
             .spawn("connection", async move {
-                node_query::serve(theirs, client, service, stop).await;
+                node_query::serve(theirs, client, None, service, stop).await;
             })
             .unwrap();
         ours

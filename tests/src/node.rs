@@ -25,7 +25,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::{sleep, timeout};
 
-use crate::client::Connection;
+use crate::client::{Connection, SUPERUSER};
 
 /// How long a node may take until it answers, or until it has ended.
 const PATIENCE: Duration = Duration::from_secs(60);
@@ -255,7 +255,7 @@ impl Node {
         self.folder.path().join("data")
     }
 
-    /// Opens a connection.
+    /// Opens a connection, as the superuser if there are logins.
     ///
     /// # Panics
     /// The node does not answer.
@@ -263,9 +263,14 @@ impl Node {
     /// # Cancel safety
     /// Cancelling closes the connection.
     pub async fn connect(&self) -> Connection {
-        Connection::open(self.address())
-            .await
-            .unwrap_or_else(|error| panic!("cannot connect: {error}\n{}", self.log_tail()))
+        async {
+            Connection::open(self.address())
+                .await?
+                .log_in(SUPERUSER, SUPERUSER)
+                .await
+        }
+        .await
+        .unwrap_or_else(|error| panic!("cannot connect: {error}\n{}", self.log_tail()))
     }
 
     /// `kill -9`; returns once the process is gone.
@@ -428,10 +433,11 @@ impl Node {
         let answers = async {
             loop {
                 if let Ok(mut connection) = Connection::open(address).await
-                    && connection
-                        .query("SELECT key FROM system.local")
-                        .await
-                        .is_ok()
+                    && (connection.needs_login
+                        || connection
+                            .query("SELECT key FROM system.local")
+                            .await
+                            .is_ok())
                 {
                     return;
                 }

@@ -23,7 +23,7 @@ const ONE_DOOR: &[(&str, &str)] = &[
     ("raft", "node/raft"),
     ("axum", "node/api"),
     ("prometheus-client", "node/api"),
-    ("tokio-rustls", "node/rpc"),
+    ("tokio-rustls", "node/tls"),
     ("moka", "node/query"),
     ("ciborium", "node/rpc"),
 ];

@@ -15,12 +15,13 @@ use messina_benches::arguments::Arguments;
 use messina_benches::figures::Table;
 use messina_benches::process::Usage;
 use messina_benches::rows::micros_each;
-use node_env::{Deadline, Env, TaskGroup};
+use node_env::{Deadline, Env, Published, TaskGroup};
 use node_rpc::verb::SHARD_ECHO;
 use node_rpc::{
-    CallError, Credentials, Endpoint, Handlers, Hello, LinkOptions, Peer, Peers, Recipient,
-    TcpNetwork, Threads, Tls, echo,
+    CallError, Endpoint, Handlers, Hello, LinkOptions, Peer, Peers, Recipient, TcpNetwork, Threads,
+    echo,
 };
+use node_tls::{Credentials, NodeTls};
 use tokio::sync::{Notify, mpsc};
 
 const IN_FLIGHT: u32 = 64;
@@ -42,7 +43,12 @@ impl Recipient for Window {
     }
 }
 
-fn endpoint(number: u128, address: SocketAddr, tls: Option<Tls>, env: &Env) -> Endpoint {
+fn endpoint(
+    number: u128,
+    address: SocketAddr,
+    tls: Option<Published<NodeTls>>,
+    env: &Env,
+) -> Endpoint {
     let hello = Hello {
         cluster_name: String::new(),
         host_id: HostId(Uuid::from_u128(number)),
@@ -65,7 +71,7 @@ fn endpoint(number: u128, address: SocketAddr, tls: Option<Tls>, env: &Env) -> E
     )
 }
 
-async fn measure(tls: Option<Tls>, calls: u64, body: &[u8]) -> Outcome<Duration> {
+async fn measure(tls: Option<Published<NodeTls>>, calls: u64, body: &[u8]) -> Outcome<Duration> {
     let (env, tasks) = (Env::real(Default::default())?, TaskGroup::new("peer"));
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let peer = Peer {
@@ -126,15 +132,20 @@ fn main() -> Outcome {
         arguments.or("calls", 1_000_000)?,
         vec![7; arguments.or("bytes", 100)?],
     );
-    let tls = Tls::new(Credentials {
-        certificate: include_bytes!("../../../node/rpc/testdata/node.pem"),
-        key: include_bytes!("../../../node/rpc/testdata/node.key"),
-        authorities: include_bytes!("../../../node/rpc/testdata/authority.pem"),
-        checks_address: true,
-    })?;
+    let tls = NodeTls::new(
+        Credentials {
+            certificate: include_bytes!("../../../node/rpc/testdata/node.pem"),
+            key: include_bytes!("../../../node/rpc/testdata/node.key"),
+            authorities: Some(include_bytes!("../../../node/rpc/testdata/authority.pem")),
+            protocols: &[],
+            cipher_suites: &[],
+        },
+        true,
+    )
+    .map_err(|error| error.to_string())?;
     let runtime = tokio::runtime::LocalRuntime::new()?;
     let mut table = Table::new(&["link", "µs CPU/call"]);
-    for (name, tls) in [("TCP", None), ("TLS", Some(tls))] {
+    for (name, tls) in [("TCP", None), ("TLS", Some(Published::new(tls)))] {
         table.row([
             name.to_owned(),
             micros_each(runtime.block_on(measure(tls, calls, &body))?, calls),

@@ -237,6 +237,7 @@ fn bind(prepared: &Prepared, text: &str, values: &[Bound<&[u8]>], out: &mut Stri
         }
         PreparedKind::Schema(_)
         | PreparedKind::Nothing
+        | PreparedKind::Access
         | PreparedKind::Describe(_)
         | PreparedKind::Explain(_) => Ok(()),
     };

@@ -142,6 +142,7 @@ fn run(session: &mut Session, store: &mut Store, text: &str, ctx: &BindContext) 
         | PreparedKind::Use(_)
         | PreparedKind::Truncate(_)
         | PreparedKind::Nothing
+        | PreparedKind::Access
         | PreparedKind::Describe(_)
         | PreparedKind::Explain(_) => {}
     }

@@ -28,6 +28,24 @@ pub enum Change {
     DropType(DropType),
 }
 
+impl Change {
+    /// The keyspace that it changes, and the table or type in it.
+    #[must_use]
+    pub fn subject(&self) -> (&str, Option<&str>) {
+        match self {
+            Self::CreateKeyspace(CreateKeyspace { name, .. })
+            | Self::AlterKeyspace(AlterKeyspace { name, .. })
+            | Self::DropKeyspace(DropKeyspace { name, .. }) => (name, None),
+            Self::CreateTable(CreateTable { keyspace, name, .. })
+            | Self::AlterTable(AlterTable { keyspace, name, .. })
+            | Self::DropTable(DropTable { keyspace, name, .. })
+            | Self::CreateType(CreateType { keyspace, name, .. })
+            | Self::AlterType(AlterType { keyspace, name, .. })
+            | Self::DropType(DropType { keyspace, name, .. }) => (keyspace, Some(name)),
+        }
+    }
+}
+
 /// Options after WITH, in the order written.
 pub type Properties = Vec<(String, PropertyValue)>;
 

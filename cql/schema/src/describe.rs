@@ -91,6 +91,9 @@ pub fn describe_type(def: &UdtType) -> String {
 pub fn describe_table(table: &Table, internals: Internals) -> String {
     let mut out = format!("CREATE {} WITH ", table_with_columns(table));
     let mut options = options(table);
+    if table.options.large_data_guardrails_enabled {
+        options.push("large_data_guardrails_enabled = true".to_owned());
+    }
     let rate_limit = table.options.rate_limit.to_map();
     if !rate_limit.is_empty() {
         options.push(format!("{} = {}", RateLimit::NAME, map(&rate_limit)));

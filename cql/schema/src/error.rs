@@ -26,7 +26,7 @@ pub enum SchemaErrorKind {
     Invalid,
     /// `CONFIG_ERROR`: an option has a value that cannot be used.
     Config,
-    /// `UNAUTHORIZED`: the object belongs to the node.
+    /// `UNAUTHORIZED`: the object belongs to the node, or the user lacks a permission.
     Unauthorized,
     /// `ALREADY_EXISTS`, with the names that its body carries.
     AlreadyExists {
@@ -44,15 +44,21 @@ impl SchemaError {
         Self::new(SchemaErrorKind::Invalid, message.into())
     }
 
-    pub(crate) fn syntax(message: impl Into<String>) -> Self {
+    /// A `SYNTAX_ERROR`.
+    #[must_use]
+    pub fn syntax(message: impl Into<String>) -> Self {
         Self::new(SchemaErrorKind::Syntax, message.into())
     }
 
-    pub(crate) fn config(message: impl Into<String>) -> Self {
+    /// A `CONFIG_ERROR`.
+    #[must_use]
+    pub fn config(message: impl Into<String>) -> Self {
         Self::new(SchemaErrorKind::Config, message.into())
     }
 
-    pub(crate) fn unauthorized(message: impl Into<String>) -> Self {
+    /// An `UNAUTHORIZED`.
+    #[must_use]
+    pub fn unauthorized(message: impl Into<String>) -> Self {
         Self::new(SchemaErrorKind::Unauthorized, message.into())
     }
 
@@ -84,19 +90,22 @@ impl SchemaError {
     }
 
     /// Names the word at fault.
-    pub(crate) fn at(mut self, subject: &str) -> Self {
+    #[must_use]
+    pub fn at(mut self, subject: &str) -> Self {
         self.subject = Some(subject.to_owned());
         self
     }
 
     /// Adds the cure.
-    pub(crate) fn help(mut self, help: impl Into<String>) -> Self {
+    #[must_use]
+    pub fn help(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
         self
     }
 
     /// Adds `did you mean 'x'?` if a candidate is close to `word`.
-    pub(crate) fn did_you_mean<'a>(
+    #[must_use]
+    pub fn did_you_mean<'a>(
         self,
         word: &str,
         candidates: impl IntoIterator<Item = &'a str>,
@@ -108,7 +117,8 @@ impl SchemaError {
     }
 
     /// The same for a word out of a few that every node knows: without a close one it names them all.
-    pub(crate) fn one_of<'a>(self, word: &str, all: impl IntoIterator<Item = &'a str>) -> Self {
+    #[must_use]
+    pub fn one_of<'a>(self, word: &str, all: impl IntoIterator<Item = &'a str>) -> Self {
         let all: Vec<&str> = all.into_iter().collect();
         let error = self.did_you_mean(word, all.iter().copied());
         match error.help {

@@ -56,6 +56,8 @@ pub struct TableOptions {
     pub max_index_interval: u32,
     /// How many requests one partition may get.
     pub rate_limit: RateLimit,
+    /// Whether the guardrails for large writes hold for it.
+    pub large_data_guardrails_enabled: bool,
 }
 
 /// Longest TTL: 20 years in seconds, of tables and of statements.
@@ -91,6 +93,7 @@ impl Default for TableOptions {
             min_index_interval: 128,
             max_index_interval: 2048,
             rate_limit: RateLimit::default(),
+            large_data_guardrails_enabled: false,
         }
     }
 }

@@ -86,6 +86,8 @@ pub enum StatementKind {
     Revoke(Grant),
     ListRoles(ListRoles),
     ListUsers,
+    AddIdentity(AddIdentity),
+    DropIdentity(DropRole),
     ListPermissions(ListPermissions),
     CreateServiceLevel(CreateServiceLevel),
     AlterServiceLevel(AlterServiceLevel),
@@ -101,6 +103,33 @@ pub enum StatementKind {
 }
 
 impl StatementKind {
+    /// Whether it is about roles, permissions or service levels.
+    #[must_use]
+    pub const fn is_about_access(&self) -> bool {
+        matches!(
+            self,
+            Self::CreateRole(_)
+                | Self::AlterRole(_)
+                | Self::DropRole(_)
+                | Self::CreateUser(_)
+                | Self::AlterUser(_)
+                | Self::DropUser(_)
+                | Self::Grant(_)
+                | Self::Revoke(_)
+                | Self::ListRoles(_)
+                | Self::ListPermissions(_)
+                | Self::AddIdentity(_)
+                | Self::DropIdentity(_)
+                | Self::CreateServiceLevel(_)
+                | Self::AlterServiceLevel(_)
+                | Self::DropServiceLevel(_)
+                | Self::AttachServiceLevel(_)
+                | Self::DetachServiceLevel(_)
+                | Self::ListServiceLevels(_)
+                | Self::ListUsers
+        )
+    }
+
     /// The words that the statement starts with, for messages: `CREATE TABLE`.
     #[must_use]
     pub const fn verb(&self) -> &'static str {
@@ -141,6 +170,8 @@ impl StatementKind {
             Self::Grant(_) => "GRANT",
             Self::Revoke(_) => "REVOKE",
             Self::ListRoles(_) => "LIST ROLES",
+            Self::AddIdentity(_) => "ADD IDENTITY",
+            Self::DropIdentity(_) => "DROP IDENTITY",
             Self::ListUsers => "LIST USERS",
             Self::ListPermissions(_) => "LIST PERMISSIONS",
             Self::CreateServiceLevel(_) => "CREATE SERVICE LEVEL",

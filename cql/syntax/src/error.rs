@@ -56,6 +56,8 @@ pub enum Problem {
     TooManyTokens,
     /// A text of 4 GiB or more.
     TooLong,
+    /// These words are CQL, of a feature that the database lacks.
+    Unsupported(&'static str),
 }
 
 impl SyntaxError {
@@ -115,6 +117,7 @@ impl fmt::Display for Problem {
                     character.escape_debug()
                 )
             }
+            Self::Unsupported(words) => write!(f, "{words} is not supported yet"),
             Self::TooDeep => f.write_str("this is nested too deeply"),
             Self::TooManyMarkers => f.write_str("a statement has at most 65535 bind markers"),
             Self::NumberTooLarge => f.write_str("this number is too large"),

@@ -3,13 +3,19 @@
 use crate::Span;
 use crate::lexer::lex;
 use crate::parse::content;
+use crate::secret::is_password;
 
 /// Where a name stands in a statement, as a word, in quotes or as a string; the last place, as that is where a new or
 /// repeated one is. `None` if it does not stand there, or the text is no CQL.
 #[must_use]
 pub fn find_name(text: &str, name: &str) -> Option<Span> {
     let tokens = lex(text).ok()?;
-    let mut backwards = tokens.iter().rev();
+    let mut backwards = tokens
+        .iter()
+        .enumerate()
+        .rev()
+        .filter(|(at, _)| !is_password(&tokens, *at))
+        .map(|(_, token)| token);
     let found = backwards.find(|token| {
         content(**token, token.span.text(text)).is_some_and(|content| *content == *name)
     })?;

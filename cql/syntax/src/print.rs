@@ -135,7 +135,7 @@ impl Display for StatementKind {
             }
             Self::CreateRole(create) => create.fmt(f),
             Self::AlterRole(alter) => alter.fmt(f),
-            Self::DropRole(drop) | Self::DropUser(drop) => {
+            Self::DropRole(drop) | Self::DropUser(drop) | Self::DropIdentity(drop) => {
                 let exists = flag(drop.if_exists, "IF EXISTS ");
                 write!(f, "{} {exists}{}", self.verb(), drop.name)
             }
@@ -144,6 +144,13 @@ impl Display for StatementKind {
             Self::Grant(grant) => write!(f, "GRANT {} TO {}", grant.what, grant.role),
             Self::Revoke(grant) => write!(f, "REVOKE {} FROM {}", grant.what, grant.role),
             Self::ListRoles(list) => list.fmt(f),
+            Self::AddIdentity(add) => write!(
+                f,
+                "ADD IDENTITY {}{} TO ROLE {}",
+                flag(add.if_not_exists, "IF NOT EXISTS "),
+                add.identity,
+                add.role
+            ),
             Self::ListUsers => f.write_str("LIST USERS"),
             Self::ListPermissions(list) => list.fmt(f),
             Self::CreateServiceLevel(create) => create.fmt(f),

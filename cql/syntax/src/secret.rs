@@ -9,28 +9,51 @@ use crate::token::{Token, TokenKind};
 /// Stands where a password was.
 pub(crate) const HIDDEN: &str = "'***'";
 
-/// Whether the token at an index is a string, and the last word before it is PASSWORD.
+/// Whether the token at an index may be a password: a string behind the word PASSWORD, and in CREATE or ALTER of a role all
+/// behind its name that is no keyword, because one who mistypes the statement has still typed the password.
 pub(crate) fn is_password(tokens: &[Token], at: usize) -> bool {
-    let kinds = tokens.iter().take(at + 1).rev().map(|token| token.kind);
-    let mut words = kinds
-        .clone()
-        .filter(|kind| matches!(kind, TokenKind::Word(_)));
-    let is_string = |kind| matches!(kind, TokenKind::String | TokenKind::DollarString);
-    kinds.take(1).all(is_string) && words.next() == Some(TokenKind::Word(Some(Keyword::Password)))
+    use Keyword::{Alter, And, Create, Exists, Login, Password, Role, Superuser, User, With};
+    let word = |index: Option<usize>| match tokens.get(index?)?.kind {
+        TokenKind::Word(word) => word,
+        _ => None,
+    };
+    let before = |steps| word(at.checked_sub(steps));
+    let is_about_role = matches!(
+        (word(Some(0)), word(Some(1))),
+        (Some(Create | Alter), Some(Role | User))
+    );
+    let is_behind_word = (1..=3).find_map(before) == Some(Password);
+    match tokens.get(at).map(|token| token.kind) {
+        None | Some(TokenKind::Symbol(_) | TokenKind::End | TokenKind::Word(Some(_))) => false,
+        Some(TokenKind::String | TokenKind::DollarString) if is_behind_word => true,
+        // The name of an option, or what should be true or false.
+        Some(TokenKind::Word(_) | TokenKind::Integer)
+            if matches!(
+                (before(2), before(1)),
+                (_, Some(With | And)) | (Some(Login | Superuser), None)
+            ) =>
+        {
+            false
+        }
+        Some(_) => is_about_role && at > 2 && before(1) != Some(Exists),
+    }
 }
 
 /// A statement, or a part of one, with `'***'` in the place of its passwords.
 #[must_use]
 pub fn without_passwords(text: &str) -> Cow<'_, str> {
-    const WORD: &[u8] = b"password";
-    let mut windows = text.as_bytes().windows(WORD.len());
-    let Some(first) = windows.position(|window| window.eq_ignore_ascii_case(WORD)) else {
-        return Cow::Borrowed(text);
-    };
-    let Ok(tokens) = lex(text) else {
-        // A part that ends within a string: what is behind the word may be the password.
-        let before = text.get(..first + WORD.len()).unwrap_or("");
-        return Cow::Owned(format!("{before} {HIDDEN}"));
+    let tokens = match lex(text) {
+        Ok(tokens) => tokens,
+        // A part that ends within a string, which may be a password.
+        Err(error) => {
+            let before = text
+                .get(..error.span.start as usize)
+                .filter(|before| before.len() < text.len());
+            return Cow::Owned(format!(
+                "{}{HIDDEN}",
+                without_passwords(before.unwrap_or(""))
+            ));
+        }
     };
     let mut shown = String::with_capacity(text.len());
     let mut copied = 0;
@@ -68,7 +91,7 @@ mod tests {
             ),
             (
                 "ALTER ROLE x WITH PASSWORD = 'y' 'z' AND OPTIONS = {'a': 'b'}",
-                "ALTER ROLE x WITH PASSWORD = '***' '***' AND OPTIONS = {'a': 'b'}",
+                "ALTER ROLE x WITH PASSWORD = '***' '***' AND OPTIONS = {'***': '***'}",
             ),
             (
                 "CREATE USER x WITH PASSWORD 'yyy",

@@ -32,4 +32,4 @@ pub use operator::{
 };
 pub use rest::{Limits, Services, endpoints_markdown, router};
 pub use serve::serve;
-pub use status::{Mode, NodeStatus, ShardStatus};
+pub use status::{LevelStatus, Mode, NodeStatus, ShardStatus};

@@ -82,7 +82,13 @@ pub fn metrics_markdown(status: &NodeStatus) -> String {
     let of_shards = of_shards.flat_map(|shard| &shard.metrics);
     let of_shards = of_shards.map(|metric| ("shard", metric));
     let of_node = status.metrics.iter().map(|metric| ("node", metric));
-    let mut rows: Vec<_> = of_shards.chain(of_node).collect();
+    let of_levels = status
+        .levels
+        .iter()
+        .take(1)
+        .flat_map(|level| &level.metrics)
+        .map(|metric| ("service level", metric));
+    let mut rows: Vec<_> = of_shards.chain(of_node).chain(of_levels).collect();
     rows.sort_by_key(|(_, metric)| !is_for_dashboards(metric));
     let mut text = String::from("| metric | per | moves | what it is |\n|---|---|---|---|\n");
     for (
@@ -119,6 +125,22 @@ impl Collector for Collected {
             let mut lines = describe(&mut encoder, metric)?;
             for (shard, metric) in metrics {
                 let labels = [("shard", shard)];
+                write(&mut lines.encode_family(&labels)?, metric)?;
+            }
+        }
+        let levels = &self.status.levels;
+        for (index, metric) in levels
+            .iter()
+            .take(1)
+            .flat_map(|level| &level.metrics)
+            .enumerate()
+        {
+            let mut lines = describe(&mut encoder, metric)?;
+            for (name, metric) in levels
+                .iter()
+                .filter_map(|level| Some((&level.name, level.metrics.get(index)?)))
+            {
+                let labels = [("service_level", name.as_str())];
                 write(&mut lines.encode_family(&labels)?, metric)?;
             }
         }

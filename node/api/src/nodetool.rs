@@ -2,7 +2,7 @@
 
 mod client;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
 use axum::http::Method;
@@ -59,6 +59,15 @@ fn command() -> Command {
             Command::new("settraceprobability")
                 .about("Traces a share of its requests")
                 .arg(Arg::new("probability").required(true).help("From 0 to 1")),
+            Command::new("invalidatepermissionscache")
+                .visible_aliases(["invalidaterolescache", "invalidatecredentialscache"])
+                .about("Waits until this node has the newest roles, permissions and service levels")
+                .arg(
+                    Arg::new("roles")
+                        .num_args(0..)
+                        .help("All are renewed in any case"),
+                ),
+            Command::new("clientstats").about("Connections by service level and role"),
             Command::new("info").about("This node"),
             Command::new("gossipinfo").about("What this node knows of each"),
             Command::new("describecluster").about("Name, leader and schema versions"),
@@ -123,6 +132,11 @@ pub async fn run(arguments: impl IntoIterator<Item = OsString>) -> Result<String
             .await?;
             Vec::new()
         }
+        "invalidatepermissionscache" => {
+            node.ask(Method::POST, "/authorization_cache/reset").await?;
+            Vec::new()
+        }
+        "clientstats" => client_stats(&node.get("/service_levels/count_connections").await?),
         "info" => info(&node).await?,
         "gossipinfo" => nodes(&node).await?.iter().flat_map(gossip_info).collect(),
         "describecluster" => describe_cluster(&node).await?,
@@ -194,6 +208,19 @@ fn status(nodes: &[EndpointState], shares: &[Pair<f64>]) -> Vec<String> {
         );
     }
     lines
+}
+
+fn client_stats(levels: &BTreeMap<String, BTreeMap<String, u64>>) -> Vec<String> {
+    let total: u64 = levels.values().flat_map(BTreeMap::values).sum();
+    let rows = levels.iter().flat_map(|(level, roles)| {
+        roles
+            .iter()
+            .map(move |(role, count)| format!("{level:20}  {role:20}  {count}"))
+    });
+    [format!("Total connected clients: {total}")]
+        .into_iter()
+        .chain(rows)
+        .collect()
 }
 
 fn size(bytes: u64) -> String {

@@ -8,6 +8,7 @@
 //! The table is the only place that names an endpoint: routes, checks of parameters, suggestions, the listing at `/api-doc/` and the
 //! page in `docs/` are made from it. A handler is a function from services and checked arguments to an answer.
 
+mod access;
 mod arguments;
 mod config;
 mod endpoint;

@@ -1,5 +1,7 @@
 //! How a node is doing: filled by the server, shown by REST, by the status page and to Prometheus.
 
+use std::collections::BTreeMap;
+
 use node_env::Metric;
 use node_env::metrics::{Histogram, Reading, Value};
 use serde::ser::SerializeStruct;
@@ -17,6 +19,20 @@ pub struct NodeStatus {
     pub metrics: Vec<Metric>,
     /// Every shard, in order of its number.
     pub shards: Vec<ShardStatus>,
+    /// Every service level, by name.
+    pub levels: Vec<LevelStatus>,
+}
+
+/// One service level, on this node.
+#[derive(Clone, Debug, PartialEq, Serialize)]
+pub struct LevelStatus {
+    /// Exact, not quoted.
+    pub name: String,
+    /// How many each role has.
+    pub connections: BTreeMap<String, u64>,
+    /// The same ones in the same order for every level.
+    #[serde(serialize_with = "by_name")]
+    pub metrics: Vec<Metric>,
 }
 
 /// One shard.

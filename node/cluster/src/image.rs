@@ -147,7 +147,7 @@ impl LocalImage {
         &self,
         table: &Table,
         key: &PartitionKey,
-    ) -> impl Iterator<Item = (&ClusteringKey, usize)> {
+    ) -> impl DoubleEndedIterator<Item = (&ClusteringKey, usize)> {
         let found = self.find(table, key);
         found.into_iter().flat_map(|partition| {
             let rows = partition.rows.iter().rev();

@@ -30,6 +30,6 @@ pub use own::{agreed_tables, columns_in_image, own_rows, stored_tables, values_o
 pub use placement::{Seat, place};
 pub use reload::{Reloaded, reload};
 pub use rows::{ColumnPart, rows_of_delta, rows_of_keyspace};
-pub use state::{ClusterState, LocalNode, SpaceAssignment};
+pub use state::{ClusterState, LocalNode, SpaceAssignment, history_key};
 pub use tablet::{Tablet, TabletMap, TabletMapError, TabletReplica, Tablets};
 pub use topology::{ClusterNode, NodeAddresses, Topology, topology_key};

@@ -15,6 +15,7 @@ use cql_types::{
     ComponentOrder, HostId, Partitioner, ShardId, Space, TableId, Token, UdtType, Uuid, WriteTime,
     parse_type,
 };
+use node_auth::Access;
 use rpds::RedBlackTreeMapSync;
 use system_tables::types::{
     ClusteringOrder, ColumnRole, SpaceState, TabletReplica as TabletReplicaRow,
@@ -105,6 +106,7 @@ pub fn load(image: Arc<LocalImage>, local: Arc<LocalNode>) -> Result<ClusterStat
         schema,
         local,
         topology: load_topology(&image)?,
+        access: Access::load(&*image)?,
         tablets: tablets.into_iter().collect(),
         spaces,
         image,
@@ -214,6 +216,10 @@ pub(crate) fn load_table(
         },
     )?;
     let version = scylla.as_ref().and_then(|row| row.version);
+    let large_data_guardrails_enabled = scylla
+        .as_ref()
+        .and_then(|row| row.large_data_guardrails_enabled)
+        == Some(true);
     let class = scylla.and_then(|row| row.partitioner);
     let partitioner = match &class {
         None => Partitioner::default(),
@@ -258,6 +264,7 @@ pub(crate) fn load_table(
             )?,
             min_index_interval: option("min_index_interval", row.min_index_interval)?,
             max_index_interval: option("max_index_interval", row.max_index_interval)?,
+            large_data_guardrails_enabled,
             rate_limit: row
                 .extensions
                 .get(RateLimit::NAME)

@@ -35,11 +35,12 @@ pub fn reload<'m>(
     image: Arc<LocalImage>,
     changed: impl IntoIterator<Item = &'m Mutation>,
 ) -> Result<Reloaded, LoadError> {
+    let changed = Vec::from_iter(changed);
     let Subjects {
         keyspaces,
         mut places,
         topology,
-    } = Subjects::of(changed)?;
+    } = Subjects::of(changed.iter().copied())?;
     let version = schema_version(&image)?;
     let mut schema = before.schema.clone();
     let mut tables = places.clone();
@@ -86,6 +87,7 @@ pub fn reload<'m>(
     }
     let state = ClusterState {
         version: before.version + 1,
+        access: before.access.reload(&*image, &changed)?,
         schema,
         local: Arc::clone(&before.local),
         topology: if topology {

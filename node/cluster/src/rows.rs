@@ -258,32 +258,16 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
     let scylla_key = system_schema::scylla_tables::Key {
         keyspace_name: keyspace_name.clone(),
     };
-    let scylla_place = system_schema::scylla_tables::Clustering {
-        table_name: table.name.to_string(),
+    let more = system_schema::scylla_tables::Row {
+        version: Some(table.version),
+        committed_by_group0: Some(true),
+        // As the ecosystem has it, what is usual is absent.
+        partitioner: (table.partitioner != Partitioner::Murmur3)
+            .then(|| table.partitioner.class().to_owned()),
+        large_data_guardrails_enabled: options.large_data_guardrails_enabled.then_some(true),
+        ..system_schema::scylla_tables::Row::new(table.name.to_string())
     };
-    change.add(system_schema::scylla_tables::set_version(
-        &scylla_key,
-        &scylla_place,
-        table.version,
-        at,
-    ));
-    change.add(system_schema::scylla_tables::set_committed_by_group0(
-        &scylla_key,
-        &scylla_place,
-        true,
-        at,
-    ));
-    match table.partitioner {
-        // As the ecosystem has it, the usual one is absent.
-        Partitioner::Murmur3 => {}
-        Partitioner::FixedShard => {
-            let class = table.partitioner.class();
-            let (key, place) = (&scylla_key, &scylla_place);
-            change.add(system_schema::scylla_tables::set_partitioner(
-                key, place, class, at,
-            ));
-        }
-    }
+    change.add(system_schema::scylla_tables::upsert(&scylla_key, &more, at));
     for column in table.columns() {
         change.add(column_row(table, column, at));
     }

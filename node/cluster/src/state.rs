@@ -6,8 +6,9 @@ use std::sync::Arc;
 use cql_mutation::{ReadCommand, ReadResult};
 use cql_schema::{Schema, Table};
 use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime, timeuuid_micros};
+use node_auth::Access;
 use rpds::RedBlackTreeMapSync;
-use system_tables::system::tablets;
+use system_tables::system::{group0_history, tablets};
 
 use crate::image::LocalImage;
 use crate::tablet::Tablets;
@@ -88,6 +89,8 @@ pub struct ClusterState {
     pub local: Arc<LocalNode>,
     /// The nodes of the cluster.
     pub topology: Arc<Topology>,
+    /// Its roles and service levels.
+    pub access: Access,
     /// Which shard owns which tokens, of each table that is kept in shards: those of users, and some of the node's own.
     pub tablets: Tablets,
     /// Which spaces hold the data of these tables on this node, by token.
@@ -121,6 +124,25 @@ impl ClusterState {
         micros.map_or(WriteTime(0), WriteTime)
     }
 
+    /// The id of the newest agreed change, of whatever kind; nil before the first.
+    #[must_use]
+    pub fn newest_change(&self) -> Uuid {
+        let table = &group0_history::TABLE;
+        let place = table.key(&history_key()).and_then(|key| {
+            self.image
+                .row_sizes_from_end(table.schema(), &key)
+                .next_back()
+                .map(|(place, _)| table.place(place))
+                .transpose()
+        });
+        match place {
+            Ok(place) => place.map_or(Uuid::nil(), |group0_history::Clustering { state_id }| {
+                state_id
+            }),
+            Err(error) => unreachable!("the history was read at the start: {error}"),
+        }
+    }
+
     /// The spaces of a table on this node.
     #[must_use]
     pub fn places(&self, table: TableId) -> Option<&Arc<[SpaceAssignment]>> {
@@ -140,5 +162,13 @@ impl ClusterState {
     #[must_use]
     pub fn read_own(&self, table: &Table, command: &ReadCommand) -> ReadResult {
         self.image.read(command, table)
+    }
+}
+
+/// The one partition of the history.
+#[must_use]
+pub fn history_key() -> group0_history::Key {
+    group0_history::Key {
+        key: "history".to_owned(),
     }
 }

@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use crate::memory::{Machine, MemorySplit, default_memory};
 use crate::options::{Given, Live, OptionSpec, Options, TABLE, spec};
 use crate::problem::{ConfigError, Problem, Source};
-use crate::value::{Bytes, CommitlogSync, DataDirectory};
+use crate::value::{Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory};
 
 /// Checked options and where each came from. What follows from others is answered by methods.
 #[derive(Clone, Debug)]
@@ -286,7 +286,53 @@ impl Config {
                 )
             },
         );
+        for (fine, name, cure) in self.security_rules() {
+            check(fine, name, &|| cure.to_owned());
+        }
         problems
+    }
+
+    /// Whether each rule is kept, the option that would break it, and the cure.
+    fn security_rules(&self) -> [(bool, &'static str, &'static str); 5] {
+        let options = &self.options;
+        let verifies = options
+            .client_encryption_options
+            .tls
+            .as_ref()
+            .is_some_and(|tls| tls.truststore.is_some());
+        [
+            (
+                options.authorizer == Authorizer::AllowAll
+                    || options.authenticator != Authenticator::AllowAll,
+                "authorizer",
+                "permissions need logins: set authenticator to PasswordAuthenticator",
+            ),
+            (
+                verifies
+                    || matches!(
+                        options.authenticator,
+                        Authenticator::AllowAll | Authenticator::Password
+                    ),
+                "authenticator",
+                "it needs client_encryption_options with `enabled`, `require_client_auth` and a `truststore`",
+            ),
+            (
+                !options.auth_superuser_reset || options.auth_superuser_salted_password.is_some(),
+                "auth_superuser_reset",
+                "it needs auth_superuser_salted_password",
+            ),
+            (
+                !options.audit_logging_options.enabled
+                    || options.audit.0.iter().all(|sink| sink == "none"),
+                "audit",
+                "audit_logging_options is enabled, too: keep one of them",
+            ),
+            (
+                options.audit_tables.0.iter().all(|name| name.contains('.')),
+                "audit_tables",
+                "each is written as keyspace.table",
+            ),
+        ]
     }
 
     /// Warns of settings that are allowed but worth knowing about.

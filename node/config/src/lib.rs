@@ -28,6 +28,7 @@ mod markdown;
 mod memory;
 mod options;
 mod place;
+mod policy;
 mod problem;
 mod properties;
 mod spelling;
@@ -42,15 +43,16 @@ mod tests;
 pub const PREFIX: &str = "MESSINA_";
 
 pub use config::{Config, ConfigRow, OptionChange};
-pub use encryption::ServerEncryption;
+pub use encryption::{ClientEncryption, ServerEncryption, TlsOptions};
 pub use host::{Host, Seed, Seeds};
 pub use injections::{StartupInjection, StartupInjections};
 pub use load::{Loaded, Sources, load};
 pub use markdown::options_markdown;
 pub use memory::{LEAST_MEMORY, Machine, MemorySplit, default_memory, usable_memory};
 pub use options::{Live, OptionSpec, Options, TABLE, spec};
+pub use policy::{AuditLogging, AuditSinks, Categories, Levels, Limit, Names, Secret, Strategies};
 pub use problem::{ConfigError, Problem, Source};
 pub use value::{
     Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, InternodeCompression,
-    InternodeEncryption, LogLevel, Partitioner, Snitch,
+    InternodeEncryption, LogLevel, Partitioner, Restriction, RoleManager, Snitch,
 };

@@ -260,9 +260,13 @@ impl Merge {
     }
 
     fn problem(&mut self, name: &str, value: &str, source: Source, cure: String) {
+        let is_secret = name.contains("password")
+            || ["_password", "PRIVATE KEY"]
+                .iter()
+                .any(|mark| value.contains(mark));
         self.problems.push(Problem {
             name: name.to_owned(),
-            value: value.to_owned(),
+            value: if is_secret { "***" } else { value }.to_owned(),
             source,
             cure,
         });

@@ -6,12 +6,15 @@
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
 
-use crate::encryption::ServerEncryption;
+use crate::encryption::{ClientEncryption, ServerEncryption};
 use crate::host::{Host, Seeds};
 use crate::injections::StartupInjections;
+use crate::policy::{
+    AuditLogging, AuditSinks, Categories, Levels, Limit, Names, Secret, Strategies,
+};
 use crate::value::{
     Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, InternodeCompression, LogLevel,
-    OptionValue, Partitioner, Snitch,
+    OptionValue, Partitioner, Restriction, RoleManager, Snitch,
 };
 use crate::yaml::Node;
 
@@ -178,14 +181,10 @@ options! {
         /// Nodes to ask for the cluster at the first start, with or without a port.
         /// The file also takes the nested `seed_provider`.
         seeds: Seeds = Seeds::default(), AtStart;
-        /// Who may connect; only `AllowAllAuthenticator` is supported yet.
-        authenticator: Authenticator = Authenticator::AllowAll, AtStart;
-        /// Who may do what; only `AllowAllAuthorizer` is supported yet.
-        authorizer: Authorizer = Authorizer::AllowAll, AtStart;
         /// How much is logged.
         log_level: LogLevel = LogLevel::Info, Yes;
         /// Whether `UPDATE system.config SET value = '...' WHERE name = '...'` changes a live option of this node.
-        /// Whoever can connect may do so.
+        /// Superusers may do so; without logins, whoever can connect.
         enable_cql_config_updates: bool = true, Yes;
     }
     "Addresses and ports" {
@@ -275,6 +274,79 @@ options! {
         tombstone_warn_threshold: u32 = 1_000, Yes, in 1..=4_294_967_295;
         /// A page of a read that passes more tombstones fails.
         tombstone_failure_threshold: u32 = 100_000, Yes, in 1..=4_294_967_295;
+    }
+    "Security" {
+        /// Who may connect; the page on security, `security.md`, has examples.
+        authenticator: Authenticator = Authenticator::AllowAll, AtStart;
+        /// Who may do what.
+        authorizer: Authorizer = Authorizer::AllowAll, AtStart;
+        /// Where roles are kept.
+        role_manager: RoleManager = RoleManager::Cassandra, AtStart;
+        /// The superuser that is made while there are no roles; by default `cassandra`, with the password `cassandra`.
+        auth_superuser_name: Option<String> = None, AtStart;
+        /// The hash of its password, as `openssl passwd -6` prints it.
+        auth_superuser_salted_password: Option<Secret> = None, AtStart;
+        /// Whether this start makes that role a superuser with that password although there are roles: for a password that is lost.
+        auth_superuser_reset: bool = false, AtStart;
+        /// TLS for drivers: `enabled`, `optional`, `require_client_auth`, and the files `certificate`, `keyfile` and `truststore` in PEM.
+        /// The files are read again when they change.
+        client_encryption_options: ClientEncryption = ClientEncryption::default(), AtStart;
+        /// Where the audit trail goes: `none`, `log`, `table`, or both; `syslog` means `log`.
+        audit: AuditSinks = AuditSinks::default(), Yes;
+        /// What is audited, of `AUTH`, `DCL`, `DDL`, `DML`, `QUERY`, `ADMIN`, `PREPARE`, `OTHER` and `ERROR`.
+        audit_categories: Categories = Categories(["AUTH", "DCL", "DDL", "ADMIN"].map(String::from).into()), Yes;
+        /// Keyspaces whose statements are audited; all, if neither this nor `audit_tables` names any.
+        audit_keyspaces: Names = Names::default(), Yes;
+        /// Tables whose statements are audited, as `keyspace.table`.
+        audit_tables: Names = Names::default(), Yes;
+        /// How long `system.audit_log` keeps a row.
+        audit_table_ttl_in_days: u32 = 90, Yes, in 1..=7_300;
+        /// The audit as Cassandra's file has it, into the log: `enabled`, and `included_` or `excluded_` before `categories`, `keyspaces` and `users`.
+        audit_logging_options: AuditLogging = AuditLogging::default(), Yes;
+    }
+    "Overload" {
+        /// Connections of drivers; more are refused. Here and for guardrails, -1 is no limit.
+        native_transport_max_concurrent_connections: Limit = Limit(None), Yes;
+        /// The same from one address.
+        native_transport_max_concurrent_connections_per_ip: Limit = Limit(None), Yes;
+        /// Requests that a shard has begun and not answered; more are answered with OVERLOADED.
+        max_concurrent_requests_per_shard: Limit = Limit(None), Yes;
+    }
+    "Guardrails" {
+        /// A keyspace with fewer replicas in a data center gets a warning; none at all is fine.
+        minimum_replication_factor_warn_threshold: Limit = Limit(None), Yes;
+        /// One with fewer is refused.
+        minimum_replication_factor_fail_threshold: Limit = Limit(None), Yes;
+        /// A keyspace with more replicas in a data center gets a warning.
+        maximum_replication_factor_warn_threshold: Limit = Limit(None), Yes;
+        /// One with more is refused.
+        maximum_replication_factor_fail_threshold: Limit = Limit(None), Yes;
+        /// Strategies of replication that get a warning.
+        replication_strategy_warn_list: Strategies = Strategies::default(), Yes;
+        /// Those that are refused.
+        replication_strategy_fail_list: Strategies = Strategies::default(), Yes;
+        /// Whether `SimpleStrategy` is refused.
+        restrict_replication_simplestrategy: Restriction = Restriction::No, Yes;
+        /// Consistency levels at which a write gets a warning.
+        write_consistency_levels_warned: Levels = Levels::default(), Yes;
+        /// Those at which it is refused.
+        write_consistency_levels_disallowed: Levels = Levels::default(), Yes;
+        /// How many windows of `TimeWindowCompactionStrategy` the default TTL of a table may span.
+        twcs_max_window_count: Limit = Limit(None), Yes;
+        /// Whether such a table without a default TTL is refused.
+        restrict_twcs_without_default_ttl: Restriction = Restriction::No, Yes;
+        /// Whether a table may be made `WITH COMPACT STORAGE`.
+        enable_create_table_with_compact_storage: bool = true, Yes;
+        /// What one write may bring to a partition of a table with `large_data_guardrails_enabled`; more than half of it gets a warning.
+        large_partition_fail_threshold_mb: Limit = Limit(Some(2_000)), Yes;
+        /// The same to a row.
+        large_row_fail_threshold_mb: Limit = Limit(Some(20)), Yes;
+        /// The same to a cell.
+        large_cell_fail_threshold_mb: Limit = Limit(Some(2)), Yes;
+        /// The same in rows of a partition.
+        rows_count_fail_threshold: Limit = Limit(Some(200_000)), Yes;
+        /// The same in elements of a collection.
+        large_collection_elements_fail_threshold: Limit = Limit(Some(20_000)), Yes;
     }
     "Hints" {
         /// Whether writes that another node misses are kept for it.

@@ -47,6 +47,7 @@ macro_rules! spellings {
 
 spellings! {
     "seed_provider" Same => seeds, "seed_provider: [{class_name: SimpleSeedProvider, parameters: [{seeds: \"127.0.0.1\"}]}]";
+    "compact_tables_enabled" Same => enable_create_table_with_compact_storage, "compact_tables_enabled: true";
     "read_request_timeout" Duration => read_request_timeout_in_ms, "read_request_timeout: 5s";
     "range_request_timeout" Duration => range_request_timeout_in_ms, "range_request_timeout: 10s";
     "write_request_timeout" Duration => write_request_timeout_in_ms, "write_request_timeout: 2000ms";

@@ -175,8 +175,11 @@ fn the_file_takes(#[case] file: &str, #[case] name: &str, #[case] value: &str) {
 #[case::out_of_range("native_transport_port: 0", &[], "it must be from 1 to 65535")]
 #[case::a_list("api_port: [1]", &[], "a NUMBER is needed, not a list")]
 #[case::too_little_memory("", &["--memory", "10MB"], "memory = 10MB (from the flag --memory): it must be from 64MB to 1PB")]
-#[case::no_login("authenticator: PasswordAuthenticator", &[], "logins are not supported yet")]
-#[case::encryption("client_encryption_options:\n  enabled: true\n", &[], "encryption of client connections is not supported yet")]
+#[case::no_login("authorizer: CassandraAuthorizer", &[], "permissions need logins")]
+#[case::no_certificates("authenticator: MutualTlsAuthenticator", &[], "it needs client_encryption_options")]
+#[case::misspelled_switch("client_encryption_options: {enabled: true, keystore: k.pem, require_client_aut: true}", &[], "`require_client_aut` is not supported")]
+#[case::secret("client_encryption_options: {keystore_password: word}", &[], "client_encryption_options = ***")]
+#[case::encryption("client_encryption_options:\n  enabled: true\n", &[], "`certificate` is missing")]
 #[case::half_an_address("rpc_address: 10.0.0", &[], "rpc_address = 10.0.0 (from m.yaml:1): an IP address such as 127.0.0.1 or the name of a host is needed")]
 #[case::no_name("rpc_address: db 1", &[], "the name of a host is needed")]
 #[case::no_port_of_a_seed("seeds: 'db1:x'", &[], "a port such as 7000 is needed after the colon")]
@@ -192,7 +195,7 @@ fn the_file_takes(#[case] file: &str, #[case] name: &str, #[case] value: &str) {
 #[case::both_spellings("read_request_timeout: 5s\nread_request_timeout_in_ms: 5000\n", &[], "read_request_timeout stands there too and means the same")]
 #[case::a_new_name_misspelt("read_request_timout: 5s", &[], "did you mean `read_request_timeout`?")]
 #[case::no_colon("smp 2", &[], "cannot use the options file m.yaml: line 1: a colon is missing")]
-#[case::network_permissions("network_authorizer: CassandraNetworkAuthorizer", &[], "permissions are not supported yet")]
+#[case::network_permissions("network_authorizer: CassandraNetworkAuthorizer", &[], "use AllowAllNetworkAuthorizer")]
 #[case::one_port("", &["--api-port", "9042"], "native_transport_port is the same: choose another")]
 #[case::the_port_of_others("", &["--storage-port", "9042"], "storage_port = 9042 (from the flag --storage-port): native_transport_port is the same")]
 #[case::everywhere("rpc_address: 0.0.0.0", &[], "set broadcast_rpc_address")]
@@ -255,7 +258,6 @@ fn what_is_not_served_is_ignored_with_a_warning() {
     let config = config(file, &[("MESSINA_API_PROT", "1")], &flags);
     let expected = [
         "auto_hints_cleanup_enabled (from m.yaml:1) is not supported yet and is ignored",
-        "client_encryption_options (from m.yaml:2) is not supported yet and is ignored",
         "the environment variable MESSINA_API_PROT is no option and is ignored; did you mean MESSINA_API_PORT?",
         "developer_mode (from the flag --developer-mode) is not supported yet and is ignored",
         "overprovisioned (from the flag --overprovisioned) is not supported yet and is ignored",

@@ -33,15 +33,6 @@ fn ignored() -> impl Iterator<Item = &'static str> {
 
 /// Refused unless the value asks for nothing, with what to do.
 const REFUSED: &[(&str, &str)] = &[
-    ("audit", "auditing is not supported yet: set it to none"),
-    (
-        "audit_logging_options",
-        "auditing is not supported yet: set its `enabled` to false",
-    ),
-    (
-        "client_encryption_options",
-        "encryption of client connections is not supported yet: set its `enabled` to false, and use a network that you trust",
-    ),
     (
         "transparent_data_encryption_options",
         "encryption of stored data is not supported: encrypt the file system",
@@ -60,31 +51,27 @@ const REFUSED: &[(&str, &str)] = &[
     ),
     (
         "native_transport_port_ssl",
-        "encryption of client connections is not supported yet: leave it out",
+        "TLS has no port of its own: leave it out, and say `optional: true` in client_encryption_options to take both kinds of clients",
     ),
     (
         "native_shard_aware_transport_port_ssl",
-        "encryption of client connections is not supported yet: leave it out",
+        "TLS has no port of its own: leave it out, and say `optional: true` in client_encryption_options to take both kinds of clients",
+    ),
+    (
+        "auth_certificate_role_queries",
+        "CertificateAuthenticator takes the common name for the role: leave it out",
     ),
     (
         "network_authorizer",
-        "permissions are not supported yet: use AllowAllNetworkAuthorizer",
+        "roles cannot be kept to data centers or networks yet: use AllowAllNetworkAuthorizer",
     ),
     (
         "cidr_authorizer",
-        "permissions are not supported yet: use AllowAllCIDRAuthorizer",
+        "roles cannot be kept to data centers or networks yet: use AllowAllCIDRAuthorizer",
     ),
     (
         "internode_authenticator",
         "nodes prove who they are by server_encryption_options: use AllowAllInternodeAuthenticator",
-    ),
-    (
-        "auth_superuser_name",
-        "logins are not supported yet: leave it out",
-    ),
-    (
-        "auth_superuser_salted_password",
-        "logins are not supported yet: leave it out",
     ),
     (
         "replace_address",

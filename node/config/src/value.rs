@@ -304,17 +304,42 @@ choices! {
     Authenticator {
         /// Everybody.
         AllowAll = "AllowAllAuthenticator",
+        /// Roles, by their passwords.
+        Password = "PasswordAuthenticator",
+        /// Roles, by the common names of their certificates.
+        Certificate = "CertificateAuthenticator",
+        /// Roles, by the identities in their certificates.
+        MutualTls = "MutualTlsAuthenticator",
+        /// The same, and by password without a certificate.
+        MutualTlsOrPassword = "MutualTlsWithPasswordFallbackAuthenticator",
     }
-    refuses "PasswordAuthenticator" | "TransitionalAuthenticator" | "SaslauthdAuthenticator" | "CertificateAuthenticator" | "MutualTlsAuthenticator":
-        "logins are not supported yet: use AllowAllAuthenticator and let only trusted hosts reach the port"
+    refuses "TransitionalAuthenticator" | "SaslauthdAuthenticator":
+        "this authenticator is not supported: use PasswordAuthenticator"
 
     /// Who may do what.
     Authorizer {
         /// Everybody everything.
         AllowAll = "AllowAllAuthorizer",
+        /// Each role what it was granted.
+        Cassandra = "CassandraAuthorizer",
     }
-    refuses "CassandraAuthorizer" | "TransitionalAuthorizer":
-        "permissions are not supported yet: use AllowAllAuthorizer"
+    refuses "TransitionalAuthorizer": "this authorizer is not supported: use CassandraAuthorizer"
+
+    /// Where roles are kept.
+    RoleManager {
+        /// In the agreed tables.
+        Cassandra = "CassandraRoleManager",
+    }
+
+    /// Whether something is forbidden.
+    Restriction {
+        /// It is not.
+        No = "false",
+        /// It draws a warning.
+        Warn = "warn",
+        /// It is.
+        Yes = "true",
+    }
 
     /// How the place of a node is known.
     Snitch {
@@ -369,4 +394,30 @@ choices! {
         /// Everything.
         Trace = "trace",
     }
+}
+
+/// An entry of a mapping. A key without a value is as good as none.
+pub(crate) fn field<T: OptionValue>(node: &Node, key: &str) -> Result<Option<T>, String> {
+    node.get(key)
+        .filter(|value| **value != Node::Null)
+        .map(T::from_node)
+        .transpose()
+        .map_err(|why| format!("`{key}`: {why}"))
+}
+
+/// Refuses all but a mapping with some of these keys, which have blanks between them: a misspelled one may be the switch.
+pub(crate) fn mapping(node: &Node, keys: &str) -> Result<(), String> {
+    let unknown = match node {
+        Node::Map(entries) => entries
+            .iter()
+            .find(|(key, _)| keys.split(' ').all(|known| known != key)),
+        Node::Null => None,
+        other => return Err(format!("a mapping is needed, not {}", other.describe())),
+    };
+    unknown.map_or(Ok(()), |(key, _)| {
+        Err(format!(
+            "`{key}` is not supported; there are {}",
+            keys.replace(' ', ", ")
+        ))
+    })
 }

@@ -178,8 +178,8 @@ impl Coordinator {
     ///
     /// # Cancel safety
     /// The answer is lost; the request goes on.
-    pub async fn answer_to(&self, ticket: Ticket) -> Answer {
-        self.siblings.answer(ticket).await
+    pub fn answer_to(&self, ticket: Ticket) -> impl Future<Output = Answer> + use<> {
+        self.siblings.answer(ticket)
     }
 
     /// The memory of the reads under way.

@@ -15,6 +15,7 @@
 //! The node's own tables are in its image; the rows of virtual ones are made when they are read ([`VirtualTables`]), in turns
 //! and with a small budget of their own, so that they keep no user from reading.
 
+mod audit;
 mod batch_log;
 mod coordinator;
 mod counters;
@@ -37,6 +38,7 @@ mod verbs;
 mod virtual_tables;
 mod write;
 
+pub use audit::{AUDIT_LOGGER, AuditRecord};
 pub use coordinator::{Coordinator, CoordinatorOptions, CoordinatorParts};
 pub use counters::CoordinatorCounters;
 pub use error::{Answers, ReadError, WriteError};

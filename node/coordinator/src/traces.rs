@@ -32,6 +32,8 @@ pub struct TracedRequest {
     pub took: Duration,
     /// Who has sent it.
     pub client: IpAddr,
+    /// As which role, if any.
+    pub username: Option<String>,
     /// What kind of request it is, in words.
     pub kind: &'static str,
     /// Its text as `query`, and how it was asked.
@@ -103,7 +105,7 @@ impl Coordinator {
         });
     }
 
-    fn timeuuid(&self, micros: i64) -> Uuid {
+    pub(crate) fn timeuuid(&self, micros: i64) -> Uuid {
         let [high, low, node @ ..] = self.unique().to_be_bytes();
         timeuuid_from(micros, node, u16::from_be_bytes([high, low]))
     }
@@ -118,6 +120,7 @@ impl Coordinator {
             began,
             took,
             client,
+            username,
             kind,
             parameters,
             tables,
@@ -177,7 +180,7 @@ impl Coordinator {
                     .filter_map(|id| state.schema.table_by_id(id))
                     .map(|table| format!("{}.{}", table.keyspace, table.name))
                     .collect(),
-                username: None,
+                username,
             };
             rows.add(node_slow_query_log::insert(
                 &node_slow_query_log::Key {

@@ -35,4 +35,6 @@ pub enum BrokenRule {
     WritesAreFenced,
     /// A hint from before a truncation is void.
     HintsHeedTruncations,
+    /// A request is checked against the newest state, not against that of its login.
+    RightsAreCurrent,
 }

@@ -1,10 +1,12 @@
 //! A change of what is agreed on: what somebody wants, and what is answered.
 
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::{Change, SchemaChange, SchemaError};
 use cql_types::{HostId, TableId, Token, WriteTime};
+use node_auth::{AccessChange, GuardrailCounters, Guardrails, Login};
 use node_cluster::TabletReplica;
 use system_tables::TableError;
 
@@ -36,7 +38,9 @@ pub(crate) enum Asker {
 #[derive(Debug, Clone)]
 pub(crate) enum ChangeKind {
     /// Of the schema.
-    Schema(Box<Change>),
+    Schema(Box<Change>, Author),
+    /// Of roles, permissions or service levels.
+    Access(Box<AccessChange>, Option<Login>),
     /// All rows of a table go.
     Truncate(TableId),
     /// The cluster knows this node as it is now.
@@ -55,6 +59,17 @@ pub(crate) enum ChangeKind {
     Join(HostId, Box<JoinRequest>),
     /// The leader has found the next step.
     Step(TopologyStep),
+}
+
+/// Who changes the schema, and within which bounds.
+#[derive(Debug, Clone, Default)]
+pub struct Author {
+    /// `None` on a node without logins.
+    pub login: Option<Login>,
+    /// Those of this node.
+    pub guardrails: Arc<Guardrails>,
+    /// How often they are met.
+    pub counters: Arc<GuardrailCounters>,
 }
 
 /// A tablet that is to go to another shard.
@@ -77,13 +92,15 @@ pub struct ChangeOutcome {
     pub done: Option<SchemaChange>,
     /// Warnings for the client that asked.
     pub warnings: Vec<String>,
+    /// Whether more commands must follow.
+    pub(crate) is_partial: bool,
 }
 
 /// Why a change was not agreed on. Nothing has changed and nothing will, except after [`Group0Error::Unknown`] and where
 /// [`Group0Error::Late`] says so.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Group0Error {
-    /// The change makes no sense with the schema.
+    /// The change makes no sense with the schema or the roles, or is not allowed.
     Schema(SchemaError),
     /// A tablet cannot be moved like that.
     NoMove {
@@ -168,5 +185,11 @@ impl From<TableError> for Group0Error {
         Self::Failed {
             why: error.to_string(),
         }
+    }
+}
+
+impl From<SchemaError> for Group0Error {
+    fn from(error: SchemaError) -> Self {
+        Self::Schema(error)
     }
 }

@@ -4,11 +4,12 @@ use std::time::Duration;
 
 use cql_schema::Change;
 use cql_types::{HostId, TableId};
+use node_auth::{AccessChange, Login};
 use node_cluster::Drain;
 use node_env::{Deadline, Published};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::change::{ChangeKind, ChangeOutcome, Group0Error, TabletMove};
+use crate::change::{Author, ChangeKind, ChangeOutcome, Group0Error, TabletMove};
 use crate::history;
 use crate::options::ChangeTimeouts;
 
@@ -84,11 +85,37 @@ impl Group0Handle {
     pub async fn change_schema(
         &self,
         change: Change,
+        author: Author,
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
-        let wanted = ChangeKind::Schema(Box::new(change));
+        let wanted = ChangeKind::Schema(Box::new(change), author);
         let timeout = self.timeouts.load().change;
         self.ask(wanted, description, timeout).await
+    }
+
+    /// Changes roles, permissions or service levels, by as many commands as it takes.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::change_schema`]. A role with many grants may have lost some, and its login.
+    ///
+    /// # Cancel safety
+    /// As after an error.
+    pub async fn change_access(
+        &self,
+        change: &AccessChange,
+        login: Option<&Login>,
+        description: &str,
+    ) -> Result<ChangeOutcome, Group0Error> {
+        loop {
+            let (wanted, timeout) = (
+                ChangeKind::Access(Box::new(change.clone()), login.cloned()),
+                self.timeouts.load().change,
+            );
+            let outcome = self.ask(wanted, description, timeout).await?;
+            if !outcome.is_partial {
+                return Ok(outcome);
+            }
+        }
     }
 
     /// Removes all rows of a table that were written before.

@@ -4,7 +4,7 @@
 //! It is bounded: by an hour, by the bytes of a description and by the bytes of all rows.
 
 use cql_types::{Uuid, compare_timeuuid, timeuuid_min};
-use node_cluster::LocalImage;
+use node_cluster::{LocalImage, history_key};
 use system_tables::{Change, Group0, TableError, system::group0_history};
 
 use crate::ids::write_time;
@@ -18,13 +18,6 @@ const BYTES: usize = 256 << 10;
 /// The bytes of a description.
 const DESCRIPTION_BYTES: usize = 1 << 10;
 
-/// The partition of the history.
-fn key() -> group0_history::Key {
-    group0_history::Key {
-        key: "history".to_owned(),
-    }
-}
-
 /// The part of a statement that the history keeps: its beginning.
 pub(crate) fn description(statement: &str) -> String {
     let (beginning, _) = statement.split_at(statement.floor_char_boundary(DESCRIPTION_BYTES));
@@ -33,7 +26,7 @@ pub(crate) fn description(statement: &str) -> String {
 
 /// The state that the tables are in.
 pub(crate) fn newest(image: &LocalImage) -> Result<Option<Uuid>, TableError> {
-    let rows = group0_history::read(image, &key())?;
+    let rows = group0_history::read(image, &history_key())?;
     let ids = rows.into_iter().map(|row| row.state_id);
     Ok(ids.max_by(compare_timeuuid))
 }
@@ -41,7 +34,7 @@ pub(crate) fn newest(image: &LocalImage) -> Result<Option<Uuid>, TableError> {
 /// Whether a state is remembered.
 pub(crate) fn knows(image: &LocalImage, state_id: Uuid) -> Result<bool, TableError> {
     let place = group0_history::Clustering { state_id };
-    Ok(group0_history::read_row(image, &key(), &place)?.is_some())
+    Ok(group0_history::read_row(image, &history_key(), &place)?.is_some())
 }
 
 /// The row of a command, and the end of those that are too old or too much.
@@ -55,7 +48,7 @@ pub(crate) fn rows(
         state_id,
         description: Some(description.to_owned()),
     };
-    let key = key();
+    let key = history_key();
     let mut rows = group0_history::upsert(&key, &row, at);
     let hour_ago = group0_history::Clustering {
         state_id: timeuuid_min((at.0 - MICROS).div_euclid(1_000)),
@@ -70,13 +63,13 @@ pub(crate) fn rows(
 /// Whether a former version, which had no bound, has left far too much: the next command removes it.
 pub(crate) fn is_far_too_long(image: &LocalImage) -> Result<bool, TableError> {
     let table = &group0_history::TABLE;
-    Ok(image.partition_bytes(table.schema(), &table.key(&key())?) > 2 * BYTES)
+    Ok(image.partition_bytes(table.schema(), &table.key(&history_key())?) > 2 * BYTES)
 }
 
 /// The newest of the old rows that must go so that the others are few enough.
 fn first_too_many(image: &LocalImage) -> Result<Option<group0_history::Clustering>, TableError> {
     let table = &group0_history::TABLE;
-    let partition = table.key(&key())?;
+    let partition = table.key(&history_key())?;
     let mut bytes = image.partition_bytes(table.schema(), &partition);
     let mut first = None;
     for (place, size) in image.row_sizes_from_end(table.schema(), &partition) {

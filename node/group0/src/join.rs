@@ -449,6 +449,7 @@ mod tests {
     fn told(id: HostId, state: NodeState, change: impl Fn(&mut JoinRequest)) -> String {
         let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let state = ClusterState {
+            access: Default::default(),
             version: 1,
             schema: Schema::empty(Uuid::nil()),
             local: Arc::new(LocalNode {

@@ -7,7 +7,7 @@
 //!             ── inbox ────────────────┘
 //! ```
 //!
-//! What all nodes agree on (schema, topology, tablets) changes only here, one command after the other.
+//! What all nodes agree on (schema, topology, tablets, roles) changes only here, one command after the other.
 //! A command is made from the state that its proposer saw and does nothing when another came first.
 //!
 //! A change is refused while nothing has changed, or it is made, or nobody can say: then the answer says so. Between the two
@@ -59,7 +59,7 @@ mod scripts;
 #[cfg(test)]
 mod tests;
 
-pub use change::{ChangeOutcome, Group0Error, TabletMove};
+pub use change::{Author, ChangeOutcome, Group0Error, TabletMove};
 pub use discovery::{Discovery, DiscoveryOutcome};
 pub use handle::Group0Handle;
 pub use options::{ChangeTimeouts, Group0Options, LogLength};

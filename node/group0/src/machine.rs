@@ -15,6 +15,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use cql_types::{HostId, Space, TableId, Token, Uuid, WriteTime};
+use node_auth::Access;
 use node_cluster::{ClusterState, LoadError, LocalImage, Reloaded, SCHEMA_VERSION_KEY, reload};
 use node_local::LocalFrame;
 use system_tables::types::SpaceState;
@@ -252,13 +253,17 @@ fn changes_schema(rows: &AgreedRows) -> bool {
     tables.any(|id| catalog::find(id).is_some_and(|table| table.declaration().keyspace == schema))
 }
 
-/// The bytes of all definitions.
+/// The bytes of all definitions, those of roles among them.
 pub(crate) fn schema_bytes(image: &LocalImage) -> usize {
     let schema = system_schema::tables::TABLE.declaration().keyspace;
     let tables = catalog::tables()
         .iter()
         .filter(|table| table.declaration().keyspace == schema);
-    tables.map(|table| image.table_bytes(table.id())).sum()
+    tables
+        .map(|table| table.id())
+        .chain(Access::tables())
+        .map(|table| image.table_bytes(table))
+        .sum()
 }
 
 /// The version of the schema, where it is looked for and where drivers look.

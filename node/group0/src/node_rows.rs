@@ -46,7 +46,18 @@ pub(crate) fn local_rows(
         listen_port: Some(i32::from(local.storage_port)),
         rpc_port: Some(i32::from(local.native_port)),
     };
-    Ok(system::local::upsert(&key, &row, at))
+    let mut rows = system::local::upsert(&key, &row, at);
+    // Where tools look whether roles and service levels are in the agreed tables. They never were anywhere else.
+    for key in ["auth_version", "service_level_version"] {
+        rows.add(system::scylla_local::set_value(
+            &system::scylla_local::Key {
+                key: key.to_owned(),
+            },
+            "2",
+            at,
+        ));
+    }
+    Ok(rows)
 }
 
 /// What the cluster knows of this node, if it has changed. The first node founds the cluster with it; all others have joined.

@@ -5,6 +5,9 @@ use std::sync::Arc;
 
 use cql_schema::{DataCenter, Delta, Diff, Proposer, RateLimit, Schema, apply};
 use cql_types::{CqlType, Space, TableId, Uuid, WriteTime, timeuuid_from};
+use node_auth::{
+    AccessChange, AccessRows, Inspection, Login, User, check_definition, rows_of_objects,
+};
 use node_cluster::{ClusterState, rows_of_delta};
 use node_env::{Rng, SeededRng};
 use system_tables::{Change, Group0, system};
@@ -36,7 +39,7 @@ pub(crate) struct Draft {
     pub(crate) spaces: Vec<SpaceChange>,
     /// The outcome to report once it is applied.
     pub(crate) agreed: ChangeOutcome,
-    /// The schema that the rows must give, if they change it.
+    /// The schema that the rows must give, if they are definitions, whose memory is bounded.
     pub(crate) schema: Option<Schema>,
 }
 
@@ -93,16 +96,39 @@ pub(crate) fn propose(
     rng: &mut SeededRng,
 ) -> Result<Proposal, Group0Error> {
     let draft = match &asked.wanted {
-        ChangeKind::Schema(change) => {
+        ChangeKind::Access(change, login) => {
+            return access_change(
+                change,
+                login.as_ref(),
+                state,
+                write_time(state_id),
+                frame_max,
+            );
+        }
+        ChangeKind::Schema(change, author) => {
             let mut ids = Ids {
                 state,
                 asked_at: asked.at,
                 state_id,
                 rng,
             };
-            let delta = apply(change, &state.schema, &mut ids).map_err(Group0Error::Schema)?;
+            let user = author
+                .login
+                .clone()
+                .map(|login| User::new(login, &state.access));
+            user.iter()
+                .try_for_each(|user| check_definition(user, change))?;
+            let mut delta = apply(change, &state.schema, &mut ids)?;
+            let mut warnings = std::mem::take(&mut delta.warnings);
+            Inspection {
+                guardrails: &author.guardrails,
+                counters: &author.counters,
+                warnings: &mut warnings,
+            }
+            .definition(change, &delta)?;
+            delta.warnings = warnings;
             check_features(&delta, state)?;
-            return schema_change(delta, state, state_id, spaces);
+            return schema_change(delta, user.as_ref(), state, state_id, spaces);
         }
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
         ChangeKind::Truncate(table) => {
@@ -158,8 +184,49 @@ pub(crate) fn propose(
     }
 }
 
+fn access_change(
+    change: &AccessChange,
+    login: Option<&Login>,
+    state: &ClusterState,
+    at: WriteTime,
+    frame_max: usize,
+) -> Result<Proposal, Group0Error> {
+    /// What the removal of a grant takes of a frame at most, and how many a command has, so that applying it is brief.
+    const REMOVAL_BYTES: usize = 4 << 10;
+    const REMOVALS_MAX: usize = 500;
+    // An older node would drop a table and leave its grants to the next one of that name.
+    require("roles", state)?;
+    let user = login.map(|login| User::new(login.clone(), &state.access));
+    let AccessRows {
+        rows,
+        warnings,
+        is_partial,
+    } = change.rows(
+        user.as_ref(),
+        &state.access,
+        &state.schema,
+        frame_max.div_ceil(REMOVAL_BYTES).min(REMOVALS_MAX),
+        at,
+    )?;
+    let agreed = ChangeOutcome {
+        done: None,
+        warnings,
+        is_partial,
+    };
+    if rows.is_empty() {
+        return Ok(Proposal::Nothing(agreed));
+    }
+    Ok(Proposal::Change(Draft {
+        rows,
+        agreed,
+        schema: Some(state.schema.clone()),
+        ..Draft::default()
+    }))
+}
+
 fn schema_change(
     delta: Delta,
+    user: Option<&User>,
     state: &ClusterState,
     state_id: Uuid,
     spaces: &[Space],
@@ -167,6 +234,7 @@ fn schema_change(
     let agreed = ChangeOutcome {
         done: delta.done.clone(),
         warnings: delta.warnings.clone(),
+        is_partial: false,
     };
     if delta.is_empty() {
         return Ok(Proposal::Nothing(agreed));
@@ -179,6 +247,9 @@ fn schema_change(
         agreed,
         ..Draft::default()
     };
+    draft
+        .rows
+        .add(rows_of_objects(&delta, user, &state.access, at));
     let mut spaces = spaces.iter();
     for diff in &delta.tables {
         match diff {
@@ -240,15 +311,26 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
             columns.chain(fields).any(CqlType::contains_custom),
         ),
         (
+            "large_data_guardrails",
+            tables().any(|table| table.options.large_data_guardrails_enabled),
+        ),
+        (
             "rate_limits",
             tables().any(|table| table.options.rate_limit != RateLimit::default()),
         ),
     ] {
-        if is_used && !state.all_have(feature) {
-            return Err(Group0Error::Refused {
-                why: format!("some node lacks the feature {feature}; upgrade it first"),
-            });
+        if is_used {
+            require(feature, state)?;
         }
     }
     Ok(())
+}
+
+fn require(feature: &str, state: &ClusterState) -> Result<(), Group0Error> {
+    if state.all_have(feature) {
+        return Ok(());
+    }
+    Err(Group0Error::Refused {
+        why: format!("some node lacks the feature {feature}; upgrade it first"),
+    })
 }

@@ -473,7 +473,10 @@ impl Runner for Machine {
                 let wanted = ChangeKind::Truncate(self.table(table));
                 self.ask(wanted, "TRUNCATE")
             }
-            schema => self.ask(ChangeKind::Schema(Box::new(change(schema))), "a change"),
+            schema => self.ask(
+                ChangeKind::Schema(Box::new(change(schema)), crate::Author::default()),
+                "a change",
+            ),
         };
         let effects = self.step(event);
         Ok(self.tell(effects, through))

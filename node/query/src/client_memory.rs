@@ -20,6 +20,7 @@ const REQUEST: usize = 8 << 10;
 #[derive(Debug, Clone)]
 pub(crate) struct ClientMemory {
     bytes: Rc<Cell<usize>>,
+    unanswered: Rc<Cell<usize>>,
     limit: usize,
 }
 
@@ -27,6 +28,7 @@ pub(crate) struct ClientMemory {
 #[derive(Debug)]
 pub(crate) struct ClientReservation {
     all: ClientMemory,
+    unanswered: usize,
     bytes: usize,
 }
 
@@ -34,12 +36,20 @@ impl ClientMemory {
     /// With more than `limit` bytes in all, little is kept for each client.
     pub(crate) fn new(limit: usize) -> Self {
         let bytes = Rc::default();
-        Self { bytes, limit }
+        Self {
+            bytes,
+            unanswered: Rc::default(),
+            limit,
+        }
     }
 
     pub(crate) fn join(&self) -> ClientReservation {
         let all = self.clone();
-        ClientReservation { all, bytes: 0 }
+        ClientReservation {
+            all,
+            unanswered: 0,
+            bytes: 0,
+        }
     }
 }
 
@@ -49,6 +59,13 @@ impl ClientReservation {
         let bytes = requests * REQUEST + answers;
         let before = std::mem::replace(&mut self.bytes, bytes);
         self.all.bytes.set(self.all.bytes.get() + bytes - before);
+    }
+
+    /// Notes how many requests have no answer that may leave; gives that number of the whole shard.
+    pub(crate) fn count(&mut self, unanswered: usize) -> usize {
+        let before = std::mem::replace(&mut self.unanswered, unanswered);
+        self.all.unanswered.update(|all| all + unanswered - before);
+        self.all.unanswered.get()
     }
 
     fn limit(&self) -> usize {
@@ -73,6 +90,7 @@ impl ClientReservation {
 impl Drop for ClientReservation {
     fn drop(&mut self) {
         self.note(0, 0);
+        self.count(0);
     }
 }
 

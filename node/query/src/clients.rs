@@ -1,14 +1,18 @@
 //! State that the connections of all shards share.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 
 use cql_protocol::{Compression, ErrorCode, Version};
 use cql_types::length_usize;
-use node_env::{Published, Sampling};
+use node_auth::{Access, GuardrailCounters};
+use node_env::{Env, Lane, Published, Sampling};
 
 use crate::connected::ConnectedClients;
+use crate::counters::{AccessCounters, LevelCounters};
 use crate::inbound::RequestMemory;
 use crate::limits::{QueryLimits, QueryOptions};
+use crate::policy::Policy;
 use crate::rates::Rates;
 use crate::routing::ShardAwareness;
 use crate::session::{METADATA_ID, RATE_LIMIT_ERROR};
@@ -21,6 +25,15 @@ pub struct Clients {
     pub limits: Published<QueryLimits>,
     /// Which requests are traced unasked.
     pub sampling: Published<Sampling>,
+    /// The rules for clients; new ones count for the next request.
+    pub policy: Published<Policy>,
+    /// Logins and refusals.
+    pub counters: Arc<AccessCounters>,
+    /// How often guardrails were met.
+    pub guardrail_counters: Arc<GuardrailCounters>,
+    levels: Arc<Mutex<BTreeMap<Arc<str>, Arc<LevelCounters>>>>,
+    /// Where the passwords of logins are checked.
+    pub passwords: Lane,
     pub(crate) rates: Rates,
     /// Prepared statements.
     pub statements: StatementCache,
@@ -40,12 +53,17 @@ pub struct Clients {
 impl Clients {
     /// For a node with so many shards.
     #[must_use]
-    pub fn new(options: &QueryOptions, shards: u32, cql_version: &'static str) -> Self {
+    pub fn new(options: &QueryOptions, shards: u32, cql_version: &'static str, env: &Env) -> Self {
         // Many small requests may take as much as a few large ones.
         let kept_bytes = options.request_bytes / u64::from(shards);
         Self {
             limits: Published::new(options.limits),
             sampling: Published::new(Sampling::default()),
+            policy: Published::new(options.policy.clone()),
+            counters: Arc::default(),
+            guardrail_counters: Arc::default(),
+            levels: Arc::default(),
+            passwords: Lane::new("check a password", &env.spawn),
             rates: Rates::default(),
             statements: StatementCache::new(options.statement_bytes),
             connected: (0..shards).map(|_| Arc::default()).collect(),
@@ -56,6 +74,15 @@ impl Clients {
             snitch: options.snitch.clone(),
             shard_awareness: options.shard_awareness,
         }
+    }
+
+    /// The counters of one of the service levels in `access`.
+    pub fn level_counters(&self, access: &Access, name: &Arc<str>) -> Arc<LevelCounters> {
+        let mut levels = self.levels.lock().unwrap_or_else(PoisonError::into_inner);
+        if !levels.contains_key(name) {
+            levels.retain(|known, _| access.levels().any(|level| level.name == *known));
+        }
+        Arc::clone(levels.entry(Arc::clone(name)).or_default())
     }
 
     /// The part of the answer to OPTIONS that is the same on all shards.

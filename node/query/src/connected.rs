@@ -6,6 +6,7 @@ use std::ops::Bound;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use cql_protocol::Version;
+use node_tls::Encrypted;
 
 /// Clients that are listed while their shard may have to wait; some microseconds.
 const LISTED_AT_ONCE: usize = 256;
@@ -25,6 +26,12 @@ pub struct ConnectedClient {
     pub version: Option<Version>,
     /// The options of its STARTUP.
     pub options: BTreeMap<String, String>,
+    /// What TLS has agreed on.
+    pub encrypted: Option<Encrypted>,
+    /// The role that it has logged in as.
+    pub role: Option<Arc<str>>,
+    /// Whether it is a connection on which a driver only follows the cluster.
+    pub is_control: bool,
 }
 
 /// The clients of a shard, in the order in which they came.
@@ -57,6 +64,9 @@ impl ConnectedClients {
             address,
             version: None,
             options: BTreeMap::new(),
+            encrypted: None,
+            role: None,
+            is_control: false,
         };
         let mut noted = self.lock();
         let number = noted.next;
@@ -102,12 +112,13 @@ impl Connected {
         let options = options.filter(fits).take(OPTIONS_MAX);
         let options = options.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let options = options.collect();
+        self.note(|client| (client.version, client.options) = (Some(version), options));
+    }
+
+    /// Changes what is listed.
+    pub(crate) fn note(&self, change: impl FnOnce(&mut ConnectedClient)) {
         if let Some(client) = self.clients.lock().clients.get_mut(&self.number) {
-            *client = Arc::new(ConnectedClient {
-                address: client.address,
-                version: Some(version),
-                options,
-            });
+            change(Arc::make_mut(client));
         }
     }
 }

@@ -13,6 +13,9 @@
 //! Reading stops while many requests run or much of their answers waits (`client_memory`).
 //! So a client that sends without reading slows down itself only.
 
+mod handshake;
+mod watched;
+
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
@@ -21,10 +24,14 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::task::Poll;
+use std::time::Duration;
 
 use cql_protocol::{Encoder, ErrorBody, ErrorKind, Frame, FrameError, Request};
+use futures_util::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_coordinator::{Letter, Mailbox};
+use node_env::Deadline;
+use node_tls::{CertificateNames, Encrypted};
 use slab::Slab;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
@@ -38,6 +45,7 @@ use crate::events::Events;
 use crate::exec::{Outcome, Reply, takes_long};
 use crate::held::HeldAnswers;
 use crate::inbound::{Inbound, Room};
+use crate::login::Proof;
 use crate::outbound::{Outbound, Taken};
 use crate::responder::Responder;
 use crate::service::Service;
@@ -59,12 +67,19 @@ pub enum Ended {
     Version(String),
     /// The client did not take its events in time.
     EventsOverflow,
+    /// The client began with TLS, which this port does not speak.
+    Tls,
+    /// The client did not log in in time.
+    NoLogin,
     /// The socket failed.
     Io(io::Error),
 }
 
 /// The message for a client that sends a password unasked.
-const NO_LOGINS: &str = "logins are not supported yet: nobody looked at the password";
+const NO_LOGINS: &str = "the authenticator is AllowAllAuthenticator: nobody looked at the password";
+
+/// How long a client may take to log in.
+const LOGIN_PATIENCE: Duration = Duration::from_secs(30);
 
 /// A request under way, and its answer.
 type Pending = std::pin::Pin<Box<dyn Future<Output = (Taken, Answer)>>>;
@@ -93,6 +108,16 @@ struct Connection<'s, S> {
     turn: Rc<Turn>,
     kept: ClientReservation,
     client: Connected,
+    /// Those that the client has proved by TLS.
+    names: Option<CertificateNames>,
+    /// An attempt to log in. No other frame is looked at until it is answered.
+    login: Option<(Responder, Proof)>,
+    /// Until when it may try.
+    login_deadline: Option<Deadline>,
+    /// The version of the state that its rights and level are of, and whether it was a driver's control connection then.
+    followed: Option<(u64, bool)>,
+    /// From when on the requests of an interactive client are shed, if there is still no room for them.
+    sheds_from: Option<Deadline>,
 }
 
 /// Serves the connection of a client, which comes from that address, until it ends.
@@ -102,6 +127,7 @@ struct Connection<'s, S> {
 pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     socket: S,
     client: SocketAddr,
+    encrypted: Option<Encrypted>,
     service: Rc<Service>,
     stop: CancellationToken,
 ) -> Ended {
@@ -130,7 +156,23 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
         turn: Rc::clone(&turn),
         kept: service.kept.join(),
         client: service.connected.join(client),
+        names: encrypted
+            .as_ref()
+            .and_then(|encrypted| encrypted.names.clone()),
+        login: None,
+        login_deadline: service
+            .policy
+            .borrow_mut()
+            .load()
+            .authentication
+            .is_on()
+            .then(|| Deadline::after(LOGIN_PATIENCE)),
+        followed: None,
+        sheds_from: None,
     };
+    connection
+        .client
+        .note(|client| client.encrypted = encrypted);
     turn.each_poll(connection.run(&stop)).await
 }
 
@@ -140,6 +182,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             self.take_letters();
             self.take_answers().await;
             let leaves_frames = self.execute_frames();
+            if self.login.is_some()
+                && stop
+                    .run_until_cancelled(Box::pin(self.log_in()))
+                    .await
+                    .is_none()
+            {
+                return Ended::ByNode;
+            }
             self.session.recent.forget();
             let coordinator = self.service.executor.coordinator();
             self.held.release(
@@ -151,10 +201,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             }
             let idle = self.requests() == 0 && self.held.is_empty();
             if idle && let Some(ended) = self.closing.take() {
-                let _ = self.socket.shutdown().await;
+                // TLS says goodbye, for which a client that takes nothing is not waited for.
+                let _ = self.socket.shutdown().now_or_never();
                 return ended;
             }
-            let has_more = !self.letters.is_empty() || (leaves_frames && !self.is_full());
+            let has_more =
+                !self.letters.is_empty() || (leaves_frames && (!self.is_full() || self.sheds()));
             let went_on = if has_more || self.turn.is_over() {
                 yield_now().await;
                 self.look_around(stop).await
@@ -170,15 +222,30 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     /// Executes the whole frames that have arrived, as many as the turn takes; gives whether it may leave some.
     fn execute_frames(&mut self) -> bool {
         let sampling = self.service.sampling.get();
-        let is_sampling = sampling.logs_slow || sampling.probability > 0.0;
+        let is_watched = {
+            let mut policy = self.service.policy.borrow_mut();
+            let policy = policy.load();
+            sampling.logs_slow
+                || sampling.probability > 0.0
+                || policy.audit.is_some()
+                || policy.requests_max.is_some()
+        };
+        if self.session.stage != Stage::Ready {
+            return self.execute_first_frame();
+        }
+        // The frames at hand were sent before this moment, so nothing that is revoked later concerns them.
+        if self.session.caller.user.is_some() {
+            self.follow_state();
+        }
+        let is_watched = is_watched || self.sheds_from.is_some();
         while self.closing.is_none() {
-            if self.is_full() || !self.turn.takes_frames() {
+            if self.is_full() && self.waits_for_room() || !self.turn.takes_frames() {
                 return true;
             }
             match self.inbound.next() {
                 Ok(Some((frame, room))) => {
                     self.turn.count_frame();
-                    self.handle(&frame, room, is_sampling);
+                    self.handle(&frame, room, is_watched);
                 }
                 Ok(None) => return false,
                 Err(error) => self.refuse(&error),
@@ -279,7 +346,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         self.held.byte_count() + self.outbound.bytes.len()
     }
 
-    fn handle(&mut self, frame: &Frame, mut room: Option<Room>, is_sampling: bool) {
+    fn handle(&mut self, frame: &Frame, mut room: Option<Room>, is_watched: bool) {
         self.service.counters.requests.add(1);
         let responder = self.session.responder(frame);
         let taken = Taken {
@@ -287,8 +354,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             at: self.turn.start(),
         };
         let start = self.outbound.bytes.len();
-        let outcome = if is_sampling || frame.wants_tracing() {
-            self.execute_traced(frame, responder, &mut room)
+        let outcome = if is_watched || frame.wants_tracing() {
+            self.execute_watched(frame, responder, &mut room)
         } else {
             self.execute(frame, responder, &mut room)
         };
@@ -302,8 +369,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         responder: Responder,
         room: &mut Option<Room>,
     ) -> Result<Outcome, ErrorBody> {
-        let is_ready = self.session.stage == Stage::Ready;
-        match room.take_if(|_| is_ready && takes_long(frame)) {
+        match room.take_if(|_| takes_long(frame)) {
             Some(room) => {
                 let executor = &self.service.executor;
                 Ok(executor.large(&self.session, responder, frame, room))
@@ -313,36 +379,6 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 Err(error) => Err(ErrorBody::from(error)),
             },
         }
-    }
-
-    #[cold]
-    fn execute_traced(
-        &mut self,
-        frame: &Frame,
-        mut responder: Responder,
-        room: &mut Option<Room>,
-    ) -> Result<Outcome, ErrorBody> {
-        let executor = &self.service.executor;
-        let traced = (self.session.stage == Stage::Ready).then(|| {
-            executor.begin_traced(frame, self.session.client, self.service.sampling.get())
-        });
-        let Some(traced) = traced.flatten() else {
-            return self.execute(frame, responder, room);
-        };
-        // The id of the trace goes into the finished frame.
-        responder
-            .encoder
-            .compression
-            .take_if(|_| frame.wants_tracing());
-        let others = std::mem::take(&mut self.outbound.bytes);
-        let outcome = match traced.steps() {
-            Some(trace) => trace.during(|| self.execute(frame, responder, room)),
-            None => self.execute(frame, responder, room),
-        };
-        let own = std::mem::replace(&mut self.outbound.bytes, others);
-        let outcome =
-            outcome.unwrap_or_else(|error| Outcome::later(responder, async { Err(error) }));
-        Ok(executor.finish_traced(traced, responder, outcome, own))
     }
 
     /// Does what the outcome of a request asks for; what was answered begins at `start` of the output.
@@ -355,6 +391,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         room: Option<Room>,
     ) {
         let outcome = outcome.unwrap_or_else(|error| {
+            self.service.executor.clients.counters.count(&error);
             responder.error(&error, &mut self.outbound.bytes);
             Outcome::READY
         });
@@ -407,58 +444,37 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         } = responder;
         let (session, out) = (&mut self.session, &mut self.outbound.bytes);
         let executor = &self.service.executor;
-        let ready = session.stage == Stage::Ready;
+
         match request {
-            Request::Execute(execute) if ready => {
+            Request::Execute(execute) => {
                 return executor.execute(session, responder, execute, out);
             }
-            Request::Query(query) if ready => {
+            Request::Query(query) => {
                 return executor.query(session, responder, query, out);
             }
-            Request::Batch(batch) if ready => {
+            Request::Batch(batch) => {
                 return executor.batch(session, responder, batch, out);
             }
-            Request::Prepare(prepare) if ready => {
+            Request::Prepare(prepare) => {
                 return executor.prepare(session, responder, *prepare, out);
             }
-            Request::Register(types) if ready => {
+            Request::Register(types) => {
                 session.events = session.events.union(*types);
                 self.events = Some(self.service.events.listen(session.events));
                 encoder.ready(out, stream);
             }
-            Request::AuthResponse(_) if ready => {
-                encoder.auth_success(out, responder.head(&[NO_LOGINS.to_owned()]), None);
-            }
             Request::Options => encoder.supported(out, stream, &self.service.supported),
-            Request::Startup(startup) if !ready => {
-                session
-                    .start(startup)
-                    .map_err(|error| ErrorBody::from(&error))?;
-                encoder.ready(out, stream);
-                self.client
-                    .introduce(encoder.version, startup.options.iter());
-                self.inbound.start(&session.encoder, session.segments);
+            Request::AuthResponse(_) if session.caller.user.is_none() => {
+                encoder.auth_success(out, responder.head(&[NO_LOGINS.to_owned()]), None)
             }
-            unexpected => {
-                let expecting = if ready {
-                    "a request"
-                } else {
-                    "STARTUP or OPTIONS"
-                };
-                return Err(ErrorBody::new(
-                    ErrorKind::ProtocolError,
-                    format!(
-                        "Unexpected message {}, expecting {expecting}",
-                        unexpected.opcode()
-                    ),
-                ));
-            }
+            other => return Err(unexpected(other, "a request")),
         }
         Ok(Outcome::READY)
     }
 
     async fn write(&mut self, stop: &CancellationToken) -> Result<(), Ended> {
         self.kept.note(self.requests(), self.answer_bytes());
+        self.count_unanswered();
         if self.outbound.bytes.is_empty() {
             return Ok(());
         }
@@ -493,8 +509,13 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     async fn wait(&mut self, stop: &CancellationToken) -> Result<(), Ended> {
         let coordinator = self.service.executor.coordinator();
         let first = self.held.first();
-        let can_read = self.closing.is_none() && !self.is_full() && self.inbound.wants_more();
+        let can_read = self.closing.is_none()
+            && (!self.is_full() || self.sheds())
+            && self.inbound.wants_more();
         let holds_much = self.holds_much();
+        let alarm = self
+            .login_deadline
+            .or(self.sheds_from.filter(|_| !holds_much && !self.sheds()));
         tokio::select! {
             biased;
             () = stop.cancelled(), if self.closing.is_none() => {
@@ -519,8 +540,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             read = self.inbound.read(&mut self.socket), if can_read => match read {
                 Ok(true) => {}
                 Ok(false) => return Err(Ended::ByClient),
+                // Few clients end TLS before they close their socket.
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Err(Ended::ByClient),
                 Err(error) => return Err(Ended::Io(error)),
             },
+            () = ring(alarm), if alarm.is_some() => {}
             () = self.mailbox.has_mail(), if !self.sent.is_empty() => {}
             // Last: they have their part of every turn.
             Some((request, answer)) = self.pending.next(), if !self.pending.is_empty() && !holds_much => {
@@ -537,4 +561,20 @@ async fn next_events(events: &mut Option<mpsc::Receiver<Events>>) -> Option<Even
         Some(events) => events.recv().await,
         None => std::future::pending().await,
     }
+}
+
+async fn ring(alarm: Option<Deadline>) {
+    if let Some(alarm) = alarm {
+        tokio::time::sleep_until(alarm.instant()).await;
+    }
+}
+
+fn unexpected(request: &Request<'_>, expecting: &str) -> ErrorBody {
+    ErrorBody::new(
+        ErrorKind::ProtocolError,
+        format!(
+            "Unexpected message {}, expecting {expecting}",
+            request.opcode()
+        ),
+    )
 }

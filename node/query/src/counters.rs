@@ -1,5 +1,6 @@
 //! Counters for the connections of one shard; counted on the shard, read from anywhere.
 
+use cql_protocol::{ErrorBody, ErrorKind};
 use node_env::{Counter, Metric, counters, metrics};
 
 use crate::latency::Latencies;
@@ -21,8 +22,46 @@ counters! {
         errors: Counter = "messina_request_errors_total",
         /// Large requests of drivers thrown away because there was no memory for them, or they did not arrive in time.
         given_up: Counter = "messina_requests_given_up_total",
+        /// Requests of drivers answered with OVERLOADED before they began.
+        shed: Counter = "messina_requests_shed_total",
         /// How long requests of drivers took, from when the shard took them up until their answers left.
         latencies: Latencies = "messina_request_seconds",
+    }
+}
+
+counters! {
+    /// Who got in and who did not, on all shards.
+    pub struct AccessCounters {
+        /// Logins, by password or certificate.
+        logins: Counter = "messina_logins_total",
+        /// Attempts to log in that failed.
+        failed_logins: Counter = "messina_login_failures_total",
+        /// Requests answered with UNAUTHORIZED.
+        denied: Counter = "messina_requests_denied_total",
+        /// Connections refused because there were too many.
+        connections_shed: Counter = "messina_connections_shed_total",
+        /// Connections whose TLS handshake failed, or that came without one where it is required.
+        failed_handshakes: Counter = "messina_tls_handshake_failures_total",
+    }
+}
+
+impl AccessCounters {
+    pub(crate) fn count(&self, error: &ErrorBody) {
+        if error.kind == ErrorKind::Unauthorized {
+            self.denied.add(1);
+        }
+    }
+}
+
+counters! {
+    /// What a service level got on all shards, since there are levels.
+    pub struct LevelCounters {
+        /// Requests taken up.
+        requests: Counter = "messina_service_level_requests_total",
+        /// Those of them that were shed.
+        shed: Counter = "messina_service_level_requests_shed_total",
+        /// Time of shards that its connections took.
+        micros: Counter = "messina_service_level_busy_microseconds_total",
     }
 }
 
@@ -69,6 +108,8 @@ impl RequestCounters {
             Gauge "scylla_transport_requests_serving" = serving,
             /// Requests received, of every kind.
             Counter "scylla_transport_cql_requests_count" = requests,
+            /// Requests that were shed.
+            Counter "scylla_transport_requests_shed" = self.shed.get(),
             /// Answers that were errors.
             Counter "scylla_transport_cql_errors_total" = self.errors.get(),
         };

@@ -13,6 +13,7 @@
 //! Nothing waits for the disk here: the connection holds an answer back until its position is durable.
 
 mod aggregate;
+mod agree;
 mod batch;
 mod batch_limits;
 mod bound;
@@ -25,7 +26,6 @@ mod offload;
 mod outcome;
 mod read;
 mod rows;
-mod schema;
 mod traced;
 mod utility;
 mod write;
@@ -65,7 +65,14 @@ impl Executor {
         self.coordinator
             .note(|| "Parsing and planning the statement".to_owned());
         let statement = Statement::plan(&state, keyspace, query.text)?;
-        let execution = Execution::new(responder, &statement, parameters, self.context())?;
+        let execution = Execution::new(
+            responder,
+            &session.caller,
+            &state,
+            &statement,
+            parameters,
+            self.context(),
+        )?;
         self.run(&mut session.keyspace, state, execution, out)
     }
 
@@ -87,7 +94,14 @@ impl Executor {
         {
             return Err(ErrorBody::unprepared(execute.id));
         }
-        let execution = Execution::new(responder, statement, parameters, self.context())?;
+        let execution = Execution::new(
+            responder,
+            &session.caller,
+            &state,
+            statement,
+            parameters,
+            self.context(),
+        )?;
         self.run(&mut session.keyspace, state, execution, out)
     }
 
@@ -105,6 +119,19 @@ impl Executor {
             }
             Reply::Write(reply) => reply.reply_with(self.coordinator.written_there(answer), out),
         }
+    }
+
+    /// An outcome that may be looked at in a later turn, which a ticket may not.
+    pub(crate) fn for_later(&self, outcome: Outcome) -> Outcome {
+        let Outcome::Sent(ticket, reply) = outcome else {
+            return outcome;
+        };
+        let (executor, answer) = (self.clone(), self.coordinator.answer_to(ticket));
+        Outcome::later(reply.responder(), async move {
+            let mut bytes = BytesMut::new();
+            let outcome = executor.answered(reply, answer.await, &mut bytes)?;
+            executor.answer(outcome, bytes).await
+        })
     }
 
     /// Waits for the answer to a request that had `bytes` for its output buffer.
@@ -137,6 +164,7 @@ impl Executor {
             Some(statement) => statement,
             None => self.clients.statements.plan(&state, &id, keyspace, text)?,
         };
+        session.caller.prepares(&statement)?;
         session.known_columns.learn(&id, &statement);
         Ok(self.prepared(responder, id, statement, out))
     }
@@ -184,6 +212,7 @@ impl Executor {
             }
             StatementKind::Utility(utility) => self.utility(
                 execution.responder,
+                execution.caller.login().cloned(),
                 &execution.parameters.into(),
                 utility,
                 out,

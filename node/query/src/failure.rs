@@ -2,7 +2,8 @@
 
 use cql_plan::{PlanError, PlanErrorKind, Topic};
 use cql_protocol::{Consistency, ErrorBody, ErrorKind, Failures, WriteType};
-use cql_syntax::SyntaxError;
+use cql_schema::{SchemaError, SchemaErrorKind};
+use cql_syntax::{Problem, SyntaxError};
 use node_coordinator::{ReadError, Unavailable, WriteError};
 use node_group0::Group0Error;
 
@@ -13,6 +14,9 @@ pub(crate) fn invalid(message: impl Into<String>) -> ErrorBody {
 }
 
 pub(crate) fn syntax(error: &SyntaxError) -> ErrorBody {
+    if let Problem::Unsupported(_) = error.problem {
+        return invalid(error.to_string()).about(Topic::Unsupported.code());
+    }
     ErrorBody::new(ErrorKind::SyntaxError, error.to_string())
 }
 
@@ -205,22 +209,20 @@ pub(crate) fn truncate(error: &Group0Error, text: &str) -> ErrorBody {
 }
 
 pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
-    use cql_schema::SchemaErrorKind;
-    let schema = match error {
-        Group0Error::Schema(schema) => schema,
-        Group0Error::TooLarge { .. } | Group0Error::NoMove { .. } => {
-            return invalid(error.to_string());
-        }
-        Group0Error::Refused { .. } | Group0Error::Timeout { .. } => {
-            return ErrorBody::new(ErrorKind::Overloaded, error.to_string());
-        }
+    let kind = match error {
+        Group0Error::Schema(error) => return definition(error, text),
+        Group0Error::TooLarge { .. } | Group0Error::NoMove { .. } => ErrorKind::Invalid,
+        Group0Error::Refused { .. } | Group0Error::Timeout { .. } => ErrorKind::Overloaded,
         Group0Error::Late { .. }
         | Group0Error::Failed { .. }
         | Group0Error::Unknown { .. }
-        | Group0Error::Stopping => {
-            return ErrorBody::new(ErrorKind::ServerError, error.to_string());
-        }
+        | Group0Error::Stopping => ErrorKind::ServerError,
     };
+    ErrorBody::new(kind, error.to_string())
+}
+
+/// A definition that makes no sense, or a statement that is not allowed.
+pub(crate) fn definition(schema: &SchemaError, text: &str) -> ErrorBody {
     let kind = match &schema.kind {
         SchemaErrorKind::Syntax => ErrorKind::SyntaxError,
         SchemaErrorKind::Invalid => ErrorKind::Invalid,
@@ -237,5 +239,9 @@ pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
         help: schema.help.clone(),
         ..PlanError::invalid(schema.message.as_str())
     };
-    ErrorBody::new(kind, shown.render(text)).about(Topic::Definition.code())
+    let topic = (kind != ErrorKind::Unauthorized).then_some(Topic::Definition.code());
+    ErrorBody {
+        topic,
+        ..ErrorBody::new(kind, shown.render(text))
+    }
 }

@@ -30,6 +30,10 @@ struct Held {
 }
 
 impl HeldAnswers {
+    pub(crate) fn len(&self) -> usize {
+        self.answers.len()
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.answers.is_empty()
     }

@@ -24,6 +24,7 @@ use cql_protocol::{
     Encoder, Frame, FrameDecoder, FrameError, LargeFrame, Limits, Peer, ProtocolError, Segments,
 };
 use node_env::{Deadline, DeadlinePassed};
+use node_tls::TLS_HANDSHAKE;
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::yield_now;
@@ -82,10 +83,10 @@ impl RequestMemory {
     }
 
     /// Waits for room. A request that takes more than there is gets all of it.
-    fn room(&self, bytes: usize) -> Waiting {
+    fn room(&self, bytes: usize, patience: Duration) -> Waiting {
         let units = u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX);
         let waiting = Arc::clone(&self.room).acquire_many_owned(units.min(self.units));
-        let deadline = Deadline::after(ROOM_PATIENCE);
+        let deadline = Deadline::after(patience);
         Box::pin(async move {
             match deadline.run(waiting).await? {
                 Ok(held) => Ok(Room { _held: held }),
@@ -151,6 +152,8 @@ pub(crate) struct Inbound {
     buffer: BytesMut,
     large: Option<Large>,
     source: Source,
+    /// How long requests of a client in a hurry wait for memory.
+    pub(crate) patience: Option<Duration>,
     memory: RequestMemory,
     counters: Arc<RequestCounters>,
 }
@@ -168,14 +171,24 @@ impl Inbound {
             buffer: BytesMut::with_capacity(BUFFER_BYTES),
             large: None,
             source: Source::default(),
+            patience: None,
             memory,
             counters,
         }
     }
 
-    /// The handshake is over: the full limit applies, and bodies may be compressed.
-    pub(crate) fn start(&mut self, encoder: &Encoder, segments: Option<Segments>) {
+    /// The client is let in: its frames may have their full length.
+    pub(crate) fn trust(&mut self) {
         self.decoder.start();
+    }
+
+    /// Whether the client begins with the record of a TLS handshake.
+    pub(crate) fn is_tls(&self) -> bool {
+        self.buffer.starts_with(&[TLS_HANDSHAKE, 3])
+    }
+
+    /// STARTUP is answered: bodies may be compressed.
+    pub(crate) fn start(&mut self, encoder: &Encoder, segments: Option<Segments>) {
         self.decoder.set_compression(encoder.compression);
         self.decoder
             .set_metadata_ids(encoder.extensions.metadata_id);
@@ -196,7 +209,13 @@ impl Inbound {
         if let Ok(None) = decoded {
             if self.large.is_none() && !self.buffer.is_empty() {
                 let large = self.decoder.large(&self.buffer);
-                self.large = large.map(|frame| Large::Waits(frame, self.memory.room(frame.memory)));
+                self.large = large.map(|frame| {
+                    Large::Waits(
+                        frame,
+                        self.memory
+                            .room(frame.memory, self.patience.unwrap_or(ROOM_PATIENCE)),
+                    )
+                });
             }
             return Ok(None);
         }
@@ -325,6 +344,7 @@ mod tests {
         run(async {
             let memory = RequestMemory::new(2 << 20);
             let mut inbound = Inbound::new(Limits::default(), memory, Arc::default());
+            inbound.trust();
             inbound.start(
                 &Encoder {
                     compression: Some(Compression::Lz4),

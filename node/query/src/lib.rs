@@ -15,6 +15,8 @@
 //! one read and one write of the socket.
 
 mod answer;
+mod audit;
+mod caller;
 mod client_memory;
 mod clients;
 mod connected;
@@ -27,26 +29,32 @@ mod held;
 mod inbound;
 mod latency;
 mod limits;
+mod login;
 mod outbound;
+mod policy;
 mod rates;
 mod responder;
 mod routing;
 mod service;
 mod session;
+mod shares;
 mod statement;
 mod statement_cache;
 mod turn;
 mod values;
 
+pub use audit::ANONYMOUS;
 pub use clients::Clients;
 pub use connected::{ConnectedClient, ConnectedClients};
 pub use connection::{Ended, serve};
-pub use counters::{OpenConnection, RequestCounters};
+pub use counters::{AccessCounters, LevelCounters, OpenConnection, RequestCounters};
 pub use cql_plan::KeyLimits;
 pub use events::{EventHub, Events};
 pub use exec::Executor;
 pub use latency::Latencies;
 pub use limits::{QueryLimits, QueryOptions};
+pub use login::turn_away;
+pub use policy::{Audit, Authentication, Policy, RoleBy, Selection};
 pub use routing::ShardAwareness;
 pub use service::Service;
 pub use statement_cache::StatementCache;

@@ -2,6 +2,7 @@
 
 use cql_plan::KeyLimits;
 
+use crate::policy::Policy;
 use crate::routing::ShardAwareness;
 
 /// The limits of a node's clients, and the memory for them.
@@ -11,6 +12,8 @@ pub struct QueryOptions {
     pub snitch: String,
     /// Limits of one request.
     pub limits: QueryLimits,
+    /// The rules for clients.
+    pub policy: Policy,
     /// Bytes of prepared statements.
     pub statement_bytes: u64,
     /// The longest frame of a client.
@@ -40,6 +43,8 @@ pub struct QueryLimits {
     pub batch_warn_partitions: u16,
     /// How much `IN` may ask for.
     pub keys: KeyLimits,
+    /// Whether a guardrail names consistency levels of writes.
+    pub guards_write_levels: bool,
 }
 
 impl Default for QueryLimits {
@@ -53,6 +58,7 @@ impl Default for QueryLimits {
             batch_fail_bytes: 1024 << 10,
             batch_warn_partitions: 10,
             keys: KeyLimits::USUAL,
+            guards_write_levels: false,
         }
     }
 }

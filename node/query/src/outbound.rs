@@ -127,28 +127,33 @@ async fn write_out(socket: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::
             turn = WRITTEN_PER_TURN;
         }
         let next = rest.get(..turn).unwrap_or(rest);
-        let mut write = pin!(socket.write(next));
-        // Almost always the client takes all at once, and no timer is needed.
-        let at_once = poll_fn(|context| Poll::Ready(write.as_mut().poll(context))).await;
-        let written = match at_once {
-            Poll::Ready(written) => written?,
-            Poll::Pending => {
-                Deadline::after(CLIENT_PATIENCE)
-                    .run(write)
-                    .await
-                    .map_err(|_| {
-                        let why = format!("it took none of its answers for {CLIENT_PATIENCE:?}");
-                        io::Error::new(io::ErrorKind::TimedOut, why)
-                    })??
-            }
-        };
+        let written = patiently(socket.write(next)).await?;
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
         (_, rest) = rest.split_at(written);
         turn -= written;
     }
-    Ok(())
+    // TLS may have kept some of it.
+    patiently(socket.flush()).await
+}
+
+async fn patiently<T>(write: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let mut write = pin!(write);
+    // Almost always the client takes all at once, and no timer is needed.
+    if let Poll::Ready(written) = poll_fn(|context| Poll::Ready(write.as_mut().poll(context))).await
+    {
+        return written;
+    }
+    Deadline::after(CLIENT_PATIENCE)
+        .run(write)
+        .await
+        .map_err(|_| {
+            io::Error::new(
+                io::ErrorKind::TimedOut,
+                format!("it took none of its answers for {CLIENT_PATIENCE:?}"),
+            )
+        })?
 }
 
 #[cfg(test)]

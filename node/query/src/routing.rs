@@ -18,6 +18,8 @@ const SHORT: &str = "the replicas of a tablet fit into a command of the agreed l
 pub struct ShardAwareness {
     /// Where a client's own port chooses the shard, if the node listens there.
     pub port: Option<u16>,
+    /// Whether it takes TLS.
+    pub is_encrypted: bool,
 }
 
 impl ShardAwareness {
@@ -48,6 +50,11 @@ impl ShardAwareness {
         entries
             .into_iter()
             .chain(port)
+            .chain(
+                self.port
+                    .filter(|_| self.is_encrypted)
+                    .map(|port| ("SCYLLA_SHARD_AWARE_PORT_SSL", port.to_string())),
+            )
             .map(|(key, value)| (key.to_owned(), vec![value]))
     }
 }

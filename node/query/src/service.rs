@@ -1,11 +1,13 @@
 //! State that the connections of one shard share.
 
+use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_protocol::{Limits, Supported};
+use node_auth::ServiceLevel;
 use node_coordinator::Coordinator;
-use node_env::{Env, FailStop, Sampling, Setting};
+use node_env::{BrokenRule, Env, FailStop, Reader, Sampling, Setting};
 use node_group0::Group0Handle;
 
 use crate::client_memory::ClientMemory;
@@ -15,6 +17,9 @@ use crate::counters::RequestCounters;
 use crate::events::EventHub;
 use crate::exec::Executor;
 use crate::inbound::RequestMemory;
+use crate::policy::Policy;
+use crate::shares::Scheduler;
+use crate::turn::Turn;
 
 /// State shared by the connections of one shard.
 pub struct Service {
@@ -37,6 +42,9 @@ pub struct Service {
     /// Once the node has ended, no answer leaves.
     pub(crate) fail_stop: FailStop,
     pub(crate) sampling: Setting<Sampling>,
+    pub(crate) policy: RefCell<Reader<Policy>>,
+    pub(crate) scheduler: Rc<Scheduler>,
+    pub(crate) broken: Option<BrokenRule>,
 }
 
 impl Service {
@@ -76,7 +84,20 @@ impl Service {
             connected: Arc::clone(connected),
             fail_stop: env.fail_stop.clone(),
             sampling: Setting::from(&clients.sampling),
+            policy: RefCell::new(clients.policy.subscribe()),
+            scheduler: Rc::default(),
+            broken: env.broken,
         }
+    }
+
+    /// Work of the shard that no client has asked for. It takes its turns as a service level with all shares would.
+    pub fn upkeep<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
+        let turn = Turn::new(Arc::clone(self.executor.coordinator().clock()));
+        turn.class.replace(Some(
+            self.scheduler
+                .class(Arc::default(), ServiceLevel::SHARES_MAX),
+        ));
+        async move { turn.each_poll(work).await }
     }
 
     /// Bytes that large requests take now, over all shards.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use cql_protocol::{Encoder, EventTypes, Frame, Opcode, ProtocolError, Segments, Startup, Version};
 
+use crate::caller::Caller;
 use crate::responder::Responder;
 use crate::routing::TABLETS_ROUTING;
 use crate::statement_cache::{KnownColumns, Recent};
@@ -18,7 +19,7 @@ pub(crate) const RATE_LIMIT_ERROR: &str = "SCYLLA_RATE_LIMIT_ERROR";
 pub(crate) struct Session {
     /// How answers are written.
     pub(crate) encoder: Encoder,
-    /// Whether STARTUP was answered.
+    /// How far the handshake has come.
     pub(crate) stage: Stage,
     /// Whether the driver routes by tablets.
     pub(crate) knows_tablets: bool,
@@ -32,6 +33,7 @@ pub(crate) struct Session {
     pub(crate) segments: Option<Segments>,
     /// Where the client is.
     pub(crate) client: IpAddr,
+    pub(crate) caller: Caller,
     pub(crate) known_columns: KnownColumns,
 }
 
@@ -40,6 +42,10 @@ pub(crate) struct Session {
 pub(crate) enum Stage {
     /// Only STARTUP and OPTIONS are answered.
     Connected,
+    /// Only AUTH_RESPONSE and OPTIONS are.
+    Authenticating,
+    /// The same, after a client has left the first word to the node.
+    Challenged,
     /// Everything is answered.
     Ready,
 }
@@ -59,6 +65,7 @@ impl Session {
             recent: Recent::default(),
             segments: None,
             client,
+            caller: Caller::default(),
             known_columns: KnownColumns::default(),
         }
     }
@@ -73,7 +80,7 @@ impl Session {
         self.encoder.extensions.metadata_id = wants(METADATA_ID);
         self.encoder.extensions.rate_limit_error = wants(RATE_LIMIT_ERROR);
         self.knows_tablets = wants(TABLETS_ROUTING);
-        self.stage = Stage::Ready;
+
         Ok(())
     }
 

@@ -1,5 +1,6 @@
 //! Statements that were parsed and planned, sorted by who carries them out.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cql_plan::{
@@ -7,8 +8,9 @@ use cql_plan::{
     WritePlan,
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
-use cql_schema::Change;
+use cql_schema::{Change, Table};
 use cql_types::{CqlType, TableId, Uuid};
+use node_auth::{AccessChange, AccessList, AccessStatement};
 use node_cluster::ClusterState;
 
 use crate::failure;
@@ -80,6 +82,15 @@ pub(crate) enum WriteStatement {
     Batch(BatchPlan),
 }
 
+impl WriteStatement {
+    pub(crate) fn plans(&self) -> &[Arc<WritePlan>] {
+        match self {
+            Self::One(plan) => std::slice::from_ref(plan),
+            Self::Batch(batch) => &batch.statements,
+        }
+    }
+}
+
 /// A statement that looks at none of the values bound to it.
 #[derive(Debug)]
 pub(crate) struct Utility {
@@ -98,16 +109,19 @@ pub(crate) enum UtilityKind {
     Nothing,
     /// DESCRIBE: rows made of the schema.
     Describe(ColumnsMetadata, DescribePlan),
+    /// LIST, whose columns come with its rows.
+    List(AccessList),
 }
 
-/// A schema change or truncation, which the cluster must agree on.
+/// A change that the cluster must agree on.
 #[derive(Debug, Clone)]
-#[expect(clippy::large_enum_variant, reason = "the large one is the usual one")]
 pub(crate) enum Agreement {
     /// CREATE, ALTER or DROP.
     Schema(Change),
     /// TRUNCATE.
-    Truncate(TableId),
+    Truncate(Arc<Table>),
+    /// Of roles, permissions or service levels.
+    Access(AccessChange),
 }
 
 /// What a column of the result or a marker takes in memory beside its text.
@@ -126,10 +140,15 @@ impl Statement {
         let parsed = cql_syntax::parse_statement(text).map_err(|error| failure::syntax(&error))?;
         let prepared = cql_plan::prepare(&parsed, &state.schema, keyspace)
             .map_err(|error| failure::plan(&error, text))?;
-        Ok(Self::new(text, prepared, state.schema.version()))
+        let access = matches!(prepared.kind, PreparedKind::Access)
+            .then(|| node_auth::plan(&parsed.kind, keyspace));
+        let access = access
+            .transpose()
+            .map_err(|error| failure::definition(&error, text))?;
+        Ok(Self::new(text, prepared, access, state.schema.version()))
     }
 
-    fn new(text: &str, prepared: Prepared, schema: Uuid) -> Self {
+    fn new(text: &str, prepared: Prepared, access: Option<AccessStatement>, schema: Uuid) -> Self {
         let Prepared {
             variables: markers,
             pk_indexes,
@@ -155,7 +174,7 @@ impl Statement {
         let bytes = 2_048 + text.len() * 8 + items * ITEM_BYTES + metadata_bytes;
         let text: Arc<str> = Arc::from(text);
         Self {
-            kind: StatementKind::new(&text, kind, columns),
+            kind: StatementKind::new(&text, kind, access, columns),
             text,
             markers,
             bytes,
@@ -191,7 +210,12 @@ impl Statement {
 }
 
 impl StatementKind {
-    fn new(text: &Arc<str>, kind: PreparedKind, columns: ColumnsMetadata) -> Self {
+    fn new(
+        text: &Arc<str>,
+        kind: PreparedKind,
+        access: Option<AccessStatement>,
+        columns: ColumnsMetadata,
+    ) -> Self {
         let text = Arc::clone(text);
         let kind = match kind {
             PreparedKind::Read(plan) => {
@@ -205,7 +229,14 @@ impl StatementKind {
             PreparedKind::Batch(plan) => return Self::Write(WriteStatement::Batch(plan)),
             PreparedKind::Use(keyspace) => return Self::Use(keyspace),
             PreparedKind::Schema(change) => UtilityKind::Agree(Agreement::Schema(change)),
-            PreparedKind::Truncate(table) => UtilityKind::Agree(Agreement::Truncate(table.id)),
+            PreparedKind::Truncate(table) => UtilityKind::Agree(Agreement::Truncate(table)),
+            PreparedKind::Access => match access {
+                Some(AccessStatement::Change(change)) => {
+                    UtilityKind::Agree(Agreement::Access(change))
+                }
+                Some(AccessStatement::List(list)) => UtilityKind::List(list),
+                None => unreachable!("statements about access are not explained"),
+            },
             PreparedKind::Nothing => UtilityKind::Nothing,
             PreparedKind::Describe(plan) => UtilityKind::Describe(columns, plan),
             PreparedKind::Explain(plan) => {
@@ -218,6 +249,7 @@ impl StatementKind {
                 let explained = Self::new(
                     &text,
                     explained,
+                    None,
                     result_metadata(inner.as_deref().unwrap_or_default()),
                 );
                 return Self::Explain(Arc::new(Explain {
@@ -231,6 +263,57 @@ impl StatementKind {
         Self::Utility(Arc::new(Utility { text, kind }))
     }
 
+    /// Its category in the audit.
+    pub(crate) fn category(&self) -> &'static str {
+        match self {
+            Self::Read(_) => "QUERY",
+            // Of the node's own tables only its options can be written.
+            Self::Write(write)
+                if write
+                    .plans()
+                    .iter()
+                    .all(|plan| &*plan.table().keyspace == "system") =>
+            {
+                "ADMIN"
+            }
+            Self::Write(_) => "DML",
+            Self::Explain(explain) if explain.analyzes => explain.explained.category(),
+            Self::Use(_) | Self::Explain(_) => "OTHER",
+            Self::Utility(utility) => match &utility.kind {
+                UtilityKind::Agree(Agreement::Access(change)) if change.is_about_levels() => {
+                    "ADMIN"
+                }
+                UtilityKind::List(list) if list.is_about_levels() => "ADMIN",
+                UtilityKind::Agree(Agreement::Access(_)) | UtilityKind::List(_) => "DCL",
+                UtilityKind::Agree(_) | UtilityKind::Nothing => "DDL",
+                UtilityKind::Describe(..) => "OTHER",
+            },
+        }
+    }
+
+    /// The keyspaces and tables that it concerns.
+    pub(crate) fn subjects(&self) -> BTreeSet<(Option<&str>, Option<&str>)> {
+        fn of(table: &Table) -> (Option<&str>, Option<&str>) {
+            (Some(&table.keyspace), Some(&table.name))
+        }
+        BTreeSet::from([match self {
+            Self::Read(select) => of(select.plan.table()),
+            Self::Write(_) if self.category() == "ADMIN" => (None, None),
+            Self::Write(write) => {
+                return write.plans().iter().map(|plan| of(plan.table())).collect();
+            }
+            Self::Explain(explain) => return explain.explained.subjects(),
+            Self::Use(keyspace) => (Some(&**keyspace), None),
+            Self::Utility(utility) => match &utility.kind {
+                UtilityKind::Agree(Agreement::Schema(change)) => {
+                    (Some(change.subject().0), change.subject().1)
+                }
+                UtilityKind::Agree(Agreement::Truncate(table)) => of(table),
+                _ => (None, None),
+            },
+        }])
+    }
+
     /// The columns of the result, if there is one.
     pub(crate) fn columns(&self) -> Option<&ColumnsMetadata> {
         match self {
@@ -239,7 +322,7 @@ impl StatementKind {
             Self::Write(_) | Self::Use(_) => None,
             Self::Utility(utility) => match &utility.kind {
                 UtilityKind::Describe(columns, _) => Some(columns),
-                UtilityKind::Agree(_) | UtilityKind::Nothing => None,
+                UtilityKind::Agree(_) | UtilityKind::Nothing | UtilityKind::List(_) => None,
             },
         }
     }
@@ -257,4 +340,11 @@ fn result_metadata(columns: &[ResultColumn]) -> ColumnsMetadata {
         name: &column.name,
         ty: &column.ty,
     })
+}
+
+/// The beginning of a statement without its passwords, for traces, history and audit.
+pub(crate) fn shown(text: &str) -> String {
+    const TEXT_BYTES: usize = 4 << 10;
+    cql_syntax::without_passwords(text.split_at(text.floor_char_boundary(TEXT_BYTES)).0)
+        .into_owned()
 }

@@ -8,14 +8,17 @@
 //! many requests as are executed between two looks at the clock, or two steps of reads.
 //! Neither requests under way nor new frames can keep the other ones from their part of it.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::task::ready;
 use std::time::Duration;
 
 use node_env::NodeClock;
+
+use crate::shares::{Class, Waiting};
 
 /// Frames that are executed in one turn.
 const FRAMES_MAX: usize = 64;
@@ -33,6 +36,8 @@ pub(crate) struct Turn {
     start: Cell<Duration>,
     frames: Cell<usize>,
     steps: Cell<u64>,
+    /// Whose time its turns take; `None` while all are served alike.
+    pub(crate) class: RefCell<Option<Rc<Class>>>,
 }
 
 impl Turn {
@@ -41,17 +46,26 @@ impl Turn {
             start: Cell::new(clock.monotonic()),
             frames: Cell::new(0),
             steps: Cell::new(0),
+            class: RefCell::default(),
             clock,
         }
     }
 
     /// Runs the work of a connection; each of its polls is a turn.
     pub(crate) async fn each_poll<T>(&self, work: impl Future<Output = T>) -> T {
-        let mut work = pin!(work);
+        let (mut work, mut waiting) = (pin!(work), Waiting::default());
         poll_fn(|context| {
             self.start.set(self.clock.monotonic());
             self.frames.set(0);
-            work.as_mut().poll(context)
+            let class = self.class.borrow().clone();
+            if let Some(class) = &class {
+                ready!(class.poll_turn(self.start(), &mut waiting, context));
+            }
+            let done = work.as_mut().poll(context);
+            if let Some(class) = class {
+                class.charge(self.start(), self.now(), self.frames.get());
+            }
+            done
         })
         .await
     }

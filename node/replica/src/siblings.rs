@@ -7,7 +7,7 @@
 //! * A slot is free again when its answer has come, not when nobody waits for it any more: no answer reaches another request.
 //! * Every slot is told something by its deadline, or a little later.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::pin::pin;
 use std::rc::Rc;
@@ -38,6 +38,8 @@ pub struct Siblings {
     slots: RefCell<Slab<Slot>>,
     /// The first request is under way.
     begun: Notify,
+    /// How often answers were handed out. A ticket is good until the next time.
+    rounds: Cell<u32>,
 }
 
 struct Slot {
@@ -67,7 +69,7 @@ impl Waiter {
 /// A request that is on its way; its answer is lost unless somebody says where it goes.
 #[derive(Debug)]
 #[must_use = "nobody is told the answer"]
-pub struct Ticket(SlotNumber);
+pub struct Ticket(SlotNumber, u32);
 
 /// Where the answers for one connection arrive.
 #[derive(Default)]
@@ -115,6 +117,7 @@ impl Siblings {
             shards,
             slots: RefCell::default(),
             begun: Notify::new(),
+            rounds: Cell::new(0),
         }
     }
 
@@ -147,7 +150,7 @@ impl Siblings {
         };
         let slot = self.take_slot(deadline, Waiter::Nobody);
         place.send(self.asked(slot, request));
-        Ok(Ticket(slot))
+        Ok(Ticket(slot, self.rounds.get()))
     }
 
     /// As [`Siblings::send`], for a write.
@@ -172,14 +175,14 @@ impl Siblings {
         self.wait_in(ticket, Waiter::Mailbox(mailbox, tag));
     }
 
-    /// Waits for the answer of a request.
+    /// Claims the answer of a request at once; the future may be polled in any later turn.
     ///
     /// # Cancel safety
     /// The answer is lost; the request goes on.
-    pub async fn answer(&self, ticket: Ticket) -> Answer {
+    pub fn answer(&self, ticket: Ticket) -> impl Future<Output = Answer> + use<> {
         let (sender, answer) = oneshot::channel();
         self.wait_in(ticket, Waiter::Future(sender));
-        answer.await.unwrap_or(Err(NoAnswer::Dropped))
+        async { answer.await.unwrap_or(Err(NoAnswer::Dropped)) }
     }
 
     /// Sends a request as soon as there is a place for it, and waits for its answer.
@@ -216,8 +219,13 @@ impl Siblings {
         slots.insert(Slot { deadline, waiter })
     }
 
-    fn wait_in(&self, Ticket(slot): Ticket, waiter: Waiter) {
-        // Answers are handed out in turns of their own, so this one has not come yet.
+    fn wait_in(&self, Ticket(slot, round): Ticket, waiter: Waiter) {
+        // Answers are handed out in turns of their own, so this one has not come yet. Later the slot may be another's.
+        assert_eq!(
+            round,
+            self.rounds.get(),
+            "a ticket was kept beyond its turn"
+        );
         match self.slots.borrow_mut().get_mut(slot) {
             Some(slot) => slot.waiter = waiter,
             None => unreachable!("slot {slot} was given back before anybody waited for it"),
@@ -238,6 +246,7 @@ impl Siblings {
                     if count == 0 {
                         return;
                     }
+                    self.rounds.update(|rounds| rounds.wrapping_add(1));
                     for Answered { slot, answer } in some.drain(..) {
                         let mut slot = self.slots.borrow_mut().remove(slot);
                         slot.waiter.tell(answer);

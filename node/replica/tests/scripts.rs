@@ -224,6 +224,7 @@ fn state(table: &Arc<Table>, shards: u32, space: Option<u32>) -> ClusterState {
         space,
     };
     ClusterState {
+        access: Default::default(),
         version: 1,
         schema: Schema::from_parts(vec![keyspace.with_table(Arc::clone(table))], Uuid::nil()),
         local: Arc::new(LocalNode {

@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::{AbortHandle, Abortable, LocalBoxFuture};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use node_env::Deadline;
+use node_env::{Deadline, Published};
 
 use crate::answering::{Answering, Arrived, Ticket};
 use crate::broken::Broken;
@@ -72,15 +72,16 @@ impl Endpoint {
     async fn greet(&self, arrival: Arrival) -> Result<(Line, Hello), String> {
         let socket = (arrival.socket)().map_err(|error| error.to_string())?;
         let (tls, is_encrypted) = (
-            self.shared.options.tls.as_ref(),
+            self.shared.options.tls.as_ref().map(Published::load),
             arrival.opening.is_encrypted,
         );
         let mut line = if is_encrypted {
-            let tls = tls.ok_or(
+            let tls = tls.as_ref().ok_or(
                 "it wants TLS, and this node has no certificate in server_encryption_options",
             )?;
-            tls.accept(socket, &self.shared.spawn)
+            tls.handshake(None, socket, &self.shared.handshakes)
                 .await
+                .map(Line::new)
                 .map_err(|error| format!("TLS: {error}"))?
         } else {
             Line::new(socket)

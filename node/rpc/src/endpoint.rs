@@ -7,14 +7,14 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use cql_types::HostId;
-use node_env::{Env, Injections, NodeClock, SeededRng, Spawn};
+use node_env::{Env, Injections, Lane, NodeClock, Published, SeededRng};
+use node_tls::NodeTls;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
 use crate::counters::RpcCounters;
 use crate::hello::Hello;
 use crate::network::Network;
-use crate::tls::Tls;
 use crate::verb;
 
 /// Cuts that a connection may be late to hear of; one that misses more is cut to be on the safe side.
@@ -30,7 +30,7 @@ const STILL_RUNS: Duration = Duration::from_millis(1_500);
 #[derive(Clone, Default)]
 pub struct LinkOptions {
     /// Without it nothing is encrypted.
-    pub tls: Option<Tls>,
+    pub tls: Option<Published<NodeTls>>,
     /// Whether what goes to nodes of this data center is compressed.
     pub compresses_near: bool,
     /// The same for other data centers.
@@ -53,7 +53,7 @@ pub(crate) struct Shared {
     /// How many connections other nodes have opened.
     pub(crate) arrivals: node_env::Counter,
     pub(crate) options: LinkOptions,
-    pub(crate) spawn: Arc<dyn Spawn>,
+    pub(crate) handshakes: Lane,
     /// Where each node was last heard, and when.
     heard: Mutex<BTreeMap<HostId, (SocketAddr, Duration)>>,
     /// The reasons of the refusals that were logged lately, and when.
@@ -90,7 +90,7 @@ impl Endpoint {
             counters: RpcCounters::default(),
             arrivals: node_env::Counter::default(),
             options,
-            spawn: Arc::clone(&env.spawn),
+            handshakes: Lane::new("TLS handshake with a node", &env.spawn),
             heard: Mutex::default(),
             told: Mutex::default(),
             cuts,
@@ -132,8 +132,13 @@ impl Endpoint {
     }
 
     /// The encryption of the connections that this node opens.
-    pub(crate) fn dialing_tls(&self) -> Option<&Tls> {
-        self.shared.options.tls.as_ref().filter(|tls| tls.dials)
+    pub(crate) fn dialing_tls(&self) -> Option<Arc<NodeTls>> {
+        self.shared
+            .options
+            .tls
+            .as_ref()
+            .map(Published::load)
+            .filter(|tls| tls.dials)
     }
 
     /// Notes that a node runs.

@@ -24,7 +24,7 @@
 //!   for what it only announces, and no more for requests than it was offered; it is not read from while it does not read.
 //! * Verbs that only a newer version knows are refused one by one, and the connection goes on.
 //!
-//! Without [`Tls`], anyone who can reach the port and knows the name of the cluster is believed.
+//! Without TLS, anyone who can reach the port and knows the name of the cluster is believed.
 
 mod answer;
 mod answering;
@@ -48,7 +48,6 @@ mod peers;
 pub mod simulation;
 mod tcp;
 mod timetable;
-mod tls;
 pub mod verb;
 
 #[cfg(test)]
@@ -64,5 +63,4 @@ pub use link::Recipient;
 pub use network::{Listener, Network, Parked, Socket};
 pub use peers::{Peer, Peers};
 pub use tcp::TcpNetwork;
-pub use tls::{Credentials, Tls};
 pub use verb::{Class, Verb};

@@ -264,8 +264,7 @@ impl Link {
             .map_err(|error| unreachable(&error))?;
         let mut line = match self.endpoint.dialing_tls() {
             Some(tls) => tls
-                .connect(address.ip(), socket, &self.endpoint.shared.spawn)
-                .await
+                .handshake(Some(address.ip()), socket, &self.endpoint.shared.handshakes).await.map(Line::new)
                 .map_err(|error| {
                     format!(
                         "no TLS with {address}: {error}; is that its storage_port, and have both a certificate of an authority in the truststore of the other?"

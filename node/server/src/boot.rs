@@ -19,6 +19,7 @@ mod options;
 mod peers;
 mod places;
 mod shards;
+mod superuser;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -65,9 +66,10 @@ pub async fn boot(
     let started = env.clock.monotonic();
     let tasks = Rc::new(TaskGroup::vital("control", &env.fail_stop));
     let shards = options.storage.shards;
+    let superuser = superuser::wanted(&options.config.options)?;
     let mut opened = open::open(&env, &options.storage, factory, &tasks).await?;
     let local = identity::identify(&env, &options, &opened.image)?;
-    let endpoint = peers::endpoint(&env, &options, &local, wire.network)?;
+    let endpoint = peers::endpoint(&env, &options, &local, wire.network, &tasks)?;
     let storage = opened.storage.clone();
     let (outlets, inboxes) = shards::inboxes(shards);
     let published = Arc::new(Published::new(agree::empty_state(&local)));
@@ -94,13 +96,9 @@ pub async fn boot(
         liveness.reports.clone(),
     );
     spawn_until_stopped(&tasks, "liveness", liveness.watch())?;
-    spawn_until_stopped(
-        &tasks,
-        "members that have moved",
-        control
-            .search()
-            .find_moved(options.config.clone(), env.clone(), down.clone()),
-    )?;
+    let search = control.search();
+    let finding = search.find_moved(options.config.clone(), env.clone(), down.clone());
+    spawn_until_stopped(&tasks, "members that have moved", finding)?;
     let others = control.into_others(seed);
     let agreed = agree::agree(
         &env,
@@ -118,6 +116,7 @@ pub async fn boot(
         env.clock.resume(assigned);
     }
     let shared = NodeShared {
+        clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),
         env,
         storage,
         published: agreed.published,
@@ -131,11 +130,13 @@ pub async fn boot(
         hint_backlog: HintBacklog::new(shards),
         coordinator_counters: Arc::default(),
         large_answers: options.large_answers,
-        clients: Clients::new(&options.query, shards, VERSIONS.cql),
+
         counters: outlets.counters,
         config: Published::new(options.config),
         started,
     };
+    let providing = superuser::provide(shared.clone(), superuser);
+    spawn_until_stopped(&tasks, "superuser", providing)?;
     let virtual_tables = NodeTables::new(Arc::new(shared.clone()));
     let seeds = inboxes.into_iter().zip(replayed);
     let seeds = seeds.map(|(inbox, replayed)| ShardSeed {

@@ -7,6 +7,8 @@
 //! `boot` knows neither threads nor sockets, so a simulation starts a node with it; `run` adds both.
 
 pub mod boot;
+mod certificates;
+mod door;
 mod hosts;
 mod listen;
 mod live;
@@ -15,6 +17,7 @@ mod metrics;
 mod operator;
 mod operator_thread;
 mod options;
+mod policy;
 mod process;
 mod run;
 mod shard_thread;
@@ -23,5 +26,6 @@ mod tablets;
 mod virtual_tables;
 
 pub use backend_engines::engines;
+pub use policy::policy;
 pub use process::main;
 pub use tablets::move_tablet;

@@ -86,6 +86,7 @@ impl NodeShared {
         let options = node_options(new);
         self.coordinator.publish(options.coordinator);
         self.group0.timeouts().publish(options.group0.timeouts);
+        self.clients.policy.publish(options.query.policy);
         self.clients.limits.publish(options.query.limits);
         let patience = Duration::from_millis(new.options.clock_jump_patience_in_ms);
         self.env.clock.set_patience(patience);

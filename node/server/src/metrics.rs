@@ -2,15 +2,17 @@
 
 mod process;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use backend::Health;
 use cql_types::ShardId;
-use node_api::{Mode, NodeStatus, ShardStatus};
+use node_api::{LevelStatus, Mode, NodeStatus, ShardStatus};
 use node_cluster::ClusterState;
 use node_env::{Deadline, Env, Metric, metrics, offload};
+use node_query::ANONYMOUS;
 use node_storage::ShardStore;
 use system_tables::catalog;
 
@@ -110,6 +112,8 @@ pub(crate) async fn node_status(
         local.metrics.clone(),
         node.storage.metrics(),
         node.coordinator_counters.counts(),
+        node.clients.counters.counts(),
+        node.clients.guardrail_counters.counts(),
         node.endpoint.counters().counts(),
         process_metrics(|path| std::fs::read_to_string(path).ok()),
     ];
@@ -118,7 +122,60 @@ pub(crate) async fn node_status(
         troubles,
         metrics: parts.concat(),
         shards,
+        levels: levels(node, &state),
     }
+}
+
+fn levels(node: &NodeShared, state: &ClusterState) -> Vec<LevelStatus> {
+    let mut counts = BTreeMap::<_, u64>::new();
+    for client in node
+        .clients
+        .connected
+        .iter()
+        .flat_map(|clients| clients.iter())
+    {
+        *counts
+            .entry((client.role.clone(), client.is_control))
+            .or_default() += 1;
+    }
+    let mut by_level = BTreeMap::<_, BTreeMap<_, u64>>::new();
+    for ((role, is_control), count) in counts {
+        let level = state
+            .access
+            .level_of(role.as_deref(), is_control)
+            .of_shares
+            .name
+            .clone();
+        *by_level
+            .entry(level)
+            .or_default()
+            .entry(role.as_deref().unwrap_or(ANONYMOUS).to_owned())
+            .or_default() += count;
+    }
+    state
+        .access
+        .levels()
+        .map(|level| {
+            let connections = by_level.remove(&level.name).unwrap_or_default();
+            let now = metrics! {
+                /// Its weight against other levels.
+                Gauge "messina_service_level_shares" = f64::from(level.shares),
+                /// Connections that it serves.
+                Gauge "messina_service_level_connections" = connections.values().sum::<u64>(),
+            };
+            LevelStatus {
+                name: level.name.to_string(),
+                connections,
+                metrics: [
+                    now,
+                    node.clients
+                        .level_counters(&state.access, &level.name)
+                        .counts(),
+                ]
+                .concat(),
+            }
+        })
+        .collect()
 }
 
 /// What is agreed on, and whether the node takes part.

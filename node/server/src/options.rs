@@ -12,6 +12,7 @@ use node_query::{KeyLimits, QueryLimits, QueryOptions, ShardAwareness};
 use node_storage::{LogId, LogOptions, StorageOptions, SyncMode};
 
 use crate::boot::{BootError, Identity, NodeOptions};
+use crate::policy::policy;
 
 /// A large answer takes more than the part of reads, so there are few.
 const MEMORY_PER_LARGE_ANSWER: u64 = 256 << 20;
@@ -67,6 +68,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
         },
         large_answers: large_answers(config),
         query: QueryOptions {
+            policy: policy(options),
             snitch: options.endpoint_snitch.to_string(),
             limits: QueryLimits {
                 page_bytes: options.query_page_size_in_bytes,
@@ -78,6 +80,8 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
                     partitions: options.max_partition_key_restrictions_per_query,
                     rows: options.max_clustering_key_restrictions_per_query,
                 },
+                guards_write_levels: !options.write_consistency_levels_warned.0.is_empty()
+                    || !options.write_consistency_levels_disallowed.0.is_empty(),
                 tombstone_warn: u64::from(options.tombstone_warn_threshold),
                 tombstone_fail: u64::from(options.tombstone_failure_threshold),
             },
@@ -86,6 +90,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             request_bytes: memory.large_requests,
             shard_awareness: options.enable_shard_aware_drivers.then(|| ShardAwareness {
                 port: config.shard_aware_port(),
+                is_encrypted: options.client_encryption_options.tls.is_some(),
             }),
         },
     }

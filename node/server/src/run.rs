@@ -11,16 +11,19 @@ use std::time::Duration;
 
 use backend::Factory;
 use node_api::{Operator, Services};
-use node_config::{Config, Source};
+use node_config::{ClientEncryption, Config, Source};
 use node_env::{Deadline, Env, LoopHandle, Point, Published, TaskGroup};
 use node_rpc::{Listener, TcpNetwork};
 use node_storage::{ShardStore, StorageError};
+use node_tls::ClientTls;
 use tokio_util::sync::CancellationToken;
 
 use crate::boot::{
     BootContext as _, BootError, Control, NodeShared, PROGRAM, Phase, Wire, boot,
     spawn_until_stopped,
 };
+use crate::certificates::watch;
+use crate::door::Door;
 use crate::hosts::look_up_hosts;
 use crate::listen::{Dealing, accept, bind, listen};
 use crate::live::{ReadConfig, follow_log_level};
@@ -117,6 +120,7 @@ async fn start(
     env.clock.set_patience(patience);
     let mut options = node_options(&config);
     options.storage.start_without = damaged_logs(&config)?;
+    let (tls, renewal) = client_tls(&env, &config)?.unzip();
     // The port is taken first: a node that cannot be reached need not touch its data.
     let address = SocketAddr::from(config.native());
     let listener = bind(address, "native_transport_port", "listen for CQL clients")?;
@@ -145,8 +149,12 @@ async fn start(
     };
     let operators = serve_operators(&env, services, api, metrics, closing.clone())?;
     let (control, seeds) = boot(env, options, factory, wire).await?;
+    let door = Arc::new(Door::new(&control.shared, tls));
     // All at once: each waits for the disk to make its log.
-    let starting: Vec<_> = seeds.into_iter().map(ShardThread::start).collect();
+    let starting: Vec<_> = seeds
+        .into_iter()
+        .map(|seed| ShardThread::start(seed, Arc::clone(&door)))
+        .collect();
     let mut shards = Vec::with_capacity(starting.len());
     for shard in starting {
         shards.push(shard.await?);
@@ -159,6 +167,9 @@ async fn start(
     } = control;
     let local = running.store().store().clone();
     spawn_until_stopped(&tasks, "group 0", running.run())?;
+    if let Some(renewal) = renewal {
+        spawn_until_stopped(&tasks, "certificates for clients", renewal)?;
+    }
     let by_port = by_port.map(|listener| (listener, Dealing::ByPort));
     for (listener, dealing) in [(listener, Dealing::InTurn)].into_iter().chain(by_port) {
         let queues = shards.iter().map(|shard| shard.connections.clone());
@@ -187,6 +198,23 @@ async fn start(
         operators,
         closing,
     })
+}
+
+/// TLS for clients, and the task that renews it.
+fn client_tls(
+    env: &Env,
+    config: &Config,
+) -> Result<Option<(Published<ClientTls>, impl Future<Output = ()> + use<>)>, BootError> {
+    let ClientEncryption {
+        require_client_auth,
+        ref tls,
+    } = config.options.client_encryption_options;
+    let watched = tls.as_ref().map(|tls| {
+        watch(env, tls, move |credentials| {
+            ClientTls::new(credentials, require_client_auth)
+        })
+    });
+    watched.transpose().doing("use client_encryption_options")
 }
 
 /// The port where drivers choose their shard. They can do without, so a node goes on if the default one is taken.

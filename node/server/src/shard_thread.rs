@@ -7,11 +7,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_env::{Deadline, Injections, LoopHandle, Point, TaskGroup};
-use node_query::{Ended, Service, serve};
+use node_query::{Ended, Service};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use crate::boot::{BootError, Shard, ShardSeed};
+use crate::door::Door;
 use crate::run::close;
 
 /// A connection begins, in a task that only its client relies on.
@@ -42,14 +43,17 @@ pub(crate) struct ShardThread {
 
 impl ShardThread {
     /// Starts it; the future waits until it serves.
-    pub(crate) fn start(seed: ShardSeed) -> impl Future<Output = Result<Self, BootError>> + use<> {
+    pub(crate) fn start(
+        seed: ShardSeed,
+        door: Arc<Door>,
+    ) -> impl Future<Output = Result<Self, BootError>> + use<> {
         let (connections, incoming) = mpsc::channel(ACCEPT_QUEUE);
         let (ready, started) = oneshot::channel();
         let stop = CancellationToken::new();
         let stopped = stop.clone();
         let name = format!("shard {}", seed.number());
         let spawn = Arc::clone(&seed.env().spawn);
-        let start = move || Box::pin(run(seed, incoming, stopped, ready)) as Pin<Box<_>>;
+        let start = move || Box::pin(run(seed, door, incoming, stopped, ready)) as Pin<Box<_>>;
         let thread = spawn.shard(&name, Box::new(start));
         async {
             match started.await {
@@ -83,6 +87,7 @@ impl ShardThread {
 
 async fn run(
     seed: ShardSeed,
+    door: Arc<Door>,
     incoming: mpsc::Receiver<TcpStream>,
     stop: CancellationToken,
     ready: oneshot::Sender<Result<(), BootError>>,
@@ -106,7 +111,7 @@ async fn run(
     let connections = Rc::new(TaskGroup::new("connections"));
     // The one who waits has not gone: it awaits this.
     let _ = ready.send(Ok(()));
-    take_connections(incoming, &service, &connections, &injections, &stop).await;
+    take_connections(incoming, &door, &service, &connections, &injections, &stop).await;
     connections.close(Deadline::after(FAREWELL)).await;
     service.executor.coordinator().settle_hints().await;
     close(replica.store(), &name, FLUSH_PATIENCE).await;
@@ -115,6 +120,7 @@ async fn run(
 
 async fn take_connections(
     mut incoming: mpsc::Receiver<TcpStream>,
+    door: &Arc<Door>,
     service: &Rc<Service>,
     connections: &Rc<TaskGroup>,
     injections: &Injections,
@@ -138,7 +144,7 @@ async fn take_connections(
                 continue;
             }
         };
-        let service = Rc::clone(service);
+        let (service, door) = (Rc::clone(service), Arc::clone(door));
         let token = connections.stop_token();
         let injections = injections.clone();
         let served = connections.spawn("connection", async move {
@@ -146,7 +152,9 @@ async fn take_connections(
             if injections.check(CONNECTION_BEGINS).is_err() {
                 return;
             }
-            log_end(peer, serve(socket, peer, Rc::clone(&service), token).await);
+            if let Some(ended) = door.serve(socket, peer, Rc::clone(&service), token).await {
+                log_end(peer, ended);
+            }
         });
         if served.is_err() {
             return;
@@ -179,6 +187,12 @@ fn log_end(peer: SocketAddr, ended: Ended) {
                 %peer,
                 "a client took none of its events; its connection is closed"
             );
+        }
+        Ended::Tls => {
+            tracing::info!(%peer, "a client begins with TLS, which client_encryption_options has not enabled; its connection is closed")
+        }
+        Ended::NoLogin => {
+            tracing::info!(%peer, "a client has not logged in; its connection is closed")
         }
         Ended::Io(error) => tracing::info!(%peer, %error, "a connection broke off"),
     }

@@ -33,7 +33,7 @@ use cql_types::TableId;
 use node_coordinator::{ReadError, Turn, VirtualRead, VirtualTables, WriteError};
 use node_env::offload;
 use node_env::spawn::OffloadError;
-use system_tables::{Table, Virtual, system, system_virtual_schema};
+use system_tables::{Table, Virtual, system, system_views, system_virtual_schema};
 use tokio::sync::Semaphore;
 
 use crate::boot::NodeShared;
@@ -54,6 +54,7 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (&system::size_estimates::TABLE, size_estimates::add_rows),
     (&system::token_ring::TABLE, token_ring::add_rows),
     (&system::versions::TABLE, versions::add_rows),
+    (&system_views::clients::TABLE, clients::add_view),
     (
         &system_virtual_schema::keyspaces::TABLE,
         schema::add_keyspaces,

@@ -55,6 +55,8 @@ enum Command {
         #[arg(key, optional)]
         without: Option<String>,
     },
+    /// Lets the node do what it does in the background.
+    Wait,
     /// As SIGTERM does.
     Stop,
     /// The process ends where it stands.
@@ -228,6 +230,9 @@ impl Runner for Operator {
                 let node = self.node.take().unwrap();
                 self.runtime.block_on(node.stop());
             }
+            Command::Wait => self
+                .runtime
+                .block_on(async { tokio::time::sleep(Duration::from_millis(100)).await }),
             Command::Kill => self.crash(Crash::Process),
             Command::PowerOff => self.crash(Crash::Power { seed: 1 }),
             Command::Query { text, page } => return Ok(self.query(text, *page)),

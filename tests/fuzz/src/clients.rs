@@ -71,9 +71,13 @@ pub(crate) fn segments(bytes: &[u8]) {
 /// A statement is parsed, planned and bound.
 pub(crate) fn cql(bytes: &[u8]) {
     let text = &String::from_utf8_lossy(bytes);
+    drop(cql_syntax::without_passwords(text));
     let Ok(statement) = cql_syntax::parse_statement(text) else {
         return;
     };
+    if statement.kind.is_about_access() {
+        return drop(node_auth::plan(&statement.kind, Some("k")));
+    }
     let values = &vec![Bound::Value(&[0, 0, 0, 1][..]); statement.markers().len()][..];
     let ctx = &BindContext {
         timestamp: WriteTime(1),

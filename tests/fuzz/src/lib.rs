@@ -1,6 +1,7 @@
 //! Any bytes that a client or another node may send: none may panic. `tests/fuzz/run` looks for new ones, and the test plays the corpus.
 
 mod clients;
+mod logins;
 
 use bytes::Bytes;
 
@@ -22,6 +23,8 @@ pub fn feed(target: &str, bytes: &[u8]) {
         "cql" => clients::cql(bytes),
         "values" => clients::values(bytes),
         "json" => clients::json(bytes),
+        "sasl" => logins::sasl(bytes),
+        "certificates" => logins::certificates(bytes),
         "dsl" => clients::dsl(bytes),
         _ => panic!("the targets are the files in `corpus`"),
     }
@@ -32,7 +35,17 @@ mod tests {
     #[test]
     fn the_corpus_does_no_harm() {
         for target in [
-            "frames", "hello", "bodies", "requests", "segments", "cql", "values", "json", "dsl",
+            "frames",
+            "hello",
+            "bodies",
+            "requests",
+            "segments",
+            "cql",
+            "values",
+            "json",
+            "dsl",
+            "sasl",
+            "certificates",
         ] {
             for line in std::fs::read_to_string(format!("corpus/{target}.hex"))
                 .unwrap()

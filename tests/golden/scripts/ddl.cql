@@ -91,9 +91,9 @@ DROP KEYSPACE nosuchkeyspace;
 DROP KEYSPACE IF EXISTS nosuchkeyspace;
 -- ok
 DROP KEYSPACE system;
--- error UNAUTHORIZED: system keyspace is not user-modifiable. (line 1:14 'system') [errors#definition]
+-- error UNAUTHORIZED: system keyspace is not user-modifiable. (line 1:14 'system') [errors#unauthorized]
 DROP TABLE system.local;
--- error UNAUTHORIZED: system keyspace is not user-modifiable. (line 1:11 'system') [errors#definition]
+-- error UNAUTHORIZED: system keyspace is not user-modifiable. (line 1:11 'system') [errors#unauthorized]
 INSERT INTO system.local (key) VALUES ('x');
 -- differs from Cassandra: System tables are not written by statements.
 -- error UNAUTHORIZED: system.local belongs to the node and is not user-modifiable (line 1:12 'system.local') [errors#write]

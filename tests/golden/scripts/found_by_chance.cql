@@ -42,3 +42,19 @@ SELECT c FROM spans WHERE v > [1h] ALLOW FILTERING;
 -- 1
 DELETE s[3], v FROM spans WHERE p = 1 AND c IN ();
 -- ok
+# Keys that differ only in zeros at their end are different groups, and have their order.
+CREATE TABLE zeros (p int, c blob, PRIMARY KEY (p, c));
+-- created table $KS.zeros
+CREATE TABLE zeros_down (p int, c blob, PRIMARY KEY (p, c)) WITH CLUSTERING ORDER BY (c DESC);
+-- created table $KS.zeros_down
+BEGIN BATCH INSERT INTO zeros (p, c) VALUES (1, 0x); INSERT INTO zeros (p, c) VALUES (1, 0x00); INSERT INTO zeros_down (p, c) VALUES (1, 0x00); INSERT INTO zeros_down (p, c) VALUES (2, 0x000007); APPLY BATCH;
+-- ok
+SELECT c, count(*) FROM zeros GROUP BY p, c;
+-- c blob | count bigint
+-- 0x     | 1
+-- 0x00   | 1
+-- warning: Aggregation query used without partition key
+SELECT c FROM zeros_down WHERE p IN (1, 2) ORDER BY c DESC;
+-- c blob
+-- 0x000007
+-- 0x00

@@ -20,14 +20,11 @@ CREATE MATERIALIZED VIEW mv AS SELECT * FROM t WHERE v IS NOT NULL AND id IS NOT
 -- differs from Cassandra: Materialized views are not supported yet.
 -- error INVALID: CREATE MATERIALIZED VIEW is not supported yet (line 1:0 'CREATE MATERIALIZED VIEW mv AS SELECT * ...'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
 CREATE ROLE someone;
--- differs from Cassandra: Roles and permissions are not supported yet.
--- error INVALID: CREATE ROLE is not supported yet (line 1:0 'CREATE ROLE someone'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
+-- error UNAUTHORIZED: You have to be logged in and not anonymous to perform this request; set the option authenticator to PasswordAuthenticator [errors#unauthorized]
 LIST ROLES;
--- differs from Cassandra: Roles and permissions are not supported yet.
--- error INVALID: LIST ROLES is not supported yet (line 1:0 'LIST ROLES'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
+-- error UNAUTHORIZED: You have to be logged in and not anonymous to perform this request; set the option authenticator to PasswordAuthenticator [errors#unauthorized]
 GRANT SELECT ON t TO someone;
--- differs from Cassandra: Roles and permissions are not supported yet.
--- error INVALID: GRANT is not supported yet (line 1:0 'GRANT SELECT ON t TO someone'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
+-- error UNAUTHORIZED: You have to be logged in and not anonymous to perform this request; set the option authenticator to PasswordAuthenticator [errors#unauthorized]
 CREATE FUNCTION f (a int) RETURNS NULL ON NULL INPUT RETURNS int LANGUAGE java AS 'return a;';
 -- differs from Cassandra: User-defined functions and aggregates are not supported.
 -- error INVALID: CREATE FUNCTION is not supported yet (line 1:0 'CREATE FUNCTION f (a int) RETURNS NULL O...'); the page /limits at the node's REST address lists what is missing [errors#unsupported]

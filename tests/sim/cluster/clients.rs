@@ -3,6 +3,7 @@
 use cql_protocol::{Compression, ErrorCode, Version};
 use cql_types::Consistency::One;
 use messina_tests::client::{Connection, one};
+use node_env::SeededRng;
 
 use super::{HEALING, cluster};
 use crate::machine::run;
@@ -53,6 +54,33 @@ fn every_client_hears_of_a_new_column() {
             }
         });
     }
+}
+
+#[test]
+fn a_client_hears_of_a_new_column_after_a_restart() {
+    run(1, async {
+        let (_network, mut members) = cluster(1, &[TABLE, "ALTER TABLE k.t ADD a int"]).await;
+        let member = members
+            .remove(0)
+            .crash_and_start(&mut SeededRng::new(1))
+            .await;
+        let id = member
+            .node
+            .connect(0)
+            .await
+            .unwrap()
+            .prepare("SELECT * FROM k.t")
+            .await
+            .unwrap()
+            .id;
+        let (mut late, mut parameters) = (member.node.connect(0).await.unwrap(), one());
+        parameters.skip_metadata = true;
+        assert_eq!(
+            late.execute(&id, &parameters).await.unwrap_err().code(),
+            Some(ErrorCode::Unprepared)
+        );
+        late.execute(&id, &parameters).await.unwrap();
+    });
 }
 
 #[test]

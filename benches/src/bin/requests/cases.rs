@@ -281,3 +281,32 @@ fn column_bytes(number: u64, seed: u64) -> [u8; COLUMN_BYTES] {
     }
     bytes
 }
+
+/// Makes the role of the measured connection, and logs that in.
+pub(crate) fn log_in(node: &mut InProcess, role: Option<&str>) -> Outcome {
+    let level = match role {
+        None => return Ok(()),
+        Some("granted") => None,
+        Some("leveled") => Some("CREATE SERVICE LEVEL unused"),
+        Some(_) => return Err("--as takes granted or leveled".into()),
+    };
+    let grants = [
+        "CREATE ROLE staff",
+        "GRANT ALL ON bench.standard TO staff",
+        "GRANT ALL ON bench.series TO staff",
+        "CREATE USER ann WITH PASSWORD 'ann'",
+        "GRANT staff TO ann",
+    ];
+    node.with_client(async |client| {
+        for statement in grants.into_iter().chain(level) {
+            client.query(statement).await?;
+        }
+        Ok(())
+    })?;
+    let mut out = BytesMut::new();
+    ENCODER.auth_response(&mut out, 0, Some(b"\0ann\0ann"));
+    node.pump(&Frames {
+        windows: vec![(out, 1)],
+    })
+    .map(drop)
+}

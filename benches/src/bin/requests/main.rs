@@ -12,6 +12,7 @@
 //! The *read* cases ask for rows in the memtable, the *engine* cases for the same rows after a flush.
 //!
 //! `--case NAME` measures one case only. With `--nodes 3` as many replicas share the thread and talk over TCP, and the level is QUORUM.
+//! `--as granted` asks as a role that inherits its permissions on the tables; `--as leveled` the same beside a service level that nobody has.
 //! Instructions: `valgrind --tool=callgrind --toggle-collect='*measured_instructions*' requests --case read --rows 5000 --passes 2` counts those of the measured part alone.
 
 mod allocations;
@@ -29,14 +30,16 @@ use crate::node::InProcess;
 static ALLOCATOR: allocations::Counting = allocations::Counting;
 
 fn main() -> Outcome {
-    let arguments = Arguments::read(&["rows", "passes", "points", "case", "nodes"])?;
+    let arguments = Arguments::read(&["rows", "passes", "points", "case", "nodes", "as"])?;
     let rows = arguments.or("rows", 100_000_u64)?;
     let passes = arguments.or("passes", 5_u32)?;
     let points = arguments.or("points", 100_u64)?;
     let only: Option<String> = arguments.get("case")?;
     let nodes = arguments.or("nodes", 1)?;
-    let mut node = InProcess::boot(nodes)?;
+    let role: Option<String> = arguments.get("as")?;
+    let mut node = InProcess::boot(nodes, role.is_some())?;
     let statements = cases::prepare(&mut node, nodes)?;
+    cases::log_in(&mut node, role.as_deref())?;
     let mut table = Table::new(&[
         "case",
         "operations",

@@ -9,8 +9,8 @@ use std::time::Duration;
 use backend_lsm::LsmFactory;
 use messina::boot::{Control, Identity, NodeOptions, Shard, Wire, boot};
 use messina_benches::Outcome;
-use messina_tests::client::Connection;
-use node_config::{Bytes, Config, Host, Machine, Seed, Seeds};
+use messina_tests::client::{Connection, SUPERUSER};
+use node_config::{Authenticator, Authorizer, Bytes, Config, Host, Machine, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::spawn::RealSpawnOptions;
 use node_env::{Deadline, Env, TaskGroup};
@@ -50,12 +50,18 @@ struct Node {
 
 impl Node {
     /// Boots the one on 127.0.0.`number`; the first chooses the `port` of all.
-    async fn boot(folder: &Path, number: u8, port: &mut u16) -> Outcome<Self> {
+    async fn boot(folder: &Path, number: u8, port: &mut u16, has_logins: bool) -> Outcome<Self> {
         let address = Ipv4Addr::new(127, 0, 0, number).into();
         let listener = tokio::net::TcpListener::bind((address, *port)).await?;
         *port = listener.local_addr()?.port();
         let env = Env::real(RealSpawnOptions::default())?;
-        let options = options(&folder.join(number.to_string()), address, *port)?;
+        let mut options = options(&folder.join(number.to_string()), address, *port)?;
+        if has_logins {
+            let given = &mut options.config.options;
+            (given.authenticator, given.authorizer) =
+                (Authenticator::Password, Authorizer::Cassandra);
+            options.query.policy = messina::policy(given);
+        }
         let wire = Wire {
             network: Arc::new(TcpNetwork { from: address }),
             listener: Some(Box::new(listener)),
@@ -86,14 +92,15 @@ impl Node {
 
 impl InProcess {
     /// Boots so many nodes, in a folder of their own.
-    pub(crate) fn boot(nodes: u8) -> Outcome<Self> {
+    pub(crate) fn boot(nodes: u8, has_logins: bool) -> Outcome<Self> {
         let runtime = Builder::new_current_thread()
             .enable_all()
             .build_local(LocalOptions::default())?;
         let folder = tempfile::tempdir()?;
         let connections = TaskGroup::new("connections");
         let mut port = 0;
-        let mut start = |number| runtime.block_on(Node::boot(folder.path(), number, &mut port));
+        let mut start =
+            |number| runtime.block_on(Node::boot(folder.path(), number, &mut port, has_logins));
         let coordinator = start(1)?;
         let others = (2..=nodes).map(start).collect::<Outcome<_>>()?;
         let client = runtime.block_on(async { pipe(&coordinator.shard, &connections) })?;
@@ -119,7 +126,10 @@ impl InProcess {
             .runtime
             .block_on(async { pipe(&self.coordinator.shard, &self.connections) })?;
         self.runtime.block_on(async {
-            let mut client = Connection::start(stream, cql_protocol::Version::V4, None).await?;
+            let mut client = Connection::start(stream, cql_protocol::Version::V4, None)
+                .await?
+                .log_in(SUPERUSER, SUPERUSER)
+                .await?;
             work(&mut client).await
         })
     }
@@ -186,7 +196,7 @@ fn pipe(shard: &Shard, connections: &TaskGroup) -> Outcome<DuplexStream> {
     let client = (Ipv4Addr::LOCALHOST, 1).into();
     connections
         .spawn("connection", async move {
-            node_query::serve(theirs, client, service, stop).await;
+            node_query::serve(theirs, client, None, service, stop).await;
         })
         .map_err(|_| "the node stops")?;
     Ok(ours)
@@ -297,6 +307,7 @@ fn options(folder: &Path, address: IpAddr, storage_port: u16) -> Outcome<NodeOpt
         },
         large_answers: LargeAnswers::new(1, 64 << 20),
         query: QueryOptions {
+            policy: Default::default(),
             snitch: "SimpleSnitch".to_owned(),
             limits: QueryLimits::default(),
             statement_bytes: 1 << 20,

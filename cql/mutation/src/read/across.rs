@@ -1,9 +1,12 @@
 //! Rows of several partitions in one order, as ORDER BY asks for it when the partitions are chosen by IN.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 
 use cql_schema::Table;
-use cql_types::{decode_clustering, encode_clustering_prefix, length_u32, length_usize};
+use cql_types::{
+    BoundKind, bound_bytes, decode_clustering, encode_clustering_prefix, length_u32, length_usize,
+};
 
 use super::result::{ITEM_ALONE, ITEM_PARTITION, ITEM_ROW};
 use super::{Order, ReadResult, ResultRow, ResultRows};
@@ -26,7 +29,7 @@ impl ReadResult {
     pub fn across(&self, table: &Table, across: Across) -> Self {
         let mut rows: Vec<(Vec<u8>, ResultRow<'_>)> = self
             .iter()
-            .map(|row| (row.clustering_prefix(table, across.columns), row))
+            .map(|row| (row.prefix_range(table, across.columns).start, row))
             .collect();
         rows.sort_by(|(a, _), (b, _)| match across.order {
             Order::Forward => a.cmp(b),
@@ -88,7 +91,7 @@ impl<'a> AcrossParts<'a> {
 
     fn advance(&mut self, answer: usize) {
         if let Some(row) = self.answers.get_mut(answer).and_then(Iterator::next) {
-            let key = row.clustering_prefix(self.table, self.across.columns);
+            let key = row.prefix_range(self.table, self.across.columns).start;
             self.next.insert((key, self.place(answer)), row);
         }
     }
@@ -142,16 +145,17 @@ impl<'a> Items<'a> {
 }
 
 impl ResultRow<'_> {
-    /// The encoded first columns of the clustering, which compare as the columns do.
+    /// The positions around all rows with the same first clustering columns; their starts compare as the columns do.
+    /// The encoded columns alone would not do: those of `0x` are the beginning of those of `0x00`.
     ///
     /// # Panics
     /// What was decoded cannot be encoded again: a defect.
     #[must_use]
-    pub fn clustering_prefix(&self, table: &Table, columns: usize) -> Vec<u8> {
+    pub fn prefix_range(&self, table: &Table, columns: usize) -> Range<Vec<u8>> {
         let types = table.clustering_types();
         let mut key = Vec::new();
         let Some(encoded) = self.clustering else {
-            return key;
+            return Range::default();
         };
         // It came from a disk: a damaged one sorts as if it was empty, and costs nobody but its row.
         let values = decode_clustering(types, encoded).unwrap_or_default();
@@ -161,6 +165,6 @@ impl ResultRow<'_> {
             encoded.is_ok(),
             "a stored clustering key cannot be encoded: {encoded:?}"
         );
-        key
+        bound_bytes(&key, BoundKind::StartInclusive)..bound_bytes(&key, BoundKind::EndInclusive)
     }
 }

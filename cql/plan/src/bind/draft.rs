@@ -31,8 +31,8 @@ pub struct Writes {
     pub drafts: Vec<Draft>,
     /// The longest `USING TIMEOUT` among the statements.
     pub timeout: Option<Duration>,
-    /// Whether one of the tables limits the writes to a partition.
-    pub is_rate_limited: bool,
+    /// Whether one of the tables limits the rate or the size of writes.
+    pub is_limited: bool,
     /// Bytes of changes that were made once and belong to several partitions.
     pub(crate) repeated_bytes: usize,
 }

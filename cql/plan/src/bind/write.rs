@@ -45,7 +45,8 @@ impl Writes {
         values: &V,
         ctx: &BindContext,
     ) -> Result<(), PlanError> {
-        self.is_rate_limited |= plan.table.options.rate_limit.writes.is_some();
+        self.is_limited |= plan.table.options.rate_limit.writes.is_some()
+            | plan.table.options.large_data_guardrails_enabled;
         self.allow(plan.timeout.as_ref(), values, ctx)
     }
 

@@ -30,13 +30,6 @@ pub(crate) fn drops_nothing(
             let name = drop.name.as_str();
             return answer(drop.if_exists, "Trigger", name, drop.name.span);
         }
-        StatementKind::DropRole(drop) | StatementKind::DropUser(drop) => {
-            return answer(drop.if_exists, "Role", drop.name.as_str(), drop.name.span);
-        }
-        StatementKind::DropServiceLevel(drop) => {
-            let name = drop.name.as_str();
-            return answer(drop.if_exists, "Service level", name, drop.name.span);
-        }
         _ => return Ok(false),
     };
     let full = format!("{}.{}", scope.keyspace_of(name)?, name.name.as_str());

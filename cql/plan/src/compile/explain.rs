@@ -60,7 +60,9 @@ fn lines(kind: &PreparedKind) -> Vec<String> {
         }
         PreparedKind::Truncate(table) => vec![format!("drop all rows of {}", name(table))],
         PreparedKind::Schema(_) => vec!["schema change".to_owned()],
-        PreparedKind::Nothing => vec!["nothing: there is no such object".to_owned()],
+        PreparedKind::Nothing | PreparedKind::Access => {
+            vec!["nothing: there is no such object".to_owned()]
+        }
         PreparedKind::Use(keyspace) => vec![format!("use keyspace {keyspace}")],
         PreparedKind::Describe(_) => vec!["read the schema".to_owned()],
         PreparedKind::Explain(plan) => plan.lines.clone(),

@@ -108,6 +108,7 @@ fn plan(
             let (plan, result) = describe::describe(one, scope);
             return Ok((PreparedKind::Describe(plan), Some(result)));
         }
+        other if other.is_about_access() => PreparedKind::Access,
         other if drops_nothing(other, scope)? => PreparedKind::Nothing,
         other => match ddl::plan(other, scope).about(Topic::Definition)? {
             Some(change) => PreparedKind::Schema(change),
@@ -127,6 +128,7 @@ fn tables(kind: &PreparedKind) -> Vec<(TableId, Uuid)> {
         | PreparedKind::Use(_)
         | PreparedKind::Truncate(_)
         | PreparedKind::Nothing
+        | PreparedKind::Access
         | PreparedKind::Describe(_) => Vec::new(),
         PreparedKind::Explain(plan) => return tables(&plan.explained),
     };

@@ -48,6 +48,8 @@ pub enum PreparedKind {
     Truncate(Arc<Table>),
     /// DROP IF EXISTS of what does not exist.
     Nothing,
+    /// A statement about roles, permissions or service levels, of which a schema knows nothing.
+    Access,
     /// DESCRIBE: rows made of the schema.
     Describe(DescribePlan),
     /// EXPLAIN: one row a line, each with one text cell.

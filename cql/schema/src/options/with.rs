@@ -22,7 +22,7 @@ pub(crate) struct Altered {
 }
 
 /// Every property that a table statement may name, for suggestions.
-const KNOWN: [&str; 28] = [
+const KNOWN: [&str; 29] = [
     "additional_write_policy",
     "allow_auto_snapshot",
     "bloom_filter_fp_chance",
@@ -39,6 +39,7 @@ const KNOWN: [&str; 28] = [
     "id",
     "in_memory",
     "incremental_backups",
+    "large_data_guardrails_enabled",
     "max_index_interval",
     "memtable",
     "memtable_flush_period_in_ms",
@@ -126,6 +127,9 @@ impl Altered {
             "read_repair" => options.read_repair = read_repair(property)?,
             "allow_auto_snapshot" => options.allow_auto_snapshot = property.boolean()?,
             "incremental_backups" => options.incremental_backups = property.boolean()?,
+            "large_data_guardrails_enabled" => {
+                options.large_data_guardrails_enabled = property.boolean()?
+            }
             "id" => {
                 let text = property.text()?;
                 let id = Uuid::try_parse(text)

@@ -49,6 +49,8 @@ pub enum RoleOption {
     AccessToDatacenters(Vec<Spanned<Box<str>>>),
     /// `ACCESS TO ALL DATACENTERS`
     AccessToAllDatacenters(Span),
+    /// `ACCESS FROM ALL CIDRS`
+    AccessFromAllCidrs(Span),
 }
 
 /// A password. Its `Debug` hides it, so that a logged tree tells nobody; printing the statement shows it.
@@ -61,12 +63,23 @@ impl fmt::Debug for Secret {
     }
 }
 
-/// `DROP ROLE`, `DROP USER`
+/// `ADD IDENTITY '...' TO ROLE r`
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct AddIdentity {
+    /// `IF NOT EXISTS`
+    pub if_not_exists: bool,
+    /// A URI in certificates.
+    pub identity: Name,
+    /// The role that they log in as.
+    pub role: Name,
+}
+
+/// `DROP ROLE`, `DROP USER`, `DROP IDENTITY`
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct DropRole {
     /// `IF EXISTS`
     pub if_exists: bool,
-    /// The role to drop.
+    /// The role or identity to drop.
     pub name: Name,
 }
 

@@ -8,13 +8,13 @@ use super::ddl::{keyspace_word, literal_map, properties, table_word};
 use super::objects::signature;
 use super::tokens::{
     Expected, Parsed, Tokens, after, after_one, and_list, comma_list, given, if_exists,
-    if_not_exists, keyword, name, phrase, qualified, string, string_content, symbol,
+    if_not_exists, keyword, name, phrase, qualified, refuse, string, string_content, symbol,
 };
 use crate::ast::{
-    AlterRole, AlterServiceLevel, AlterUser, AttachServiceLevel, CreateRole, CreateServiceLevel,
-    CreateUser, DetachServiceLevel, DropRole, DropServiceLevel, Grant, Granted, ListPermissions,
-    ListRoles, ListServiceLevels, Name, Permission, Permissions, Resource, RoleOption, Secret,
-    StatementKind, UserPassword,
+    AddIdentity, AlterRole, AlterServiceLevel, AlterUser, AttachServiceLevel, CreateRole,
+    CreateServiceLevel, CreateUser, DetachServiceLevel, DropRole, DropServiceLevel, Grant, Granted,
+    ListPermissions, ListRoles, ListServiceLevels, Name, Permission, Permissions, Resource,
+    RoleOption, Secret, StatementKind, UserPassword,
 };
 use crate::keyword::Keyword;
 use crate::token::Symbol;
@@ -80,6 +80,7 @@ pub(super) fn drop(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
     let (input, make) = alt((
         keyword(Keyword::Role).map(|_| StatementKind::DropRole as Make),
         keyword(Keyword::User).map(|_| StatementKind::DropUser as Make),
+        keyword(Keyword::Identity).map(|_| StatementKind::DropIdentity as Make),
     ))
     .parse(input)?;
     let (input, if_exists) = if_exists(input)?;
@@ -142,6 +143,16 @@ fn assigned<'a, T, const N: usize>(
 }
 
 fn access_option(input: Tokens<'_>) -> Parsed<'_, RoleOption> {
+    refuse(
+        input,
+        [Keyword::Access, Keyword::From, Keyword::Cidrs],
+        "ACCESS FROM CIDRS",
+    )?;
+    if let Ok((rest, span)) =
+        phrase([Keyword::Access, Keyword::From, Keyword::All, Keyword::Cidrs])(input)
+    {
+        return Ok((rest, RoleOption::AccessFromAllCidrs(span)));
+    }
     let (rest, _) = phrase([Keyword::Access, Keyword::To])(input)?;
     if let Ok((rest, _)) = phrase([Keyword::All, Keyword::Datacenters])(rest) {
         let span = input.span_to(rest);
@@ -299,8 +310,14 @@ fn permission(input: Tokens<'_>) -> Parsed<'_, Spanned<Permission>> {
 }
 
 impl Permission {
+    /// All of them, in the order in which they are listed.
+    pub fn all() -> impl Iterator<Item = Self> {
+        PERMISSIONS.into_iter().map(|(_, permission)| permission)
+    }
+
     /// The CQL keyword for this permission.
-    pub(crate) fn word(self) -> &'static str {
+    #[must_use]
+    pub fn word(self) -> &'static str {
         let same = PERMISSIONS
             .iter()
             .find(|(_, permission)| *permission == self);
@@ -438,6 +455,26 @@ fn alter_service_level(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
     let (input, options) = properties(input)?;
     let alter = AlterServiceLevel { name, options };
     Ok((input, StatementKind::AlterServiceLevel(alter)))
+}
+
+/// Reads on behind `ADD`.
+pub(super) fn add_identity(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
+    let (input, (_, if_not_exists, identity, _, role)) = (
+        keyword(Keyword::Identity),
+        if_not_exists,
+        role,
+        phrase([Keyword::To, Keyword::Role]),
+        role,
+    )
+        .parse(input)?;
+    Ok((
+        input,
+        StatementKind::AddIdentity(AddIdentity {
+            if_not_exists,
+            identity,
+            role,
+        }),
+    ))
 }
 
 /// Reads on behind `ATTACH`.

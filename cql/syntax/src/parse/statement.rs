@@ -22,7 +22,7 @@ pub(super) fn statement(input: Tokens<'_>) -> Parsed<'_, Statement> {
 }
 
 /// The words that statements start with.
-const VERBS: [Keyword; 18] = [
+const VERBS: [Keyword; 19] = [
     Keyword::Select,
     Keyword::Insert,
     Keyword::Update,
@@ -41,6 +41,7 @@ const VERBS: [Keyword; 18] = [
     Keyword::Describe,
     Keyword::Desc,
     Keyword::Explain,
+    Keyword::Add,
 ];
 
 fn kind(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
@@ -80,6 +81,7 @@ fn kind(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
         Some(Keyword::Grant) => access::grant(rest),
         Some(Keyword::Revoke) => access::revoke(rest),
         Some(Keyword::List) => access::list(rest),
+        Some(Keyword::Add) => access::add_identity(rest),
         Some(Keyword::Attach) => access::attach(rest),
         Some(Keyword::Detach) => access::detach(rest),
         Some(Keyword::Describe | Keyword::Desc) => {

@@ -107,7 +107,11 @@ impl<'a> Context<'a> {
             expected: notes.expected.iter().map(Expected::describe).collect(),
         };
         let mut error = SyntaxError::new(problem, found.span, self.text);
-        error.help = help(&around, &notes.expected);
+        // Some cures repeat the token.
+        error.help = help(&around, &notes.expected).filter(|help| {
+            !around.is_secret()
+                || !help.contains(found.span.text(self.text).trim_matches(['"', '\'']))
+        });
         error
     }
 }
@@ -611,4 +615,19 @@ pub(super) fn after<'a, T, const N: usize>(
         let (rest, items) = list(input)?;
         Ok((rest, items.unwrap_or_default()))
     }
+}
+
+/// Ends the statement if these words of a missing feature come next. No message proposes them.
+pub(super) fn refuse<'a, const N: usize>(
+    input: Tokens<'a>,
+    words: [Keyword; N],
+    feature: &'static str,
+) -> Parsed<'a, ()> {
+    if (0..)
+        .zip(words)
+        .all(|(ahead, word)| input.keyword_at(ahead) == Some(word))
+    {
+        return input.fatal(Problem::Unsupported(feature), input.first().span);
+    }
+    Ok((input, ()))
 }

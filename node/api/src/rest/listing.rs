@@ -6,7 +6,8 @@ use serde::Serialize;
 
 use super::endpoint::{Answered, Endpoint, Need, Run, json};
 use super::{
-    config, gossip, hints, injection, limits, page, raft, ring, storage_service, system, traces,
+    access, config, gossip, hints, injection, limits, page, raft, ring, storage_service, system,
+    traces,
 };
 
 /// The listing itself.
@@ -28,6 +29,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         hints::ENDPOINTS,
         raft::ENDPOINTS,
         traces::ENDPOINTS,
+        access::ENDPOINTS,
         system::ENDPOINTS,
         config::ENDPOINTS,
         injection::ENDPOINTS,

@@ -16,7 +16,8 @@ const TIMEOUT_SECONDS: u64 = 60;
 
 const GROUP: Parameter = Parameter::optional("group_id", "the agreed log, which is the only group");
 
-const TIMEOUT: Parameter = Parameter::optional("timeout", "seconds to wait; 60 if absent");
+pub(super) const TIMEOUT: Parameter =
+    Parameter::optional("timeout", "seconds to wait; 60 if absent");
 
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
@@ -46,7 +47,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
 ];
 
 /// Has a task of the agreed log done.
-fn run(
+pub(super) fn run(
     services: &Services,
     arguments: &Arguments,
     task: AgreedLogTask,

@@ -291,6 +291,11 @@ pub(crate) fn status() -> NodeStatus {
         Counter "scylla_database_schema_changed" = 803_u64,
     };
     NodeStatus {
+        levels: vec![node_api::LevelStatus {
+            name: "default".to_owned(),
+            connections: [("anonymous".to_owned(), 2)].into(),
+            metrics: Vec::new(),
+        }],
         mode: Mode::Normal,
         troubles: Vec::new(),
         metrics,
@@ -305,6 +310,11 @@ fn broken_status() -> NodeStatus {
         "Shard 1 takes no writes until a restart: sync: I/O error",
     ];
     NodeStatus {
+        levels: vec![node_api::LevelStatus {
+            name: "default".to_owned(),
+            connections: [("anonymous".to_owned(), 2)].into(),
+            metrics: Vec::new(),
+        }],
         troubles: troubles.map(str::to_owned).to_vec(),
         ..status()
     }

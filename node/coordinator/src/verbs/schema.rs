@@ -1,6 +1,6 @@
-//! `await_schema`: a change of the schema is answered when the other nodes know it, since its client may ask any of them next.
+//! `await_schema`: a change of schema or roles is answered when the other nodes know it, since its client may ask any of them next.
 //!
-//! The request is the version, 16 bytes; the answer is empty.
+//! The request is the id of the change, 16 bytes; the answer is empty.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -19,13 +19,13 @@ use crate::coordinator::Coordinator;
 const PATIENCE: Duration = Duration::from_secs(2);
 
 impl Coordinator {
-    /// Waits until all nodes that live know the schema that this one has, or for some seconds.
+    /// Waits until all nodes that live have the change with this id, or for some seconds.
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn tell_schema(self: &Rc<Self>) {
+    pub async fn tell_change(self: &Rc<Self>, version: Uuid) {
         let state = self.state();
-        let (own, version) = (state.local.host_id, state.schema.version());
+        let own = state.local.host_id;
         let others = state.topology.present().map(|(host, _)| host);
         let others: Vec<HostId> = others
             .filter(|host| *host != own && self.nodes.is_up(*host))
@@ -70,7 +70,7 @@ pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> Ans
     let wanted = timeuuid_micros(&version);
     coordinator
         .nodes
-        .await_state(|state| timeuuid_micros(&state.schema.version()) >= wanted)
+        .await_state(|state| timeuuid_micros(&state.newest_change()) >= wanted)
         .await;
     Ok(Bytes::new())
 }

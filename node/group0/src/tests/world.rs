@@ -289,7 +289,11 @@ impl World {
     }
 
     pub(super) fn change(&mut self, id: u64, change: Change, seconds: u64) -> Option<usize> {
-        self.ask(id, ChangeKind::Schema(Box::new(change)), seconds)
+        self.ask(
+            id,
+            ChangeKind::Schema(Box::new(change), crate::Author::default()),
+            seconds,
+        )
     }
 
     fn step_node(&mut self, id: u64, event: Event) {

@@ -2,6 +2,7 @@
 //!
 //! What it does to one partition is gathered first and becomes visible in one turn, and so does all of a logged batch.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -14,6 +15,8 @@ use cql_types::{Seconds, WriteTime};
 use tokio::task::yield_now;
 
 use crate::answer::Answer;
+use crate::caller::Caller;
+use crate::clients::Clients;
 use crate::exec::batch_limits::{PARTITION_BYTES_MAX, check_bytes};
 use crate::exec::executor::Executor;
 use crate::exec::outcome::Outcome;
@@ -43,6 +46,7 @@ impl Binding {
     fn add(
         &mut self,
         cache: &StatementCache,
+        caller: &Caller,
         index: usize,
         one: BatchStatement<'_>,
     ) -> Result<(), ErrorBody> {
@@ -60,12 +64,13 @@ impl Binding {
                 "Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed.",
             ));
         };
+        caller.admit(statement, self.writing.reply.terms.level, &state.access)?;
         let (context, writes) = (&self.context, &mut self.writes);
         MarkerValues::new(&one.values, &statement.markers)
             .and_then(|values| plan.bind(&values, &context.of_statement(index)?, writes))
             .map_err(|error| failure::plan(&error, &statement.text))?;
-        self.writing.reply.terms.timeout = writes.timeout;
-        self.writing.reply.is_rate_limited = writes.is_rate_limited;
+        self.writing.reply.terms.timeout = writes.timeout.or(caller.timeout);
+        self.writing.reply.is_limited = writes.is_limited;
         let drafts = std::mem::take(&mut writes.drafts);
         self.drafts
             .extend(StatementDraft::all_of(&statement.text, drafts));
@@ -75,13 +80,15 @@ impl Binding {
     /// Binds and writes many statements, so many in each turn.
     async fn in_turns(
         mut self,
-        cache: StatementCache,
+        clients: Rc<Clients>,
+        caller: Caller,
         statements: KeptStatements,
     ) -> Result<Answer, ErrorBody> {
         let mut gathered = MutationsByPartition::default();
         let mut bytes = 0;
         for (index, one) in statements.iter().enumerate() {
-            self.add(&cache, index, one)?;
+            self.add(&clients.statements, &caller, index, one)
+                .inspect_err(|error| clients.counters.count(error))?;
             for mutation in self.writes.mutations.drain(..) {
                 bytes += mutation.encoded_len();
                 gathered.add(mutation);
@@ -135,12 +142,16 @@ impl Executor {
             recent: Recent::default(),
         };
         if batch.len() > STATEMENTS_PER_TURN {
-            let binding = binding.in_turns(self.clients.statements.clone(), batch.keep());
+            let binding = binding.in_turns(
+                Rc::clone(&self.clients),
+                session.caller.for_later(),
+                batch.keep(),
+            );
             return Ok(Outcome::later(responder, binding));
         }
         binding.writes.mutations.reserve(batch.len());
         for (index, one) in batch.statements().enumerate() {
-            binding.add(&self.clients.statements, index, one)?;
+            binding.add(&self.clients.statements, &session.caller, index, one)?;
         }
         let (mutations, drafts) = (binding.writes.mutations, binding.drafts);
         binding.writing.run(mutations, drafts, out)

@@ -7,6 +7,7 @@ use bytes::BytesMut;
 use cql_mutation::ReadCommand;
 use cql_plan::Writes;
 use cql_protocol::ErrorBody;
+use node_auth::Login;
 use node_coordinator::ShardView;
 
 use super::describe::Page;
@@ -25,7 +26,7 @@ pub(super) enum Bound {
     Read(Box<(ReadCommand, RowsReply)>),
     /// With the text of the statement.
     Write(Arc<str>, WriteReply, Writes),
-    Utility(Arc<Utility>, Page),
+    Utility(Arc<Utility>, Option<Login>, Page),
     Explain(Arc<Explain>, Option<Box<Bound>>),
 }
 
@@ -51,9 +52,11 @@ impl Execution<'_> {
                 Arc::clone(explain),
                 self.bind(&explain.explained, limits)?.map(Box::new),
             ),
-            StatementKind::Utility(utility) => {
-                Bound::Utility(Arc::clone(utility), self.parameters.into())
-            }
+            StatementKind::Utility(utility) => Bound::Utility(
+                Arc::clone(utility),
+                self.caller.login().cloned(),
+                self.parameters.into(),
+            ),
             StatementKind::Use(_) => return Ok(None),
         }))
     }
@@ -77,7 +80,9 @@ impl Executor {
                 self.writing(state, reply)
                     .run(writes.mutations, drafts, out)
             }
-            Bound::Utility(utility, page) => self.utility(responder, &page, &utility, out),
+            Bound::Utility(utility, login, page) => {
+                self.utility(responder, login, &page, &utility, out)
+            }
             Bound::Explain(explain, bound) => {
                 self.explain(responder, state, explain, bound.map(|bound| *bound), out)
             }

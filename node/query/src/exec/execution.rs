@@ -3,7 +3,9 @@
 use cql_plan::{BindContext, Paging};
 use cql_protocol::{ErrorBody, QueryParameters};
 use cql_types::{Seconds, WriteTime};
+use node_cluster::ClusterState;
 
+use crate::caller::Caller;
 use crate::failure;
 use crate::limits::QueryLimits;
 use crate::responder::Responder;
@@ -14,6 +16,8 @@ use crate::values::MarkerValues;
 pub(super) struct Execution<'r> {
     /// Who is answered.
     pub(super) responder: Responder,
+    /// Who asks, and was admitted.
+    pub(super) caller: &'r Caller,
     /// The statement, which is current in the cluster in which it runs.
     pub(super) statement: &'r Statement,
     /// The client's query parameters.
@@ -44,18 +48,22 @@ impl<'r> Execution<'r> {
     /// An execution with the node's clock and chance.
     ///
     /// # Errors
-    /// `INVALID` if the values do not match the markers.
+    /// `UNAUTHORIZED`; `INVALID` if the values do not match the markers.
     #[inline]
     pub(super) fn new(
         responder: Responder,
+        caller: &'r Caller,
+        state: &ClusterState,
         statement: &'r Statement,
         parameters: &'r QueryParameters<'r>,
         context: BindContext,
     ) -> Result<Self, ErrorBody> {
+        caller.admit(statement, parameters.consistency, &state.access)?;
         let values = MarkerValues::new(&parameters.values, &statement.markers)
             .map_err(|error| failure::plan(&error, &statement.text))?;
         Ok(Self {
             responder,
+            caller,
             statement,
             parameters,
             values,

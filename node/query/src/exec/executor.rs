@@ -17,7 +17,7 @@ use crate::limits::QueryLimits;
 pub struct Executor {
     pub(super) coordinator: Rc<Coordinator>,
     pub(crate) clients: Rc<Clients>,
-    pub(super) group0: Group0Handle,
+    pub(crate) group0: Group0Handle,
     pub(super) limits: Setting<QueryLimits>,
 
     pub(super) offload: Rc<OffloadQueue>,

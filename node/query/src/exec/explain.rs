@@ -63,7 +63,8 @@ impl Executor {
             self.coordinator.begin_trace(),
             BytesMut::new(),
         );
-        let outcome = trace.during(|| self.carry_out(responder, state, bound, &mut bytes))?;
+        let outcome =
+            self.for_later(trace.during(|| self.carry_out(responder, state, bound, &mut bytes))?);
         Ok(Outcome::later(responder, async move {
             let answer = trace
                 .follow(executor.durable_answer(responder, outcome, bytes))

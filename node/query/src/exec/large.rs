@@ -20,6 +20,7 @@ use node_coordinator::ShardView;
 
 use super::bound::Bound;
 use crate::answer::Answer;
+use crate::caller::Caller;
 use crate::exec::execution::Execution;
 use crate::exec::executor::Executor;
 use crate::exec::outcome::Outcome;
@@ -46,6 +47,7 @@ pub(crate) fn takes_long(frame: &Frame) -> bool {
 /// The context for parsing and binding.
 struct Parser {
     responder: Responder,
+    caller: Caller,
     state: Arc<ClusterState>,
     statements: StatementCache,
     keyspace: Option<Arc<str>>,
@@ -82,11 +84,11 @@ impl Parser {
             Request::Prepare(prepare) => {
                 let keyspace = prepare.keyspace.or(keyspace);
                 let id = statement_id(keyspace, prepare.text);
-                Ok(Parsed::Prepare(
-                    id,
-                    self.statements
-                        .plan(&self.state, &id, keyspace, prepare.text)?,
-                ))
+                let statement = self
+                    .statements
+                    .plan(&self.state, &id, keyspace, prepare.text)?;
+                self.caller.prepares(&statement)?;
+                Ok(Parsed::Prepare(id, statement))
             }
             other => unreachable!("{} is never large", other.opcode()),
         }
@@ -98,7 +100,14 @@ impl Parser {
         parameters: &QueryParameters<'_>,
     ) -> Result<Parsed, ErrorBody> {
         let responder = self.responder;
-        let execution = Execution::new(responder, statement, parameters, self.context)?;
+        let execution = Execution::new(
+            responder,
+            &self.caller,
+            &self.state,
+            statement,
+            parameters,
+            self.context,
+        )?;
         // Others of the connection may have gone on meanwhile.
         let bound = execution.bind(&statement.kind, &self.limits)?;
         bound
@@ -119,6 +128,7 @@ impl Executor {
         let state = self.coordinator.state();
         let parser = Parser {
             responder,
+            caller: session.caller.for_later(),
             state: state.shared(),
             statements: self.clients.statements.clone(),
             keyspace: session.keyspace.clone(),
@@ -143,7 +153,7 @@ impl Executor {
         let parsing = self.offload.run(move || (parser.parse(&frame), room));
         let (parsed, _room) = parsing.await?;
         let mut bytes = BytesMut::new();
-        let outcome = match parsed? {
+        let outcome = match parsed.inspect_err(|error| self.clients.counters.count(error))? {
             Parsed::Prepare(id, statement) => self.prepared(responder, id, statement, &mut bytes),
             Parsed::Run(bound) => self.carry_out(responder, state, bound, &mut bytes)?,
         };

@@ -85,7 +85,11 @@ impl RowsReply {
             select: Arc::clone(select),
             terms: Terms {
                 level: parameters.consistency,
-                timeout: select.plan.timeout(values, context).map_err(failed)?,
+                timeout: select
+                    .plan
+                    .timeout(values, context)
+                    .map_err(failed)?
+                    .or(execution.caller.timeout),
             },
             routing: None,
             context: select.plan.row_context(values, context),

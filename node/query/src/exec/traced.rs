@@ -4,7 +4,6 @@
 //! finds that at once; nobody waits for the others.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
 
 use bytes::BytesMut;
 use cql_protocol::{Frame, Opcode, Request, StatementSource};
@@ -15,9 +14,10 @@ use super::executor::Executor;
 use super::outcome::Outcome;
 use crate::answer::{Answer, Hold, is_error};
 use crate::responder::Responder;
+use crate::session::Session;
+use crate::statement::shown;
 
-/// So much of a statement's text is kept, and so many statements of a batch.
-const TEXT_BYTES: usize = 4 << 10;
+/// So many statements of a batch are kept.
 const BATCH_STATEMENTS: usize = 16;
 
 /// Why a request is traced.
@@ -49,7 +49,7 @@ impl Executor {
     pub(crate) fn begin_traced(
         &self,
         frame: &Frame,
-        client: IpAddr,
+        session: &Session,
         sampling: Sampling,
     ) -> Option<Traced> {
         let kind = match frame.opcode {
@@ -70,7 +70,8 @@ impl Executor {
         let mut request = TracedRequest {
             began: self.coordinator.clock().request_time(),
             took: trace.elapsed(),
-            client,
+            client: session.client,
+            username: session.caller.login().map(|login| login.role.to_string()),
             kind,
             parameters: BTreeMap::new(),
             tables: BTreeSet::new(),
@@ -127,7 +128,7 @@ impl Executor {
     }
 
     /// An answer, once it may leave: the wait for the log is part of its time.
-    pub(super) async fn durable_answer(
+    pub(crate) async fn durable_answer(
         &self,
         responder: Responder,
         outcome: Outcome,
@@ -176,10 +177,6 @@ impl Executor {
             ),
             Request::Prepare(prepare) => (vec![StatementSource::Text(prepare.text)], None, None),
             other => unreachable!("{} is never traced", other.opcode()),
-        };
-        let shown = |text: &str| {
-            cql_syntax::without_passwords(text.split_at(text.floor_char_boundary(TEXT_BYTES)).0)
-                .into_owned()
         };
         let texts = sources.into_iter().filter_map(|source| match source {
             StatementSource::Text(text) => Some(shown(text)),

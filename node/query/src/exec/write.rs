@@ -12,8 +12,9 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{Mutation, PageLimit, ReadCommand, ReadResult};
-use cql_plan::{Draft, Writes};
+use cql_plan::{Draft, Topic, Writes};
 use cql_protocol::{ErrorBody, RateLimitedOperation, WriteType};
+use node_auth::Inspection;
 use node_coordinator::{
     Coordinator, LogPosition, ReadError, ShardView, Terms, WriteError, WriteOutcome,
 };
@@ -82,8 +83,8 @@ impl Execution<'_> {
         };
         bound.map_err(|error| failure::plan(&error, &self.statement.text))?;
         let mut reply = WriteReply::new(self.responder, self.parameters.consistency, kind);
-        reply.terms.timeout = writes.timeout;
-        reply.is_rate_limited = writes.is_rate_limited;
+        reply.terms.timeout = writes.timeout.or(self.caller.timeout);
+        reply.is_limited = writes.is_limited;
         Ok((reply, writes))
     }
 }
@@ -198,7 +199,42 @@ impl WriteExecution {
             self.reply.warnings =
                 check_batch(mutations, self.reply.kind, &self.state.schema, &self.limits)?;
         }
-        if self.reply.is_rate_limited {
+        if self.reply.is_limited | self.limits.guards_write_levels {
+            self.inspect(mutations)?;
+        }
+        Ok(())
+    }
+
+    /// Holds a write against guardrails and limits of rates.
+    #[cold]
+    fn inspect(&mut self, mutations: &[Mutation]) -> Result<(), ErrorBody> {
+        /// A batch may draw one for each of its partitions.
+        const WARNINGS_MAX: usize = 16;
+        let (policy, schema) = (self.clients.policy.load(), &self.state.schema);
+        let mut inspection = Inspection {
+            guardrails: &policy.guardrails,
+            counters: &self.clients.guardrail_counters,
+            warnings: &mut self.reply.warnings,
+        };
+        let tables = || {
+            mutations
+                .iter()
+                .filter_map(|one| Some((one, schema.table_by_id(one.table)?)))
+        };
+        let refused = |why| failure::invalid(why).about(Topic::Limit.code());
+        // The statement that takes a guardrail away must get past it.
+        if tables().any(|(_, table)| &*table.keyspace != "system") {
+            inspection
+                .write_level(self.reply.terms.level)
+                .map_err(refused)?;
+        }
+        for (mutation, _) in
+            tables().filter(|(_, table)| table.options.large_data_guardrails_enabled)
+        {
+            inspection.sizes(mutation).map_err(refused)?;
+            inspection.warnings.truncate(WARNINGS_MAX);
+        }
+        if self.reply.is_limited {
             for (table, token) in
                 BTreeSet::from_iter(mutations.iter().map(|one| (one.table, one.token)))
             {

@@ -20,7 +20,7 @@ pub(crate) struct WriteReply {
     pub(super) kind: WriteType,
     /// Of a batch.
     pub(super) warnings: Vec<String>,
-    pub(super) is_rate_limited: bool,
+    pub(super) is_limited: bool,
 }
 
 impl WriteReply {
@@ -31,7 +31,7 @@ impl WriteReply {
             routing: None,
             kind,
             warnings: Vec::new(),
-            is_rate_limited: false,
+            is_limited: false,
         }
     }
 

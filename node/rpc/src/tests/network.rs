@@ -11,6 +11,7 @@ use node_env::injection::{Action, Parameters, Times};
 use node_env::simulation::run;
 use node_env::spawn::SimSpawnOptions;
 use node_env::{Deadline, Env, Rng as _, SeededRng, SimMachine, TaskGroup};
+use node_tls::{Credentials, NodeTls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 
@@ -21,7 +22,7 @@ use crate::hello::tests::hello;
 use crate::network::{Listener, Network};
 use crate::simulation::{SimNetwork, Way};
 use crate::verb::{ECHO, SHARD_ECHO};
-use crate::{Credentials, Endpoint, LinkOptions, Peer, Peers, TcpNetwork, Threads, Tls};
+use crate::{Endpoint, LinkOptions, Peer, Peers, TcpNetwork, Threads};
 
 /// A node that answers echoes: at once on its control thread, later on its only shard.
 struct Node {
@@ -392,8 +393,9 @@ fn nodes_answer_each_other_over_tcp() {
 const MEMBER: Credentials<'_> = Credentials {
     certificate: include_bytes!("../../testdata/node.pem"),
     key: include_bytes!("../../testdata/node.key"),
-    authorities: include_bytes!("../../testdata/authority.pem"),
-    checks_address: false,
+    authorities: Some(include_bytes!("../../testdata/authority.pem")),
+    protocols: &[],
+    cipher_suites: &[],
 };
 
 const STRANGER: Credentials<'_> = Credentials {
@@ -402,11 +404,11 @@ const STRANGER: Credentials<'_> = Credentials {
     ..MEMBER
 };
 
-fn secure(credentials: Credentials<'_>, change: impl FnOnce(&mut Tls)) -> LinkOptions {
-    let mut tls = Tls::new(credentials).unwrap();
+fn secure(credentials: Credentials<'_>, change: impl FnOnce(&mut NodeTls)) -> LinkOptions {
+    let mut tls = NodeTls::new(credentials, false).unwrap();
     change(&mut tls);
     LinkOptions {
-        tls: Some(tls),
+        tls: Some(node_env::Published::new(tls)),
         compresses_near: true,
         compresses_far: true,
     }
@@ -419,13 +421,7 @@ fn only_members_get_through_tls() {
         secure(MEMBER, |_| {}),
         secure(STRANGER, |_| {}),
     );
-    let strict = secure(
-        Credentials {
-            checks_address: true,
-            ..MEMBER
-        },
-        |_| {},
-    );
+    let strict = secure(MEMBER, |tls| *tls = NodeTls::new(MEMBER, true).unwrap());
     let prepared = secure(MEMBER, |tls| (tls.dials, tls.is_required) = (false, false));
     for (dialer, answerer, refusal) in [
         (&member, &member, ""),
@@ -458,10 +454,13 @@ fn only_members_get_through_tls() {
         });
     }
     assert!(
-        Tls::new(Credentials {
-            key: STRANGER.key,
-            ..MEMBER
-        })
+        NodeTls::new(
+            Credentials {
+                key: STRANGER.key,
+                ..MEMBER
+            },
+            false
+        )
         .is_err()
     );
 }

@@ -89,6 +89,7 @@ fn versions(env: &Env) -> Versions {
 /// A state that nobody sees: group 0 publishes the first real one.
 pub(super) fn empty_state(local: &Arc<LocalNode>) -> ClusterState {
     ClusterState {
+        access: Default::default(),
         version: 0,
         schema: cql_schema::Schema::empty(cql_types::Uuid::nil()),
         local: Arc::clone(local),

@@ -16,21 +16,22 @@ use bytes::Bytes;
 use cql_types::{HostId, ShardId, length_usize};
 use node_cluster::{ClusterState, LocalNode};
 use node_config::{InternodeCompression, ServerEncryption};
-use node_env::files::{Access, read_all};
 use node_env::{Env, Published, Rng as _, TaskGroup};
 use node_group0::{Discovery, OtherNodes, Outbox};
 use node_query::Events;
 use node_rpc::{
-    Arrival, Credentials, Endpoint, Handlers, Hello, LinkOptions, Listener, Network, Peers, Reply,
-    Threads, Tls, echo, verb,
+    Arrival, Endpoint, Handlers, Hello, LinkOptions, Listener, Network, Peers, Reply, Threads,
+    echo, verb,
 };
 use node_storage::Storage;
+use node_tls::NodeTls;
 use tokio::sync::mpsc;
 
 use super::error::{BootContext as _, BootError, spawn_until_stopped};
 use super::liveness::{Heard, Liveness, Phase};
 use super::options::NodeOptions;
 use super::places::{Places, Search};
+use crate::certificates::watch;
 
 /// Connections of other nodes that may wait for one thread to take them.
 pub(super) const ARRIVALS_MAX: usize = 128;
@@ -63,6 +64,7 @@ pub(super) fn endpoint(
     options: &NodeOptions,
     local: &LocalNode,
     network: Arc<dyn Network>,
+    tasks: &TaskGroup,
 ) -> Result<Endpoint, BootError> {
     let identity = &options.identity;
     let hello = Hello {
@@ -79,26 +81,34 @@ pub(super) fn endpoint(
     };
     let options = &options.config.options;
     let links = LinkOptions {
-        tls: tls(env, &options.server_encryption_options).doing("use server_encryption_options")?,
+        tls: tls(env, &options.server_encryption_options, tasks)?,
         compresses_near: options.internode_compression == InternodeCompression::All,
         compresses_far: options.internode_compression != InternodeCompression::None,
     };
     Ok(Endpoint::new(hello, network, links, env))
 }
 
-fn tls(env: &Env, wanted: &ServerEncryption) -> Result<Option<Tls>, Box<dyn std::error::Error>> {
-    const FILE_MAX: u64 = 4 << 20;
-    let Some([certificate, key, authorities]) = &wanted.files else {
+fn tls(
+    env: &Env,
+    wanted: &ServerEncryption,
+    tasks: &TaskGroup,
+) -> Result<Option<Published<NodeTls>>, BootError> {
+    let ServerEncryption {
+        is_on,
+        require_endpoint_verification,
+        tls: Some(ref options),
+    } = *wanted
+    else {
         return Ok(None);
     };
-    let read = |path| read_all(&*env.files.open(path, Access::Read)?, FILE_MAX);
-    let mut tls = Tls::new(Credentials {
-        certificate: &read(certificate)?,
-        key: &read(key)?,
-        authorities: &read(authorities)?,
-        checks_address: wanted.require_endpoint_verification,
-    })?;
-    (tls.dials, tls.is_required) = (wanted.is_on, !wanted.optional);
+    let is_required = !options.optional;
+    let (tls, renewal) = watch(env, options, move |credentials| {
+        let mut tls = NodeTls::new(credentials, require_endpoint_verification)?;
+        (tls.dials, tls.is_required) = (is_on, is_required);
+        Ok(tls)
+    })
+    .doing("use server_encryption_options")?;
+    spawn_until_stopped(tasks, "certificates for nodes", renewal)?;
     Ok(Some(tls))
 }
 

@@ -251,9 +251,6 @@ impl ShardSeed {
             injections: env.injections.clone(),
             virtual_tables,
         }));
-        let batches = Rc::clone(&coordinator).keep_batches();
-        spawn_until_stopped(&tasks, "logged batches", batches)?;
-        spawn_until_stopped(&tasks, "hints", Rc::clone(&coordinator).keep_hints())?;
         spawn_until_stopped(
             &tasks,
             "writes to replicas",
@@ -273,12 +270,18 @@ impl ShardSeed {
         })?;
         let service = Service::new(
             &shared.clients,
-            coordinator,
+            Rc::clone(&coordinator),
             shared.group0,
             events,
             inbox.counters,
             env,
         );
+        spawn_until_stopped(
+            &tasks,
+            "logged batches",
+            service.upkeep(Rc::clone(&coordinator).keep_batches()),
+        )?;
+        spawn_until_stopped(&tasks, "hints", service.upkeep(coordinator.keep_hints()))?;
         Ok(Shard {
             service: Rc::new(service),
             replica,

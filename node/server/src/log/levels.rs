@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use node_api::{LogLevel, LogLevels, Loggers, UnknownLogger};
+use node_coordinator::AUDIT_LOGGER;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
 
@@ -31,7 +32,7 @@ struct Levels {
 impl Levels {
     /// Nothing is left out: what no logger's name stands for has the level of all.
     fn filter(&self) -> Targets {
-        Targets::new().with_default(filter(self.all)).with_targets(
+        NodeLogLevels::everything_at(self.all).with_targets(
             self.some
                 .iter()
                 .map(|(name, level)| (*name, filter(*level))),
@@ -78,9 +79,11 @@ impl NodeLogLevels {
         }
     }
 
-    /// The filter for one level everywhere.
+    /// The filter for one level everywhere but in the audit trail.
     pub(crate) fn everything_at(level: LogLevel) -> Targets {
-        Targets::new().with_default(filter(level))
+        Targets::new()
+            .with_default(filter(level))
+            .with_target(AUDIT_LOGGER, LevelFilter::INFO)
     }
 
     fn lock(&self) -> MutexGuard<'_, Levels> {

@@ -1,37 +1,81 @@
 //! `system.clients`: the connections of all shards, with what their clients said of themselves.
 
-use system_tables::system;
+use std::net::IpAddr;
+
+use node_query::ANONYMOUS;
 use system_tables::types::{ClientType, ConnectionStage};
+use system_tables::{system, system_views};
 
 use super::view::{Added, NodeView, Rows};
 
-pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
-    for (shard_id, clients) in (0..).zip(view.node.clients.connected.iter()) {
-        for client in clients.iter() {
-            let key = system::clients::Key {
-                address: client.address.ip().to_canonical(),
-            };
+fn clients(view: &NodeView) -> impl Iterator<Item = (IpAddr, system::clients::Row)> {
+    let has_logins = view.node.clients.policy.load().authentication.is_on();
+    let shards = (0..).zip(view.node.clients.connected.iter());
+    shards
+        .flat_map(|(shard, clients)| clients.iter().map(move |client| (shard, client)))
+        .map(move |(shard_id, client)| {
+            let (level, encrypted) = (
+                view.state
+                    .access
+                    .level_of(client.role.as_deref(), client.is_control),
+                client.encrypted.as_ref(),
+            );
             let row = system::clients::Row {
                 port: i32::from(client.address.port()),
                 client_type: ClientType::Cql,
                 client_options: client.options.clone(),
                 connection_stage: match client.version {
                     None => ConnectionStage::Establishing,
+                    Some(_) if has_logins && client.role.is_none() => {
+                        ConnectionStage::Authenticating
+                    }
                     Some(_) => ConnectionStage::Ready,
                 },
                 driver_name: client.options.get("DRIVER_NAME").cloned(),
                 driver_version: client.options.get("DRIVER_VERSION").cloned(),
                 hostname: None,
                 protocol_version: client.version.map(|version| i32::from(version.number())),
-                scheduling_group: None,
+                scheduling_group: Some(format!("sl:{}", level.of_shares.name)),
                 shard_id,
-                ssl_cipher_suite: None,
-                ssl_enabled: false,
-                ssl_protocol: None,
-                username: "anonymous".to_owned(),
+                ssl_cipher_suite: encrypted.map(|tls| tls.cipher_suite.clone()),
+                ssl_enabled: encrypted.is_some(),
+                ssl_protocol: encrypted.map(|tls| tls.protocol.to_owned()),
+                username: client.role.as_deref().unwrap_or(ANONYMOUS).to_owned(),
             };
-            rows.add(system::clients::insert(&key, &row, view.now))?;
-        }
-    }
-    Ok(())
+            (client.address.ip().to_canonical(), row)
+        })
+}
+
+pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+    clients(view).try_for_each(|(address, row)| {
+        rows.add(system::clients::insert(
+            &system::clients::Key { address },
+            &row,
+            view.now,
+        ))
+    })
+}
+
+/// `system_views.clients`.
+pub(super) fn add_view(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+    clients(view).try_for_each(|(address, row)| {
+        let row = system_views::clients::Row {
+            connection_stage: format!("{:?}", row.connection_stage).to_lowercase(),
+            port: row.port,
+            client_options: row.client_options,
+            driver_name: row.driver_name,
+            driver_version: row.driver_version,
+            hostname: row.hostname,
+            protocol_version: row.protocol_version,
+            ssl_cipher_suite: row.ssl_cipher_suite,
+            ssl_enabled: row.ssl_enabled,
+            ssl_protocol: row.ssl_protocol,
+            username: row.username,
+        };
+        rows.add(system_views::clients::insert(
+            &system_views::clients::Key { address },
+            &row,
+            view.now,
+        ))
+    })
 }

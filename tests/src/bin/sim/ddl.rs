@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use cql_types::Consistency::One;
 use node_env::{Rng as _, SeededRng};
-use todc_utils::{Action, History, Specification, WGLChecker};
+use todc_utils::Specification;
 
-use crate::story::Workload;
+use crate::story::{Workload, assert_linearizable};
 use crate::world::{World, ints, may_be_made, until};
 
 /// The history of each table.
@@ -127,21 +127,7 @@ impl Workload for Definitions {
                 })
                 .await;
             }
-            let history = history.take();
-            let mut actions = Vec::new();
-            for (client, (began, ended, operation)) in history.iter().enumerate() {
-                actions.extend([
-                    (began, (client, Action::Call(*operation))),
-                    (ended, (client, Action::Response(*operation))),
-                ]);
-            }
-            actions.sort_by_key(|(time, _)| *time);
-            let actions =
-                History::from_actions(actions.into_iter().map(|(_, action)| action).collect());
-            assert!(
-                WGLChecker::<Table>::is_linearizable(actions),
-                "no order explains t{table}: {history:?}"
-            );
+            assert_linearizable::<Table>(&history.take());
         }
     }
 }

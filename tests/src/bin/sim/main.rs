@@ -21,6 +21,7 @@ mod faults;
 mod hints;
 mod list;
 mod register;
+mod roles;
 mod story;
 mod truncate;
 mod world;
@@ -35,12 +36,12 @@ use story::{Plot, play};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const WORKLOADS: [&str; 7] = [
-    "join", "ddl", "register", "list", "batch", "hints", "truncate",
+const WORKLOADS: [&str; 8] = [
+    "join", "ddl", "register", "list", "batch", "hints", "truncate", "roles",
 ];
 
 /// Rules, and the workload that misses each. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
-const RULES: [(BrokenRule, &str); 14] = [
+const RULES: [(BrokenRule, &str); 15] = [
     (BrokenRule::MembersAreKept, "ddl"),
     (BrokenRule::AnswersWait, "ddl"),
     (BrokenRule::StartsAgree, "ddl"),
@@ -55,6 +56,7 @@ const RULES: [(BrokenRule, &str); 14] = [
     (BrokenRule::OnlyReplicasCount, "register"),
     (BrokenRule::WritesAreFenced, "truncate"),
     (BrokenRule::HintsHeedTruncations, "truncate"),
+    (BrokenRule::RightsAreCurrent, "roles"),
 ];
 
 /// Gives how many statements went well, or what went wrong and how to see it again.
@@ -66,6 +68,7 @@ fn run(workload: &str, plot: &Plot) -> Result<u64, String> {
         "batch" => play::<batch::Batches>(plot),
         "hints" => play::<hints::Hinted>(plot),
         "truncate" => play::<truncate::Truncations>(plot),
+        "roles" => play::<roles::Rights>(plot),
         "join" => play::<story::Idle<4>>(plot),
         _ => play::<story::Idle<0>>(plot),
     };

@@ -8,6 +8,7 @@ use std::time::Duration;
 use cql_types::Consistency;
 use futures_util::future::join_all;
 use node_env::{BrokenRule, Rng as _, SeededRng, TaskGroup};
+use todc_utils::{Action, History, Specification, WGLChecker};
 use tokio::time::{Instant, sleep};
 
 use crate::faults;
@@ -44,6 +45,11 @@ pub(crate) trait Workload: Default {
     const REST: u64 = 600;
     /// Faults while the nodes find each other and join.
     const EARLY_FAULTS: usize = 0;
+    /// Whether the nodes ask for passwords.
+    const HAS_LOGINS: bool = false;
+
+    /// Before the faults.
+    async fn prepare(&self, _: &World) {}
 
     /// One act of a client, through this node.
     async fn act(&self, world: &World, node: usize, chance: &mut SeededRng);
@@ -85,7 +91,7 @@ pub(crate) fn play<W: Workload>(plot: &Plot) -> Result<u64, String> {
     let played = catch_unwind(AssertUnwindSafe(|| {
         node_env::simulation::runtime(plot.seed).block_on(async {
             let machines = TaskGroup::new("machines");
-            let world = World::start(plot.seed, plot.nodes, plot.broken, &machines);
+            let world = World::start(plot.seed, plot.nodes, plot.broken, W::HAS_LOGINS, &machines);
             tokio::select! {
                 biased;
                 _ = machines.panicked() => {}
@@ -131,6 +137,7 @@ async fn tell<W: Workload>(world: &World, plot: &Plot) {
     }
 
     let (workload, is_over) = (W::default(), Cell::new(false));
+    workload.prepare(world).await;
     let clients = (0..CLIENTS).map(async |number| {
         let mut chance = chance.fork(&format!("client {number}"));
         while !is_over.get() {
@@ -148,4 +155,21 @@ async fn tell<W: Workload>(world: &World, plot: &Plot) {
     tokio::join!(join_all(clients), trouble);
     world.settle().await;
     workload.check(world).await;
+}
+
+/// Some order must explain these operations, each with the times at which it began and ended.
+pub(crate) fn assert_linearizable<S: Specification>(history: &[(i32, i32, S::Operation)]) {
+    let mut actions = Vec::new();
+    for (client, (began, ended, operation)) in history.iter().enumerate() {
+        actions.extend([
+            (began, (client, Action::Call(operation.clone()))),
+            (ended, (client, Action::Response(operation.clone()))),
+        ]);
+    }
+    actions.sort_by_key(|(time, _)| *time);
+    let actions = History::from_actions(actions.into_iter().map(|(_, action)| action).collect());
+    assert!(
+        WGLChecker::<S>::is_linearizable(actions),
+        "no order explains {history:?}"
+    );
 }

@@ -10,8 +10,8 @@ use std::time::Duration;
 use cql_protocol::{OutgoingParameters, Version};
 use cql_types::{Consistency, Uuid, timeuuid_micros};
 use messina::boot::NodeShared;
-use messina_tests::client::{ClientError, Connection};
-use messina_tests::machine::{Machine, Node};
+use messina_tests::client::{ClientError, Connection, SUPERUSER};
+use messina_tests::machine::{Client, Machine, Node};
 use node_cluster::ClusterState;
 use node_env::files::Crash;
 use node_env::{
@@ -78,6 +78,24 @@ impl Host {
         Some(self.node.borrow().as_ref()?.shared.clone())
     }
 
+    /// A new connection, of a role whose password is its name if there are logins.
+    pub(crate) async fn log_in(&self, shard: usize, role: &str) -> Result<Client, ClientError> {
+        let pipe = self
+            .pause
+            .clone()
+            .govern(async { Some(self.node.borrow().as_ref()?.pipe(shard, 64 << 10)) })
+            .await;
+        // A node that is down is a connection without another end.
+        Connection::start(
+            pipe.unwrap_or_else(|| tokio::io::duplex(1).0),
+            Version::V4,
+            None,
+        )
+        .await?
+        .log_in(role, role)
+        .await
+    }
+
     pub(crate) fn doom(&self) {
         self.is_doomed.set(true);
         self.deaths.borrow_mut().push(Instant::now());
@@ -96,13 +114,21 @@ impl World {
         seed: u64,
         nodes: u8,
         broken: Option<BrokenRule>,
+        has_logins: bool,
         tasks: &TaskGroup,
     ) -> Rc<Self> {
         let chance = SeededRng::new(seed);
         let network = SimNetwork::new(chance.fork("network"));
-        let machines = Vec::from_iter((1..=nodes).map(|number| Machine {
-            broken,
-            ..Machine::in_network(&network, number, seed)
+        let machines = Vec::from_iter((1..=nodes).map(|number| {
+            let machine = Machine {
+                broken,
+                ..Machine::in_network(&network, number, seed)
+            };
+            if has_logins {
+                machine.with_logins()
+            } else {
+                machine
+            }
         }));
         let hosts = machines.iter().map(|machine| Host {
             address: machine.options.identity.listen_address,
@@ -237,18 +263,7 @@ impl World {
     ) -> Result<Cells, ClientError> {
         let (host, shard) = (&self.hosts[node], statement.bytes().map(usize::from).sum());
         let asking = async {
-            let pipe = host
-                .pause
-                .clone()
-                .govern(async { Some(host.node.borrow().as_ref()?.pipe(shard, 64 << 10)) })
-                .await;
-            // A node that is down is a connection without another end.
-            let mut client = Connection::start(
-                pipe.unwrap_or_else(|| tokio::io::duplex(1).0),
-                Version::V4,
-                None,
-            )
-            .await?;
+            let mut client = host.log_in(shard, SUPERUSER).await?;
             client
                 .query_with(statement, &OutgoingParameters::new(level))
                 .await

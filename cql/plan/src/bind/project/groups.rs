@@ -4,6 +4,7 @@
 //! position behind the last row that was counted, with the limits in groups. Replicas know nothing of groups.
 
 use std::borrow::Cow;
+use std::ops::Range;
 
 use cql_mutation::{Order, Position, ReadResult};
 use cql_types::{Bound, PartitionKey, Token, TupleIter, length_usize, push_element};
@@ -43,8 +44,8 @@ pub struct Groups {
 
 #[derive(Debug, Default)]
 struct OpenGroup {
-    /// What the clustering keys of its rows begin with, and what their function gives.
-    prefix: Vec<u8>,
+    /// Between what the clustering keys of its rows lie, and what their function gives.
+    keys: Range<Vec<u8>>,
     function: Option<Vec<u8>>,
     rank: Vec<u8>,
     totals: Vec<Total>,
@@ -97,21 +98,18 @@ impl Groups {
             }
             view.enter(&row);
             if let Some(grouping) = &plan.projection.grouping {
-                let function = grouping
-                    .function
-                    .as_ref()
-                    .map(|term| view.compute(term))
-                    .transpose()?
-                    .flatten()
-                    .map(Cow::into_owned);
+                // An error counts only if the row does.
+                let function = grouping.function.as_ref().map_or(Ok(None), |term| {
+                    view.compute(term).map(|value| value.map(Cow::into_owned))
+                });
                 let is_same_partition = self
                     .partition
                     .as_ref()
                     .is_some_and(|(_, key)| key.as_bytes() == row.partition.key);
                 let belongs = |open: &OpenGroup| {
                     row.clustering
-                        .is_some_and(|key| key.starts_with(&open.prefix))
-                        && open.function == function
+                        .is_some_and(|key| *open.keys.start < *key && *key < *open.keys.end)
+                        && function.as_ref() == Ok(&open.function)
                 };
                 if !(is_same_partition && self.open.as_ref().is_some_and(belongs)) {
                     self.close(plan, ctx)?;
@@ -125,11 +123,11 @@ impl Groups {
                         self.left_in_partition = self.limits.per_partition;
                     }
                     self.left_in_partition -= 1;
-                    let prefix = |columns| row.clustering_prefix(&plan.table, columns);
+                    let range = |columns| row.prefix_range(&plan.table, columns);
                     self.open = Some(OpenGroup {
-                        prefix: prefix(grouping.columns),
-                        function,
-                        rank: plan.ordered_across.map(prefix).unwrap_or_default(),
+                        keys: range(grouping.columns),
+                        function: function?,
+                        rank: plan.ordered_across.map(range).unwrap_or_default().start,
                         totals: Vec::new(),
                     });
                 }

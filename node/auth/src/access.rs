@@ -1,0 +1,322 @@
+//! All roles and service levels as an immutable value, read from their tables.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
+
+use cql_mutation::Mutation;
+use cql_schema::{Schema, SchemaError};
+use cql_syntax::Permission;
+use cql_types::TableId;
+use rpds::RedBlackTreeMapSync;
+use system_tables::system::{
+    role_attributes, role_members, role_permissions, roles, service_levels_v2,
+};
+use system_tables::{TableError, TableReader};
+
+use crate::level::{EffectiveLevel, ServiceLevel};
+use crate::password::SaltedHash;
+use crate::permission::{Permissions, Resource};
+
+/// The attribute that names a role's service level.
+pub(crate) const LEVEL: &str = "service_level";
+/// What the attributes begin with that are entries of `OPTIONS`, and identities of certificates.
+pub(crate) const OPTION: &str = "option:";
+pub(crate) const IDENTITY: &str = "identity:";
+
+/// A role, without what it inherits.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Role {
+    pub(crate) name: Arc<str>,
+    pub(crate) can_login: bool,
+    pub(crate) is_superuser: bool,
+    pub(crate) member_of: BTreeSet<String>,
+    pub(crate) hash: Option<SaltedHash>,
+    pub(crate) attributes: BTreeMap<String, String>,
+    pub(crate) grants: RedBlackTreeMapSync<Resource, Permissions>,
+}
+
+impl Role {
+    pub(crate) fn granted(&self, resource: &Resource) -> Permissions {
+        self.grants.get(resource).copied().unwrap_or_default()
+    }
+}
+
+/// The roles and service levels of a cluster. A clone is cheap.
+#[derive(Debug, Clone)]
+pub struct Access {
+    pub(crate) roles: RedBlackTreeMapSync<Arc<str>, Arc<Role>>,
+    /// The built-in ones among them.
+    pub(crate) levels: RedBlackTreeMapSync<Arc<str>, Arc<ServiceLevel>>,
+}
+
+impl Default for Access {
+    fn default() -> Self {
+        let levels = [ServiceLevel::DEFAULT, ServiceLevel::DRIVER]
+            .map(|name| (name.into(), Arc::new(ServiceLevel::new(name))));
+        Self {
+            roles: RedBlackTreeMapSync::default(),
+            levels: levels.into_iter().collect(),
+        }
+    }
+}
+
+impl Access {
+    /// The tables that it is kept in.
+    #[must_use]
+    pub fn tables() -> [TableId; 5] {
+        [
+            roles::TABLE.id(),
+            role_members::TABLE.id(),
+            role_attributes::TABLE.id(),
+            role_permissions::TABLE.id(),
+            service_levels_v2::TABLE.id(),
+        ]
+    }
+
+    /// Reads all of it.
+    ///
+    /// # Errors
+    /// A table is damaged.
+    pub fn load(tables: &impl TableReader) -> Result<Self, TableError> {
+        let mut access = Self::default();
+        access.load_levels(tables)?;
+        for (key, _) in roles::scan(tables)? {
+            access.load_role(tables, key.role, None)?;
+        }
+        Ok(access)
+    }
+
+    /// Reads again what these mutations, of any tables, have changed.
+    ///
+    /// # Errors
+    /// A table is damaged.
+    pub fn reload(
+        &self,
+        tables: &impl TableReader,
+        changed: &[&Mutation],
+    ) -> Result<Self, TableError> {
+        let (mut access, mut resources) = (self.clone(), BTreeMap::new());
+        for mutation in changed {
+            if mutation.table == service_levels_v2::TABLE.id() {
+                access.load_levels(tables)?;
+            } else if Self::tables().contains(&mutation.table) {
+                // The other four have the same key.
+                let role = String::from_utf8_lossy(mutation.key.as_bytes()).into_owned();
+                let update = &mutation.update;
+                match resources.entry(role).or_insert(Some(Vec::new())) {
+                    _ if mutation.table != role_permissions::TABLE.id() => {}
+                    Some(some) if update.deletion.is_none() && update.tombstones.is_empty() => {
+                        some.append(&mut role_permissions::TABLE.places_of(mutation)?)
+                    }
+                    all => *all = None,
+                }
+            }
+        }
+        for (role, resources) in resources {
+            access.load_role(tables, role, resources)?;
+        }
+        Ok(access)
+    }
+
+    fn load_levels(&mut self, tables: &impl TableReader) -> Result<(), TableError> {
+        self.levels = Self::default().levels;
+        for (key, row) in service_levels_v2::scan(tables)? {
+            let level = ServiceLevel {
+                name: key.service_level.into(),
+                shares: row.shares.unwrap_or(ServiceLevel::SHARES_MAX),
+                timeout: row.timeout,
+                workload: row.workload_type,
+            };
+            self.levels
+                .insert_mut(Arc::clone(&level.name), Arc::new(level));
+        }
+        Ok(())
+    }
+
+    /// Reads a role with all its grants, or only with these anew: who has made many tables has as many grants.
+    fn load_role(
+        &mut self,
+        tables: &impl TableReader,
+        role: String,
+        changed: Option<Vec<role_permissions::Clustering>>,
+    ) -> Result<(), TableError> {
+        let name = Arc::<str>::from(&*role);
+        let Some(row) = roles::read(tables, &roles::Key { role: role.clone() })? else {
+            self.roles.remove_mut(&name);
+            return Ok(());
+        };
+        let attributes =
+            role_attributes::read(tables, &role_attributes::Key { role: role.clone() })?;
+        let (key, mut grants, mut rows) = (
+            role_permissions::Key { role },
+            RedBlackTreeMapSync::default(),
+            Vec::new(),
+        );
+        match self.roles.get(&name).zip(changed) {
+            None => rows = role_permissions::read(tables, &key)?,
+            Some((before, places)) => {
+                grants = before.grants.clone();
+                for place in places {
+                    rows.push(
+                        role_permissions::read_row(tables, &key, &place)?
+                            .unwrap_or_else(|| role_permissions::Row::new(place.resource)),
+                    );
+                }
+            }
+        }
+        for row in rows {
+            let granted: Permissions = Permission::all()
+                .filter(|one| row.permissions.contains(one.word()))
+                .collect();
+            match Resource::from_path(&row.resource) {
+                Some(resource) if granted.is_empty() => drop(grants.remove_mut(&resource)),
+                Some(resource) => grants.insert_mut(resource, granted),
+                None => {}
+            }
+        }
+        let role = Role {
+            name: Arc::clone(&name),
+            can_login: row.can_login == Some(true),
+            is_superuser: row.is_superuser == Some(true),
+            member_of: row.member_of,
+            hash: row.salted_hash.map(SaltedHash),
+            attributes: attributes
+                .into_iter()
+                .map(|row| (row.name, row.value))
+                .collect(),
+            grants,
+        };
+        self.roles.insert_mut(name, Arc::new(role));
+        Ok(())
+    }
+
+    /// Whether the first superuser was made.
+    #[must_use]
+    pub fn has_roles(&self) -> bool {
+        !self.roles.is_empty()
+    }
+
+    /// Whether there is such a role, and it may log in.
+    #[must_use]
+    pub fn can_login(&self, name: &str) -> bool {
+        self.roles.get(name).is_some_and(|role| role.can_login)
+    }
+
+    /// Whether a role may log in with this password. Takes the time of one hash, whatever the answer.
+    #[must_use]
+    pub fn takes_password(&self, name: &str, password: &[u8]) -> bool {
+        // Hashes differ in cost. A name without one borrows that of some role, always the same, so time tells nothing.
+        let hashes = self.roles.values().filter_map(|role| role.hash.as_ref());
+        let decoy = hashes
+            .min_by_key(|hash| BuildHasherDefault::<DefaultHasher>::new().hash_one((hash, name)));
+        let own = self.roles.get(name).and_then(|role| role.hash.as_ref());
+        own.or(decoy).is_some_and(|hash| hash.matches(password))
+            && own.is_some()
+            && self.can_login(name)
+    }
+
+    /// The role that the identity of a certificate was added to.
+    #[must_use]
+    pub fn role_of_identity(&self, identity: &str) -> Option<&str> {
+        let attribute = format!("{IDENTITY}{identity}");
+        Some(
+            &self
+                .roles
+                .values()
+                .find(|role| role.attributes.contains_key(&attribute))?
+                .name,
+        )
+    }
+
+    /// All service levels by name, the two built-in ones among them.
+    pub fn levels(&self) -> impl Iterator<Item = &Arc<ServiceLevel>> {
+        self.levels.values()
+    }
+
+    /// How many levels were made by statements.
+    #[must_use]
+    pub fn created_levels(&self) -> usize {
+        self.levels.size() - 2
+    }
+
+    /// The level of a connection: that of drivers if it only follows the cluster, else that of its role, else the default.
+    #[must_use]
+    pub fn level_of(&self, role: Option<&str>, is_control: bool) -> EffectiveLevel {
+        let built_in = self.levels.get(if is_control {
+            ServiceLevel::DRIVER
+        } else {
+            ServiceLevel::DEFAULT
+        });
+        let attached = role
+            .filter(|_| !is_control)
+            .and_then(|role| self.attached_level(role));
+        attached
+            .or_else(|| EffectiveLevel::of(built_in.into_iter()))
+            .unwrap_or_else(|| unreachable!("built-in levels stay"))
+    }
+
+    pub(crate) fn attached_level(&self, role: &str) -> Option<EffectiveLevel> {
+        EffectiveLevel::of(
+            self.roles_of(role)
+                .iter()
+                .filter_map(|role| self.levels.get(role.attributes.get(LEVEL)?.as_str())),
+        )
+    }
+
+    /// A role and all that are granted to it, directly or not, by name; none if it does not exist.
+    pub(crate) fn roles_of(&self, name: &str) -> Vec<&Arc<Role>> {
+        let (mut found, mut waiting) = (BTreeMap::new(), vec![name]);
+        while let Some(name) = waiting.pop() {
+            if let Some(role) = self.roles.get(name)
+                && found.insert(name, role).is_none()
+            {
+                waiting.extend(role.member_of.iter().map(String::as_str));
+            }
+        }
+        found.into_values().collect()
+    }
+
+    /// Whether `member` is `role`, or inherits from it.
+    pub(crate) fn inherits(&self, member: &str, role: &str) -> bool {
+        self.roles_of(member).iter().any(|one| *one.name == *role)
+    }
+
+    pub(crate) fn is_superuser(&self, name: &str) -> bool {
+        self.roles_of(name).iter().any(|role| role.is_superuser)
+    }
+
+    /// No similar name is proposed: not everybody may know which roles there are.
+    pub(crate) fn role(&self, name: &str) -> Result<&Arc<Role>, SchemaError> {
+        self.roles
+            .get(name)
+            .ok_or_else(|| SchemaError::invalid(format!("Role {name} doesn't exist")).at(name))
+    }
+
+    pub(crate) fn level(&self, name: &str) -> Result<&Arc<ServiceLevel>, SchemaError> {
+        self.levels.get(name).ok_or_else(|| {
+            SchemaError::invalid(format!("Service level {name} doesn't exist"))
+                .at(name)
+                .did_you_mean(name, self.levels.keys().map(|name| &**name))
+        })
+    }
+
+    pub(crate) fn check_exists(
+        &self,
+        resource: &Resource,
+        schema: &Schema,
+    ) -> Result<(), SchemaError> {
+        let missing = match resource {
+            Resource::Role(name) => Some(&**name).filter(|name| !self.roles.contains_key(*name)),
+            Resource::Table(keyspace, name) => {
+                Some(&**name).filter(|name| schema.table(keyspace, name).is_none())
+            }
+            other => other
+                .keyspace()
+                .filter(|name| schema.keyspace(name).is_none()),
+        };
+        missing.map_or(Ok(()), |name| {
+            Err(SchemaError::invalid(format!("Resource {resource} doesn't exist")).at(name))
+        })
+    }
+}

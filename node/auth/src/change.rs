@@ -1,0 +1,183 @@
+//! Changes of roles, permissions and service levels, and who may make them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cql_schema::SchemaError;
+use cql_syntax::Permission::{Alter, Authorize, Create, Drop};
+use cql_syntax::Secret;
+use cql_types::CqlDuration;
+use system_tables::types::WorkloadType;
+
+use crate::access::Access;
+use crate::password::SaltedHash;
+use crate::permission::{Permissions, Resource};
+use crate::user::{User, check_levels, logged_in};
+
+/// A change that a statement asks for. It means something only together with the state that it is applied to.
+#[derive(Debug, Clone)]
+pub struct AccessChange {
+    /// The role, level or identity that changes.
+    pub(crate) name: Arc<str>,
+    /// `IF EXISTS`, or `IF NOT EXISTS`.
+    pub(crate) is_conditional: bool,
+    pub(crate) action: Action,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Action {
+    /// What the node itself asks for: if conditional, only while there are no roles.
+    MakeSuperuser(Option<SaltedHash>),
+    CreateRole(RoleOptions),
+    AlterRole(RoleOptions),
+    DropRole,
+    GrantRole(Arc<str>),
+    RevokeRole(Arc<str>),
+    Grant(Permissions, Resource),
+    Revoke(Permissions, Resource),
+    /// To this role.
+    AddIdentity(Arc<str>),
+    DropIdentity,
+    CreateLevel(Vec<LevelOption>),
+    AlterLevel(Vec<LevelOption>),
+    DropLevel,
+    /// This level, or none.
+    Attach(Option<Arc<str>>),
+}
+
+/// Those that are absent stay as they are.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct RoleOptions {
+    pub(crate) password: Option<Password>,
+    pub(crate) can_login: Option<bool>,
+    pub(crate) is_superuser: Option<bool>,
+    pub(crate) custom: Option<BTreeMap<String, String>>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) enum Password {
+    /// As it was written; it never gets to the agreed log.
+    Plain(Secret),
+    /// The same, after [`AccessChange::with_hash`].
+    Hashed(SaltedHash),
+    /// `HASHED PASSWORD`.
+    Imported(SaltedHash),
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum LevelOption {
+    Timeout(Option<CqlDuration>),
+    Workload(Option<WorkloadType>),
+    Shares(i32),
+}
+
+impl AccessChange {
+    /// Makes the first superuser while there are no roles; or, if it `resets`, makes this role one in any case.
+    #[must_use]
+    pub fn superuser(name: &str, hash: Option<SaltedHash>, resets: bool) -> Self {
+        Self {
+            name: name.into(),
+            is_conditional: !resets,
+            action: Action::MakeSuperuser(hash),
+        }
+    }
+
+    /// With a hash in the place of its password, if it has one; that takes some milliseconds.
+    #[must_use]
+    pub fn with_hash(mut self, salt: u128) -> Self {
+        if let Action::CreateRole(options) | Action::AlterRole(options) = &mut self.action
+            && let Some(Password::Plain(Secret(plain))) = &options.password
+        {
+            options.password = Some(Password::Hashed(SaltedHash::of(plain, salt)));
+        }
+        self
+    }
+
+    /// Whether it is about service levels, and not about rights.
+    #[must_use]
+    pub fn is_about_levels(&self) -> bool {
+        matches!(
+            self.action,
+            Action::CreateLevel(_) | Action::AlterLevel(_) | Action::DropLevel | Action::Attach(_)
+        )
+    }
+
+    /// Refuses a user who may not make it; `None` is a client of a node without logins.
+    ///
+    /// # Errors
+    /// `UNAUTHORIZED`; `INVALID` for permissions on a node without an authorizer.
+    pub fn authorize(&self, user: Option<&User>, access: &Access) -> Result<(), SchemaError> {
+        // Whoever may do anything to a superuser can become one, or lock all of them out.
+        let check_role = |permission, role: &str| {
+            let user = logged_in(user)?;
+            user.check(permission, &Resource::Role(role.into()))?;
+            if access.is_superuser(role) {
+                user.check_superuser("alter, drop, grant or revoke a role with superuser status")
+            } else {
+                Ok(())
+            }
+        };
+        match &self.action {
+            Action::MakeSuperuser(_) => Ok(()),
+            Action::CreateRole(options) => {
+                let user = logged_in(user)?;
+                user.check(Create, &Resource::AllRoles)?;
+                if options.is_superuser == Some(true) {
+                    user.check_superuser("create a role with superuser status")?;
+                }
+                options.check_import(user)
+            }
+            Action::AlterRole(options) => {
+                let user = logged_in(user)?;
+                options.check_import(user)?;
+                if options.is_superuser.is_some() {
+                    user.check_superuser("alter superuser status")?;
+                    if access.inherits(&user.login.role, &self.name) {
+                        return Err(SchemaError::unauthorized(
+                            "You aren't allowed to alter your own superuser status or that of a role granted to you",
+                        ));
+                    }
+                }
+                match options {
+                    _ if user.login.role != self.name => check_role(Alter, &self.name),
+                    RoleOptions {
+                        can_login: None,
+                        custom: None,
+                        ..
+                    } => Ok(()),
+                    _ => user.check_superuser("alter more of their own role than its password"),
+                }
+            }
+            Action::DropRole => check_role(Drop, &self.name),
+            Action::GrantRole(role) | Action::RevokeRole(role) => check_role(Authorize, role),
+            Action::Grant(permissions, resource) | Action::Revoke(permissions, resource) => {
+                let user = logged_in(user)?;
+                user.check_authorizer()?;
+                [Authorize]
+                    .into_iter()
+                    .chain(permissions.iter())
+                    .try_for_each(|one| user.check(one, resource))
+            }
+            // An identity opens a role as a password does.
+            Action::AddIdentity(role) => check_role(Alter, role),
+            Action::DropIdentity => match access.role_of_identity(&self.name) {
+                Some(role) => check_role(Alter, role),
+                None => logged_in(user).map(drop),
+            },
+            Action::CreateLevel(_) => check_levels(user, Create),
+            Action::AlterLevel(_) => check_levels(user, Alter),
+            Action::DropLevel => check_levels(user, Drop),
+            Action::Attach(_) => check_levels(user, Authorize),
+        }
+    }
+}
+
+impl RoleOptions {
+    /// Who brings a hash chooses what each attempt to log in costs.
+    fn check_import(&self, user: &User) -> Result<(), SchemaError> {
+        match self.password {
+            Some(Password::Imported(_)) => user.check_superuser("set a hashed password"),
+            _ => Ok(()),
+        }
+    }
+}

@@ -1,0 +1,343 @@
+//! Guardrails: what an operator does not want anybody to do, or wants them warned of. Each message names its option.
+
+use cql_mutation::{CellValue, ColumnRef, Mutation};
+use cql_schema::{Change, Delta, Diff, Replication, SchemaError, Table};
+use cql_types::{Consistency, Seconds};
+use node_env::{Counter, counters};
+
+/// What becomes of a statement that meets a guardrail.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Strictness {
+    /// Nothing.
+    #[default]
+    Allow,
+    /// It runs, with a warning.
+    Warn,
+    /// It is refused.
+    Fail,
+}
+
+/// The two settings of a guardrail.
+#[derive(Debug, Clone, Default)]
+pub struct Thresholds<T> {
+    /// What draws a warning.
+    pub warn: T,
+    /// What is refused.
+    pub fail: T,
+}
+
+impl<T> Thresholds<T> {
+    fn judge(&self, is_met: impl Fn(&T) -> bool) -> Strictness {
+        if is_met(&self.fail) {
+            Strictness::Fail
+        } else if is_met(&self.warn) {
+            Strictness::Warn
+        } else {
+            Strictness::Allow
+        }
+    }
+}
+
+/// The guardrails of a node; by default there are none.
+#[derive(Debug, Clone, Default)]
+pub struct Guardrails {
+    /// Of replicas in a data center that has any.
+    pub minimum_factor: Thresholds<Option<u32>>,
+    /// The same from above.
+    pub maximum_factor: Thresholds<Option<u32>>,
+    /// Strategies of replication, by their short names.
+    pub strategies: Thresholds<Vec<String>>,
+    /// `SimpleStrategy`.
+    pub simple_strategy: Strictness,
+    /// Consistency levels of writes.
+    pub write_levels: Thresholds<Vec<Consistency>>,
+    /// How many time windows the default TTL of a table may span.
+    pub time_windows: Option<u32>,
+    /// Time windows without a default TTL.
+    pub endless_windows: Strictness,
+    /// Whether `WITH COMPACT STORAGE` is refused.
+    pub refuses_compact_storage: bool,
+    /// What one write may bring to one partition of a table with `large_data_guardrails_enabled`, by option: megabytes of the
+    /// partition, of a row and of a cell, then rows, then elements of a collection.
+    pub large_data: [Option<(&'static str, u32)>; 5],
+}
+
+counters! {
+    /// How often statements have met guardrails.
+    pub struct GuardrailCounters {
+        /// Keyspaces that were warned of too few replicas.
+        few_warned: Counter = "scylla_cql_minimum_replication_factor_warn_violations",
+        /// Keyspaces that were refused for too few replicas.
+        few_failed: Counter = "scylla_cql_minimum_replication_factor_fail_violations",
+        /// Keyspaces that were warned of too many replicas.
+        many_warned: Counter = "scylla_cql_maximum_replication_factor_warn_violations",
+        /// Keyspaces that were refused for too many replicas.
+        many_failed: Counter = "scylla_cql_maximum_replication_factor_fail_violations",
+        /// Keyspaces that were warned of their strategy.
+        strategy_warned: Counter = "scylla_cql_replication_strategy_warn_list_violations",
+        /// Keyspaces that were refused for their strategy.
+        strategy_failed: Counter = "scylla_cql_replication_strategy_fail_list_violations",
+        /// Writes that were warned of their consistency level.
+        level_warned: Counter = "scylla_cql_write_consistency_levels_warned_violations",
+        /// Writes that were refused for their consistency level.
+        level_failed: Counter = "scylla_cql_write_consistency_levels_disallowed_violations",
+        /// Statements that any guardrail has warned of.
+        warned: Counter = "messina_guardrail_warnings_total",
+        /// Statements that any guardrail has refused.
+        failed: Counter = "messina_guardrail_failures_total",
+    }
+}
+
+/// Holds one statement against the guardrails.
+#[derive(Debug)]
+pub struct Inspection<'i> {
+    /// Those of this moment.
+    pub guardrails: &'i Guardrails,
+    /// Those of the node.
+    pub counters: &'i GuardrailCounters,
+    /// For the client.
+    pub warnings: &'i mut Vec<String>,
+}
+
+impl Inspection<'_> {
+    /// What a change of the schema makes. What was there before a guardrail may stay as it is.
+    ///
+    /// # Errors
+    /// `CONFIG_ERROR`; `INVALID` for compact storage.
+    pub fn definition(&mut self, change: &Change, delta: &Delta) -> Result<(), SchemaError> {
+        if self.guardrails.refuses_compact_storage
+            && matches!(change, Change::CreateTable(table) if table.is_compact)
+        {
+            self.meet(
+                Strictness::Fail,
+                "COMPACT STORAGE",
+                ["enable_create_table_with_compact_storage"; 2],
+                None,
+            )
+            .map_err(SchemaError::invalid)?;
+        }
+        for keyspace in changed(&delta.keyspaces, |old, new| {
+            old.replication == new.replication
+        }) {
+            self.replication(&keyspace.replication)
+                .map_err(|why| SchemaError::config(why).at("replication"))?;
+        }
+        for table in changed(&delta.tables, |old, new| {
+            time_windows(old) == time_windows(new)
+        }) {
+            let met = match time_windows(table) {
+                Some(0) => self.meet(
+                    self.guardrails.endless_windows,
+                    "TimeWindowCompactionStrategy without default_time_to_live",
+                    ["restrict_twcs_without_default_ttl"; 2],
+                    None,
+                ),
+                Some(count)
+                    if self
+                        .guardrails
+                        .time_windows
+                        .is_some_and(|most| count > most.into()) =>
+                {
+                    self.meet(
+                        Strictness::Fail,
+                        &format!("A default_time_to_live of {count} time windows"),
+                        ["twcs_max_window_count"; 2],
+                        None,
+                    )
+                }
+                _ => Ok(()),
+            };
+            met.map_err(SchemaError::config)?;
+        }
+        Ok(())
+    }
+
+    fn replication(&mut self, replication: &Replication) -> Result<(), String> {
+        let (guardrails, counters, strategy) =
+            (self.guardrails, self.counters, replication.strategy());
+        let listed = guardrails
+            .strategies
+            .judge(|list| list.iter().any(|name| name == strategy));
+        self.meet(
+            listed,
+            strategy,
+            [
+                "replication_strategy_warn_list",
+                "replication_strategy_fail_list",
+            ],
+            Some([&counters.strategy_warned, &counters.strategy_failed]),
+        )?;
+        let factors = match replication {
+            Replication::Simple { rf } => {
+                self.meet(
+                    guardrails.simple_strategy,
+                    strategy,
+                    ["restrict_replication_simplestrategy"; 2],
+                    None,
+                )?;
+                vec![*rf]
+            }
+            Replication::NetworkTopology { per_dc } => per_dc.values().copied().collect(),
+            Replication::Local | Replication::Everywhere => Vec::new(),
+        };
+        for factor in factors.into_iter().filter(|factor| *factor > 0) {
+            let what = format!("A replication factor of {factor}");
+            let few = guardrails
+                .minimum_factor
+                .judge(|least| least.is_some_and(|least| factor < least));
+            self.meet(
+                few,
+                &what,
+                [
+                    "minimum_replication_factor_warn_threshold",
+                    "minimum_replication_factor_fail_threshold",
+                ],
+                Some([&counters.few_warned, &counters.few_failed]),
+            )?;
+            let many = guardrails
+                .maximum_factor
+                .judge(|most| most.is_some_and(|most| factor > most));
+            self.meet(
+                many,
+                &what,
+                [
+                    "maximum_replication_factor_warn_threshold",
+                    "maximum_replication_factor_fail_threshold",
+                ],
+                Some([&counters.many_warned, &counters.many_failed]),
+            )?;
+        }
+        Ok(())
+    }
+
+    /// The consistency level of a write.
+    ///
+    /// # Errors
+    /// The message of an `INVALID`.
+    pub fn write_level(&mut self, level: Consistency) -> Result<(), String> {
+        let counters = [&self.counters.level_warned, &self.counters.level_failed];
+        match self
+            .guardrails
+            .write_levels
+            .judge(|levels| levels.contains(&level))
+        {
+            Strictness::Allow => Ok(()),
+            met => self.meet(
+                met,
+                &format!("A write at consistency level {level}"),
+                [
+                    "write_consistency_levels_warned",
+                    "write_consistency_levels_disallowed",
+                ],
+                Some(counters),
+            ),
+        }
+    }
+
+    /// The sizes in a write to a table that asks for it. More than half of a limit draws a warning.
+    ///
+    /// # Errors
+    /// The message of an `INVALID`.
+    pub fn sizes(&mut self, mutation: &Mutation) -> Result<(), String> {
+        const MEGABYTE: u64 = 1 << 20;
+        let update = &mutation.update;
+        let (mut row_bytes, mut cell_bytes, mut elements) = (0, 0, 0);
+        for row in update
+            .rows
+            .iter()
+            .map(|(_, row)| row)
+            .chain(&update.static_row)
+        {
+            row_bytes = row_bytes.max(row.as_bytes().len());
+            for (_, column) in row.as_ref().cells() {
+                match column {
+                    ColumnRef::Simple(cell) => {
+                        if let CellValue::Live(value) = cell.value {
+                            cell_bytes = cell_bytes.max(value.len());
+                        }
+                    }
+                    ColumnRef::Complex(collection) => {
+                        elements = elements.max(
+                            collection
+                                .elements()
+                                .filter(|(_, cell)| cell.is_live(Seconds(0)))
+                                .count(),
+                        )
+                    }
+                }
+            }
+        }
+        let sizes = [
+            (update.encoded_len(), MEGABYTE, "bytes to a partition"),
+            (row_bytes, MEGABYTE, "bytes to a row"),
+            (cell_bytes, MEGABYTE, "bytes to a cell"),
+            (update.rows.len(), 1, "rows"),
+            (elements, 1, "elements"),
+        ];
+        for ((size, unit, what), limit) in sizes.into_iter().zip(self.guardrails.large_data) {
+            let Some((option, most)) = limit else {
+                continue;
+            };
+            let fail = u64::from(most) * unit;
+            let met = Thresholds {
+                warn: fail / 2,
+                fail,
+            }
+            .judge(|most| size as u64 > *most);
+            if met != Strictness::Allow {
+                self.meet(met, &format!("A write of {size} {what}"), [option; 2], None)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Options and counters come in pairs: that of the warning, then that of the refusal.
+    fn meet(
+        &mut self,
+        strictness: Strictness,
+        what: &str,
+        [warns, fails]: [&str; 2],
+        counters: Option<[&Counter; 2]>,
+    ) -> Result<(), String> {
+        match strictness {
+            Strictness::Allow => {}
+            Strictness::Warn => {
+                self.counters.warned.add(1);
+                counters.inspect(|[warned, _]| warned.add(1));
+                self.warnings.push(format!(
+                    "{what} is not recommended by the guardrail {warns}"
+                ));
+            }
+            Strictness::Fail => {
+                self.counters.failed.add(1);
+                counters.inspect(|[_, failed]| failed.add(1));
+                return Err(format!("{what} is forbidden by the guardrail {fails}"));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The objects that are new, or not the same as before.
+fn changed<T>(diffs: &[Diff<T>], is_same: impl Fn(&T, &T) -> bool) -> impl Iterator<Item = &T> {
+    diffs.iter().filter_map(move |diff| {
+        diff.after()
+            .map(|new| &**new)
+            .filter(|new| diff.before().is_none_or(|old| !is_same(old, new)))
+    })
+}
+
+/// How many windows the default TTL of a table spans, if it is compacted by time windows.
+fn time_windows(table: &Table) -> Option<u64> {
+    let option = |name| table.options.compaction.get(name).map(String::as_str);
+    option("class").filter(|class| class.ends_with("TimeWindowCompactionStrategy"))?;
+    let unit = match option("compaction_window_unit") {
+        Some("MINUTES") => 60,
+        Some("HOURS") => 3_600,
+        _ => 86_400,
+    };
+    let size = option("compaction_window_size")
+        .and_then(|size| size.parse().ok())
+        .map_or(1, std::num::NonZeroU32::get);
+    Some(u64::from(table.options.default_time_to_live).div_ceil(unit * u64::from(size)))
+}

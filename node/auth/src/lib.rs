@@ -1,0 +1,34 @@
+//! Who may do what, and how much: roles, permissions, passwords, service levels, guardrails. Pure: no clock, no files, no async.
+//!
+//! ```text
+//!  statement ─► AccessChange ─► group 0: authorized and made into rows, against the newest state
+//!                                  │
+//!  system.roles, role_*, service_levels_v2 ─► Access, a part of the cluster's state ─► User ─► yes or no; a level
+//! ```
+//!
+//! There is no cache that could be stale: a connection makes its [`User`] anew with each state.
+//! A change is authorized once more in the state that it is applied to, so a node that lags lends nobody a right to it.
+//!
+//! # Cost
+//! A check of a table that the connection has used before is one comparison; the first one is four look-ups for each of its
+//! roles, and neither allocates. A new state costs the rows that changed. A password takes milliseconds: check it off the shard.
+
+mod access;
+mod change;
+mod guardrails;
+mod level;
+mod list;
+pub mod password;
+mod permission;
+mod plan;
+mod rows;
+mod user;
+
+pub use access::Access;
+pub use change::AccessChange;
+pub use guardrails::{GuardrailCounters, Guardrails, Inspection, Strictness, Thresholds};
+pub use level::{EffectiveLevel, ServiceLevel};
+pub use list::{AccessList, Listed};
+pub use plan::{AccessStatement, plan};
+pub use rows::{AccessRows, rows_of_objects};
+pub use user::{Login, User, check_definition, is_public};

@@ -1,0 +1,495 @@
+//! From a change to the rows that make it, against the state of the moment.
+
+use std::sync::Arc;
+
+use cql_schema::{Delta, Diff, Schema, SchemaError};
+use cql_types::WriteTime;
+use system_tables::system::{
+    role_attributes, role_members, role_permissions, roles, service_levels_v2,
+};
+use system_tables::{Change, Group0};
+
+use crate::access::{Access, IDENTITY, LEVEL, OPTION, Role};
+use crate::change::{AccessChange, Action, LevelOption, Password, RoleOptions};
+use crate::level::ServiceLevel;
+use crate::permission::{Permissions, Resource};
+use crate::user::User;
+
+/// With no more, the grants of all roles on a keyspace can go in the command that drops it.
+const ROLES_MAX: usize = 10_000;
+const LEVELS_MAX: usize = 8;
+
+type Rows = Change<Group0>;
+
+/// One command of a change.
+#[derive(Debug, Default)]
+pub struct AccessRows {
+    /// None if there is nothing to change.
+    pub rows: Rows,
+    /// For the client.
+    pub warnings: Vec<String>,
+    /// Whether the change must be asked for again, for the rest. What is done until then only takes rights away.
+    pub is_partial: bool,
+}
+
+impl AccessChange {
+    /// The rows of its next command, which removes `removals_max` grants at most.
+    ///
+    /// # Errors
+    /// The user may not make it, or it makes no sense in this state.
+    pub fn rows(
+        &self,
+        user: Option<&User>,
+        access: &Access,
+        schema: &Schema,
+        removals_max: usize,
+        at: WriteTime,
+    ) -> Result<AccessRows, SchemaError> {
+        self.authorize(user, access)?;
+        let mut writer = Writer {
+            access,
+            user,
+            at,
+            out: AccessRows::default(),
+        };
+        if !self.is_needless(access)? {
+            writer.change(self, schema, removals_max)?;
+        }
+        Ok(writer.out)
+    }
+
+    /// Whether its condition fails. Refuses to make what exists.
+    fn is_needless(&self, access: &Access) -> Result<bool, SchemaError> {
+        let name = &*self.name;
+        let (kind, exists) = match self.action {
+            Action::MakeSuperuser(_) => return Ok(self.is_conditional && access.has_roles()),
+            Action::AddIdentity(_) | Action::DropIdentity => {
+                ("Identity", access.role_of_identity(name).is_some())
+            }
+            Action::CreateLevel(_) | Action::AlterLevel(_) | Action::DropLevel => {
+                ("Service level", access.levels.contains_key(name))
+            }
+            _ => ("Role", access.roles.contains_key(name)),
+        };
+        let creates = matches!(
+            self.action,
+            Action::CreateRole(_) | Action::AddIdentity(_) | Action::CreateLevel(_)
+        );
+        if creates && exists && !self.is_conditional {
+            return Err(SchemaError::invalid(format!("{kind} {name} already exists")).at(name));
+        }
+        Ok(self.is_conditional && creates == exists)
+    }
+}
+
+/// The rights of whoever makes a keyspace or table, and the end of all rights on those that are dropped.
+#[must_use]
+pub fn rows_of_objects(delta: &Delta, user: Option<&User>, access: &Access, at: WriteTime) -> Rows {
+    let mut writer = Writer {
+        access,
+        user,
+        at,
+        out: AccessRows::default(),
+    };
+    for diff in &delta.keyspaces {
+        match diff {
+            Diff::Created(keyspace) => {
+                writer.grant_to_creator(&Resource::Keyspace(Arc::clone(&keyspace.name)));
+                writer.grant_to_creator(&Resource::FunctionsIn(Arc::clone(&keyspace.name)));
+            }
+            Diff::Dropped(keyspace) => writer.revoke_in_keyspace(&keyspace.name),
+            Diff::Updated { .. } => {}
+        }
+    }
+    for diff in &delta.tables {
+        match diff {
+            Diff::Created(table) => writer.grant_to_creator(&Resource::from(&**table)),
+            Diff::Dropped(table) if delta.schema.keyspace(&table.keyspace).is_some() => {
+                writer.revoke_from_all(&Resource::from(&**table))
+            }
+            Diff::Dropped(_) | Diff::Updated { .. } => {}
+        }
+    }
+    writer.out.rows
+}
+
+struct Writer<'a> {
+    access: &'a Access,
+    user: Option<&'a User>,
+    at: WriteTime,
+    out: AccessRows,
+}
+
+impl Writer<'_> {
+    fn change(
+        &mut self,
+        change: &AccessChange,
+        schema: &Schema,
+        removals_max: usize,
+    ) -> Result<(), SchemaError> {
+        let (access, name, at) = (self.access, &*change.name, self.at);
+        let invalid = |message: String| Err(SchemaError::invalid(message).at(name));
+        let new_role = Role {
+            name: name.into(),
+            ..Role::default()
+        };
+        match &change.action {
+            Action::MakeSuperuser(hash) => {
+                let options = RoleOptions {
+                    password: hash.clone().map(Password::Imported),
+                    can_login: Some(true),
+                    is_superuser: Some(true),
+                    custom: None,
+                };
+                self.set_role(
+                    access.roles.get(name).map_or(&new_role, |role| role),
+                    &options,
+                );
+            }
+            Action::CreateRole(_) if access.roles.size() >= ROLES_MAX => {
+                return invalid(format!("there are {ROLES_MAX} roles already; drop some"));
+            }
+            Action::CreateRole(options) => {
+                self.set_role(&new_role, options);
+                self.grant_to_creator(&Resource::Role(name.into()));
+            }
+            Action::AlterRole(options) => self.set_role(access.role(name)?, options),
+            Action::DropRole if self.user.is_some_and(|user| *user.login.role == *name) => {
+                return invalid("Cannot DROP primary role for current login".to_owned());
+            }
+            Action::DropRole => self.drop_role(access.role(name)?, removals_max),
+            Action::GrantRole(role) => {
+                for (member, of) in [(name, &**role), (role, name)] {
+                    if access.inherits(&access.role(member)?.name, of) {
+                        return invalid(format!("{member} is a member of {of}"));
+                    }
+                }
+                self.add(membership(role, name, true, at));
+            }
+            Action::RevokeRole(role)
+                if access
+                    .role(name)?
+                    .member_of
+                    .contains(&*access.role(role)?.name) =>
+            {
+                self.add(membership(role, name, false, at))
+            }
+            Action::RevokeRole(role) => {
+                return invalid(format!("{name} is not a member of {role}"));
+            }
+            Action::Grant(named, resource) | Action::Revoke(named, resource) => {
+                access.check_exists(resource, schema)?;
+                self.grant(
+                    access.role(name)?,
+                    resource,
+                    *named,
+                    matches!(change.action, Action::Grant(..)),
+                );
+            }
+            Action::AddIdentity(role) => self.add(attribute(
+                &access.role(role)?.name,
+                &format!("{IDENTITY}{name}"),
+                Some(""),
+                at,
+            )),
+            Action::DropIdentity => match access.role_of_identity(name) {
+                Some(role) => self.add(attribute(role, &format!("{IDENTITY}{name}"), None, at)),
+                None => return invalid(format!("Identity {name} doesn't exist")),
+            },
+            other => self.change_levels(name, other)?,
+        }
+        Ok(())
+    }
+
+    fn change_levels(&mut self, name: &str, action: &Action) -> Result<(), SchemaError> {
+        let (access, at) = (self.access, self.at);
+        let invalid = |message: String| Err(SchemaError::invalid(message).at(name));
+        match action {
+            Action::CreateLevel(_) if access.created_levels() >= LEVELS_MAX => {
+                return invalid(format!(
+                    "Can't create service level: the limit of {LEVELS_MAX} is reached; drop one"
+                ));
+            }
+            Action::CreateLevel(options) => self.set_level(&ServiceLevel::new(name), options),
+            Action::AlterLevel(options) => self.set_level(access.level(name)?, options),
+            Action::DropLevel if name == ServiceLevel::DRIVER => {
+                return invalid(
+                    "The service level of drivers is built in: it can be altered, not dropped"
+                        .to_owned(),
+                );
+            }
+            Action::DropLevel => {
+                let service_level = access.level(name)?.name.to_string();
+                for role in access
+                    .roles
+                    .values()
+                    .filter(|role| role.attributes.get(LEVEL) == Some(&service_level))
+                {
+                    self.add(attribute(&role.name, LEVEL, None, at));
+                }
+                self.add(service_levels_v2::delete_partition(
+                    &service_levels_v2::Key { service_level },
+                    at,
+                ));
+            }
+            Action::Attach(level) => {
+                let level = level
+                    .as_deref()
+                    .map(|level| access.level(level))
+                    .transpose()?;
+                self.add(attribute(
+                    &access.role(name)?.name,
+                    LEVEL,
+                    level.map(|level| &*level.name),
+                    at,
+                ));
+            }
+            other => unreachable!("{other:?} is not about levels"),
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, rows: Rows) {
+        self.out.rows.add(rows);
+    }
+
+    fn set_role(&mut self, role: &Role, options: &RoleOptions) {
+        let hash = options.password.as_ref().map(|password| match password {
+            Password::Hashed(hash) | Password::Imported(hash) => hash,
+            Password::Plain(_) => {
+                unreachable!("a password is hashed before its change is asked for")
+            }
+        });
+        let row = roles::Row {
+            can_login: options.can_login.or(Some(role.can_login)),
+            is_superuser: options.is_superuser.or(Some(role.is_superuser)),
+            member_of: role.member_of.clone(),
+            salted_hash: hash.or(role.hash.as_ref()).map(|hash| hash.0.clone()),
+        };
+        self.add(roles::upsert(
+            &roles::Key {
+                role: role.name.to_string(),
+            },
+            &row,
+            self.at,
+        ));
+        if let Some(custom) = &options.custom {
+            let before = role
+                .attributes
+                .keys()
+                .filter_map(|name| name.strip_prefix(OPTION));
+            for name in before.chain(custom.keys().map(String::as_str)) {
+                self.add(attribute(
+                    &role.name,
+                    &format!("{OPTION}{name}"),
+                    custom.get(name).map(String::as_str),
+                    self.at,
+                ));
+            }
+        }
+    }
+
+    fn drop_role(&mut self, role: &Role, removals_max: usize) {
+        let (access, name, at, none) = (self.access, &*role.name, self.at, Permissions::default());
+        let itself = Resource::Role(name.into());
+        // Whatever the right to drop it may rest on goes last.
+        let is_last = |other: &str| {
+            self.user
+                .is_some_and(|user| access.inherits(&user.login.role, other))
+        };
+        let grants = role
+            .grants
+            .keys()
+            .filter(|resource| ![&itself, &Resource::AllRoles].contains(resource))
+            .map(|resource| grant(name, resource, none, at));
+        let members = || {
+            access
+                .roles
+                .values()
+                .filter(|other| other.member_of.contains(name))
+                .map(|other| &*other.name)
+        };
+        let removals = grants.chain(
+            members()
+                .filter(|member| !is_last(member))
+                .map(|member| membership(name, member, false, at)),
+        );
+        let removals = Vec::from_iter(removals.take(removals_max));
+        let key = roles::Key {
+            role: name.to_owned(),
+        };
+        if removals.len() == removals_max {
+            self.out.is_partial = true;
+            self.add(roles::set_can_login(&key, false, at));
+            return removals.into_iter().for_each(|rows| self.add(rows));
+        }
+        members().for_each(|member| self.add(membership(name, member, false, at)));
+        role.member_of
+            .iter()
+            .for_each(|of| self.add(membership(of, name, false, at)));
+        self.revoke_from_all(&itself);
+        self.add(role_permissions::delete_partition(
+            &role_permissions::Key {
+                role: name.to_owned(),
+            },
+            at,
+        ));
+        self.add(role_attributes::delete_partition(
+            &role_attributes::Key {
+                role: name.to_owned(),
+            },
+            at,
+        ));
+        self.add(roles::delete_partition(&key, at));
+    }
+
+    fn grant(&mut self, role: &Role, resource: &Resource, named: Permissions, gives: bool) {
+        let before = role.granted(resource);
+        let (after, in_vain, how) = if gives {
+            (before.with(named), named.within(before), "already")
+        } else {
+            (before.without(named), named.without(before), "not")
+        };
+        if !in_vain.is_empty() {
+            self.out.warnings.push(format!(
+                "Role '{}' was {how} granted {in_vain} on {resource}",
+                role.name
+            ));
+        }
+        if after != before {
+            self.add(grant(&role.name, resource, after, self.at));
+        }
+    }
+
+    fn grant_to_creator(&mut self, resource: &Resource) {
+        if let Some(user) = self.user.filter(|user| user.login.needs_permissions) {
+            self.add(grant(
+                &user.login.role,
+                resource,
+                resource.applicable(),
+                self.at,
+            ));
+        }
+    }
+
+    fn revoke_from_all(&mut self, resource: &Resource) {
+        for role in self
+            .access
+            .roles
+            .values()
+            .filter(|role| role.grants.contains_key(resource))
+        {
+            self.add(grant(&role.name, resource, Permissions::default(), self.at));
+        }
+    }
+
+    fn revoke_in_keyspace(&mut self, keyspace: &str) {
+        let itself = Resource::Keyspace(keyspace.into());
+        for role in self.access.roles.values().filter(|role| {
+            role.grants
+                .keys()
+                .any(|resource| resource.keyspace() == Some(keyspace))
+        }) {
+            // One range, however many tables: `/` is the last sign before `0`, and names have none before that.
+            let [start, end] = ["", "0"].map(|behind| role_permissions::Clustering {
+                resource: itself.path() + behind,
+            });
+            self.add(role_permissions::delete_range(
+                &role_permissions::Key {
+                    role: role.name.to_string(),
+                },
+                start..end,
+                self.at,
+            ));
+        }
+        self.revoke_from_all(&Resource::FunctionsIn(keyspace.into()));
+    }
+
+    fn set_level(&mut self, level: &ServiceLevel, options: &[LevelOption]) {
+        let mut row = service_levels_v2::Row {
+            shares: Some(level.shares),
+            timeout: level.timeout,
+            workload_type: level.workload,
+        };
+        for option in options {
+            match *option {
+                LevelOption::Timeout(timeout) => row.timeout = timeout,
+                LevelOption::Workload(workload) => row.workload_type = workload,
+                LevelOption::Shares(shares) => row.shares = Some(shares),
+            }
+        }
+        self.add(service_levels_v2::upsert(
+            &service_levels_v2::Key {
+                service_level: level.name.to_string(),
+            },
+            &row,
+            self.at,
+        ));
+    }
+}
+
+/// A role has just these permissions on a resource.
+fn grant(role: &str, resource: &Resource, permissions: Permissions, at: WriteTime) -> Rows {
+    let key = role_permissions::Key {
+        role: role.to_owned(),
+    };
+    let row = role_permissions::Row {
+        resource: resource.path(),
+        permissions: permissions
+            .iter()
+            .map(|one| one.word().to_owned())
+            .collect(),
+    };
+    if permissions.is_empty() {
+        role_permissions::delete_row(&key, &row.clustering(), at)
+    } else {
+        role_permissions::upsert(&key, &row, at)
+    }
+}
+
+fn membership(role: &str, member: &str, is_member: bool, at: WriteTime) -> Rows {
+    let (of_member, of_role) = (
+        roles::Key {
+            role: member.to_owned(),
+        },
+        role_members::Key {
+            role: role.to_owned(),
+        },
+    );
+    let row = role_members::Row {
+        member: member.to_owned(),
+    };
+    let (mut rows, reverse) = if is_member {
+        (
+            roles::add_member_of(&of_member, role, at),
+            role_members::upsert(&of_role, &row, at),
+        )
+    } else {
+        (
+            roles::remove_member_of(&of_member, role, at),
+            role_members::delete_row(&of_role, &row.clustering(), at),
+        )
+    };
+    rows.add(reverse);
+    rows
+}
+
+fn attribute(role: &str, name: &str, value: Option<&str>, at: WriteTime) -> Rows {
+    let (key, name) = (
+        role_attributes::Key {
+            role: role.to_owned(),
+        },
+        name.to_owned(),
+    );
+    match value {
+        Some(value) => role_attributes::upsert(
+            &key,
+            &role_attributes::Row {
+                name,
+                value: value.to_owned(),
+            },
+            at,
+        ),
+        None => role_attributes::delete_row(&key, &role_attributes::Clustering { name }, at),
+    }
+}

@@ -1,0 +1,203 @@
+//! Who has logged in, and what that role may do in one state of the cluster.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use cql_schema::{Change, SchemaError, Table};
+use cql_syntax::Permission::{self, Alter, Create, Drop, Modify, Select};
+use cql_types::{TableId, Uuid};
+use system_tables::{system, system_schema, system_traces, system_virtual_schema};
+
+use crate::access::{Access, Role};
+use crate::permission::{Permissions, Resource};
+
+/// How many tables a user remembers its permissions on.
+const RECENT_TABLES: usize = 8;
+
+/// Who has logged in.
+#[derive(Debug, Clone)]
+pub struct Login {
+    /// The name of the role.
+    pub role: Arc<str>,
+    /// Whether the node has an authorizer. Without one, only what is reserved for superusers is refused.
+    pub needs_permissions: bool,
+}
+
+/// A login with its rights in one state.
+#[derive(Debug, Clone)]
+pub struct User {
+    /// Who it is.
+    pub login: Login,
+    /// With those that it inherits from; none if it was dropped, or may not log in any more.
+    roles: Arc<[Arc<Role>]>,
+    pub(crate) is_superuser: bool,
+    recent: [Cell<(TableId, Permissions)>; RECENT_TABLES],
+}
+
+impl User {
+    /// Costs a look-up for each of its roles.
+    #[must_use]
+    pub fn new(login: Login, access: &Access) -> Self {
+        let roles: Arc<[_]> = if access.can_login(&login.role) {
+            access.roles_of(&login.role).into_iter().cloned().collect()
+        } else {
+            Arc::default()
+        };
+        Self {
+            login,
+            is_superuser: roles.iter().any(|role| role.is_superuser),
+            roles,
+            recent: std::array::from_fn(|_| {
+                Cell::new((TableId(Uuid::nil()), Permissions::default()))
+            }),
+        }
+    }
+
+    /// Refuses a role that could not log in now.
+    ///
+    /// # Errors
+    /// `UNAUTHORIZED`.
+    pub fn check_login(&self) -> Result<(), SchemaError> {
+        if self.roles.is_empty() {
+            return Err(SchemaError::unauthorized(format!(
+                "User {} is not permitted to log in any more",
+                self.login.role
+            )));
+        }
+        Ok(())
+    }
+
+    /// Whether [`User::check_table`] has lately allowed this.
+    #[must_use]
+    #[inline]
+    pub fn was_allowed(&self, permission: Permission, table: &Table) -> bool {
+        self.recent
+            .iter()
+            .map(Cell::get)
+            .any(|(id, allowed)| id == table.id && allowed.contains(permission))
+    }
+
+    /// Refuses to read or write a table without the permission.
+    ///
+    /// # Errors
+    /// `UNAUTHORIZED`.
+    pub fn check_table(&self, permission: Permission, table: &Table) -> Result<(), SchemaError> {
+        let mut newest = (table.id, Permissions::from_iter([permission]));
+        match permission {
+            Select if is_public(table) => self.check_login()?,
+            // Whoever may write to all keyspaces could else turn the audit off.
+            Modify if table.id == system::config::TABLE.id() => {
+                self.check_superuser("change options")?
+            }
+            _ => self.check(permission, &table.into())?,
+        }
+        for place in &self.recent {
+            newest = place.replace(newest);
+        }
+        Ok(())
+    }
+
+    pub(crate) fn permissions(&self, resource: &Resource) -> Permissions {
+        if self.is_superuser || !self.login.needs_permissions {
+            return Permissions::ALL;
+        }
+        let grants = resource
+            .chain()
+            .flat_map(|above| self.roles.iter().map(move |role| role.granted(&above)));
+        grants.fold(Permissions::default(), Permissions::with)
+    }
+
+    pub(crate) fn check(
+        &self,
+        permission: Permission,
+        resource: &Resource,
+    ) -> Result<(), SchemaError> {
+        self.check_login()?;
+        if self.permissions(resource).contains(permission) {
+            return Ok(());
+        }
+        let (role, permission) = (&self.login.role, permission.word());
+        Err(SchemaError::unauthorized(format!(
+            "User {role} has no {permission} permission on {resource} or any of its parents"
+        )))
+    }
+
+    pub(crate) fn check_superuser(&self, deed: &str) -> Result<(), SchemaError> {
+        if self.is_superuser {
+            Ok(())
+        } else {
+            Err(SchemaError::unauthorized(format!(
+                "Only superusers can {deed}"
+            )))
+        }
+    }
+
+    pub(crate) fn check_authorizer(&self) -> Result<(), SchemaError> {
+        if self.login.needs_permissions {
+            return Ok(());
+        }
+        Err(
+            SchemaError::invalid("Permissions are not supported by AllowAllAuthorizer")
+                .help("set the option authorizer to CassandraAuthorizer"),
+        )
+    }
+}
+
+/// Refuses a client of a node without logins.
+pub(crate) fn logged_in(user: Option<&User>) -> Result<&User, SchemaError> {
+    let user = user.ok_or_else(|| {
+        SchemaError::unauthorized(
+            "You have to be logged in and not anonymous to perform this request",
+        )
+        .help("set the option authenticator to PasswordAuthenticator")
+    })?;
+    user.check_login().map(|()| user)
+}
+
+/// Refuses what needs a permission on service levels. Without logins there are no permissions either.
+pub(crate) fn check_levels(user: Option<&User>, permission: Permission) -> Result<(), SchemaError> {
+    user.map_or(Ok(()), |user| {
+        user.check(permission, &Resource::AllServiceLevels)
+    })
+}
+
+/// Refuses a change of the schema without the permission.
+///
+/// # Errors
+/// `UNAUTHORIZED`.
+pub fn check_definition(user: &User, change: &Change) -> Result<(), SchemaError> {
+    let (keyspace, name) = change.subject();
+    let (all_tables, table) = (
+        Resource::AllTables(keyspace.into()),
+        Resource::Table(keyspace.into(), name.unwrap_or_default().into()),
+    );
+    match change {
+        Change::CreateKeyspace(_) => user.check(Create, &Resource::AllKeyspaces),
+        Change::AlterKeyspace(_) => user.check(Alter, &Resource::Keyspace(keyspace.into())),
+        Change::DropKeyspace(_) => user.check(Drop, &Resource::Keyspace(keyspace.into())),
+        Change::CreateTable(_) | Change::CreateType(_) => user.check(Create, &all_tables),
+        Change::AlterTable(_) => user.check(Alter, &table),
+        Change::DropTable(_) => user.check(Drop, &table),
+        Change::AlterType(_) => user.check(Alter, &all_tables),
+        Change::DropType(_) => user.check(Drop, &all_tables),
+    }
+}
+
+/// Whether everybody may read a table, because drivers and shells cannot do without it.
+#[must_use]
+pub fn is_public(table: &Table) -> bool {
+    let keyspaces = [
+        system_schema::tables::TABLE.declaration().keyspace,
+        system_virtual_schema::tables::TABLE.declaration().keyspace,
+    ];
+    let tables = [
+        system::local::TABLE.id(),
+        system::peers::TABLE.id(),
+        system::peers_v2::TABLE.id(),
+        system::size_estimates::TABLE.id(),
+        system::versions::TABLE.id(),
+        system_traces::sessions::TABLE.id(),
+        system_traces::events::TABLE.id(),
+    ];
+    keyspaces.contains(&&*table.keyspace) || tables.contains(&table.id)
+}

@@ -1,0 +1,137 @@
+//! Who sends a request: the one gate that every statement passes before it is bound.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_protocol::ErrorBody;
+use cql_schema::{SchemaError, Table};
+use cql_syntax::Permission;
+use cql_types::Consistency;
+use node_auth::{Access, Login, User, check_definition, is_public};
+
+use crate::audit::Trail;
+use crate::failure;
+use crate::statement::{Agreement, Statement, StatementKind, UtilityKind, WriteStatement};
+
+/// A client with its rights and its terms, as of the newest state that its connection has seen.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Caller {
+    /// `None` on a node without logins.
+    pub(crate) user: Option<User>,
+    /// That of its service level.
+    pub(crate) timeout: Option<Duration>,
+    /// Of the request at hand, if that is audited.
+    pub(crate) trail: Option<Arc<Trail>>,
+    /// Whether it has done more than a driver does to follow the cluster.
+    pub(crate) works: Cell<bool>,
+}
+
+impl Caller {
+    pub(crate) fn login(&self) -> Option<&Login> {
+        self.user.as_ref().map(|user| &user.login)
+    }
+
+    /// For a request that is bound in later turns.
+    pub(crate) fn for_later(&self) -> Self {
+        self.works.set(true);
+        self.clone()
+    }
+
+    /// Authorizes a statement, and notes it for the audit.
+    #[inline]
+    pub(crate) fn admit(
+        &self,
+        statement: &Statement,
+        level: Consistency,
+        access: &Access,
+    ) -> Result<(), ErrorBody> {
+        let was_allowed = |permission, table: &Table| {
+            self.user
+                .as_ref()
+                .is_none_or(|user| user.was_allowed(permission, table))
+        };
+        let is_routine = match &statement.kind {
+            _ if self.trail.is_some() => false,
+            StatementKind::Read(select) => was_allowed(Permission::Select, select.plan.table()),
+            StatementKind::Write(WriteStatement::One(plan)) => {
+                was_allowed(Permission::Modify, plan.table())
+            }
+            _ => false,
+        };
+        if is_routine {
+            Ok(())
+        } else {
+            self.examine(statement, level, access)
+        }
+    }
+
+    #[cold]
+    fn examine(
+        &self,
+        statement: &Statement,
+        level: Consistency,
+        access: &Access,
+    ) -> Result<(), ErrorBody> {
+        let verdict = self.authorize(&statement.kind, access);
+        if let Some(trail) = &self.trail {
+            trail.note_statement(statement, Some(level), verdict.is_err());
+        }
+        verdict.map_err(|error| failure::definition(&error, &statement.text))
+    }
+
+    /// Preparing needs no permission: it tells no more than the schema, which all may read.
+    pub(crate) fn prepares(&self, statement: &Statement) -> Result<(), ErrorBody> {
+        if let Some(trail) = &self.trail {
+            trail.note_statement(statement, None, false);
+        }
+        self.check(User::check_login)
+            .map_err(|error| failure::definition(&error, &statement.text))
+    }
+
+    fn authorize(&self, kind: &StatementKind, access: &Access) -> Result<(), SchemaError> {
+        match kind {
+            StatementKind::Read(select) => {
+                self.check_table(Permission::Select, select.plan.table())
+            }
+            StatementKind::Write(write) => write
+                .plans()
+                .iter()
+                .try_for_each(|plan| self.check_table(Permission::Modify, plan.table())),
+            StatementKind::Explain(explain) => self.authorize(&explain.explained, access),
+            StatementKind::Use(_) => self.check(User::check_login),
+            StatementKind::Utility(utility) => match &utility.kind {
+                UtilityKind::Agree(Agreement::Schema(change)) => {
+                    self.check(|user| check_definition(user, change))
+                }
+                UtilityKind::Agree(Agreement::Truncate(table)) => {
+                    self.check_table(Permission::Modify, table)
+                }
+                UtilityKind::Agree(Agreement::Access(change)) => {
+                    change.authorize(self.user.as_ref(), access)
+                }
+                UtilityKind::List(list) => list.authorize(self.user.as_ref(), access),
+                UtilityKind::Nothing | UtilityKind::Describe(..) => self.check(User::check_login),
+            },
+        }
+    }
+
+    fn check_table(&self, permission: Permission, table: &Table) -> Result<(), SchemaError> {
+        self.check(|user| {
+            if user.was_allowed(permission, table) {
+                return Ok(());
+            }
+            if !is_public(table) {
+                self.works.set(true);
+            }
+            user.check_table(permission, table)
+        })
+    }
+
+    fn check(
+        &self,
+        check: impl FnOnce(&User) -> Result<(), SchemaError>,
+    ) -> Result<(), SchemaError> {
+        self.user.as_ref().map_or(Ok(()), check)
+    }
+}

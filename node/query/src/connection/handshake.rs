@@ -1,0 +1,170 @@
+//! A connection until it is ready: STARTUP, and the login. No statement is reached from here.
+//!
+//! ```text
+//!  STARTUP ─┬─ no logins ───────────────────────────────────► READY
+//!           ├─ a certificate that names a role ─────────────► READY
+//!           └─ AUTHENTICATE ─► AUTH_RESPONSE ─► hash, beside ─► AUTH_SUCCESS, or an error and another try
+//! ```
+
+use cql_protocol::{ErrorBody, Request, Startup};
+use node_auth::User;
+use node_tls::TLS_REFUSAL;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+use super::{Connection, Ended, unexpected};
+use crate::exec::Outcome;
+use crate::login::Proof;
+use crate::outbound::Taken;
+use crate::responder::Responder;
+use crate::session::Stage;
+
+/// Drivers choose SASL PLAIN by this name.
+const PASSWORD_AUTHENTICATOR: &str = "org.apache.cassandra.auth.PasswordAuthenticator";
+
+impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
+    /// Executes one frame, since each may change how the next is read; gives whether there was one.
+    #[cold]
+    pub(super) fn execute_first_frame(&mut self) -> bool {
+        if self.closing.is_some() {
+            return false;
+        }
+        if self
+            .login_deadline
+            .is_some_and(|deadline| deadline.has_passed())
+        {
+            self.closing = Some(Ended::NoLogin);
+        } else if self.inbound.is_tls() {
+            self.outbound.bytes.extend_from_slice(&TLS_REFUSAL);
+            self.closing = Some(Ended::Tls);
+        } else {
+            match self.inbound.next() {
+                Ok(Some((frame, _))) => {
+                    self.service.counters.requests.add(1);
+                    let (responder, start) =
+                        (self.session.responder(&frame), self.outbound.bytes.len());
+                    let request = Request::decode(&frame).map_err(|error| ErrorBody::from(&error));
+                    match request.and_then(|request| self.shake_hands(responder, &request)) {
+                        Ok(Some(proof)) => self.login = Some((responder, proof)),
+                        answered => self.conclude(responder, start, answered.map(drop)),
+                    }
+                }
+                Ok(None) => return false,
+                Err(error) => self.refuse(&error),
+            }
+        }
+        true
+    }
+
+    /// Answers a request, or gives what must be checked for that.
+    fn shake_hands(
+        &mut self,
+        responder: Responder,
+        request: &Request<'_>,
+    ) -> Result<Option<Proof>, ErrorBody> {
+        let (
+            Responder {
+                encoder, stream, ..
+            },
+            out,
+        ) = (responder, &mut self.outbound.bytes);
+        match (self.session.stage, request) {
+            (_, Request::Options) => encoder.supported(out, stream, &self.service.supported),
+            (Stage::Connected, Request::Startup(startup)) => return self.start(responder, startup),
+            (Stage::Connected, other) => return Err(unexpected(other, "STARTUP or OPTIONS")),
+            // SASL lets a client begin without its token; an empty challenge asks for it.
+            (Stage::Authenticating, Request::AuthResponse(None | Some([]))) => {
+                encoder.auth_challenge(out, stream, &[]);
+                self.session.stage = Stage::Challenged;
+            }
+            (_, Request::AuthResponse(token)) => {
+                return Ok(Some(Proof::Password(token.unwrap_or_default().to_vec())));
+            }
+            (_, other) => return Err(unexpected(other, "AUTH_RESPONSE")),
+        }
+        Ok(None)
+    }
+
+    fn start(
+        &mut self,
+        responder: Responder,
+        startup: &Startup<'_>,
+    ) -> Result<Option<Proof>, ErrorBody> {
+        self.session
+            .start(startup)
+            .map_err(|error| ErrorBody::from(&error))?;
+        self.client
+            .introduce(responder.encoder.version, startup.options.iter());
+        self.inbound
+            .start(&self.session.encoder, self.session.segments);
+        let (
+            Responder {
+                encoder, stream, ..
+            },
+            out,
+        ) = (responder, &mut self.outbound.bytes);
+        let authentication = self.service.policy.borrow_mut().load().authentication;
+        match authentication.certificates {
+            Some(by) if self.names.is_some() || !authentication.takes_passwords => {
+                return Ok(Some(Proof::Certificate(by, self.names.take())));
+            }
+            _ if authentication.takes_passwords => {
+                encoder.authenticate(out, stream, PASSWORD_AUTHENTICATOR);
+                self.session.stage = Stage::Authenticating;
+            }
+            _ => {
+                encoder.ready(out, stream);
+                self.let_in();
+            }
+        }
+        Ok(None)
+    }
+
+    /// Checks and answers the attempt to log in.
+    pub(super) async fn log_in(&mut self) {
+        let Some((responder, proof)) = self.login.take() else {
+            return;
+        };
+        let (executor, start) = (&self.service.executor, self.outbound.bytes.len());
+        let verdict = executor.log_in(&proof, self.session.client).await;
+        let (
+            Responder {
+                encoder, stream, ..
+            },
+            out,
+        ) = (responder, &mut self.outbound.bytes);
+        match (&proof, &verdict) {
+            (Proof::Password(_), Ok(_)) => encoder.auth_success(out, stream, None),
+            (Proof::Password(_), Err(_)) => {}
+            (Proof::Certificate(..), Ok(_)) => encoder.ready(out, stream),
+            // It has no other.
+            (Proof::Certificate(..), Err(_)) => self.closing = Some(Ended::NoLogin),
+        }
+        let verdict = verdict.map(|login| {
+            self.client
+                .note(|client| client.role = Some(login.role.clone()));
+            self.session.caller.user =
+                Some(User::new(login, &executor.coordinator().state().access));
+            self.let_in();
+        });
+        self.conclude(responder, start, verdict);
+    }
+
+    fn let_in(&mut self) {
+        (self.session.stage, self.login_deadline) = (Stage::Ready, None);
+        self.inbound.trust();
+    }
+
+    fn conclude(&mut self, responder: Responder, start: usize, answered: Result<(), ErrorBody>) {
+        let taken = Taken {
+            stream: responder.stream,
+            at: self.turn.start(),
+        };
+        self.settle(
+            taken,
+            responder,
+            start,
+            answered.map(|()| Outcome::READY),
+            None,
+        );
+    }
+}

@@ -1,0 +1,93 @@
+//! Changes of schema and roles, and TRUNCATE: the control task agrees on them with the cluster.
+
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use cql_protocol::ErrorBody;
+use node_auth::Login;
+use node_group0::{Author, ChangeOutcome};
+
+use crate::answer::{Answer, Hold};
+use crate::exec::executor::Executor;
+use crate::exec::outcome::Outcome;
+use crate::failure;
+use crate::responder::Responder;
+use crate::statement::{Agreement, shown};
+
+impl Executor {
+    /// Asks for a change that the statement with this text wants.
+    pub(super) fn agree(
+        &self,
+        responder: Responder,
+        text: &Arc<str>,
+        wanted: &Agreement,
+        login: Option<Login>,
+    ) -> Outcome {
+        let (executor, text, wanted) = (self.clone(), Arc::clone(text), wanted.clone());
+        Outcome::later(responder, async move {
+            let agreed = executor
+                .agreed(wanted, login, &text)
+                .await
+                .inspect_err(|error| executor.clients.counters.count(error))?;
+            let mut bytes = BytesMut::new();
+            match &agreed.done {
+                Some(done) => responder.encoder.schema_change(
+                    &mut bytes,
+                    responder.head(&agreed.warnings),
+                    &crate::schema_event(done),
+                ),
+                None => responder.void(&agreed.warnings, &mut bytes),
+            }
+            Ok(Answer::new(bytes, Hold::NONE))
+        })
+    }
+
+    async fn agreed(
+        &self,
+        wanted: Agreement,
+        login: Option<Login>,
+        text: &str,
+    ) -> Result<ChangeOutcome, ErrorBody> {
+        let (coordinator, description, failed) = (&self.coordinator, shown(text), |error| {
+            failure::group0(&error, text)
+        });
+        let is_about_access = matches!(wanted, Agreement::Access(_));
+        let agreed = match wanted {
+            Agreement::Schema(change) => {
+                let author = Author {
+                    login,
+                    guardrails: Arc::clone(&self.clients.policy.load().guardrails),
+                    counters: Arc::clone(&self.clients.guardrail_counters),
+                };
+                self.group0
+                    .change_schema(change, author, &description)
+                    .await
+                    .map_err(failed)?
+            }
+            Agreement::Truncate(table) => self
+                .group0
+                .truncate(table.id, &description)
+                .await
+                .map_err(|error| failure::truncate(&error, text))?,
+            Agreement::Access(change) => {
+                let salt =
+                    u128::from(coordinator.unique()) << 64 | u128::from(coordinator.unique());
+                let change = self.offload.run(move || change.with_hash(salt)).await?;
+                self.group0
+                    .change_access(&change, login.as_ref(), &description)
+                    .await
+                    .map_err(failed)?
+            }
+        };
+        coordinator
+            .note(|| "The change is agreed; waiting until the other nodes have it".to_owned());
+        // Nodes of older versions can only wait for a schema.
+        let change = if is_about_access {
+            coordinator.state().newest_change()
+        } else {
+            coordinator.state().schema.version()
+        };
+        coordinator.tell_change(change).await;
+        Ok(agreed)
+    }
+}

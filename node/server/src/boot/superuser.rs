@@ -1,0 +1,70 @@
+//! The first superuser: made by whichever node with logins finds no roles, through group 0 as any other.
+
+use std::time::Duration;
+
+use node_auth::AccessChange;
+use node_auth::password::{DEFAULT_SUPERUSER, SaltedHash};
+use node_config::{Authenticator, Options, Secret};
+
+use super::error::{BootContext as _, BootError};
+use super::shards::NodeShared;
+
+/// Between two tries while there is no majority, or some node is too old.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// The superuser that the options describe, if there are logins.
+pub(super) fn wanted(options: &Options) -> Result<Option<AccessChange>, BootError> {
+    let name = options
+        .auth_superuser_name
+        .as_deref()
+        .filter(|name| !name.is_empty())
+        .unwrap_or(DEFAULT_SUPERUSER);
+    let hash = match (
+        &options.auth_superuser_salted_password,
+        options.authenticator,
+    ) {
+        (_, Authenticator::AllowAll) => return Ok(None),
+        (Some(Secret(hash)), _) if !hash.is_empty() => SaltedHash::parse(hash).map(Some),
+        // Everybody knows this password, so it needs no salt.
+        _ if name == DEFAULT_SUPERUSER => Ok(Some(SaltedHash::of(DEFAULT_SUPERUSER, 0))),
+        (_, Authenticator::Certificate) => Ok(None),
+        _ => Err(format!(
+            "it is missing, and {name} could not log in; `openssl passwd -6` prints one"
+        )),
+    };
+    Ok(Some(AccessChange::superuser(
+        name,
+        hash.doing("use auth_superuser_salted_password")?,
+        options.auth_superuser_reset,
+    )))
+}
+
+/// Makes it unless there are roles, and warns of the password that everybody knows.
+pub(super) async fn provide(node: NodeShared, superuser: Option<AccessChange>) {
+    let Some(superuser) = superuser else { return };
+    let resets = node.config.load().options.auth_superuser_reset;
+    while (resets || !node.published.load().access.has_roles())
+        && let Err(error) = node
+            .group0
+            .change_access(&superuser, None, "make the superuser of the options")
+            .await
+    {
+        tracing::warn!(%error, "the superuser is not made yet");
+        tokio::time::sleep(PAUSE).await;
+    }
+    if resets {
+        tracing::warn!("the superuser was reset; leave auth_superuser_reset out from now on");
+    }
+    let access = node.published.load().access.clone();
+    if node
+        .clients
+        .passwords
+        .run(move || access.takes_password(DEFAULT_SUPERUSER, DEFAULT_SUPERUSER.as_bytes()))
+        .await
+        == Ok(true)
+    {
+        tracing::warn!(
+            "the role cassandra has its default password; change it: ALTER ROLE cassandra WITH PASSWORD = '...'"
+        );
+    }
+}

@@ -1,0 +1,169 @@
+//! Between a client's socket and its connection: how many there may be, and TLS.
+//!
+//! The first byte tells TLS from CQL, so one port serves both where encryption is optional, and each is refused in its own language.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use cql_protocol::{ErrorBody, ErrorKind};
+use node_config::{Config, Limit};
+use node_env::{Deadline, Lane, Published};
+use node_query::{AccessCounters, Ended, Service, serve, turn_away};
+use node_tls::{ClientTls, TLS_HANDSHAKE};
+use tokio::net::TcpStream;
+use tokio_util::sync::CancellationToken;
+
+use crate::boot::NodeShared;
+
+/// How long a client may take for its first byte and its handshake.
+const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(10);
+
+/// The way in for the clients of all shards.
+pub(crate) struct Door {
+    tls: Option<Published<ClientTls>>,
+    handshakes: Lane,
+    config: Published<Config>,
+    counters: Arc<AccessCounters>,
+    open: Mutex<Open>,
+}
+
+#[derive(Default)]
+struct Open {
+    all: u32,
+    by_address: BTreeMap<IpAddr, u32>,
+}
+
+/// A connection that is counted until it is dropped.
+struct Seat<'d>(&'d Door, IpAddr);
+
+impl Drop for Seat<'_> {
+    fn drop(&mut self) {
+        let mut open = self.0.open();
+        open.all -= 1;
+        if let Some(count @ 2..) = open.by_address.remove(&self.1) {
+            open.by_address.insert(self.1, count - 1);
+        }
+    }
+}
+
+impl Door {
+    pub(crate) fn new(node: &NodeShared, tls: Option<Published<ClientTls>>) -> Self {
+        Self {
+            tls,
+            handshakes: Lane::new("TLS handshake with a client", &node.env.spawn),
+            config: node.config.clone(),
+            counters: Arc::clone(&node.clients.counters),
+            open: Mutex::default(),
+        }
+    }
+
+    fn open(&self) -> MutexGuard<'_, Open> {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The error is the option that allows no more.
+    fn seat(&self, address: IpAddr) -> Result<Seat<'_>, &'static str> {
+        let (config, mut open) = (self.config.load(), self.open());
+        let is_reached = |Limit(most), count| most.is_some_and(|most| count >= most);
+        let own = open.by_address.get(&address).copied().unwrap_or(0);
+        if is_reached(
+            config.options.native_transport_max_concurrent_connections,
+            open.all,
+        ) {
+            return Err("native_transport_max_concurrent_connections");
+        }
+        if is_reached(
+            config
+                .options
+                .native_transport_max_concurrent_connections_per_ip,
+            own,
+        ) {
+            return Err("native_transport_max_concurrent_connections_per_ip");
+        }
+        open.all += 1;
+        open.by_address.insert(address, own + 1);
+        Ok(Seat(self, address))
+    }
+
+    /// Serves a client until its connection ends; `None` if it is refused, which is logged.
+    pub(crate) async fn serve(
+        &self,
+        socket: TcpStream,
+        peer: SocketAddr,
+        service: Rc<Service>,
+        stop: CancellationToken,
+    ) -> Option<Ended> {
+        let _seat = match self.seat(peer.ip()) {
+            Ok(seat) => seat,
+            Err(option) => {
+                self.counters.connections_shed.add(1);
+                tracing::warn!(%peer, option, "a client is refused: there are too many connections");
+                turn_away(
+                    socket,
+                    &ErrorBody::new(
+                        ErrorKind::Overloaded,
+                        format!("too many connections (configured via {option})"),
+                    ),
+                )
+                .await;
+                return None;
+            }
+        };
+        let Some(tls) = &self.tls else {
+            return Some(serve(socket, peer, None, service, stop).await);
+        };
+        let (deadline, mut first) = (Deadline::after(HANDSHAKE_PATIENCE), [0]);
+        let is_optional = self
+            .config
+            .load()
+            .options
+            .client_encryption_options
+            .tls
+            .as_ref()
+            .is_some_and(|tls| tls.optional);
+        let why = match in_time(deadline, &stop, socket.peek(&mut first)).await? {
+            Ok(0) => return Some(Ended::ByClient),
+            Ok(_) if first == [TLS_HANDSHAKE] => match Box::pin(in_time(
+                deadline,
+                &stop,
+                tls.load().accept(socket, &self.handshakes),
+            ))
+            .await?
+            {
+                Ok((stream, encrypted)) => {
+                    return Some(
+                        Box::pin(serve(stream, peer, Some(encrypted), service, stop)).await,
+                    );
+                }
+                Err(error) => error.to_string(),
+            },
+            Ok(_) if is_optional => return Some(serve(socket, peer, None, service, stop).await),
+            Ok(_) => {
+                let why = "this port takes only TLS (client_encryption_options): turn it on in the driver, or say --ssl to cqlsh";
+                turn_away(socket, &ErrorBody::new(ErrorKind::ProtocolError, why)).await;
+                why.to_owned()
+            }
+            Err(error) => error.to_string(),
+        };
+        self.counters.failed_handshakes.add(1);
+        tracing::info!(%peer, why, "no TLS with a client; its connection is closed");
+        None
+    }
+}
+
+/// `None` if the node stops.
+async fn in_time<T>(
+    deadline: Deadline,
+    stop: &CancellationToken,
+    work: impl Future<Output = io::Result<T>>,
+) -> Option<io::Result<T>> {
+    Some(
+        stop.run_until_cancelled(deadline.run(work))
+            .await?
+            .unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())),
+    )
+}

@@ -1,0 +1,100 @@
+//! TLS for clients, and what their certificates say of them.
+
+use std::io;
+
+use node_env::Lane;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio_rustls::TlsAcceptor;
+use tokio_rustls::server::TlsStream;
+use x509_cert::Certificate;
+use x509_cert::der::Decode as _;
+use x509_cert::ext::pkix::SubjectAltName;
+use x509_cert::ext::pkix::name::GeneralName;
+
+use crate::credentials::{Credentials, TlsError, names};
+use crate::handshake::offloaded;
+
+/// The node's end of the connections of clients.
+pub struct ClientTls(TlsAcceptor);
+
+/// What a handshake has agreed on.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Encrypted {
+    /// `TLSv1.2` or `TLSv1.3`.
+    pub protocol: &'static str,
+    /// By its name at IANA.
+    pub cipher_suite: String,
+    /// Those of a client that has proved them.
+    pub names: Option<CertificateNames>,
+}
+
+/// Whom a certificate names.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CertificateNames {
+    /// The first one of its subject.
+    pub common_name: Option<String>,
+    /// The URIs among its alternative names, such as `spiffe://example.com/shop`.
+    pub identities: Vec<String>,
+}
+
+impl CertificateNames {
+    /// Reads a certificate in DER, without verifying it; `None` if it is none.
+    #[must_use]
+    pub fn of(certificate: &[u8]) -> Option<Self> {
+        let certificate = Certificate::from_der(certificate).ok()?;
+        let signed = certificate.tbs_certificate();
+        let alternatives = signed
+            .get_extension::<SubjectAltName>()
+            .ok()?
+            .into_iter()
+            .flat_map(|(_, names)| names.0);
+        let identities = alternatives.filter_map(|name| match name {
+            GeneralName::UniformResourceIdentifier(uri) => Some(uri.to_string()),
+            _ => None,
+        });
+        Some(Self {
+            common_name: signed.subject().common_name().ok()?.map(String::from),
+            identities: identities.collect(),
+        })
+    }
+}
+
+impl ClientTls {
+    /// With these credentials, for clients that must show a certificate or need not.
+    ///
+    /// # Errors
+    /// Which of them is not what it should be.
+    pub fn new(credentials: Credentials<'_>, requires_certificate: bool) -> Result<Self, TlsError> {
+        credentials.acceptor(requires_certificate).map(Self)
+    }
+
+    /// Shakes hands with a client, for as long as that takes.
+    ///
+    /// # Errors
+    /// Why there is no agreement; the client was sent an alert.
+    ///
+    /// # Cancel safety
+    /// Cancelling closes the socket.
+    pub async fn accept<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
+        &self,
+        socket: S,
+        lane: &Lane,
+    ) -> io::Result<(TlsStream<S>, Encrypted)> {
+        let stream = offloaded(lane, self.0.accept(socket)).await?;
+        let (_, agreed) = stream.get_ref();
+        let Some((protocol, cipher_suite)) = agreed.negotiated_cipher_suite().map(names) else {
+            unreachable!("a handshake ends with a cipher suite")
+        };
+        let names = agreed
+            .peer_certificates()
+            .and_then(|chain| CertificateNames::of(chain.first()?));
+        Ok((
+            stream,
+            Encrypted {
+                protocol,
+                cipher_suite,
+                names,
+            },
+        ))
+    }
+}

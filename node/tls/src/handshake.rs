@@ -1,0 +1,42 @@
+//! Handshakes that hold no shard.
+
+use std::io;
+use std::sync::Arc;
+use std::task::{Context, Poll, Wake, Waker};
+
+use node_env::Lane;
+use tokio::sync::Notify;
+
+/// The first byte that a client of TLS sends; no version of CQL begins with it.
+pub const TLS_HANDSHAKE: u8 = 0x16;
+/// The record that tells it that there will be no handshake: a fatal alert `handshake_failure` (RFC 8446, 6).
+pub const TLS_REFUSAL: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 40];
+
+/// Polls a handshake on the offload pool, and waits for its socket here.
+pub(crate) async fn offloaded<T: Send + 'static>(
+    lane: &Lane,
+    handshake: impl Future<Output = io::Result<T>> + Send + 'static,
+) -> io::Result<T> {
+    struct Readiness(Notify);
+    impl Wake for Readiness {
+        fn wake(self: Arc<Self>) {
+            self.0.notify_one();
+        }
+    }
+
+    let (mut handshake, ready) = (Box::pin(handshake), Arc::new(Readiness(Notify::new())));
+    loop {
+        let waker = Waker::from(Arc::clone(&ready));
+        let step = move || {
+            (
+                handshake.as_mut().poll(&mut Context::from_waker(&waker)),
+                handshake,
+            )
+        };
+        match lane.run(step).await.map_err(io::Error::other)? {
+            (Poll::Ready(stream), _) => return stream,
+            (Poll::Pending, rest) => handshake = rest,
+        }
+        ready.0.notified().await;
+    }
+}

@@ -1,0 +1,106 @@
+//! A node that writes down all that it can, and the search for passwords and hashes in what it has written.
+
+use messina_tests::node::Node;
+
+use crate::run::PASSWORD;
+use crate::script::Script;
+
+pub(crate) const LOGINS: [&str; 2] = [
+    "--authenticator=PasswordAuthenticator",
+    "--authorizer=CassandraAuthorizer",
+];
+/// That of `cassandra`.
+const HASH: &str = "--auth-superuser-salted-password=$6$messinasuperuser$acp8o1mru36A78J61RunWIi5S6sfDmpGMDwMCbpRCj25CoxbHemCNUwGo9c96wH4HPoIfWu9CCexlpXuFMvb4.";
+/// Parts of that, of the one that scripts import, and of all that the node makes.
+const HASH_MARKS: [&str; 3] = ["acp8o1mru36A", "E5YPO9kmyuRG", "$6$rounds"];
+/// A name, which must be found.
+const CONTROL: &str = "control7mark";
+
+pub(crate) async fn talkative_node() -> Node {
+    let options = [
+        HASH,
+        "--log-level=trace",
+        "--audit=log,table",
+        "--audit-categories=AUTH,DCL,DDL,DML,QUERY,ADMIN,PREPARE,OTHER,ERROR",
+    ];
+    let node = Node::start(
+        env!("CARGO_BIN_EXE_messina-node"),
+        2,
+        &[&LOGINS[..], &options].concat(),
+    )
+    .await;
+    node.until_api_says("/storage_service/native_transport", "true")
+        .await;
+    assert_eq!(
+        node.api(
+            "POST",
+            "/storage_service/slow_query?enable=true&threshold=0"
+        )
+        .await
+        .unwrap()
+        .0,
+        200
+    );
+    node
+}
+
+/// Looks through the answers of a script, all tables, the metrics and the log.
+pub(crate) async fn search(mut node: Node, script: &Script) {
+    let mut connection = node.connect().await;
+    connection.is_traced = true;
+    let prepared = connection
+        .prepare(&format!(
+            "CREATE ROLE {CONTROL} WITH PASSWORD = '{PASSWORD}'"
+        ))
+        .await
+        .unwrap();
+    connection
+        .execute(&prepared.id, &messina_tests::client::one())
+        .await
+        .unwrap();
+    let mut places = vec![
+        (
+            "answers".to_owned(),
+            script.steps().map(|step| step.expected.concat()).collect(),
+        ),
+        ("metrics".to_owned(), node.metrics().await.unwrap()),
+    ];
+    for table in system_tables::catalog::tables() {
+        let name = format!("{}.{}", table.schema().keyspace, table.schema().name);
+        let cells = connection
+            .query(&format!("SELECT * FROM {name}"))
+            .await
+            .unwrap()
+            .cells();
+        places.push((
+            name,
+            cells
+                .iter()
+                .flatten()
+                .flatten()
+                .map(|cell| String::from_utf8_lossy(cell))
+                .collect(),
+        ));
+    }
+    node.terminate().await;
+    assert!(node.log().contains("has its default password"));
+    places.push(("log".to_owned(), node.log()));
+    for (place, text) in places {
+        assert!(!text.contains(PASSWORD), "a password in {place}");
+        assert_eq!(
+            HASH_MARKS.iter().any(|mark| text.contains(mark)),
+            place == "system.roles",
+            "hashes in {place}"
+        );
+        if [
+            "log",
+            "system.audit_log",
+            "system.group0_history",
+            "system_traces.sessions",
+        ]
+        .contains(&&*place)
+        {
+            assert!(text.contains(CONTROL), "{place} is not searched");
+        }
+    }
+}

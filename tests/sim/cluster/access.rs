@@ -1,0 +1,404 @@
+//! Roles and service levels on several nodes, and what a connection is refused.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use bytes::BytesMut;
+use cql_protocol::{
+    ErrorCode, EventType, FrameDecoder, Limits, OutgoingParameters, Peer, RequestEncoder, Response,
+    Version,
+};
+use cql_types::Consistency::{All, One};
+use messina_tests::client::Connection;
+use messina_tests::machine::{Client, Machine};
+use node_env::files::Crash;
+use node_env::{Sampling, SeededRng};
+use node_query::{Audit, Policy, Selection};
+use node_rpc::simulation::SimNetwork;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
+use tokio::time::{Instant, sleep};
+
+use super::{HEALING, Member, isolate};
+use crate::machine::run;
+
+const INSERT: &str = "INSERT INTO k.t (p) VALUES (1)";
+
+async fn member(network: &SimNetwork, number: u8) -> Member {
+    Member::start(
+        number,
+        Machine::in_network(network, number, 1).with_logins(),
+    )
+    .await
+}
+
+/// Nodes with a table that `ann` may write to, under the level `quick`.
+async fn cluster(nodes: u8) -> (SimNetwork, Vec<Member>) {
+    let (network, mut members) = (SimNetwork::new(SeededRng::new(1)), Vec::new());
+    for number in 1..=nodes {
+        members.push(member(&network, number).await);
+    }
+    let keyspace = format!(
+        "CREATE KEYSPACE k WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {nodes}}}"
+    );
+    let statements = [
+        &*keyspace,
+        "CREATE TABLE k.t (p int PRIMARY KEY)",
+        "CREATE USER ann WITH PASSWORD 'ann'",
+        "GRANT MODIFY ON k.t TO ann",
+        "CREATE SERVICE LEVEL quick WITH timeout = 300ms",
+        "ATTACH SERVICE LEVEL quick TO ann",
+    ];
+    sleep(Duration::from_secs(2)).await;
+    // Each node and shard knows what the one before has answered.
+    for (statement, member) in statements.iter().zip(members.iter().cycle()) {
+        member.ask(One, statement).await.unwrap();
+    }
+    (network, members)
+}
+
+async fn texts(client: &mut Client, select: &str) -> Vec<String> {
+    client
+        .query(select)
+        .await
+        .unwrap()
+        .cells()
+        .into_iter()
+        .flatten()
+        .flatten()
+        .map(|cell| String::from_utf8(cell).unwrap())
+        .collect()
+}
+
+fn change_policy(member: &Member, change: impl FnOnce(&mut Policy)) {
+    let mut policy = Policy::clone(&member.node.shared.clients.policy.load());
+    change(&mut policy);
+    member.node.shared.clients.policy.publish(policy);
+}
+
+/// Logs in as `ann` and sends so many writes at ALL, without waiting for anything.
+async fn flood(member: &Member, shard: usize, writes: i16) -> DuplexStream {
+    let (encoder, mut out, mut pipe) = (
+        RequestEncoder {
+            version: Version::V4,
+            compression: None,
+        },
+        BytesMut::new(),
+        member.node.pipe(shard, 1 << 20),
+    );
+    encoder.startup(&mut out, 0, &[("CQL_VERSION", "3.0.0")]);
+    encoder.auth_response(&mut out, 0, Some(b"\0ann\0ann"));
+    (0..writes)
+        .for_each(|stream| encoder.query(&mut out, stream, INSERT, &OutgoingParameters::new(All)));
+    pipe.write_all(&out).await.unwrap();
+    sleep(Duration::from_millis(200)).await;
+    pipe
+}
+
+/// How many of so many writes that nobody confirms are shed.
+async fn shed(member: &Member, writes: i16) -> usize {
+    let (mut input, mut decoder) = (
+        BytesMut::with_capacity(1 << 20),
+        FrameDecoder::new(Peer::Server, Limits::default()),
+    );
+    flood(member, 0, writes)
+        .await
+        .read_buf(&mut input)
+        .await
+        .unwrap();
+    let answers = std::iter::from_fn(|| decoder.decode(&mut input).unwrap())
+        .map(|frame| Response::decode(&frame).unwrap().1);
+    answers.filter(|answer| matches!(answer, Response::Error(error) if error.kind.code() == ErrorCode::Overloaded)).count()
+}
+
+#[test]
+fn a_node_that_was_given_the_tables_knows_all_roles_alone_and_after_a_crash() {
+    run(1, async {
+        let (network, members) = cluster(2).await;
+        for member in &members {
+            member.node.shared.group0.snapshot(HEALING).await.unwrap();
+        }
+        let mut late = member(&network, 3).await;
+        isolate(&network, 3);
+        for seed in 0..3 {
+            let mut ann = late.node.log_in(0, "ann").await.unwrap();
+            assert_eq!(
+                texts(&mut ann, "LIST ALL OF ann").await,
+                ["ann", "ann", "<table k.t>", "MODIFY"]
+            );
+            let mut admin = late.node.connect(1).await.unwrap();
+            assert_eq!(
+                texts(&mut admin, "LIST ALL ATTACHED SERVICE LEVELS").await,
+                ["ann", "quick"]
+            );
+            assert_eq!(
+                texts(
+                    &mut admin,
+                    "SELECT value FROM system.scylla_local WHERE key = 'auth_version'"
+                )
+                .await,
+                ["2"]
+            );
+            late = late.crash_and_start(&mut SeededRng::new(seed)).await;
+        }
+        for change in [
+            "CREATE ROLE bob",
+            "ALTER ROLE ann WITH LOGIN = false",
+            "DROP ROLE ann",
+            "GRANT SELECT ON k.t TO ann",
+            "CREATE SERVICE LEVEL other",
+        ] {
+            let (began, error) = (Instant::now(), late.ask(One, change).await.unwrap_err());
+            assert!(
+                error.to_string().contains("no raft quorum") && began.elapsed().as_secs() <= 20,
+                "{error}"
+            );
+        }
+    });
+}
+
+#[test]
+fn a_node_that_lags_lends_no_right_to_change_anything() {
+    run(1, async {
+        let (network, members) = cluster(3).await;
+        members[0].ask(One, "GRANT cassandra TO ann").await.unwrap();
+        let [mut one, mut other] = [
+            members[2].node.log_in(0, "ann").await.unwrap(),
+            members[2].node.log_in(1, "ann").await.unwrap(),
+        ];
+        isolate(&network, 3);
+        members[0]
+            .ask(One, "REVOKE cassandra FROM ann")
+            .await
+            .unwrap();
+        let mending = async {
+            sleep(Duration::from_secs(1)).await;
+            network.mend();
+        };
+        let (granted, dropped, ()) = tokio::join!(
+            one.query("CREATE USER back SUPERUSER"),
+            other.query("DROP TABLE k.t"),
+            mending
+        );
+        assert_eq!(
+            [granted, dropped].map(|answer| answer.unwrap_err().code()),
+            [Some(ErrorCode::Unauthorized); 2]
+        );
+    });
+}
+
+#[test]
+fn a_role_with_many_grants_is_dropped_in_several_commands() {
+    run(1, async {
+        let (_network, members) = cluster(1).await;
+        let mut admin = members[0].node.connect(0).await.unwrap();
+        for number in 0..2_000 {
+            admin
+                .query(&format!("GRANT ALL ON MBEAN 'bean {number}' TO ann"))
+                .await
+                .unwrap();
+        }
+        let written = admin.query("SELECT maxwritetime(permissions) / 1000 FROM system.role_permissions WHERE role = 'ann' AND resource = 'mbean/bean 1999'").await.unwrap();
+        assert_eq!(
+            written.cells(),
+            admin
+                .query("SELECT to_unix_timestamp(state_id) FROM system.group0_history LIMIT 1")
+                .await
+                .unwrap()
+                .cells()
+        );
+        admin.query("DROP ROLE ann").await.unwrap();
+        assert_eq!(
+            texts(
+                &mut admin,
+                "SELECT description FROM system.group0_history LIMIT 4"
+            )
+            .await,
+            ["DROP ROLE ann"; 4]
+        );
+        assert_eq!(
+            texts(&mut admin, "SELECT resource FROM system.role_permissions").await,
+            ["data/k", "data/k/t", "functions/k"]
+        );
+    });
+}
+
+#[test]
+fn the_timeout_is_that_of_the_statement_else_of_the_level_else_of_the_options() {
+    for (role, using, millis) in [
+        ("ann", " USING TIMEOUT 900ms", 900),
+        ("ann", "", 300),
+        ("cassandra", "", 2_000),
+    ] {
+        run(1, async {
+            let (network, members) = cluster(2).await;
+            let mut client = members[0].node.log_in(0, role).await.unwrap();
+            isolate(&network, 2);
+            let began = Instant::now();
+            let error = client
+                .query_with(&format!("{INSERT}{using}"), &OutgoingParameters::new(All))
+                .await
+                .unwrap_err();
+            assert!(
+                (millis..millis + 100).contains(&began.elapsed().as_millis()),
+                "{:?}: {error}",
+                began.elapsed()
+            );
+        });
+    }
+}
+
+#[test]
+fn requests_are_shed_beyond_the_limit_and_when_an_interactive_client_would_wait() {
+    for (workload, most, expected) in [
+        ("batch", None, 0..1),
+        ("batch", Some(10), 690..691),
+        ("interactive", None, 100..690),
+    ] {
+        run(1, async {
+            let (network, members) = cluster(2).await;
+            members[0]
+                .ask(
+                    One,
+                    &format!("ALTER SERVICE LEVEL quick WITH workload_type = '{workload}'"),
+                )
+                .await
+                .unwrap();
+            change_policy(&members[0], |policy| policy.requests_max = most);
+            isolate(&network, 2);
+            let shed = shed(&members[0], 700).await;
+            assert!(expected.contains(&shed), "{workload}: {shed}");
+            members[0].ask(One, INSERT).await.unwrap();
+        });
+    }
+}
+
+#[test]
+fn hanging_up_hides_nothing_from_the_audit() {
+    run(1, async {
+        let (network, members) = cluster(2).await;
+        let categories = Selection {
+            included: vec!["DML".to_owned()],
+            excluded: Vec::new(),
+        };
+        let audit = Audit {
+            to_log: false,
+            table_ttl: Some(60),
+            categories,
+            objects: Selection::default(),
+            users: Selection::default(),
+        };
+        change_policy(&members[0], |policy| policy.audit = Some(audit.into()));
+        isolate(&network, 2);
+        drop(flood(&members[0], 0, 1).await);
+        sleep(HEALING).await;
+        assert_eq!(
+            texts(
+                &mut members[0].node.connect(0).await.unwrap(),
+                "SELECT username, operation, error FROM system.audit_log"
+            )
+            .await,
+            ["ann", INSERT]
+        );
+    });
+}
+
+#[test]
+fn nothing_runs_before_a_login_and_nothing_large_without_its_permission() {
+    run(1, async {
+        let (_network, members) = cluster(1).await;
+        let (node, large) = (
+            &members[0].node,
+            format!("SELECT * FROM k.t {}", " ".repeat(70_000)),
+        );
+        let stranger = async || {
+            Connection::start(node.pipe(0, 1 << 20), Version::V5, None)
+                .await
+                .unwrap()
+        };
+        let (mut client, mut silent) = (stranger().await, stranger().await);
+        assert_eq!(
+            client.query(&large).await.unwrap_err().code(),
+            Some(ErrorCode::ProtocolError)
+        );
+        assert!(client.register(&[EventType::SchemaChange]).await.is_err());
+        let (_, answer) = client
+            .request(|encoder, out, stream| encoder.auth_response(out, stream, None))
+            .await
+            .unwrap();
+        assert!(matches!(answer, Response::AuthChallenge(_)), "{answer:?}");
+        let mut ann = client.log_in("ann", "ann").await.unwrap();
+        assert_eq!(
+            ann.query(&large).await.unwrap_err().code(),
+            Some(ErrorCode::Unauthorized)
+        );
+        assert!(node.log_in(0, "nobody").await.is_err());
+        let counters = &node.shared.clients.counters;
+        assert_eq!(
+            (counters.denied.get(), counters.failed_logins.get()),
+            (1, 1)
+        );
+        assert_eq!(silent.event().await.unwrap_err().code(), None);
+        ann.query(INSERT).await.unwrap();
+    });
+}
+
+#[test]
+fn a_control_connection_has_the_level_of_drivers_until_it_works() {
+    run(1, async {
+        let (_network, members) = cluster(1).await;
+        let (mut ann, mut admin) = (
+            members[0].node.log_in(0, "ann").await.unwrap(),
+            members[0].node.connect(0).await.unwrap(),
+        );
+        ann.register(&[EventType::SchemaChange]).await.unwrap();
+        for (statement, level) in [
+            ("SELECT * FROM system.peers", "sl:driver"),
+            (INSERT, "sl:quick"),
+        ] {
+            ann.query(statement).await.unwrap();
+            let levels = texts(&mut admin, "SELECT scheduling_group FROM system.clients").await;
+            assert_eq!(
+                BTreeSet::from_iter(levels),
+                ["sl:default", level].map(String::from).into()
+            );
+        }
+    });
+}
+
+#[test]
+fn the_options_make_the_superuser_once_unless_they_reset_it() {
+    run(1, async {
+        let mut member = cluster(1).await.1.remove(0);
+        member
+            .ask(One, "ALTER ROLE cassandra WITH PASSWORD = 'lost'")
+            .await
+            .unwrap();
+        for resets in [false, true] {
+            member
+                .machine
+                .crash(Some(member.node), Crash::Power { seed: 1 }, 1)
+                .await;
+            member.machine.options.config.options.auth_superuser_reset = resets;
+            member = Member::start(1, member.machine).await;
+            sleep(HEALING).await;
+            assert_eq!(member.node.connect(0).await.is_ok(), resets);
+        }
+    });
+}
+
+#[test]
+fn requests_that_are_watched_get_their_own_answers_from_other_shards() {
+    run(1, async {
+        let (_network, members) = cluster(1).await;
+        let node = &members[0].node;
+        node.shared.clients.sampling.publish(Sampling {
+            probability: 1.0,
+            ..Sampling::default()
+        });
+        // More than a turn takes, so some are answered by the other shard before their futures run.
+        for shard in 0..2 {
+            drop(flood(&members[0], shard, 300).await);
+        }
+        assert_eq!(node.panicked().await, None);
+    });
+}
