@@ -7,11 +7,14 @@
 )]
 
 use std::collections::BTreeSet;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cql_protocol::{Consistency, OutgoingParameters};
 use futures_util::future::join_all;
+use messina_tests::client::SUPERUSER;
+use messina_tests::machine::cheap_hash;
 use messina_tests::node::Node;
 use scylla::client::session_builder::SessionBuilder;
 use scylla::observability::history::HistoryCollector;
@@ -402,4 +405,42 @@ async fn a_feature_is_used_when_the_last_node_has_it() {
     inject(&nodes[2], "rpc_receive_digest").await;
     ask(&nodes[0], Consistency::All, select).await.unwrap_err();
     until_rows(&nodes[1], "SELECT ip_addr FROM system.discovery", 1).await;
+}
+
+#[tokio::test]
+async fn a_node_stops_while_a_change_of_roles_waits() {
+    let hash = format!("--auth-superuser-salted-password={}", cheap_hash(SUPERUSER));
+    let mut nodes = cluster(
+        &[1, 1, 1],
+        &[
+            "--authenticator=PasswordAuthenticator",
+            &hash,
+            "--auth-superuser-reset=true",
+        ],
+    )
+    .await;
+    nodes[0]
+        .connect()
+        .await
+        .query("CREATE ROLE ann")
+        .await
+        .unwrap();
+    nodes.iter_mut().for_each(Node::kill);
+    // The last to join is no majority, whoever has a vote by now.
+    let alone = &mut nodes[2];
+    alone.start_again(1).await;
+    let mut client = alone.connect().await;
+    let mut change = pin!(client.query("CREATE SERVICE LEVEL waits"));
+    assert!(
+        timeout(Duration::from_millis(100), &mut change)
+            .await
+            .is_err()
+    );
+    assert!(
+        timeout(Duration::from_secs(20), alone.terminate())
+            .await
+            .unwrap()
+            .success()
+    );
+    assert!(change.await.is_err());
 }

@@ -83,7 +83,6 @@ impl AccessChange {
 }
 
 /// The rights of whoever makes a keyspace or table, and the end of all rights on those that are dropped.
-#[must_use]
 pub fn rows_of_objects(delta: &Delta, user: Option<&User>, access: &Access, at: WriteTime) -> Rows {
     let mut writer = Writer {
         access,

@@ -11,6 +11,7 @@ use std::time::Duration;
 use cql_schema::{Replication, Table};
 use cql_types::{Consistency, ShardId};
 use node_cluster::ClusterState;
+use node_env::shares::Scheduler;
 use node_env::{BrokenRule, Injections, NodeClock, Rng, SeededRng, Setting};
 use node_replica::{Answer, LogError, LogPosition, Mailbox, Replica, ShardView, Siblings, Ticket};
 
@@ -180,6 +181,12 @@ impl Coordinator {
     /// The answer is lost; the request goes on.
     pub fn answer_to(&self, ticket: Ticket) -> impl Future<Output = Answer> + use<> {
         self.siblings.answer(ticket)
+    }
+
+    /// Divides the time of this shard among service levels.
+    #[must_use]
+    pub fn scheduler(&self) -> &Rc<Scheduler> {
+        &self.siblings.scheduler
     }
 
     /// The memory of the reads under way.

@@ -11,6 +11,7 @@ use std::sync::Arc;
 
 use cql_types::length_usize;
 use node_env::Deadline;
+use node_env::shares::{Place, Scheduler};
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 use crate::error::ReadError;
@@ -111,8 +112,7 @@ impl ReadMemory {
         page_bytes: u64,
         deadline: Deadline,
     ) -> Result<ReadRoom, ReadError> {
-        let largest = self.limit_bytes() / LARGEST_READS / ANSWERS_PER_READ;
-        let answer_bytes = page_bytes.min(largest);
+        let answer_bytes = self.answer_bytes(page_bytes);
         let units = (answer_bytes * ANSWERS_PER_READ).div_ceil(UNIT);
         // A page beyond 4 TB gets 4 TB.
         let units = u32::try_from(units).unwrap_or(u32::MAX);
@@ -164,6 +164,44 @@ impl ReadMemory {
         Ok(())
     }
 
+    /// Waits until the service level whose turn it is, if any, has less than its part of the room.
+    ///
+    /// # Errors
+    /// As [`ReadMemory::room`].
+    ///
+    /// # Cancel safety
+    /// The same.
+    pub(crate) async fn place<'s>(
+        &self,
+        scheduler: &'s Scheduler,
+        page_bytes: u64,
+        deadline: Deadline,
+    ) -> Result<Option<Place<'s>>, ReadError> {
+        if scheduler.current().is_none() {
+            return Ok(None);
+        }
+        let reads =
+            self.limit_bytes() / (self.answer_bytes(page_bytes) * ANSWERS_PER_READ).max(UNIT);
+        deadline
+            .run(scheduler.place(length_usize(reads)))
+            .await
+            .map_err(|_| self.full())
+    }
+
+    fn answer_bytes(&self, page_bytes: u64) -> u64 {
+        page_bytes.min(self.limit_bytes() / LARGEST_READS / ANSWERS_PER_READ)
+    }
+
+    fn full(&self) -> ReadError {
+        ReadError::Overloaded {
+            why: format!(
+                "the reads under way take all of the {} bytes that this shard has for them; \
+                     try again later, or ask for smaller pages",
+                self.limit_bytes()
+            ),
+        }
+    }
+
     async fn in_time(
         &self,
         deadline: Deadline,
@@ -172,13 +210,7 @@ impl ReadMemory {
         match deadline.run(waiting).await {
             Ok(Ok(permit)) => Ok(permit),
             Ok(Err(closed)) => unreachable!("nobody closes the memory of reads: {closed}"),
-            Err(_) => Err(ReadError::Overloaded {
-                why: format!(
-                    "the reads under way take all of the {} bytes that this shard has for them; \
-                     try again later, or ask for smaller pages",
-                    self.limit_bytes()
-                ),
-            }),
+            Err(_) => Err(self.full()),
         }
     }
 }

@@ -314,6 +314,14 @@ impl Coordinator {
                 deadline: Deadline::after(wait),
                 wait,
             };
+            let _place = coordinator
+                .memory
+                .place(
+                    coordinator.scheduler(),
+                    command.page.bytes,
+                    patience.deadline,
+                )
+                .await?;
             let room = coordinator
                 .memory
                 .room(command.page.bytes, patience.deadline);

@@ -31,6 +31,7 @@ mod node_clock;
 mod pause;
 mod published;
 mod sampling;
+pub mod shares;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 pub mod spawn;

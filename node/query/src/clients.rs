@@ -6,10 +6,11 @@ use std::sync::{Arc, Mutex, PoisonError};
 use cql_protocol::{Compression, ErrorCode, Version};
 use cql_types::length_usize;
 use node_auth::{Access, GuardrailCounters};
+use node_env::shares::Share;
 use node_env::{Env, Lane, Published, Sampling};
 
 use crate::connected::ConnectedClients;
-use crate::counters::{AccessCounters, LevelCounters};
+use crate::counters::AccessCounters;
 use crate::inbound::RequestMemory;
 use crate::limits::{QueryLimits, QueryOptions};
 use crate::policy::Policy;
@@ -31,7 +32,7 @@ pub struct Clients {
     pub counters: Arc<AccessCounters>,
     /// How often guardrails were met.
     pub guardrail_counters: Arc<GuardrailCounters>,
-    levels: Arc<Mutex<BTreeMap<Arc<str>, Arc<LevelCounters>>>>,
+    levels: Arc<Mutex<BTreeMap<Arc<str>, Arc<Share>>>>,
     /// Where the passwords of logins are checked.
     pub passwords: Lane,
     pub(crate) rates: Rates,
@@ -76,8 +77,8 @@ impl Clients {
         }
     }
 
-    /// The counters of one of the service levels in `access`.
-    pub fn level_counters(&self, access: &Access, name: &Arc<str>) -> Arc<LevelCounters> {
+    /// The share of one of the service levels in `access`.
+    pub fn share(&self, access: &Access, name: &Arc<str>) -> Arc<Share> {
         let mut levels = self.levels.lock().unwrap_or_else(PoisonError::into_inner);
         if !levels.contains_key(name) {
             levels.retain(|known, _| access.levels().any(|level| level.name == *known));

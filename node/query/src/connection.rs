@@ -173,7 +173,11 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     connection
         .client
         .note(|client| client.encrypted = encrypted);
-    turn.each_poll(connection.run(&stop)).await
+    turn.each_poll(
+        service.executor.coordinator().scheduler(),
+        connection.run(&stop),
+    )
+    .await
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {

@@ -53,18 +53,6 @@ impl AccessCounters {
     }
 }
 
-counters! {
-    /// What a service level got on all shards, since there are levels.
-    pub struct LevelCounters {
-        /// Requests taken up.
-        requests: Counter = "messina_service_level_requests_total",
-        /// Those of them that were shed.
-        shed: Counter = "messina_service_level_requests_shed_total",
-        /// Time of shards that its connections took.
-        micros: Counter = "messina_service_level_busy_microseconds_total",
-    }
-}
-
 /// An open connection; dropping it counts it as closed, and by a panic if there is one.
 #[derive(Debug)]
 pub struct OpenConnection<'c> {

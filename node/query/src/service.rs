@@ -5,7 +5,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_protocol::{Limits, Supported};
-use node_auth::ServiceLevel;
 use node_coordinator::Coordinator;
 use node_env::{BrokenRule, Env, FailStop, Reader, Sampling, Setting};
 use node_group0::Group0Handle;
@@ -18,8 +17,6 @@ use crate::events::EventHub;
 use crate::exec::Executor;
 use crate::inbound::RequestMemory;
 use crate::policy::Policy;
-use crate::shares::Scheduler;
-use crate::turn::Turn;
 
 /// State shared by the connections of one shard.
 pub struct Service {
@@ -43,7 +40,7 @@ pub struct Service {
     pub(crate) fail_stop: FailStop,
     pub(crate) sampling: Setting<Sampling>,
     pub(crate) policy: RefCell<Reader<Policy>>,
-    pub(crate) scheduler: Rc<Scheduler>,
+
     pub(crate) broken: Option<BrokenRule>,
 }
 
@@ -85,19 +82,9 @@ impl Service {
             fail_stop: env.fail_stop.clone(),
             sampling: Setting::from(&clients.sampling),
             policy: RefCell::new(clients.policy.subscribe()),
-            scheduler: Rc::default(),
+
             broken: env.broken,
         }
-    }
-
-    /// Work of the shard that no client has asked for. It takes its turns as a service level with all shares would.
-    pub fn upkeep<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
-        let turn = Turn::new(Arc::clone(self.executor.coordinator().clock()));
-        turn.class.replace(Some(
-            self.scheduler
-                .class(Arc::default(), ServiceLevel::SHARES_MAX),
-        ));
-        async move { turn.each_poll(work).await }
     }
 
     /// Bytes that large requests take now, over all shards.

@@ -13,12 +13,11 @@ use std::future::{Future, poll_fn};
 use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::task::ready;
 use std::time::Duration;
 
 use node_env::NodeClock;
 
-use crate::shares::{Class, Waiting};
+use node_env::shares::{Class, Scheduler, Waiting};
 
 /// Frames that are executed in one turn.
 const FRAMES_MAX: usize = 64;
@@ -52,19 +51,20 @@ impl Turn {
     }
 
     /// Runs the work of a connection; each of its polls is a turn.
-    pub(crate) async fn each_poll<T>(&self, work: impl Future<Output = T>) -> T {
+    pub(crate) async fn each_poll<T>(
+        &self,
+        scheduler: &Scheduler,
+        work: impl Future<Output = T>,
+    ) -> T {
         let (mut work, mut waiting) = (pin!(work), Waiting::default());
         poll_fn(|context| {
             self.start.set(self.clock.monotonic());
             self.frames.set(0);
-            let class = self.class.borrow().clone();
-            if let Some(class) = &class {
-                ready!(class.poll_turn(self.start(), &mut waiting, context));
-            }
-            let done = work.as_mut().poll(context);
-            if let Some(class) = class {
-                class.charge(self.start(), self.now(), self.frames.get());
-            }
+            let Some(class) = self.class.borrow().clone() else {
+                return work.as_mut().poll(context);
+            };
+            let done = scheduler.poll(&class, &mut waiting, work.as_mut(), context);
+            class.share.counters.requests.add(self.frames.get() as u64);
             done
         })
         .await

@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 use cql_types::{ShardId, TableId, Token};
 use node_env::Metric;
+use node_env::shares::Share;
 use node_storage::{SpaceRange, UnflushedRows};
 use tokio::sync::{mpsc, oneshot};
 
@@ -34,6 +35,8 @@ pub(crate) struct Asked {
     pub(crate) by: ShardId,
     pub(crate) slot: SlotNumber,
     pub(crate) request: ReplicaRequest,
+    /// Whose time it takes.
+    pub(crate) share: Option<Arc<Share>>,
 }
 
 /// An answer to a request of this shard.

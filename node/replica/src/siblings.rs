@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use cql_types::ShardId;
 use node_env::Deadline;
+use node_env::shares::Scheduler;
 use slab::Slab;
 use tokio::sync::{Notify, oneshot};
 
@@ -40,6 +41,8 @@ pub struct Siblings {
     begun: Notify,
     /// How often answers were handed out. A ticket is good until the next time.
     rounds: Cell<u32>,
+    /// Divides the time of this shard, and knows for whom it asks the others.
+    pub scheduler: Rc<Scheduler>,
 }
 
 struct Slot {
@@ -118,6 +121,7 @@ impl Siblings {
             slots: RefCell::default(),
             begun: Notify::new(),
             rounds: Cell::new(0),
+            scheduler: Rc::default(),
         }
     }
 
@@ -206,6 +210,7 @@ impl Siblings {
     fn asked(&self, slot: SlotNumber, request: ReplicaRequest) -> Incoming {
         Incoming::Asked(Asked {
             by: self.here,
+            share: self.scheduler.current(),
             slot,
             request,
         })

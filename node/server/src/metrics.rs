@@ -169,7 +169,8 @@ fn levels(node: &NodeShared, state: &ClusterState) -> Vec<LevelStatus> {
                 metrics: [
                     now,
                     node.clients
-                        .level_counters(&state.access, &level.name)
+                        .share(&state.access, &level.name)
+                        .counters
                         .counts(),
                 ]
                 .concat(),

@@ -1,5 +1,5 @@
 # Permissions reach down their resources, and go with them.
-CREATE USER ann WITH PASSWORD '$PASSWORD';
+CREATE USER 'ann' WITH PASSWORD '$PASSWORD';
 -- ok
 CREATE ROLE staff;
 -- ok

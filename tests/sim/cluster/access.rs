@@ -402,3 +402,29 @@ fn requests_that_are_watched_get_their_own_answers_from_other_shards() {
         assert_eq!(node.panicked().await, None);
     });
 }
+
+#[test]
+fn a_role_with_a_level_attaches_levels_through_every_shard() {
+    run(1, async {
+        let (_network, members) = cluster(3).await;
+        members[0]
+            .ask(One, "GRANT ALL ON ALL SERVICE LEVELS TO ann")
+            .await
+            .unwrap();
+        for (member, shard) in members.iter().flat_map(|member| [(member, 0), (member, 1)]) {
+            let mut ann = member.node.log_in(shard, "ann").await.unwrap();
+            for (statement, cells) in [
+                ("ATTACH SERVICE LEVEL quick TO cassandra", 4),
+                ("DETACH SERVICE LEVEL FROM cassandra", 2),
+            ] {
+                ann.query(statement).await.unwrap();
+                assert_eq!(
+                    texts(&mut ann, "LIST ALL ATTACHED SERVICE LEVELS")
+                        .await
+                        .len(),
+                    cells
+                );
+            }
+        }
+    });
+}

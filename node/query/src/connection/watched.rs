@@ -45,12 +45,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         caller.timeout = own.timeout();
         self.inbound.patience = level.is_interactive().then_some(INTERACTIVE_PATIENCE);
         let class = (access.created_levels() > 0).then(|| {
-            self.service.scheduler.class(
-                executor
-                    .clients
-                    .level_counters(access, &level.of_shares.name),
-                level.of_shares.shares,
-            )
+            let share = executor.clients.share(access, &level.of_shares.name);
+            share.set_weight(level.of_shares.shares.unsigned_abs());
+            executor.coordinator().scheduler().class(share)
         });
         self.turn.class.replace(class);
         self.client.note(|client| client.is_control = is_control);
@@ -106,7 +103,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         if !is_spared && let Some(why) = self.overload(policy.requests_max) {
             self.service.counters.shed.add(1);
             if let Some(class) = &*self.turn.class.borrow() {
-                class.counters.shed.add(1);
+                class.share.counters.shed.add(1);
             }
             return Err(ErrorBody::new(
                 ErrorKind::Overloaded,

@@ -106,12 +106,20 @@ impl Serving {
         match incoming {
             Incoming::Asked(asked) => {
                 // As on a connection, a panic costs the request that caused it.
-                if catch_unwind(AssertUnwindSafe(|| self.serve(asked))).is_err() {
+                if catch_unwind(AssertUnwindSafe(|| self.serve_for_level(asked))).is_err() {
                     tracing::error!("a request of another shard panicked; the others go on");
                 }
             }
             Incoming::Control(control) => self.control(control),
         }
+    }
+
+    fn serve_for_level(&mut self, mut asked: Asked) {
+        let Some(share) = asked.share.take() else {
+            return self.serve(asked);
+        };
+        let scheduler = Rc::clone(&self.siblings.scheduler);
+        scheduler.spend(&scheduler.class(share), || self.serve(asked));
     }
 
     fn serve(&mut self, asked: Asked) {
@@ -221,7 +229,13 @@ impl Serving {
     }
 
     fn spawn(&self, work: impl Future<Output = ()> + 'static) {
+        let (name, scheduler) = ("request of another shard", &self.siblings.scheduler);
         // A closed group means that the shard stops; what is dropped tells the others.
-        let _ = self.tasks.spawn("request of another shard", work);
+        let _ = match scheduler.current() {
+            None => self.tasks.spawn(name, work),
+            Some(share) => self
+                .tasks
+                .spawn(name, Rc::clone(scheduler).govern(share, work)),
+        };
     }
 }

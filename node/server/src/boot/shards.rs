@@ -276,12 +276,18 @@ impl ShardSeed {
             inbox.counters,
             env,
         );
+        // Each takes its turns as a service level with all shares would.
+        let scheduler = || Rc::clone(coordinator.scheduler());
         spawn_until_stopped(
             &tasks,
             "logged batches",
-            service.upkeep(Rc::clone(&coordinator).keep_batches()),
+            scheduler().govern(Arc::default(), Rc::clone(&coordinator).keep_batches()),
         )?;
-        spawn_until_stopped(&tasks, "hints", service.upkeep(coordinator.keep_hints()))?;
+        spawn_until_stopped(
+            &tasks,
+            "hints",
+            scheduler().govern(Arc::default(), Rc::clone(&coordinator).keep_hints()),
+        )?;
         Ok(Shard {
             service: Rc::new(service),
             replica,
