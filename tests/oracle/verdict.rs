@@ -45,10 +45,10 @@ pub(crate) fn verdict(step: &Step, theirs: &[String], ours: &[String]) -> Option
         }
         _ if says("JSON") && is_same_with("\"\"", "null") => "null in a list is null in JSON",
         _ if is_same_with("\"0ns\"", "\"\"") => "a duration of zero has a unit",
-        _ if says("(-")
+        _ if (says("blob(") || says("Blob("))
             && (is_same_with("0xfff8", "0x7ff8") || is_same_with("0xffc0", "0x7fc0")) =>
         {
-            "NaN has no sign"
+            "the sign of NaN means nothing"
         }
         _ if step.text.matches("..").count() > 1
             && theirs.len() == ours.len()
@@ -62,7 +62,12 @@ pub(crate) fn verdict(step: &Step, theirs: &[String], ours: &[String]) -> Option
 
 /// An answer without its layout, and with one word for another.
 fn words(answer: &[String], from: &str, to: &str) -> String {
-    answer.concat().replace(from, to).replace(' ', "")
+    let lines = answer
+        .iter()
+        .filter(|line| *line != "each row:" && !line.starts_with("row "));
+    String::from_iter(lines.cloned())
+        .replace(from, to)
+        .replace([' ', '|'], "")
 }
 
 fn sorted(answer: &[String]) -> Vec<&String> {

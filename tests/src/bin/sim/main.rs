@@ -152,12 +152,12 @@ mod tests {
 
     use super::*;
 
-    /// With six workloads, some 200 stories.
+    /// With seven workloads, some 240 stories.
     const SEEDS: u64 = 34;
 
     #[rstest]
     fn nothing_goes_wrong(
-        #[values("ddl", "register", "list", "batch", "hints", "truncate")] workload: &str,
+        #[values("ddl", "register", "list", "batch", "hints", "truncate", "roles")] workload: &str,
     ) {
         let answers = (0..SEEDS)
             .map(|seed| run(workload, &Plot::new(seed)).unwrap_or_else(|why| panic!("{why}")));
