@@ -1,7 +1,5 @@
 //! Passwords in texts that others may read: messages and logs.
 
-use std::borrow::Cow;
-
 use crate::keyword::Keyword;
 use crate::lexer::lex;
 use crate::token::{Token, TokenKind};
@@ -39,9 +37,11 @@ pub(crate) fn is_password(tokens: &[Token], at: usize) -> bool {
     }
 }
 
-/// A statement, or a part of one, with `'***'` in the place of its passwords.
+/// A statement, or a part of one, with `'***'` in the place of its passwords and hashes. Comments that speak of one are left
+/// out, and so are long ones and long blanks.
 #[must_use]
-pub fn without_passwords(text: &str) -> Cow<'_, str> {
+pub fn without_passwords(text: &str) -> String {
+    const GAP_BYTES: usize = 128;
     let tokens = match lex(text) {
         Ok(tokens) => tokens,
         // A part that ends within a string, which may be a password.
@@ -49,24 +49,33 @@ pub fn without_passwords(text: &str) -> Cow<'_, str> {
             let before = text
                 .get(..error.span.start as usize)
                 .filter(|before| before.len() < text.len());
-            return Cow::Owned(format!(
-                "{}{HIDDEN}",
-                without_passwords(before.unwrap_or(""))
-            ));
+            return without_passwords(before.unwrap_or("")) + HIDDEN;
         }
     };
-    let mut shown = String::with_capacity(text.len());
-    let mut copied = 0;
+    let (mut shown, mut copied) = (String::new(), 0);
     for (index, token) in tokens.iter().enumerate() {
-        if is_password(&tokens, index) {
-            let before = text.get(copied..token.span.start as usize);
-            shown.push_str(before.unwrap_or(""));
-            shown.push_str(HIDDEN);
-            copied = token.span.end as usize;
-        }
+        let (gap, written) = (
+            text.get(copied..token.span.start as usize).unwrap_or(""),
+            token.span.text(text),
+        );
+        let is_hash = ["'$2a$", "'$2b$", "'$2y$", "'$5$", "'$6$"]
+            .iter()
+            .any(|start| written.starts_with(start));
+        shown.push_str(
+            if gap.len() > GAP_BYTES || gap.to_ascii_lowercase().contains("password") {
+                " "
+            } else {
+                gap
+            },
+        );
+        shown.push_str(if is_hash || is_password(&tokens, index) {
+            HIDDEN
+        } else {
+            written
+        });
+        copied = token.span.end as usize;
     }
-    shown.push_str(text.get(copied..).unwrap_or(""));
-    Cow::Owned(shown)
+    shown
 }
 
 #[cfg(test)]
@@ -76,7 +85,12 @@ mod tests {
     #[test]
     fn passwords_are_hidden_wherever_they_stand() {
         for (text, shown) in [
-            ("SELECT a FROM t", "SELECT a FROM t"),
+            ("SELECT a FROM t ", "SELECT a FROM t "),
+            (
+                &format!("{:5000}DROP ROLE r/* password = 'y' */", ""),
+                " DROP ROLE r ",
+            ),
+            ("SET value = '$6$salt$hash'", "SET value = '***'"),
             (
                 "CREATE USER x WITH PASSWORD 'y' SUPERUSER",
                 "CREATE USER x WITH PASSWORD '***' SUPERUSER",

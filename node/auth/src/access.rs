@@ -216,6 +216,15 @@ impl Access {
             && self.can_login(name)
     }
 
+    /// Whether a role may still log in with the password that it had before.
+    #[must_use]
+    pub fn keeps_password(&self, name: &str, before: &Self) -> bool {
+        self.roles
+            .get(name)
+            .zip(before.roles.get(name))
+            .is_some_and(|(now, before)| now.can_login && now.hash == before.hash)
+    }
+
     /// The role that the identity of a certificate was added to.
     #[must_use]
     pub fn role_of_identity(&self, identity: &str) -> Option<&str> {

@@ -82,6 +82,12 @@ impl AccessChange {
         }
     }
 
+    /// Whether it has a password as it was written.
+    #[must_use]
+    pub fn needs_hash(&self) -> bool {
+        matches!(&self.action, Action::CreateRole(options) | Action::AlterRole(options) if matches!(options.password, Some(Password::Plain(_))))
+    }
+
     /// With a hash in the place of its password, if it has one; that takes some milliseconds.
     #[must_use]
     pub fn with_hash(mut self, salt: u128) -> Self {

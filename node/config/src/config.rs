@@ -317,7 +317,11 @@ impl Config {
                 "it needs client_encryption_options with `enabled`, `require_client_auth` and a `truststore`",
             ),
             (
-                !options.auth_superuser_reset || options.auth_superuser_salted_password.is_some(),
+                !options.auth_superuser_reset
+                    || options
+                        .auth_superuser_salted_password
+                        .as_ref()
+                        .is_some_and(|hash| !hash.0.is_empty()),
                 "auth_superuser_reset",
                 "it needs auth_superuser_salted_password",
             ),

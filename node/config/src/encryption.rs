@@ -36,12 +36,11 @@ impl TlsOptions {
             field(node, "optional")? == Some(true),
             field::<PathBuf>(node, "keystore")?,
         );
-        // Files of other systems name a store of Java, which need not exist, while encryption is off.
+        // Cassandra's own file names this store, which need not exist, while encryption is off.
         let has_pem = node.get("certificate").is_some()
             || keystore
                 .as_ref()
-                .and_then(|path| path.extension())
-                .is_some_and(|end| end == "pem");
+                .is_some_and(|path| !path.ends_with(".keystore"));
         if !(is_on || optional && has_pem) {
             return Ok(None);
         }

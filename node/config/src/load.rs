@@ -261,7 +261,7 @@ impl Merge {
 
     fn problem(&mut self, name: &str, value: &str, source: Source, cure: String) {
         let is_secret = name.contains("password")
-            || ["_password", "PRIVATE KEY"]
+            || ["_password", "PRIVATE KEY", "$2", "$5$", "$6$"]
                 .iter()
                 .any(|mark| value.contains(mark));
         self.problems.push(Problem {

@@ -178,6 +178,7 @@ fn the_file_takes(#[case] file: &str, #[case] name: &str, #[case] value: &str) {
 #[case::no_login("authorizer: CassandraAuthorizer", &[], "permissions need logins")]
 #[case::no_certificates("authenticator: MutualTlsAuthenticator", &[], "it needs client_encryption_options")]
 #[case::misspelled_switch("client_encryption_options: {enabled: true, keystore: k.pem, require_client_aut: true}", &[], "`require_client_aut` is not supported")]
+#[case::reset_to_nothing("auth_superuser_reset: true\nauth_superuser_salted_password: ''", &[], "it needs auth_superuser_salted_password")]
 #[case::secret("client_encryption_options: {keystore_password: word}", &[], "client_encryption_options = ***")]
 #[case::encryption("client_encryption_options:\n  enabled: true\n", &[], "`certificate` is missing")]
 #[case::half_an_address("rpc_address: 10.0.0", &[], "rpc_address = 10.0.0 (from m.yaml:1): an IP address such as 127.0.0.1 or the name of a host is needed")]
@@ -575,5 +576,14 @@ fn sizes_have_units(#[case] text: &str, #[case] expected: &str) {
     assert_eq!(
         config("", &[], &["--memory", text]).memory().to_string(),
         expected
+    );
+}
+
+#[test]
+fn a_broken_file_is_not_quoted() {
+    let error = yaml::parse("auth_superuser_salted_password: mark\nsmp: : [\n").unwrap_err();
+    assert!(
+        error.contains("line 2") && !error.contains("mark"),
+        "{error}"
     );
 }

@@ -172,8 +172,8 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Entry>, String> {
     if text.lines().all(blank) {
         return Ok(Vec::new());
     }
-    let read: BTreeMap<String, serde_saphyr::Spanned<Node>> =
-        serde_saphyr::from_str(text).map_err(|error| explained(text, &error.to_string()))?;
+    let read: BTreeMap<String, serde_saphyr::Spanned<Node>> = serde_saphyr::from_str(text)
+        .map_err(|error| explained(text, &error.without_snippet().to_string()))?;
     let mut entries: Vec<Entry> = read
         .into_iter()
         .map(|(name, spanned)| Entry {
@@ -191,7 +191,7 @@ pub(crate) fn parse_value(text: &str) -> Result<Node, String> {
     if text.len() > LARGEST {
         return Err(format!("it has more than {LARGEST} bytes"));
     }
-    serde_saphyr::from_str(text).map_err(|error| error.to_string())
+    serde_saphyr::from_str(text).map_err(|error| error.without_snippet().to_string())
 }
 
 /// Why a text is no options file: the two commonest mistakes in our words, everything else in the parser's.

@@ -11,7 +11,7 @@ use cql_types::Consistency;
 use node_coordinator::{AuditRecord, Coordinator};
 
 use crate::policy::Audit;
-use crate::statement::{Statement, shown};
+use crate::statement::{Statement, StatementKind, shown};
 
 /// The name of a client that has not logged in.
 pub const ANONYMOUS: &str = "anonymous";
@@ -50,8 +50,12 @@ impl Trail {
             own => own,
         };
         if self.wants(category) {
+            let text = match &statement.kind {
+                StatementKind::Utility(utility) => &*utility.description,
+                _ => &statement.text,
+            };
             for (keyspace, table) in statement.kind.subjects() {
-                self.note(category, &statement.text, level, keyspace, table);
+                self.note(category, text, level, keyspace, table);
             }
         }
     }

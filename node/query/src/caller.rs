@@ -4,11 +4,12 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_protocol::ErrorBody;
+use cql_protocol::{ErrorBody, ErrorKind};
 use cql_schema::{SchemaError, Table};
 use cql_syntax::Permission;
 use cql_types::Consistency;
 use node_auth::{Access, Login, User, check_definition, is_public};
+use tokio::sync::Mutex;
 
 use crate::audit::Trail;
 use crate::failure;
@@ -25,11 +26,35 @@ pub(crate) struct Caller {
     pub(crate) trail: Option<Arc<Trail>>,
     /// Whether it has done more than a driver does to follow the cluster.
     pub(crate) works: Cell<bool>,
+    offloading: Arc<Mutex<()>>,
+}
+
+/// What a statement that is carried out later keeps of its caller.
+pub(crate) struct Asker {
+    pub(crate) login: Option<Login>,
+    /// Held while a hash or a list is made. With one at a time for each connection, none gets far ahead of the others, or has
+    /// many answers made that it does not take.
+    pub(crate) offloading: Arc<Mutex<()>>,
 }
 
 impl Caller {
     pub(crate) fn login(&self) -> Option<&Login> {
         self.user.as_ref().map(|user| &user.login)
+    }
+
+    pub(crate) fn asker(&self) -> Asker {
+        self.works.set(true);
+        Asker {
+            login: self.login().cloned(),
+            offloading: Arc::clone(&self.offloading),
+        }
+    }
+
+    /// A statement was refused before it came to the gate, as writes to the node's own tables are.
+    pub(crate) fn note_refusal(&self, text: &str, error: &ErrorBody) {
+        if let (Some(trail), ErrorKind::Unauthorized) = (&self.trail, &error.kind) {
+            trail.note_event("AUTH", text);
+        }
     }
 
     /// For a request that is bound in later turns.

@@ -64,7 +64,8 @@ impl Executor {
         let keyspace = parameters.keyspace.or(session.keyspace.as_deref());
         self.coordinator
             .note(|| "Parsing and planning the statement".to_owned());
-        let statement = Statement::plan(&state, keyspace, query.text)?;
+        let statement = Statement::plan(&state, keyspace, query.text)
+            .inspect_err(|error| session.caller.note_refusal(query.text, error))?;
         let execution = Execution::new(
             responder,
             &session.caller,
@@ -162,7 +163,11 @@ impl Executor {
         let cached = self.clients.statements.get(&id);
         let statement = match cached.filter(|statement| statement.is_current(&state)) {
             Some(statement) => statement,
-            None => self.clients.statements.plan(&state, &id, keyspace, text)?,
+            None => self
+                .clients
+                .statements
+                .plan(&state, &id, keyspace, text)
+                .inspect_err(|error| session.caller.note_refusal(text, error))?,
         };
         session.caller.prepares(&statement)?;
         session.known_columns.learn(&id, &statement);
@@ -212,7 +217,7 @@ impl Executor {
             }
             StatementKind::Utility(utility) => self.utility(
                 execution.responder,
-                execution.caller.login().cloned(),
+                execution.caller.asker(),
                 &execution.parameters.into(),
                 utility,
                 out,

@@ -7,7 +7,7 @@ use bytes::BytesMut;
 use cql_protocol::{Encoder, ErrorBody, ErrorKind, FrameDecoder, Limits, Peer};
 use node_auth::{Login, password};
 use node_env::Deadline;
-use node_tls::CertificateNames;
+use node_tls::{CertificateNames, TLS_HANDSHAKE, TLS_REFUSAL};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use crate::audit::{ANONYMOUS, Audited};
@@ -37,11 +37,9 @@ impl Executor {
         let access = self.coordinator().state().access.clone();
         let (role, verdict) = match proof {
             Proof::Password(token) => match password::plain(token) {
-                Ok((role, password)) => (
-                    role,
-                    self.check_password(role.to_owned(), password.to_owned())
-                        .await,
-                ),
+                Ok((role, password)) => {
+                    (role, self.check_password(role, password.to_owned()).await)
+                }
                 Err(why) => (ANONYMOUS, Err(refused(why))),
             },
             Proof::Certificate(_, None) => (
@@ -83,16 +81,25 @@ impl Executor {
         })
     }
 
-    async fn check_password(&self, role: String, password: Vec<u8>) -> Result<(), ErrorBody> {
-        let access = self.coordinator().state().access.clone();
+    async fn check_password(&self, role: &str, password: Vec<u8>) -> Result<(), ErrorBody> {
+        let (access, name) = (self.coordinator().state().access.clone(), role.to_owned());
         match self
             .clients
             .passwords
-            .run(move || access.takes_password(&role, &password))
+            .run(move || access.takes_password(&name, &password).then_some(access))
             .await
         {
-            Ok(true) => Ok(()),
-            Ok(false) => Err(refused("Username and/or password are incorrect")),
+            // It may have waited for seconds.
+            Ok(Some(then))
+                if self
+                    .coordinator()
+                    .state()
+                    .access
+                    .keeps_password(role, &then) =>
+            {
+                Ok(())
+            }
+            Ok(_) => Err(refused("Username and/or password are incorrect")),
             Err(error) => Err(ErrorBody::new(
                 ErrorKind::Overloaded,
                 format!("too many logins at once: {error}"),
@@ -101,7 +108,7 @@ impl Executor {
     }
 }
 
-/// Answers the first request of a client with an error, if that comes within a second, and closes the socket.
+/// Answers the first request of a client with an error, or its TLS with an alert, if that comes within a second, and closes the socket.
 ///
 /// # Cancel safety
 /// Cancelling closes the socket.
@@ -113,6 +120,10 @@ pub async fn turn_away(mut socket: impl AsyncRead + AsyncWrite + Unpin, error: &
     );
     let answering = async {
         while out.is_empty() && socket.read_buf(&mut input).await? > 0 {
+            if input.first() == Some(&TLS_HANDSHAKE) {
+                out.extend_from_slice(&TLS_REFUSAL);
+                break;
+            }
             match decoder.decode(&mut input) {
                 Ok(Some(frame)) => {
                     Encoder::new(frame.version).error(&mut out, frame.stream, &with_code(error))

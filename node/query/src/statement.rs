@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use cql_plan::{
-    BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, ReadPlan, ResultColumn, Variable,
-    WritePlan,
+    BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, ReadPlan, ResultColumn, Topic,
+    Variable, WritePlan,
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
 use cql_schema::{Change, Table};
+use cql_syntax::without_passwords;
 use cql_types::{CqlType, TableId, Uuid};
 use node_auth::{AccessChange, AccessList, AccessStatement};
 use node_cluster::ClusterState;
@@ -98,6 +99,8 @@ pub(crate) struct Utility {
     pub(crate) text: Arc<str>,
     /// What it does.
     pub(crate) kind: UtilityKind,
+    /// For history and audit. Made of the whole text, so that no padding pushes its words out.
+    pub(crate) description: String,
 }
 
 /// The action of a [`Utility`].
@@ -127,6 +130,9 @@ pub(crate) enum Agreement {
 /// What a column of the result or a marker takes in memory beside its text.
 const ITEM_BYTES: usize = 256;
 
+/// So much of a text is in traces and in the audit.
+const SHOWN_BYTES: usize = 4 << 10;
+
 impl Statement {
     /// Parses and plans a statement.
     ///
@@ -145,6 +151,13 @@ impl Statement {
         let access = access
             .transpose()
             .map_err(|error| failure::definition(&error, text))?;
+        if access.is_some() && without_passwords(text).len() > SHOWN_BYTES {
+            // Nothing but its text tells the audit what it has done.
+            return Err(failure::invalid(format!(
+                "a statement about roles or service levels has {SHOWN_BYTES} bytes at most"
+            ))
+            .about(Topic::Limit.code()));
+        }
         Ok(Self::new(text, prepared, access, state.schema.version()))
     }
 
@@ -260,7 +273,11 @@ impl StatementKind {
                 }));
             }
         };
-        Self::Utility(Arc::new(Utility { text, kind }))
+        Self::Utility(Arc::new(Utility {
+            description: beginning(&without_passwords(&text)).to_owned(),
+            text,
+            kind,
+        }))
     }
 
     /// Its category in the audit.
@@ -344,7 +361,9 @@ fn result_metadata(columns: &[ResultColumn]) -> ColumnsMetadata {
 
 /// The beginning of a statement without its passwords, for traces, history and audit.
 pub(crate) fn shown(text: &str) -> String {
-    const TEXT_BYTES: usize = 4 << 10;
-    cql_syntax::without_passwords(text.split_at(text.floor_char_boundary(TEXT_BYTES)).0)
-        .into_owned()
+    without_passwords(beginning(text))
+}
+
+fn beginning(text: &str) -> &str {
+    text.split_at(text.floor_char_boundary(SHOWN_BYTES)).0
 }

@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_env::NodeClock;
-
 use node_env::shares::{Class, Scheduler, Waiting};
 
 /// Frames that are executed in one turn.

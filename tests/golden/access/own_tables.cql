@@ -68,6 +68,10 @@ LOGIN bob $PASSWORD-wrong;
 -- ok
 @as bob SELECT * FROM a;
 -- error UNAUTHORIZED: User bob has no SELECT permission on <table $KS.a> or any of its parents [errors#unauthorized]
+@as bob TRUNCATE system.audit_log;
+-- error UNAUTHORIZED: system.audit_log belongs to the node and is not user-modifiable (line 1:9 'system.audit_log') [errors#unauthorized]
+@as bob EXPLAIN LIST ROLES;
+-- error INVALID: LIST ROLES has no plan to explain (line 1:0 'EXPLAIN LIST ROLES') [errors#invalid]
 @as bob ALTER USER bob WITH PASSWORD '$PASSWORD';
 -- ok
 SELECT category, table_name, operation, error FROM system.audit_log WHERE username = 'bob' ALLOW FILTERING;
@@ -76,4 +80,5 @@ SELECT category, table_name, operation, error FROM system.audit_log WHERE userna
 -- 'AUTH'        | null            | 'LOGIN'                                 | false
 -- 'DML'         | 'a'             | 'INSERT INTO a (p) VALUES (1);'         | false
 -- 'AUTH'        | 'a'             | 'SELECT * FROM a;'                      | true
+-- 'AUTH'        | null            | 'TRUNCATE system.audit_log;'            | true
 -- 'DCL'         | null            | 'ALTER USER bob WITH PASSWORD ''***'';' | false

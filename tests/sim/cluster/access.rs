@@ -9,6 +9,7 @@ use cql_protocol::{
     Version,
 };
 use cql_types::Consistency::{All, One};
+use futures_util::future::join_all;
 use messina_tests::client::Connection;
 use messina_tests::machine::{Client, Machine};
 use node_env::files::Crash;
@@ -426,5 +427,20 @@ fn a_role_with_a_level_attaches_levels_through_every_shard() {
                 );
             }
         }
+    });
+}
+
+#[test]
+fn a_password_that_changes_while_its_login_waits_lets_nobody_in() {
+    run(1, async {
+        let (_network, members) = cluster(1).await;
+        let (node, mut admin) = (&members[0].node, members[0].node.connect(0).await.unwrap());
+        let crowd = join_all((0..300).map(|_| node.shared.clients.passwords.run(|| ())));
+        let (_, login, changed) = tokio::join!(
+            crowd,
+            node.log_in(0, "ann"),
+            admin.query("ALTER ROLE ann WITH PASSWORD = 'new'")
+        );
+        assert!(changed.is_ok() && login.is_err());
     });
 }

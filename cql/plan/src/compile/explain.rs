@@ -60,7 +60,8 @@ fn lines(kind: &PreparedKind) -> Vec<String> {
         }
         PreparedKind::Truncate(table) => vec![format!("drop all rows of {}", name(table))],
         PreparedKind::Schema(_) => vec!["schema change".to_owned()],
-        PreparedKind::Nothing | PreparedKind::Access => {
+        PreparedKind::Access => unreachable!("it was refused before it was planned"),
+        PreparedKind::Nothing => {
             vec!["nothing: there is no such object".to_owned()]
         }
         PreparedKind::Use(keyspace) => vec![format!("use keyspace {keyspace}")],

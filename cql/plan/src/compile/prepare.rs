@@ -29,6 +29,9 @@ pub fn prepare(
     let scope = Scope { schema, keyspace };
     let mut variables = Variables::new(statement.markers().len());
     let planned = match &statement.kind {
+        StatementKind::Explain { explained, .. } if explained.is_about_access() => Err(
+            PlanError::invalid(format!("{} has no plan to explain", explained.verb())),
+        ),
         StatementKind::Explain {
             analyzes,
             explained,

@@ -4,29 +4,30 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_protocol::ErrorBody;
-use node_auth::Login;
 use node_group0::{Author, ChangeOutcome};
 
 use crate::answer::{Answer, Hold};
+use crate::caller::Asker;
 use crate::exec::executor::Executor;
 use crate::exec::outcome::Outcome;
 use crate::failure;
 use crate::responder::Responder;
-use crate::statement::{Agreement, shown};
+use crate::statement::{Agreement, Utility};
 
 impl Executor {
-    /// Asks for a change that the statement with this text wants.
+    /// Asks for a change that a statement wants.
     pub(super) fn agree(
         &self,
         responder: Responder,
-        text: &Arc<str>,
+        utility: &Utility,
         wanted: &Agreement,
-        login: Option<Login>,
+        asker: Asker,
     ) -> Outcome {
-        let (executor, text, wanted) = (self.clone(), Arc::clone(text), wanted.clone());
+        let (executor, text, wanted) = (self.clone(), Arc::clone(&utility.text), wanted.clone());
+        let description = utility.description.clone();
         Outcome::later(responder, async move {
             let agreed = executor
-                .agreed(wanted, login, &text)
+                .agreed(wanted, asker, &text, &description)
                 .await
                 .inspect_err(|error| executor.clients.counters.count(error))?;
             let mut bytes = BytesMut::new();
@@ -45,12 +46,11 @@ impl Executor {
     async fn agreed(
         &self,
         wanted: Agreement,
-        login: Option<Login>,
+        Asker { login, offloading }: Asker,
         text: &str,
+        description: &str,
     ) -> Result<ChangeOutcome, ErrorBody> {
-        let (coordinator, description, failed) = (&self.coordinator, shown(text), |error| {
-            failure::group0(&error, text)
-        });
+        let (coordinator, failed) = (&self.coordinator, |error| failure::group0(&error, text));
         let is_about_access = matches!(wanted, Agreement::Access(_));
         let agreed = match wanted {
             Agreement::Schema(change) => {
@@ -60,21 +60,24 @@ impl Executor {
                     counters: Arc::clone(&self.clients.guardrail_counters),
                 };
                 self.group0
-                    .change_schema(change, author, &description)
+                    .change_schema(change, author, description)
                     .await
                     .map_err(failed)?
             }
             Agreement::Truncate(table) => self
                 .group0
-                .truncate(table.id, &description)
+                .truncate(table.id, description)
                 .await
                 .map_err(|error| failure::truncate(&error, text))?,
-            Agreement::Access(change) => {
-                let salt =
-                    u128::from(coordinator.unique()) << 64 | u128::from(coordinator.unique());
-                let change = self.offload.run(move || change.with_hash(salt)).await?;
+            Agreement::Access(mut change) => {
+                if change.needs_hash() {
+                    let _turn = offloading.lock().await;
+                    let salt =
+                        u128::from(coordinator.unique()) << 64 | u128::from(coordinator.unique());
+                    change = self.offload.run(move || change.with_hash(salt)).await?;
+                }
                 self.group0
-                    .change_access(&change, login.as_ref(), &description)
+                    .change_access(&change, login.as_ref(), description)
                     .await
                     .map_err(failed)?
             }

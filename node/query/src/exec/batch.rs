@@ -54,7 +54,8 @@ impl Binding {
         let planned;
         let statement = match one.source {
             StatementSource::Text(text) => {
-                planned = Statement::plan(state, self.keyspace.as_deref(), text)?;
+                planned = Statement::plan(state, self.keyspace.as_deref(), text)
+                    .inspect_err(|error| caller.note_refusal(text, error))?;
                 &planned
             }
             StatementSource::Prepared(id) => self.recent.current(cache, state, id)?,

@@ -7,7 +7,6 @@ use bytes::BytesMut;
 use cql_mutation::ReadCommand;
 use cql_plan::Writes;
 use cql_protocol::ErrorBody;
-use node_auth::Login;
 use node_coordinator::ShardView;
 
 use super::describe::Page;
@@ -17,6 +16,7 @@ use super::outcome::Outcome;
 use super::rows::RowsReply;
 use super::write::StatementDraft;
 use super::written::WriteReply;
+use crate::caller::Asker;
 use crate::failure;
 use crate::limits::QueryLimits;
 use crate::responder::Responder;
@@ -26,7 +26,7 @@ pub(super) enum Bound {
     Read(Box<(ReadCommand, RowsReply)>),
     /// With the text of the statement.
     Write(Arc<str>, WriteReply, Writes),
-    Utility(Arc<Utility>, Option<Login>, Page),
+    Utility(Arc<Utility>, Asker, Page),
     Explain(Arc<Explain>, Option<Box<Bound>>),
 }
 
@@ -54,7 +54,7 @@ impl Execution<'_> {
             ),
             StatementKind::Utility(utility) => Bound::Utility(
                 Arc::clone(utility),
-                self.caller.login().cloned(),
+                self.caller.asker(),
                 self.parameters.into(),
             ),
             StatementKind::Use(_) => return Ok(None),
@@ -80,8 +80,8 @@ impl Executor {
                 self.writing(state, reply)
                     .run(writes.mutations, drafts, out)
             }
-            Bound::Utility(utility, login, page) => {
-                self.utility(responder, login, &page, &utility, out)
+            Bound::Utility(utility, asker, page) => {
+                self.utility(responder, asker, &page, &utility, out)
             }
             Bound::Explain(explain, bound) => {
                 self.explain(responder, state, explain, bound.map(|bound| *bound), out)

@@ -72,7 +72,8 @@ impl Parser {
                 let parameters = &query.parameters;
                 let keyspace = parameters.keyspace.or(keyspace);
                 self.bind(
-                    &Statement::plan(&self.state, keyspace, query.text)?,
+                    &Statement::plan(&self.state, keyspace, query.text)
+                        .inspect_err(|error| self.caller.note_refusal(query.text, error))?,
                     parameters,
                 )
             }
@@ -86,7 +87,8 @@ impl Parser {
                 let id = statement_id(keyspace, prepare.text);
                 let statement = self
                     .statements
-                    .plan(&self.state, &id, keyspace, prepare.text)?;
+                    .plan(&self.state, &id, keyspace, prepare.text)
+                    .inspect_err(|error| self.caller.note_refusal(prepare.text, error))?;
                 self.caller.prepares(&statement)?;
                 Ok(Parsed::Prepare(id, statement))
             }

@@ -42,13 +42,16 @@ impl OffloadQueue {
     /// If `work` does: as on the shard, that costs one connection.
     ///
     /// # Cancel safety
-    /// Dropping the future forgets the result; the work is done all the same.
+    /// Dropping the future forgets the result; work that has not begun is not done.
     pub(crate) async fn run<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, ErrorBody> {
         let (sender, result) = oneshot::channel();
         self.push(Box::new(move || {
+            if sender.is_closed() {
+                return;
+            }
             let done = catch_unwind(AssertUnwindSafe(work));
             // A requester that is gone wants no result.
             drop(sender.send(done));

@@ -5,11 +5,12 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
-use node_auth::{Listed, Login, User};
+use node_auth::{Listed, User};
 
 use super::describe::Page;
 use super::rows::write_cells;
 use crate::answer::{Answer, Hold};
+use crate::caller::Asker;
 use crate::exec::executor::Executor;
 use crate::exec::outcome::Outcome;
 use crate::failure;
@@ -21,14 +22,14 @@ impl Executor {
     pub(super) fn utility(
         &self,
         responder: Responder,
-        login: Option<Login>,
+        asker: Asker,
         page: &Page,
         utility: &Utility,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         match &utility.kind {
             UtilityKind::Agree(wanted) => {
-                return Ok(self.agree(responder, &utility.text, wanted, login));
+                return Ok(self.agree(responder, utility, wanted, asker));
             }
             UtilityKind::List(list) => {
                 let (state, offload, list, text) = (
@@ -39,7 +40,7 @@ impl Executor {
                 );
                 // There may be a hundred thousand grants.
                 let listing = move || {
-                    let user = login.map(|login| User::new(login, &state.access));
+                    let user = asker.login.map(|login| User::new(login, &state.access));
                     let listed = list.rows(user.as_ref(), &state.access, &state.schema);
                     answer(
                         responder,
@@ -47,6 +48,7 @@ impl Executor {
                     )
                 };
                 return Ok(Outcome::later(responder, async move {
+                    let _turn = asker.offloading.lock().await;
                     offload
                         .run(listing)
                         .await?
