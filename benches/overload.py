@@ -9,6 +9,7 @@ partition of some hundred rows, so that the node is the limit and this program i
 
 import asyncio
 import contextlib
+import multiprocessing
 import os
 import random
 import socket
@@ -150,19 +151,25 @@ async def logins():
             writer.write(query("ALTER ROLE low WITH PASSWORD = 'low'") + query("ALTER SERVICE LEVEL low WITH shares = 9"))
             assert await answer(reader) and await answer(reader)
 
+    async def others(parallel, work):
+        # As if on another machine: the client that measures must not wait for these.
+        os.nice(10)
+        await asyncio.gather(*(work() for _ in range(parallel)))
+
     async with node("--smp=1"):
         reader, writer = await log_in("high")
         for parallel, work in [(0, crowd), (50, crowd), (8, changes)] * 3:
-            tasks, times = [asyncio.create_task(work()) for _ in range(parallel)], []
+            process, times = multiprocessing.get_context("fork").Process(target=lambda: asyncio.run(others(parallel, work))), []
+            process.start()
+            await asyncio.sleep(0.5)
             for _ in range(5_000):
                 began = time.perf_counter()
                 writer.write(READS[0])
                 await answer(reader)
                 times.append(time.perf_counter() - began)
-            for task in tasks:
-                task.cancel()
+            assert process.is_alive() or not parallel
+            process.kill()
             print(f"{work.__name__} of {parallel}: p99 of another client {statistics.quantiles(times, n=100)[-1] * 1e6:.0f} µs")
-            await asyncio.sleep(0.5)
 
 
 async def shares():

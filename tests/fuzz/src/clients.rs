@@ -17,6 +17,7 @@ static TYPES: LazyLock<Vec<CqlType>> = LazyLock::new(|| {
         keyspace: "k".into(),
         name: "u".into(),
         fields: vec![("x".into(), CqlType::Int), ("Y".into(), CqlType::Text)],
+        added: 0,
     });
     names
         .split(' ')
