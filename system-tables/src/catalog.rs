@@ -47,7 +47,10 @@ pub fn keyspaces() -> Vec<Keyspace> {
                     .iter()
                     .filter(|table| table.declaration().keyspace == declared.name)
             };
-            let kind = if own().all(|table| table.home() == HomeKind::Virtual) {
+            // Tools of Cassandra know `system_auth` as an ordinary keyspace.
+            let is_virtual = declared.name != "system_auth"
+                && own().all(|table| table.home() == HomeKind::Virtual);
+            let kind = if is_virtual {
                 KeyspaceKind::Virtual
             } else {
                 KeyspaceKind::System

@@ -260,6 +260,7 @@ pub fn user_types(
                 keyspace,
                 name: Arc::from(declaration.name),
                 fields,
+                added: 0,
             }),
         );
     }

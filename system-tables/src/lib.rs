@@ -56,7 +56,7 @@ mod generated {
 pub use change::{AgreedRows, Change, Stamp};
 pub use error::{TableError, TableFailure};
 pub use generated::{
-    system, system_schema, system_traces, system_views, system_virtual_schema, types,
+    system, system_auth, system_schema, system_traces, system_views, system_virtual_schema, types,
 };
 pub use home::{Distributed, Group0, Home, HomeKind, Local, ShardLocal, Virtual};
 pub use read::{Partition, Rows, TableReader};

@@ -675,6 +675,7 @@ fn all_tables_make_schema_objects() {
             "system_schema",
             "system_virtual_schema",
             "system_views",
+            "system_auth",
             "system_traces"
         ]
     );

@@ -5,6 +5,8 @@
 //! `MESSINA_GOLDEN_AGAINST=host:port` asks another server, such as Apache Cassandra, and compares rows, columns and types exactly, errors by their code.
 //! All is asked several times: as it is written, row by row, prepared, and of what is flushed; the answers are the same.
 //! The scripts in `access` need logins, and a node each; those that begin with `own_` are about what Cassandra lacks.
+//! Ask a Cassandra for the others with `roles_ --test-threads 1`, its caches of roles off and no pause between changes of a password.
+//! That drops all its roles but the superuser.
 //! Where answers differ on purpose, the statement says so and `docs/cql-differences.md` explains it.
 #![expect(
     clippy::unwrap_used,

@@ -2,7 +2,7 @@
 
 use messina_tests::node::Node;
 
-use crate::run::PASSWORD;
+use crate::run::{PASSWORD, log_in};
 use crate::script::Script;
 
 pub(crate) const LOGINS: [&str; 2] = [
@@ -58,6 +58,13 @@ pub(crate) async fn search(mut node: Node, script: &Script) {
         .execute(&prepared.id, &messina_tests::client::one())
         .await
         .unwrap();
+    assert!(log_in(node.address(), CONTROL, PASSWORD).await.is_err());
+    for mistyped in ["CRATE ROLE r WITH", "LOGIN r"] {
+        connection
+            .query(&format!("{mistyped} '{PASSWORD}'"))
+            .await
+            .unwrap_err();
+    }
     let mut places = vec![
         (
             "answers".to_owned(),
@@ -84,12 +91,13 @@ pub(crate) async fn search(mut node: Node, script: &Script) {
     }
     node.terminate().await;
     assert!(node.log().contains("has its default password"));
+    assert!(node.log().contains("lacks LOGIN = true"));
     places.push(("log".to_owned(), node.log()));
     for (place, text) in places {
         assert!(!text.contains(PASSWORD), "a password in {place}");
         assert_eq!(
             HASH_MARKS.iter().any(|mark| text.contains(mark)),
-            place == "system.roles",
+            place.ends_with(".roles"),
             "hashes in {place}"
         );
         if [

@@ -147,6 +147,7 @@ impl Draw {
                     keyspace: "".into(),
                     name: format!("u{}", self.user_types.len()).into(),
                     fields: vec![("x".into(), key.freeze()), ("y".into(), element.freeze())],
+                    added: 0,
                 });
                 self.user_types.push(Arc::clone(&def));
                 CqlType::Udt { def, frozen }

@@ -26,8 +26,8 @@ pub(crate) use choose::{call, cast, named_call};
 pub(crate) use compile::{Compiler, Names, Typed};
 pub(crate) use constant::{is_open, usual_type};
 pub(crate) use functions::{
-    ELEMENT, FACT, FACT_OF_PART, FACTS_OF_SLICE, FIELD, Function, GREATEST, JSON_ROW, LIST,
-    ONLY_FIELDS, SLICE, is_monotonic, mix, token_by,
+    ELEMENT, FACT, FACT_OF_PART, FACT_OF_SLICE, FACTS_OF_SLICE, FIELD, Function, GREATEST,
+    JSON_ROW, LIST, ONLY_FIELDS, SLICE, is_monotonic, mix, token_by,
 };
 pub(crate) use label::{Labels, is_constant, label};
 pub(crate) use markers::{Receiver, Variables};

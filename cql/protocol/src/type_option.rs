@@ -166,6 +166,7 @@ fn read_nested(reader: &mut Reader<'_>, depth: usize) -> Result<CqlType, Protoco
                     keyspace,
                     name,
                     fields,
+                    added: 0,
                 }),
                 frozen: false,
             }

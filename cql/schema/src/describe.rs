@@ -1,8 +1,6 @@
 //! Objects as the CREATE statements that make them again; what DESCRIBE answers.
 
-use std::fmt::Write as _;
-
-use cql_types::{ComponentOrder, UdtType, quoted};
+use cql_types::{ComponentOrder, CqlType, UdtType, quoted, to_text};
 
 use crate::keyspace::{Keyspace, KeyspaceKind};
 use crate::options::{OptionMap, RateLimit};
@@ -110,24 +108,23 @@ pub fn describe_table(table: &Table, internals: Internals) -> String {
         let name = format!("{}.{}", quoted(&table.keyspace), quoted(&table.name));
         for dropped in &table.dropped {
             let column = quoted(&dropped.name);
-            let at = dropped.dropped_at;
-            if table.column(&dropped.name).is_none() {
-                let kind = if dropped.kind == ColumnKind::Static {
-                    " static"
-                } else {
-                    ""
-                };
-                write!(
-                    out,
-                    "\nALTER TABLE {name} ADD {column} {}{kind};",
-                    dropped.ty
-                )
-                .unwrap_or_default();
-                write!(
-                    out,
-                    "\nALTER TABLE {name} DROP {column} USING TIMESTAMP {at};"
-                )
-                .unwrap_or_default();
+            let again = table.column(&dropped.name);
+            let ty = again.map_or(&dropped.ty, |column| &column.ty);
+            let kind = if dropped.kind == ColumnKind::Static {
+                " static"
+            } else {
+                ""
+            };
+            let add = format!("\nALTER TABLE {name} ADD {column} {ty}{kind};");
+            let drop = format!(
+                "\nALTER TABLE {name} DROP {column} USING TIMESTAMP {};",
+                dropped.dropped_at
+            );
+            match again.map(|column| column.kind) {
+                None => out.extend([add, drop]),
+                Some(ColumnKind::Static | ColumnKind::Regular) => out.extend([drop, add]),
+                // A column of the key was renamed to it, and has no values that could come back.
+                Some(ColumnKind::PartitionKey | ColumnKind::Clustering) => {}
             }
         }
     }
@@ -226,8 +223,8 @@ fn options(table: &Table) -> Vec<String> {
         ),
         format!("allow_auto_snapshot = {}", options.allow_auto_snapshot),
         format!(
-            "bloom_filter_fp_chance = {:?}",
-            options.bloom_filter_fp_chance
+            "bloom_filter_fp_chance = {}",
+            double(options.bloom_filter_fp_chance)
         ),
         format!("caching = {}", map(&options.caching)),
         // Those without a field can have one value only.
@@ -236,7 +233,7 @@ fn options(table: &Table) -> Vec<String> {
         format!("compaction = {}", map(&options.compaction)),
         format!("compression = {}", map(&options.compression)),
         "memtable = 'default'".to_owned(),
-        format!("crc_check_chance = {:?}", options.crc_check_chance),
+        format!("crc_check_chance = {}", double(options.crc_check_chance)),
         format!("default_time_to_live = {}", options.default_time_to_live),
         "extensions = {}".to_owned(),
         format!("gc_grace_seconds = {}", options.gc_grace_seconds),
@@ -258,6 +255,11 @@ fn map(map: &OptionMap) -> String {
         .map(|(key, value)| format!("{}: {}", text(key), text(value)))
         .collect();
     format!("{{{}}}", pairs.join(", "))
+}
+
+fn double(value: f64) -> String {
+    to_text(&CqlType::Double, &value.to_be_bytes())
+        .unwrap_or_else(|| unreachable!("{value} has a text"))
 }
 
 fn text(content: &str) -> String {

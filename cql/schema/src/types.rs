@@ -162,6 +162,11 @@ fn check(ty: &CqlType, keyspace: &str, known: &UserTypes) -> Result<(), SchemaEr
         CqlType::Tuple(parts) => parts.iter().try_for_each(inner),
         CqlType::Udt { def, .. } => match known.get(&def.name) {
             Some(current) if current == def => Ok(()),
+            Some(_) | None if *def.keyspace == *keyspace => Err(SchemaError::invalid(format!(
+                "this class is not that of the user type {keyspace}.{}",
+                def.name
+            ))
+            .help("create the type, and write its name")),
             Some(_) | None => Err(SchemaError::invalid(format!(
                 "Statement on keyspace {keyspace} cannot refer to a user type in keyspace {}; \
                  user types can only be used in the keyspace they are defined in",
@@ -319,6 +324,7 @@ pub(crate) fn reads_as(old: &CqlType, new: &CqlType) -> bool {
                     frozen: as_frozen,
                 },
             ) => frozen == as_frozen && reads_as(element, other),
+            (Ty::Tuple(parts), Ty::Tuple(more)) => more.starts_with(parts),
             _ => false,
         }
 }
@@ -385,6 +391,7 @@ pub(crate) fn changed_with(first: Arc<UdtType>, known: &UserTypes) -> UserTypes 
                 keyspace: Arc::clone(&def.keyspace),
                 name: Arc::clone(name),
                 fields,
+                added: current.added,
             };
             changed.insert(Arc::clone(name), Arc::new(next));
             grown = true;
@@ -402,6 +409,8 @@ pub struct RawUserType {
     pub name: String,
     /// Names and types of the fields.
     pub fields: Vec<(String, String)>,
+    /// See [`UdtType::added`].
+    pub added: usize,
 }
 
 /// Reads stored user types of one keyspace, which may use one another, in any order.
@@ -435,6 +444,7 @@ pub fn resolve_user_types(
                         keyspace: Arc::clone(&keyspace_name),
                         name: Arc::clone(&name),
                         fields,
+                        added: raw.added,
                     };
                     known.insert(name, Arc::new(def));
                 }

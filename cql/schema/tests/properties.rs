@@ -133,6 +133,7 @@ proptest! {
 #[test]
 fn stored_user_types_are_read_in_any_order() {
     let raw = |name: &str, ty: &str| RawUserType {
+        added: 0,
         name: name.to_owned(),
         fields: vec![("f".to_owned(), ty.to_owned())],
     };

@@ -5,7 +5,7 @@
 //! What was expected is noted on the side, for the furthest place at which any rule failed, because there the text most likely goes wrong.
 //! Noting costs, so the first pass does not do it; only when it fails does a second one, over the same tokens.
 //!
-//! Recursion is bounded by [`DEPTH_MAX`], also that of the tree: a chain of operators uses up depth too, so that dropping or printing a tree cannot overflow the stack.
+//! Recursion is bounded by [`DEPTH_MAX`], and chains of operators by the height of their tree, so that no walk over a tree overflows the stack.
 
 mod access;
 mod clauses;

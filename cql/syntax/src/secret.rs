@@ -7,19 +7,34 @@ use crate::token::{Token, TokenKind};
 /// Stands where a password was.
 pub(crate) const HIDDEN: &str = "'***'";
 
+/// What is in the strings that hold a hash, or options with a password.
+const MARKS: [&str; 7] = ["$2a$", "$2b$", "$2x$", "$2y$", "$5$", "$6$", "password:"];
+
+fn keyword(token: &Token) -> Option<Keyword> {
+    match token.kind {
+        TokenKind::Word(word) => word,
+        _ => None,
+    }
+}
+
+/// In CREATE or ALTER of a role, explained or not, the index of its name or of what is before that.
+fn name_of_role(tokens: &[Token]) -> Option<usize> {
+    use Keyword::{Alter, Analyze, Create, Explain, Role, User};
+    let word = |index: usize| keyword(tokens.get(index)?);
+    let verb = (0..3).find(|index| !matches!(word(*index), Some(Explain | Analyze)))?;
+    matches!(
+        (word(verb)?, word(verb + 1)?),
+        (Create | Alter, Role | User)
+    )
+    .then_some(verb + 2)
+}
+
 /// Whether the token at an index may be a password: a string behind the word PASSWORD, and in CREATE or ALTER of a role all
 /// behind its name that is no keyword, because one who mistypes the statement has still typed the password.
 pub(crate) fn is_password(tokens: &[Token], at: usize) -> bool {
-    use Keyword::{Alter, And, Create, Exists, Login, Password, Role, Superuser, User, With};
-    let word = |index: Option<usize>| match tokens.get(index?)?.kind {
-        TokenKind::Word(word) => word,
-        _ => None,
-    };
+    use Keyword::{And, Exists, Login, Password, Superuser, With};
+    let word = |index: Option<usize>| keyword(tokens.get(index?)?);
     let before = |steps| word(at.checked_sub(steps));
-    let is_about_role = matches!(
-        (word(Some(0)), word(Some(1))),
-        (Some(Create | Alter), Some(Role | User))
-    );
     let is_behind_word = (1..=3).find_map(before) == Some(Password);
     match tokens.get(at).map(|token| token.kind) {
         None | Some(TokenKind::Symbol(_) | TokenKind::End | TokenKind::Word(Some(_))) => false,
@@ -33,12 +48,12 @@ pub(crate) fn is_password(tokens: &[Token], at: usize) -> bool {
         {
             false
         }
-        Some(_) => is_about_role && at > 2 && before(1) != Some(Exists),
+        Some(_) => name_of_role(tokens).is_some_and(|name| at > name) && before(1) != Some(Exists),
     }
 }
 
-/// A statement, or a part of one, with `'***'` in the place of its passwords and hashes. Comments that speak of one are left
-/// out, and so are long ones and long blanks.
+/// A statement, or a part of one, with `'***'` in the place of its passwords and hashes. Comments that speak of one or stand
+/// beside one are left out, and so are long ones and long blanks.
 #[must_use]
 pub fn without_passwords(text: &str) -> String {
     const GAP_BYTES: usize = 128;
@@ -52,23 +67,38 @@ pub fn without_passwords(text: &str) -> String {
             return without_passwords(before.unwrap_or("")) + HIDDEN;
         }
     };
+    let is_about_role = name_of_role(&tokens).is_some();
+    // Their strings are names, and the audit must show even one that looks like a hash.
+    let has_names = is_about_role
+        || matches!(
+            tokens.first().and_then(keyword),
+            Some(
+                Keyword::Grant
+                    | Keyword::Revoke
+                    | Keyword::Drop
+                    | Keyword::Add
+                    | Keyword::Attach
+                    | Keyword::Detach
+            )
+        );
     let (mut shown, mut copied) = (String::new(), 0);
     for (index, token) in tokens.iter().enumerate() {
         let (gap, written) = (
             text.get(copied..token.span.start as usize).unwrap_or(""),
             token.span.text(text),
         );
-        let is_hash = ["'$2a$", "'$2b$", "'$2y$", "'$5$", "'$6$"]
-            .iter()
-            .any(|start| written.starts_with(start));
-        shown.push_str(
-            if gap.len() > GAP_BYTES || gap.to_ascii_lowercase().contains("password") {
-                " "
-            } else {
-                gap
-            },
-        );
-        shown.push_str(if is_hash || is_password(&tokens, index) {
+        let is_marked = !has_names
+            && matches!(token.kind, TokenKind::String | TokenKind::DollarString)
+            && MARKS.iter().any(|mark| written.contains(mark));
+        // A quote that was not doubled makes a comment of the rest of 'pass'--word'.
+        let may_tell = is_about_role && !gap.trim().is_empty()
+            || gap.to_ascii_lowercase().contains("password");
+        shown.push_str(if gap.len() > GAP_BYTES || may_tell {
+            " "
+        } else {
+            gap
+        });
+        shown.push_str(if is_marked || is_password(&tokens, index) {
             HIDDEN
         } else {
             written
@@ -91,6 +121,20 @@ mod tests {
                 " DROP ROLE r ",
             ),
             ("SET value = '$6$salt$hash'", "SET value = '***'"),
+            (
+                r#"JSON '{"hash": "$2x$10$y"}' $$ $5$y$$"#,
+                "JSON '***' '***'",
+            ),
+            ("SET value = '{keystore_password: y}'", "SET value = '***'"),
+            ("GRANT admin TO '$6$x'", "GRANT admin TO '$6$x'"),
+            (
+                "ALTER ROLE x WITH PASSWORD = 'y'--z'",
+                "ALTER ROLE x WITH PASSWORD = '***' ",
+            ),
+            (
+                "EXPLAIN ALTER ROLE x WITH PASSWORD = y",
+                "EXPLAIN ALTER ROLE x WITH PASSWORD = '***'",
+            ),
             (
                 "CREATE USER x WITH PASSWORD 'y' SUPERUSER",
                 "CREATE USER x WITH PASSWORD '***' SUPERUSER",

@@ -190,6 +190,20 @@ fn the_deepest_tree_can_be_printed_and_dropped() {
 }
 
 #[test]
+fn chains_on_top_of_each_other_count_together() {
+    for link in [" + a", " * a", ".f"] {
+        for (before, after) in [("f(", ")"), ("a + f(", ")")] {
+            let mut text = "a".to_owned();
+            for _ in 0..10 {
+                text = format!("{before}{text}{after}{}", link.repeat(20));
+            }
+            let error = parse_statement(&format!("SELECT {text} FROM t")).expect_err(link);
+            assert_eq!(error.problem, Problem::TooDeep, "{text}");
+        }
+    }
+}
+
+#[test]
 fn long_flat_statements_are_fine() {
     let values = vec!["?"; 60_000].join(", ");
     let statement = parse_statement(&format!("SELECT * FROM t WHERE a IN ({values})")).unwrap();

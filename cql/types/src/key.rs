@@ -172,10 +172,11 @@ pub fn is_exact(ty: &CqlType, value: &[u8]) -> bool {
     }
 }
 
-/// The bytes that all values have in common that are equal to this one in CQL. Copies only if they are others.
+/// The bytes that all values have in common that are equal to this one in CQL, also after ALTER TYPE.
 #[must_use]
 pub fn canonical<'v>(ty: &CqlType, value: &'v [u8]) -> Cow<'v, [u8]> {
-    if is_exact(ty, value) {
+    let has_grown = |ty: &CqlType| matches!(ty, CqlType::Udt { def, .. } if def.added > 0);
+    if is_exact(ty, value) && !ty.any(&has_grown) {
         return Cow::Borrowed(value);
     }
     let (mut key, mut out) = (Vec::new(), Vec::new());

@@ -80,7 +80,7 @@ pub use time::{Seconds, WriteTime};
 pub use token::{Token, decode_token, encode_token};
 pub use ty::{ComponentOrder, CqlType, MAX_TYPE_DEPTH, MAX_TYPE_PARTS, UdtType};
 pub use type_name::{
-    ResolveUdt, TypeParseError, java_class_name, parse_java_class_name, parse_type,
+    ResolveUdt, TypeParseError, is_reversed, java_class_name, parse_java_class_name, parse_type,
 };
 pub use validate::validate;
 pub use value::{Value, decode, encode};

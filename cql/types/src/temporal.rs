@@ -101,10 +101,10 @@ fn fraction(digits: &str) -> Option<i64> {
     format!("{digits:0<9}").parse().ok()
 }
 
-/// `2011-02-03T04:05:06.789Z`; outside of years 0 to 9999 the milliseconds.
+/// `2011-02-03T04:05:06.789Z`; outside of years 1 to 9999 the milliseconds.
 pub(crate) fn timestamp_literal(millis: i64) -> String {
     match civil_from_days(millis.div_euclid(MILLIS_PER_DAY)) {
-        (0..=9999, ..) => format!("'{}'", timestamp_text(millis)),
+        (1..=9999, ..) => format!("'{}'", timestamp_text(millis)),
         _ => millis.to_string(),
     }
 }
@@ -394,6 +394,11 @@ mod tests {
         ] {
             assert!(parse_time(text).is_err(), "{text}");
         }
+    }
+
+    #[test]
+    fn the_year_before_the_first_is_not_taken_for_it() {
+        assert_eq!(timestamp_literal(-62_135_596_800_001), "-62135596800001");
     }
 
     proptest! {

@@ -55,7 +55,7 @@ pub(crate) fn scalar_text(ty: &CqlType, bytes: &[u8]) -> String {
         CqlType::Duration => CqlDuration::from_bytes(bytes)
             .unwrap_or_default()
             .to_string(),
-        CqlType::Inet => match address(bytes) {
+        CqlType::Inet => match address(bytes).map(|address| address.to_canonical()) {
             Some(IpAddr::V6(v6)) => v6.segments().map(|part| format!("{part:x}")).join(":"),
             Some(IpAddr::V4(v4)) => v4.to_string(),
             None => String::new(),

@@ -135,6 +135,9 @@ pub struct UdtType {
     pub name: Arc<str>,
     /// Field names and types, in the order of the serialized form.
     pub fields: Vec<(Arc<str>, CqlType)>,
+    /// How many of them, the last ones, came by ALTER TYPE. A [canonical](crate::canonical) value ends before those that are
+    /// null, so that it stays the same when there are more.
+    pub added: usize,
 }
 
 /// The direction of one clustering column.

@@ -50,6 +50,14 @@ pub fn parse_java_class_name(text: &str) -> Result<CqlType, TypeParseError> {
     bounded(ty)
 }
 
+/// Whether the text of a type or class begins with `ReversedType`, by which old schemas ask for descending order.
+#[must_use]
+pub fn is_reversed(text: &str) -> bool {
+    text.trim_start_matches(['\'', ' '])
+        .trim_start_matches(PACKAGE)
+        .starts_with("ReversedType")
+}
+
 /// Refuses what could be multi-cell inside what is. Deeper levels are inside something frozen.
 fn check_nesting(ty: &CqlType) -> Result<(), TypeParseError> {
     let check = |part: &CqlType| {

@@ -48,6 +48,8 @@ pub struct Access {
     pub(crate) roles: RedBlackTreeMapSync<Arc<str>, Arc<Role>>,
     /// The built-in ones among them.
     pub(crate) levels: RedBlackTreeMapSync<Arc<str>, Arc<ServiceLevel>>,
+    /// How many roles have a level.
+    attachments: usize,
 }
 
 impl Default for Access {
@@ -57,6 +59,7 @@ impl Default for Access {
         Self {
             roles: RedBlackTreeMapSync::default(),
             levels: levels.into_iter().collect(),
+            attachments: 0,
         }
     }
 }
@@ -142,6 +145,11 @@ impl Access {
         changed: Option<Vec<role_permissions::Clustering>>,
     ) -> Result<(), TableError> {
         let name = Arc::<str>::from(&*role);
+        let attachments = |role: &Role| usize::from(role.attributes.contains_key(LEVEL));
+        self.attachments -= self
+            .roles
+            .get(&name)
+            .map_or(0, |before| attachments(before));
         let Some(row) = roles::read(tables, &roles::Key { role: role.clone() })? else {
             self.roles.remove_mut(&name);
             return Ok(());
@@ -187,6 +195,7 @@ impl Access {
                 .collect(),
             grants,
         };
+        self.attachments += attachments(&role);
         self.roles.insert_mut(name, Arc::new(role));
         Ok(())
     }
@@ -201,6 +210,16 @@ impl Access {
     #[must_use]
     pub fn can_login(&self, name: &str) -> bool {
         self.roles.get(name).is_some_and(|role| role.can_login)
+    }
+
+    /// Why a login by password has failed, for the operator alone. A name that is no role's is left out: it may be a password.
+    #[must_use]
+    pub fn why_refused(&self, name: &str) -> String {
+        match self.roles.get(name) {
+            None => "there is no role of that name".to_owned(),
+            Some(role) if !role.can_login => format!("{name:?} lacks LOGIN = true"),
+            Some(_) => format!("that is not the password of {name:?}"),
+        }
     }
 
     /// Whether a role may log in with this password. Takes the time of one hash, whatever the answer.
@@ -243,9 +262,14 @@ impl Access {
         self.levels.values()
     }
 
-    /// How many levels were made by statements.
+    /// Whether some role has a level; until then there is nothing to divide.
     #[must_use]
-    pub fn created_levels(&self) -> usize {
+    pub fn uses_levels(&self) -> bool {
+        self.attachments > 0
+    }
+
+    /// How many levels were made by statements.
+    pub(crate) fn created_levels(&self) -> usize {
         self.levels.size() - 2
     }
 

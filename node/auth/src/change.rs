@@ -168,7 +168,8 @@ impl AccessChange {
             Action::AddIdentity(role) => check_role(Alter, role),
             Action::DropIdentity => match access.role_of_identity(&self.name) {
                 Some(role) => check_role(Alter, role),
-                None => logged_in(user).map(drop),
+                // Or anybody could find out which there are.
+                None => logged_in(user)?.check(Alter, &Resource::AllRoles),
             },
             Action::CreateLevel(_) => check_levels(user, Create),
             Action::AlterLevel(_) => check_levels(user, Alter),

@@ -1,6 +1,6 @@
 //! Guardrails: what an operator does not want anybody to do, or wants them warned of. Each message names its option.
 
-use cql_mutation::{CellValue, ColumnRef, Mutation};
+use cql_mutation::{CellRef, ColumnRef, Mutation};
 use cql_schema::{Change, Delta, Diff, Replication, SchemaError, Table};
 use cql_types::{Consistency, Seconds};
 use node_env::{Counter, counters};
@@ -241,6 +241,7 @@ impl Inspection<'_> {
     pub fn sizes(&mut self, mutation: &Mutation) -> Result<(), String> {
         const MEGABYTE: u64 = 1 << 20;
         let update = &mutation.update;
+        let bytes = |cell: &CellRef<'_>| cell.live_value(Seconds(0)).map(<[u8]>::len);
         let (mut row_bytes, mut cell_bytes, mut elements) = (0, 0, 0);
         for row in update
             .rows
@@ -252,26 +253,29 @@ impl Inspection<'_> {
             for (_, column) in row.as_ref().cells() {
                 match column {
                     ColumnRef::Simple(cell) => {
-                        if let CellValue::Live(value) = cell.value {
-                            cell_bytes = cell_bytes.max(value.len());
-                        }
+                        cell_bytes = cell_bytes.max(bytes(&cell).unwrap_or(0))
                     }
                     ColumnRef::Complex(collection) => {
-                        elements = elements.max(
-                            collection
-                                .elements()
-                                .filter(|(_, cell)| cell.is_live(Seconds(0)))
-                                .count(),
-                        )
+                        let live = || {
+                            let all = collection.elements();
+                            all.filter_map(|(path, cell)| Some(path.len() + bytes(&cell)?))
+                        };
+                        cell_bytes = live().fold(cell_bytes, usize::max);
+                        elements = elements.max(live().count());
                     }
                 }
             }
         }
+        // What is too large can always be deleted.
+        let rows = update
+            .rows
+            .iter()
+            .filter(|(_, row)| row.as_ref().is_live(Seconds(0)));
         let sizes = [
             (update.encoded_len(), MEGABYTE, "bytes to a partition"),
             (row_bytes, MEGABYTE, "bytes to a row"),
             (cell_bytes, MEGABYTE, "bytes to a cell"),
-            (update.rows.len(), 1, "rows"),
+            (rows.count(), 1, "rows"),
             (elements, 1, "elements"),
         ];
         for ((size, unit, what), limit) in sizes.into_iter().zip(self.guardrails.large_data) {

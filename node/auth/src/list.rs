@@ -272,6 +272,7 @@ fn levels(list: &ListServiceLevels, access: &Access) -> Result<Listed, SchemaErr
                 return Err(SchemaError::invalid(format!(
                     "Role {role} doesn't have assigned any service level"
                 ))
+                .help("it is served by the level default")
                 .at(role));
             };
             let values = [

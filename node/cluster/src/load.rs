@@ -178,13 +178,28 @@ pub(crate) fn load_types(image: &LocalImage, keyspace: &str) -> Result<UserTypes
     let key = system_schema::types::Key {
         keyspace_name: keyspace.to_owned(),
     };
-    let raw = system_schema::types::read(image, &key)?
-        .into_iter()
-        .map(|row| RawUserType {
-            name: row.type_name,
-            fields: row.field_names.into_iter().zip(row.field_types).collect(),
-        })
-        .collect();
+    let mut raw = Vec::new();
+    for row in system_schema::types::read(image, &key)? {
+        let key = system::messina_types::Key {
+            keyspace_name: keyspace.to_owned(),
+            type_name: row.type_name,
+        };
+        let added = system::messina_types::read(image, &key)?.map_or(0, |row| row.added_fields);
+        let fields = Vec::from_iter(row.field_names.into_iter().zip(row.field_types));
+        let name = key.type_name;
+        let Some(added) = usize::try_from(added)
+            .ok()
+            .filter(|added| *added < fields.len())
+        else {
+            let why = format!("{added} of its {} fields were added", fields.len());
+            return Err(broken(format!("type {keyspace}.{name}"), why));
+        };
+        raw.push(RawUserType {
+            name,
+            fields,
+            added,
+        });
+    }
     resolve_user_types(keyspace, raw)
         .map_err(|error| broken(format!("the types of {keyspace}"), error))
 }

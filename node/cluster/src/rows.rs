@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use cql_schema::{Column, ColumnKind, Delta, Diff, Keyspace, RateLimit, Table};
-use cql_types::{ComponentOrder, Partitioner, UdtType, WriteTime};
+use cql_types::{ComponentOrder, Partitioner, UdtType, WriteTime, length_u32};
 use system_tables::types::{ClusteringOrder, ColumnRole};
 use system_tables::{Change, Group0, system, system_schema};
 
@@ -93,18 +93,39 @@ fn drop_keyspace(name: &str, at: WriteTime) -> Change<Group0> {
 }
 
 fn type_rows(diff: &Diff<UdtType>, at: WriteTime) -> Change<Group0> {
-    match (diff.before(), diff.after()) {
-        (_, Some(after)) => type_row(after, at),
-        (Some(before), None) => {
-            let key = system_schema::types::Key {
-                keyspace_name: before.keyspace.to_string(),
-            };
+    let key = |ty: &UdtType| system::messina_types::Key {
+        keyspace_name: ty.keyspace.to_string(),
+        type_name: ty.name.to_string(),
+    };
+    // Other types have no row there, so that older nodes, which lack the table, can apply what concerns them.
+    match diff {
+        Diff::Created(after) | Diff::Updated { after, .. } => {
+            let mut change = type_row(after, at);
+            if after.added > 0 {
+                let added = length_u32(after.added).cast_signed();
+                change.add(system::messina_types::set_added_fields(
+                    &key(after),
+                    added,
+                    at,
+                ));
+            }
+            change
+        }
+        Diff::Dropped(before) => {
             let clustering = system_schema::types::Clustering {
                 type_name: before.name.to_string(),
             };
-            system_schema::types::delete_row(&key, &clustering, at)
+            let keyspace_name = before.keyspace.to_string();
+            let mut change = system_schema::types::delete_row(
+                &system_schema::types::Key { keyspace_name },
+                &clustering,
+                at,
+            );
+            if before.added > 0 {
+                change.add(system::messina_types::delete_partition(&key(before), at));
+            }
+            change
         }
-        (None, None) => Change::new(),
     }
 }
 

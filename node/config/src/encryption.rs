@@ -45,9 +45,14 @@ impl TlsOptions {
             return Ok(None);
         }
         let file = |key, or: &Option<PathBuf>| {
-            field(node, key)?
-                .or(or.clone())
-                .ok_or_else(|| format!("`{key}` is missing: a file in PEM"))
+            match field(node, key)?.or(or.clone()) {
+                None => Err(format!("`{key}` is missing: a file in PEM")),
+                // Paths are shown in the log and in `system.config`.
+                Some(path) if path.to_text().contains("-----") => {
+                    Err(format!("`{key}` is the path of a file, not its content"))
+                }
+                Some(path) => Ok(path),
+            }
         };
         let mut protocols: Names = field(node, "accepted_protocols")?.unwrap_or_default();
         protocols
@@ -164,7 +169,11 @@ impl OptionValue for ClientEncryption {
         if tls.is_some() || enabled.is_none() {
             mapping(node, &format!("enabled {KEYS}"))?;
         }
-        if enabled.is_none() && matches!(node, Node::Map(entries) if !entries.is_empty()) {
+        // Without it nothing would be encrypted, unless that is optional.
+        if enabled.is_none()
+            && tls.is_none()
+            && matches!(node, Node::Map(entries) if !entries.is_empty())
+        {
             return Err("`enabled` must say `true` or `false`".to_owned());
         }
         if tls.is_some() && field(node, "require_endpoint_verification")? == Some(true) {
@@ -212,8 +221,12 @@ mod tests {
             "{internode_encrytpion: all}",
             "{internode_encryption: all}",
             "{internode_encryption: all, keystore: k}",
+            "{internode_encryption: all, keystore: '-----BEGIN PRIVATE KEY-----', truststore: c}",
         ] {
             assert!(ServerEncryption::from_text(wrong).is_err(), "{wrong}");
         }
+        assert!(ClientEncryption::from_text("{keystore: k}").is_err());
+        let optional = ClientEncryption::from_text("{keystore: k, optional: true}");
+        assert!(optional.unwrap().tls.unwrap().optional);
     }
 }

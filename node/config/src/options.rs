@@ -258,9 +258,9 @@ options! {
         request_timeout_in_ms: u64 = 10_000, AtStart, in 1..=LONGEST_MS;
         /// How long a schema change waits for the agreed log.
         group0_raft_op_timeout_in_ms: u64 = 60_000, Yes, in 1..=LONGEST_MS;
-        /// A larger batch gets a warning.
-        batch_size_warn_threshold_in_kb: u32 = 128, Yes, in 1..=1_048_576;
-        /// A larger batch is refused.
+        /// A larger batch over several partitions gets a warning.
+        batch_size_warn_threshold_in_kb: u32 = 5, Yes, in 1..=1_048_576;
+        /// A larger batch over several partitions is refused.
         batch_size_fail_threshold_in_kb: u32 = 1_024, Yes, in 1..=1_048_576;
         /// An unlogged batch over more partitions gets a warning.
         unlogged_batch_across_partitions_warn_threshold: u16 = 10, Yes, in 1..=65_535;

@@ -264,8 +264,11 @@ macro_rules! choices {
             const KIND: &'static str = choices!(@kind $($text)+);
 
             fn from_text(text: &str) -> Result<Self, String> {
-                // Classes may be written with their package.
-                let short = text.trim().rsplit('.').next().unwrap_or_default();
+                // Classes may be written with their package; one of another package is not ours, whatever its name.
+                let short = match text.trim().rsplit_once('.') {
+                    Some((package, class)) if PACKAGES.iter().any(|known| package.starts_with(known)) => class,
+                    Some(_) | None => text.trim(),
+                };
                 $(if short.eq_ignore_ascii_case($text) { return Ok(Self::$choice); })+
                 $($(if short.eq_ignore_ascii_case($refused) {
                     return Err($why.to_owned());
@@ -289,6 +292,9 @@ macro_rules! choices {
     )*};
     (@kind $first:literal $($more:literal)*) => { concat!($first $(, "|", $more)*) };
 }
+
+/// Where the classes live that options name.
+const PACKAGES: [&str; 2] = ["org.apache.cassandra.", "com.scylladb."];
 
 choices! {
     /// When a write is acknowledged.

@@ -9,7 +9,7 @@
 //! the order of arrival, and the others would have nothing to spend their time on.
 //!
 //! # Cost
-//! None without a class, which is how connections are until somebody creates a level. With one, two looks at the clock for each
+//! None without a class, which is how connections are until some role has a level. With one, two looks at the clock for each
 //! turn; and two more polls for each turn while a level that is behind has been busy lately.
 
 use std::cell::{Cell, RefCell};
@@ -37,7 +37,7 @@ const IDLE: Duration = Duration::from_millis(50);
 const QUIET_ROUNDS: u8 = 2;
 
 counters! {
-    /// What a service level got on all shards, since there are levels.
+    /// What a service level got on all shards, while some role has one.
     pub struct LevelCounters {
         /// Requests taken up.
         requests: Counter = "messina_service_level_requests_total",

@@ -28,12 +28,15 @@ pub(crate) struct Request {
     pub(crate) reply: oneshot::Sender<Result<ChangeOutcome, Group0Error>>,
 }
 
+/// The node that leads the agreed log; while none is known, what a change that times out is told.
+pub(crate) type Leader = Result<HostId, String>;
+
 /// Asks for agreed changes; clones ask the same control task.
 #[derive(Debug, Clone)]
 pub struct Group0Handle {
     queue: mpsc::Sender<Request>,
     timeouts: Published<ChangeTimeouts>,
-    leader: Published<HostId>,
+    leader: Published<Leader>,
     drain: Drain,
 }
 
@@ -42,7 +45,7 @@ impl Group0Handle {
     pub(crate) fn new(timeouts: ChangeTimeouts) -> (Self, mpsc::Receiver<Request>) {
         let (queue, requests) = mpsc::channel(QUEUE_MAX);
         let timeouts = Published::new(timeouts);
-        let leader = Published::new(HostId::default());
+        let leader = Published::new(Ok(HostId::default()));
         let handle = Self {
             queue,
             timeouts,
@@ -61,7 +64,7 @@ impl Group0Handle {
     /// The node that leads the agreed log; nil while none is known.
     #[must_use]
     pub fn leader(&self) -> HostId {
-        *self.leader.load()
+        self.leader.load().as_ref().clone().unwrap_or_default()
     }
 
     /// Where shards note the versions of the topology that they work under; barriers wait for it.
@@ -70,7 +73,7 @@ impl Group0Handle {
         &self.drain
     }
 
-    pub(crate) fn leader_place(&self) -> &Published<HostId> {
+    pub(crate) fn leader_place(&self) -> &Published<Leader> {
         &self.leader
     }
 
@@ -220,7 +223,14 @@ impl Group0Handle {
                 // From here on it cannot be taken up; but it may have been in this moment.
                 has_begun.close();
                 if has_begun.try_recv().is_err() {
-                    return Err(Group0Error::Timeout { waited: timeout });
+                    return Err(match &*self.leader.load() {
+                        Ok(_) => Group0Error::Timeout { waited: timeout },
+                        // Those before it wait for the same.
+                        Err(text) => Group0Error::Late {
+                            text: text.clone(),
+                            is_open: false,
+                        },
+                    });
                 }
             }
         }

@@ -307,6 +307,14 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
         .map(|(_, ty)| ty);
     for (feature, is_used) in [
         (
+            "added_fields",
+            delta
+                .types
+                .iter()
+                .filter_map(Diff::after)
+                .any(|def| def.added > 0),
+        ),
+        (
             "custom_types",
             columns.chain(fields).any(CqlType::contains_custom),
         ),

@@ -23,7 +23,7 @@ use tokio::time::{Interval, MissedTickBehavior};
 
 use crate::change::{Asked, Asker, ChangeKind, ChangeOutcome, Group0Error};
 use crate::group::{Effect, Event, Group0};
-use crate::handle::{Group0Handle, Request};
+use crate::handle::{Group0Handle, Leader, Request};
 use crate::machine::DeadSpace;
 use crate::options::ChangeTimeouts;
 use crate::peers::DEAD_TICKS;
@@ -122,8 +122,7 @@ pub(crate) struct Hands {
     pub(crate) spaces: SpaceAllocator,
     pub(crate) env: Env,
     pub(crate) published: Arc<Published<ClusterState>>,
-    /// The node that leads; nil while none is known.
-    pub(crate) leader: Published<HostId>,
+    pub(crate) leader: Published<Leader>,
     pub(crate) listener: SchemaListener,
     /// Spaces to be given up, one at a time.
     pub(crate) dead: VecDeque<DeadSpace>,
@@ -465,7 +464,9 @@ impl Group0Task {
     async fn drive(&mut self, event: Event) {
         let now = self.hands.env.clock.write_time();
         let effects = self.group0.step(event, now);
-        let leader = self.group0.leading_host();
+        let leader = Some(self.group0.leading_host())
+            .filter(|host| *host != HostId::default())
+            .ok_or_else(|| self.group0.late("read_barrier"));
         if leader != *self.hands.leader.load() {
             self.hands.leader.publish(leader);
         }

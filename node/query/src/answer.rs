@@ -1,7 +1,7 @@
 //! Answers, and until when they are held back.
 
 use bytes::BytesMut;
-use cql_protocol::{Consistency, ErrorBody, Opcode, WriteType};
+use cql_protocol::{Consistency, ErrorBody, ErrorCode, Opcode, WriteType};
 use node_coordinator::{LogPosition, ReadRoom};
 
 use crate::responder::Responder;
@@ -64,4 +64,11 @@ impl Hold {
 /// Whether an encoded frame is an error; its opcode is its fifth byte.
 pub(crate) fn is_error(frame: &[u8]) -> bool {
     frame.get(4) == Some(&Opcode::Error.code())
+}
+
+/// Whether an encoded frame may be a syntax error. The code follows the nine bytes of the header, unless a flag in the second one
+/// says that the body is compressed.
+pub(crate) fn may_be_syntax_error(frame: &[u8]) -> bool {
+    let code = ErrorCode::SyntaxError.code().to_be_bytes();
+    is_error(frame) && (frame.get(1) != Some(&0) || frame.get(9..13) == Some(&code))
 }

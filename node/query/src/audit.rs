@@ -11,7 +11,7 @@ use cql_types::Consistency;
 use node_coordinator::{AuditRecord, Coordinator};
 
 use crate::policy::Audit;
-use crate::statement::{Statement, StatementKind, shown};
+use crate::statement::{Statement, shown};
 
 /// The name of a client that has not logged in.
 pub const ANONYMOUS: &str = "anonymous";
@@ -50,20 +50,37 @@ impl Trail {
             own => own,
         };
         if self.wants(category) {
-            let text = match &statement.kind {
-                StatementKind::Utility(utility) => &*utility.description,
-                _ => &statement.text,
-            };
-            for (keyspace, table) in statement.kind.subjects() {
-                self.note(category, text, level, keyspace, table);
+            // An attempt is of interest wherever it aims.
+            let subjects = statement.kind.subjects().into_iter();
+            for (keyspace, table) in subjects.filter(|subject| is_denied || self.watches(*subject))
+            {
+                self.note(category, statement.shown(), level, keyspace, table);
             }
         }
+    }
+
+    fn watches(&self, subject: (Option<&str>, Option<&str>)) -> bool {
+        let objects = &self.audit.objects;
+        let (Some(keyspace), table) = subject else {
+            return true;
+        };
+        let table_in = |name: &str, is_it: &dyn Fn(&str) -> bool| {
+            name.split_once('.')
+                .is_some_and(|(home, table)| home == keyspace && is_it(table))
+        };
+        // DROP KEYSPACE takes the tables along.
+        table.is_none()
+            && objects
+                .included
+                .iter()
+                .any(|name| table_in(name, &|_| true))
+            || objects.has(|name| name == keyspace || table_in(name, &|name| Some(name) == table))
     }
 
     /// Something that is no statement.
     pub(crate) fn note_event(&self, category: &'static str, operation: &str) {
         if self.wants(category) {
-            self.note(category, operation, None, None, None);
+            self.note(category, &shown(operation), None, None, None);
         }
     }
 
@@ -75,15 +92,12 @@ impl Trail {
         keyspace: Option<&str>,
         table: Option<&str>,
     ) {
-        let is_named = |name: &str| {
-            Some(name) == keyspace || table.is_some() && name.split_once('.') == keyspace.zip(table)
-        };
         let mut records = self.records();
         let is_noted = records.len() >= RECORDS_MAX
             && records
                 .iter()
                 .any(|one| one.keyspace.as_deref() == keyspace && one.table.as_deref() == table);
-        if !is_noted && (keyspace.is_none() || self.audit.objects.has(is_named)) {
+        if !is_noted {
             // The names in a definition are not checked yet, and may have any length.
             let short = |name: &str| name.chars().take(256).collect();
             records.push(AuditRecord {
@@ -93,7 +107,7 @@ impl Trail {
                 consistency,
                 keyspace: keyspace.map(short),
                 table: table.map(short),
-                operation: shown(text),
+                operation: text.to_owned(),
                 error: None,
             });
         }

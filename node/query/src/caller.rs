@@ -72,9 +72,10 @@ impl Caller {
         access: &Access,
     ) -> Result<(), ErrorBody> {
         let was_allowed = |permission, table: &Table| {
+            // Without logins there is nothing to find out but whether it works.
             self.user
                 .as_ref()
-                .is_none_or(|user| user.was_allowed(permission, table))
+                .map_or(self.works.get(), |user| user.was_allowed(permission, table))
         };
         let is_routine = match &statement.kind {
             _ if self.trail.is_some() => false,
@@ -142,15 +143,14 @@ impl Caller {
     }
 
     fn check_table(&self, permission: Permission, table: &Table) -> Result<(), SchemaError> {
-        self.check(|user| {
-            if user.was_allowed(permission, table) {
-                return Ok(());
-            }
-            if !is_public(table) {
-                self.works.set(true);
-            }
-            user.check_table(permission, table)
-        })
+        let was_allowed = |user: &User| user.was_allowed(permission, table);
+        if self.user.as_ref().is_some_and(was_allowed) {
+            return Ok(());
+        }
+        if !is_public(table) {
+            self.works.set(true);
+        }
+        self.check(|user| user.check_table(permission, table))
     }
 
     fn check(

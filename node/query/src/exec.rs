@@ -42,7 +42,7 @@ use crate::answer::Answer;
 use crate::responder::Responder;
 use crate::session::Session;
 use crate::statement::{Statement, StatementKind};
-use crate::statement_cache::{StatementId, statement_id};
+use crate::statement_cache::StatementId;
 use execution::Execution;
 
 pub use executor::Executor;
@@ -154,21 +154,15 @@ impl Executor {
         &self,
         session: &mut Session,
         responder: Responder,
-        Prepare { text, keyspace }: Prepare<'_>,
+        prepare: Prepare<'_>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         let state = self.coordinator.state();
-        let keyspace = keyspace.or(session.keyspace.as_deref());
-        let id = statement_id(keyspace, text);
-        let cached = self.clients.statements.get(&id);
-        let statement = match cached.filter(|statement| statement.is_current(&state)) {
-            Some(statement) => statement,
-            None => self
-                .clients
-                .statements
-                .plan(&state, &id, keyspace, text)
-                .inspect_err(|error| session.caller.note_refusal(text, error))?,
-        };
+        let (id, statement) = self
+            .clients
+            .statements
+            .prepare(&state, session.keyspace.as_deref(), prepare)
+            .inspect_err(|error| session.caller.note_refusal(prepare.text, error))?;
         session.caller.prepares(&statement)?;
         session.known_columns.learn(&id, &statement);
         Ok(self.prepared(responder, id, statement, out))

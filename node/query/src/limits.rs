@@ -54,7 +54,7 @@ impl Default for QueryLimits {
             unpaged_bytes: 100 << 20,
             tombstone_warn: 1_000,
             tombstone_fail: 100_000,
-            batch_warn_bytes: 128 << 10,
+            batch_warn_bytes: 5 << 10,
             batch_fail_bytes: 1024 << 10,
             batch_warn_partitions: 10,
             keys: KeyLimits::USUAL,

@@ -15,6 +15,9 @@ use crate::exec::Executor;
 use crate::policy::RoleBy;
 use crate::responder::with_code;
 
+/// All that a client is told of its name and password.
+const INCORRECT: &str = "Username and/or password are incorrect";
+
 /// What a client proves its role with.
 pub(crate) enum Proof {
     /// A token of SASL PLAIN.
@@ -57,7 +60,16 @@ impl Executor {
                 let verdict = role
                     .filter(|role| access.can_login(role))
                     .map(drop)
-                    .ok_or_else(|| refused("the certificate names no role that may log in"));
+                    .ok_or_else(|| {
+                        let shown = match by {
+                            RoleBy::CommonName => names.common_name.as_ref(),
+                            RoleBy::Identity => names.identities.first(),
+                        };
+                        refused(&format!(
+                            "the certificate of '{:.256}' names no role that may log in",
+                            shown.map_or("", String::as_str)
+                        ))
+                    });
                 (role.unwrap_or(ANONYMOUS), verdict)
             }
         };
@@ -66,7 +78,12 @@ impl Executor {
             Ok(()) => counters.logins.add(1),
             Err(error) => {
                 counters.failed_logins.add(1);
-                tracing::info!(%client, why = error.message, "a login has failed");
+                let why = if error.message == INCORRECT {
+                    &access.why_refused(role)
+                } else {
+                    &error.message
+                };
+                tracing::info!(%client, why, "a login has failed");
             }
         }
         if let Some(audited) =
@@ -99,7 +116,7 @@ impl Executor {
             {
                 Ok(())
             }
-            Ok(_) => Err(refused("Username and/or password are incorrect")),
+            Ok(_) => Err(refused(INCORRECT)),
             Err(error) => Err(ErrorBody::new(
                 ErrorKind::Overloaded,
                 format!("too many logins at once: {error}"),

@@ -1,7 +1,7 @@
 //! Statements that were parsed and planned, sorted by who carries them out.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use cql_plan::{
     BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, ReadPlan, ResultColumn, Topic,
@@ -37,6 +37,8 @@ pub(crate) struct Statement {
     tables: Vec<(TableId, Uuid)>,
     /// The schema it was planned against.
     schema: Uuid,
+    /// See [`Statement::shown`].
+    shown: OnceLock<String>,
 }
 
 /// The kind of a statement, by the component that executes it.
@@ -99,7 +101,7 @@ pub(crate) struct Utility {
     pub(crate) text: Arc<str>,
     /// What it does.
     pub(crate) kind: UtilityKind,
-    /// For history and audit. Made of the whole text, so that no padding pushes its words out.
+    /// For the history of group 0.
     pub(crate) description: String,
 }
 
@@ -196,7 +198,13 @@ impl Statement {
             partition_key: pk_indexes,
             tables,
             schema,
+            shown: OnceLock::new(),
         }
+    }
+
+    /// Its text for the audit; the first call costs a look at all of it.
+    pub(crate) fn shown(&self) -> &str {
+        self.shown.get_or_init(|| described(&self.text))
     }
 
     /// What a client learns when it prepares the statement.
@@ -274,7 +282,7 @@ impl StatementKind {
             }
         };
         Self::Utility(Arc::new(Utility {
-            description: beginning(&without_passwords(&text)).to_owned(),
+            description: described(&text),
             text,
             kind,
         }))
@@ -286,10 +294,11 @@ impl StatementKind {
             Self::Read(_) => "QUERY",
             // Of the node's own tables only its options can be written.
             Self::Write(write)
-                if write
-                    .plans()
-                    .iter()
-                    .all(|plan| &*plan.table().keyspace == "system") =>
+                if !write.plans().is_empty()
+                    && write
+                        .plans()
+                        .iter()
+                        .all(|plan| &*plan.table().keyspace == "system") =>
             {
                 "ADMIN"
             }
@@ -359,7 +368,12 @@ fn result_metadata(columns: &[ResultColumn]) -> ColumnsMetadata {
     })
 }
 
-/// The beginning of a statement without its passwords, for traces, history and audit.
+/// As [`shown`], but made of the whole text, so that no padding pushes its words out.
+fn described(text: &str) -> String {
+    beginning(&without_passwords(text)).to_owned()
+}
+
+/// The beginning of a statement without its passwords.
 pub(crate) fn shown(text: &str) -> String {
     without_passwords(beginning(text))
 }

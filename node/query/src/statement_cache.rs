@@ -3,21 +3,32 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_protocol::ErrorBody;
+use cql_plan::Topic;
+use cql_protocol::{ErrorBody, Prepare};
 use md5::{Digest as _, Md5};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
 use node_cluster::ClusterState;
 
+use crate::failure;
 use crate::statement::Statement;
 
 /// The id by which a client names a prepared statement.
 pub(crate) type StatementId = [u8; 16];
 
 /// The id of a statement: the same on every node, so that a client may use it anywhere.
-pub(crate) fn statement_id(keyspace: Option<&str>, text: &str) -> StatementId {
+///
+/// Whoever gets their own statement under the id of another one has it executed by others. Keyspace and text are hashed with nothing
+/// between them, as everywhere in the ecosystem, so the keyspace must be a mere word, and no statement a word and another statement.
+fn statement_id(keyspace: Option<&str>, text: &str) -> StatementId {
     let mut hash = Md5::new();
-    // No statement is the end of a keyspace's name and another statement, so the two need nothing between them.
+    // Only this one is. No text has such a byte.
+    if text
+        .get(..7)
+        .is_some_and(|verb| verb.eq_ignore_ascii_case("explain"))
+    {
+        hash.update([0xff]);
+    }
     hash.update(keyspace.unwrap_or_default());
     hash.update(text);
     hash.finalize().into()
@@ -131,19 +142,30 @@ impl StatementCache {
         }
     }
 
-    /// Plans a statement in the place of what has its id.
-    pub(crate) fn plan(
+    /// The statement of a PREPARE and its id, planned unless it is at hand; `used` is the keyspace of the session.
+    pub(crate) fn prepare(
         &self,
         state: &ClusterState,
-        id: &StatementId,
-        keyspace: Option<&str>,
-        text: &str,
-    ) -> Result<Arc<Statement>, ErrorBody> {
+        used: Option<&str>,
+        Prepare { text, keyspace }: Prepare<'_>,
+    ) -> Result<(StatementId, Arc<Statement>), ErrorBody> {
+        // What exists is a word; so is what a session uses.
+        if let Some(name) = keyspace.filter(|name| state.schema.keyspace(name).is_none()) {
+            return Err(
+                failure::invalid(format!("Keyspace '{name}' does not exist"))
+                    .about(Topic::Keyspace.code()),
+            );
+        }
+        let keyspace = keyspace.or(used);
+        let id = statement_id(keyspace, text);
+        let old = match self.get(&id) {
+            Some(statement) if statement.is_current(state) => return Ok((id, statement)),
+            old => old,
+        };
         let mut statement = Statement::plan(state, keyspace, text)?;
-        statement.has_changed |= self
-            .get(id)
-            .is_some_and(|old| old.has_changed || columns_id(&old) != columns_id(&statement));
-        Ok(Arc::new(statement))
+        statement.has_changed |=
+            old.is_some_and(|old| old.has_changed || columns_id(&old) != columns_id(&statement));
+        Ok((id, Arc::new(statement)))
     }
 
     /// How many statements it holds, about.

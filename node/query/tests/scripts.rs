@@ -35,6 +35,7 @@ use tokio::runtime::LocalRuntime;
 #[case::clients("clients")]
 #[case::in_vain("in_vain")]
 #[case::tombstones("tombstones")]
+#[case::batches("batches")]
 #[case::lost("lost")]
 #[case::full("full")]
 #[case::large("large")]

@@ -19,6 +19,7 @@ mod config;
 mod page_cache;
 mod protocol_servers;
 mod raft_state;
+mod roles;
 mod runtime_info;
 mod schema;
 mod size_estimates;
@@ -33,7 +34,7 @@ use cql_types::TableId;
 use node_coordinator::{ReadError, Turn, VirtualRead, VirtualTables, WriteError};
 use node_env::offload;
 use node_env::spawn::OffloadError;
-use system_tables::{Table, Virtual, system, system_views, system_virtual_schema};
+use system_tables::{Table, Virtual, system, system_auth, system_views, system_virtual_schema};
 use tokio::sync::Semaphore;
 
 use crate::boot::NodeShared;
@@ -54,6 +55,11 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (&system::size_estimates::TABLE, size_estimates::add_rows),
     (&system::token_ring::TABLE, token_ring::add_rows),
     (&system::versions::TABLE, versions::add_rows),
+    (&system_auth::roles::TABLE, roles::add_roles),
+    (
+        &system_auth::role_permissions::TABLE,
+        roles::add_permissions,
+    ),
     (&system_views::clients::TABLE, clients::add_view),
     (
         &system_virtual_schema::keyspaces::TABLE,

@@ -54,6 +54,17 @@ INSERT INTO t (p, s) VALUES (1, {1, 2});
 -- warning: A write of 2 elements is not recommended by the guardrail large_collection_elements_fail_threshold
 INSERT INTO t (p, s) VALUES (1, {1, 2, 3});
 -- error INVALID: A write of 3 elements is forbidden by the guardrail large_collection_elements_fail_threshold [errors#limit]
+# The statements of a batch add up; what is deleted does not count.
+BEGIN BATCH UPDATE t SET s = s + {1, 2} WHERE p = 1; UPDATE t SET s = s + {3} WHERE p = 1 APPLY BATCH;
+-- error INVALID: A write of 3 elements is forbidden by the guardrail large_collection_elements_fail_threshold [errors#limit]
+UPDATE system.config SET value = '2' WHERE name = 'rows_count_fail_threshold';
+-- ok
+CREATE TABLE wide (p int, c int, v int, PRIMARY KEY (p, c)) WITH large_data_guardrails_enabled = true;
+-- created table $KS.wide
+UPDATE wide SET v = 1 WHERE p = 1 AND c IN (1, 2, 3);
+-- error INVALID: A write of 3 rows is forbidden by the guardrail rows_count_fail_threshold [errors#limit]
+DELETE FROM wide WHERE p = 1 AND c IN (1, 2, 3);
+-- ok
 ALTER TABLE t WITH large_data_guardrails_enabled = false;
 -- updated table $KS.t
 INSERT INTO t (p, s) VALUES (1, {1, 2, 3});

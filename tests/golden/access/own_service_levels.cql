@@ -83,7 +83,7 @@ CREATE ROLE analysts;
 GRANT analysts TO ann;
 -- ok
 LIST EFFECTIVE SERVICE LEVEL OF ann;
--- error INVALID: Role ann doesn't have assigned any service level (line 1:32 'ann') [errors#definition]
+-- error INVALID: Role ann doesn't have assigned any service level (line 1:32 'ann'); it is served by the level default [errors#definition]
 ATTACH SERVICE LEVEL shop TO ann;
 -- ok
 ATTACH SERVICE LEVEL reports TO analysts;

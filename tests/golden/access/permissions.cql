@@ -22,6 +22,11 @@ GRANT SELECT ON a TO ann;
 @as ann SELECT * FROM a;
 -- p int
 -- (no rows)
+@as ann SELECT * FROM system_auth.roles;
+-- error UNAUTHORIZED: User ann has no SELECT permission on <table system_auth.roles> or any of its parents [errors#unauthorized]
+SELECT * FROM system_auth.role_permissions WHERE role = 'ann';
+-- role text | resource text | permissions set<text>
+-- 'ann'     | 'data/$KS/a'  | {'SELECT'}
 @as ann SELECT * FROM b;
 -- error UNAUTHORIZED: User ann has no SELECT permission on <table $KS.b> or any of its parents [errors#unauthorized]
 @as ann INSERT INTO a (p) VALUES (1);

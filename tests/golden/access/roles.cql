@@ -210,3 +210,15 @@ CREATE ROLE near WITH ACCESS FROM CIDRS {'office'};
 CREATE TABLE masked (p int PRIMARY KEY, v text MASKED WITH DEFAULT);
 -- differs from Cassandra: `ACCESS TO DATACENTERS`, `ACCESS FROM CIDRS` and `MASKED WITH` are not supported yet.
 -- error INVALID: line 1:47 MASKED WITH is not supported yet [errors#unsupported]
+
+# The name of a user keeps its capitals, that of a role does not.
+CREATE USER AppUser WITH PASSWORD '$PASSWORD';
+-- ok
+LOGIN AppUser $PASSWORD;
+-- ok
+ALTER USER AppUser NOSUPERUSER;
+-- ok
+DROP ROLE AppUser;
+-- error INVALID: Role appuser doesn't exist (line 1:10 'AppUser') [errors#definition]
+DROP USER AppUser;
+-- ok

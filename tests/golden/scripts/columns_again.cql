@@ -37,3 +37,12 @@ ALTER TABLE t ADD vi int;
 -- error INVALID: Cannot re-add previously dropped column 'vi' of type int, incompatible with previous type varint (line 1:18 'vi'); choose another name [errors#definition]
 ALTER TABLE t ADD vi blob;
 -- updated table $KS.t
+
+CREATE TABLE longer (k int PRIMARY KEY, v tuple<int, text>);
+-- created table $KS.longer
+ALTER TABLE longer DROP v;
+-- updated table $KS.longer
+ALTER TABLE longer ADD v tuple<int>;
+-- error INVALID: Cannot re-add previously dropped column 'v' of type frozen<tuple<int>>, incompatible with previous type frozen<tuple<int, text>> (line 1:23 'v'); choose another name [errors#definition]
+ALTER TABLE longer ADD v tuple<int, text, int>;
+-- updated table $KS.longer

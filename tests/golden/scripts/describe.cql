@@ -30,9 +30,9 @@ DESCRIBE TYPE address;
 DESCRIBE TYPE nosuchtype;
 -- error INVALID: User defined type 'nosuchtype' not found in '$KS' (line 1:14 'nosuchtype') [errors#invalid]
 DESCRIBE TABLE nosuchtable;
--- error INVALID: Table 'nosuchtable' not found in keyspace '$KS' (line 1:15 'nosuchtable') [errors#invalid]
+-- error INVALID: Table 'nosuchtable' not found in keyspace '$KS' (line 1:15 'nosuchtable') [errors#unknown-table]
 DESCRIBE KEYSPACE nosuchkeyspace;
--- error INVALID: 'nosuchkeyspace' not found in keyspaces (line 1:18 'nosuchkeyspace') [errors#invalid]
+-- error INVALID: 'nosuchkeyspace' not found in keyspaces (line 1:18 'nosuchkeyspace') [errors#unknown-keyspace]
 DESC TABLE "Mixed";
 -- each row:
 --   keyspace_name text

@@ -96,3 +96,20 @@ ALTER KEYSPACE $KS WITH replication = {'class': 'LocalStrategy'};
 -- error INVALID: Unable to use given strategy class: LocalStrategy is reserved for internal use. (line 1:44 'replication') [errors#definition]
 DROP KEYSPACE IF EXISTS $KS_1;
 -- ok
+
+# Without a factor, that of before stays.
+CREATE KEYSPACE $KS_kept WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2};
+-- created keyspace $KS_kept
+-- warning: keyspace $KS_kept asks for 2 copies of each row, and there is 1 node; QUORUM needs 2 and stays UNAVAILABLE until there are more
+ALTER KEYSPACE $KS_kept WITH replication = {'class': 'SimpleStrategy'} AND durable_writes = false;
+-- updated keyspace $KS_kept
+-- warning: keyspace $KS_kept asks for 2 copies of each row, and there is 1 node; QUORUM needs 2 and stays UNAVAILABLE until there are more
+SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = '$KS_kept';
+-- replication map<text, text>
+-- {'class': 'org.apache.cassandra.locator.SimpleStrategy', 'replication_factor': '2'}
+DROP KEYSPACE $KS_kept;
+-- dropped keyspace $KS_kept
+ALTER KEYSPACE system_auth WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1};
+-- differs from Cassandra: `ALTER KEYSPACE` of `system_auth`, `system_traces` and `system_distributed` changes nothing, and a warning says so: every node has all roles and traces.
+-- ok
+-- warning: system_auth needs no replication: every node has all roles and traces. Nothing was changed

@@ -99,5 +99,12 @@ INSERT INTO classes (id, c) VALUES (2, 'a:b');
 ALTER TABLE classes ADD n 'Int32Type()';
 -- updated table $KS.classes
 ALTER TABLE classes ADD r 'ReversedType(Int32Type)';
--- differs from Cassandra: `ReversedType` as the type of a column: `CLUSTERING ORDER BY` says the same.
--- error INVALID: ReversedType gives no order here (line 1:26 ''ReversedType(Int32Type)''); name the type inside it, and say WITH CLUSTERING ORDER BY (column DESC) [errors#definition]
+-- updated table $KS.classes
+CREATE TABLE reversed (p 'ReversedType(Int32Type)', c 'org.apache.cassandra.db.marshal.ReversedType(Int32Type)', v 'ReversedType(Int32Type)', PRIMARY KEY (p, c));
+-- created table $KS.reversed
+UPDATE reversed SET v = 1 WHERE p = 1 AND c IN (1, 2, 3);
+-- ok
+SELECT * FROM reversed WHERE p = 1 AND c > 1;
+-- p int | c int | v int
+-- 1     | 3     | 1
+-- 1     | 2     | 1

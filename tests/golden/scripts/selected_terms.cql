@@ -199,3 +199,28 @@ SELECT sum(count(i)) FROM n;
 -- error INVALID: aggregate functions cannot be used as arguments of aggregate functions (line 1:11 'count(i)') [errors#function]
 SELECT sum(x) FROM t;
 -- error INVALID: Invalid call to function sum, none of its signatures matches (known: numbers, not text) (line 1:7 'sum(x)') [errors#function]
+
+CREATE TABLE more (k int, t timeuuid, v int, f frozen<set<int>>, a inet, PRIMARY KEY (k, t));
+-- created table $KS.more
+INSERT INTO more (k, t, v, f, a) VALUES (1, 5a1c395e-b41f-11e5-9f22-ba0be0483c18, 2, {1, 2}, blob_as_inet(0x00000000000000000000ffff01020304)) USING TIMESTAMP 7;
+-- ok
+INSERT INTO more (k, t, v) VALUES (1, 5a1c395f-b41f-11e5-9f22-ba0be0483c18, 3);
+-- ok
+SELECT sum(v) FROM more WHERE k = 1 GROUP BY k, floor(to_timestamp(t), 5m);
+-- system.sum(v) int
+-- 5
+SELECT (map<int, int>){k: v}, writetime(f[..0]), writetime(f[..1]), cast(a AS text) FROM more LIMIT 1;
+-- each row:
+--   (map<int, int>){k: v} map<int, int>
+--   writetime(f[..0]) bigint
+--   writetime(f[..1]) bigint
+--   cast(a as text) text
+-- row 1:
+--   {1: 2}
+--   null
+--   7
+--   '1.2.3.4'
+SELECT v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v + v AS hundredfold FROM more;
+-- hundredfold int
+-- 200
+-- 300

@@ -616,3 +616,12 @@ ALTER TABLE t WITH compaction = {'class': 'DateTieredCompactionStrategy'};
 -- error CONFIG_ERROR: Unable to find compaction strategy class 'org.apache.cassandra.db.compaction.DateTieredCompactionStrategy' (line 1:19 'compaction'); did you mean 'SizeTieredCompactionStrategy'? [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'org.apache.cassandra.db.compaction.SizeTieredCompactionStrategy'};
 -- updated table $KS.t
+
+# Defaults that depend on other options, and usual forms.
+CREATE TABLE usual (k int PRIMARY KEY) WITH compaction = {'class': 'LeveledCompactionStrategy'} AND caching = {'rows_per_partition': '0'} AND speculative_retry = 'max(50ms, 99PERCENTILE)';
+-- created table $KS.usual
+SELECT bloom_filter_fp_chance, caching, speculative_retry FROM system_schema.tables WHERE keyspace_name = '$KS' AND table_name = 'usual';
+-- bloom_filter_fp_chance double | caching map<text, text>                        | speculative_retry text
+-- 0.1                           | {'keys': 'NONE', 'rows_per_partition': 'NONE'} | 'MAX(99p,50ms)'
+ALTER TABLE usual WITH id = 5a1c395e-b41f-11e5-9f22-ba0be0483c18;
+-- error CONFIG_ERROR: Cannot alter the id of a table (line 1:23 'id') [errors#definition]

@@ -3,14 +3,14 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use bytes::BytesMut;
+use bytes::{BufMut as _, BytesMut};
 use cql_protocol::{
-    ErrorCode, EventType, FrameDecoder, Limits, OutgoingParameters, Peer, RequestEncoder, Response,
-    Version,
+    ErrorCode, EventType, FrameDecoder, Limits, Opcode, OutgoingParameters, Peer, RequestEncoder,
+    Response, Version,
 };
 use cql_types::Consistency::{All, One};
 use futures_util::future::join_all;
-use messina_tests::client::Connection;
+use messina_tests::client::{Connection, SUPERUSER};
 use messina_tests::machine::{Client, Machine};
 use node_env::files::Crash;
 use node_env::{Sampling, SeededRng};
@@ -74,6 +74,21 @@ fn change_policy(member: &Member, change: impl FnOnce(&mut Policy)) {
     let mut policy = Policy::clone(&member.node.shared.clients.policy.load());
     change(&mut policy);
     member.node.shared.clients.policy.publish(policy);
+}
+
+fn audit(member: &Member, category: &str, object: Option<&str>) {
+    let only = |name: Option<&str>| Selection {
+        included: Vec::from_iter(name.map(String::from)),
+        excluded: Vec::new(),
+    };
+    let audit = Audit {
+        to_log: false,
+        table_ttl: Some(60),
+        categories: only(Some(category)),
+        objects: only(object),
+        users: only(None),
+    };
+    change_policy(member, |policy| policy.audit = Some(audit.into()));
 }
 
 /// Logs in as `ann` and sends so many writes at ALL, without waiting for anything.
@@ -141,14 +156,17 @@ fn a_node_that_was_given_the_tables_knows_all_roles_alone_and_after_a_crash() {
             );
             late = late.crash_and_start(&mut SeededRng::new(seed)).await;
         }
-        for change in [
+        // All at once: those that wait for their turn are told the same.
+        let changes = [
             "CREATE ROLE bob",
             "ALTER ROLE ann WITH LOGIN = false",
             "DROP ROLE ann",
             "GRANT SELECT ON k.t TO ann",
             "CREATE SERVICE LEVEL other",
-        ] {
-            let (began, error) = (Instant::now(), late.ask(One, change).await.unwrap_err());
+        ];
+        let began = Instant::now();
+        for answer in join_all(changes.map(|change| late.ask(One, change))).await {
+            let error = answer.unwrap_err();
             assert!(
                 error.to_string().contains("no raft quorum") && began.elapsed().as_secs() <= 20,
                 "{error}"
@@ -277,18 +295,7 @@ fn requests_are_shed_beyond_the_limit_and_when_an_interactive_client_would_wait(
 fn hanging_up_hides_nothing_from_the_audit() {
     run(1, async {
         let (network, members) = cluster(2).await;
-        let categories = Selection {
-            included: vec!["DML".to_owned()],
-            excluded: Vec::new(),
-        };
-        let audit = Audit {
-            to_log: false,
-            table_ttl: Some(60),
-            categories,
-            objects: Selection::default(),
-            users: Selection::default(),
-        };
-        change_policy(&members[0], |policy| policy.audit = Some(audit.into()));
+        audit(&members[0], "DML", None);
         isolate(&network, 2);
         drop(flood(&members[0], 0, 1).await);
         sleep(HEALING).await;
@@ -300,6 +307,96 @@ fn hanging_up_hides_nothing_from_the_audit() {
             .await,
             ["ann", INSERT]
         );
+    });
+}
+
+#[test]
+fn neither_padding_nor_a_wider_statement_hides_from_the_audit_of_a_table() {
+    for (category, role, statement) in [
+        ("DML", "ann", INSERT),
+        ("DDL", SUPERUSER, "DROP KEYSPACE k"),
+        ("AUTH", "ann", "SELECT * FROM system.roles"),
+    ] {
+        run(1, async {
+            let (_network, members) = cluster(1).await;
+            let node = &members[0].node;
+            let (mut client, mut admin) = (
+                node.log_in(0, role).await.unwrap(),
+                node.connect(0).await.unwrap(),
+            );
+            audit(&members[0], category, Some("k.t"));
+            drop(client.query(&format!("{:5000}{statement}", "")).await);
+            let recorded = texts(&mut admin, "SELECT operation FROM system.audit_log").await;
+            assert_eq!(recorded, [format!(" {statement}")]);
+        });
+    }
+}
+
+#[test]
+fn nobody_prepares_a_statement_under_the_id_of_another() {
+    run(1, async {
+        let (_network, members) = cluster(1).await;
+        let node = &members[0].node;
+        let stranger = Connection::start(node.pipe(0, 1 << 20), Version::V5, None)
+            .await
+            .unwrap();
+        let (mut ann, mut admin) = (
+            stranger.log_in("ann", "ann").await.unwrap(),
+            node.connect(0).await.unwrap(),
+        );
+
+        // Together they are a harmless statement with a string.
+        let (keyspace, text) = (
+            "SELECT * FROM system.local WHERE key = '",
+            "GRANT cassandra TO ann --'",
+        );
+        let refusal = ann
+            .request(|encoder, out, stream| {
+                encoder.frame(out, stream, Opcode::Prepare, |out| {
+                    out.put_u32(text.len().try_into().unwrap());
+                    out.put_slice(text.as_bytes());
+                    out.put_u32(1);
+                    out.put_u16(keyspace.len().try_into().unwrap());
+                    out.put_slice(keyspace.as_bytes());
+                });
+            })
+            .await
+            .unwrap_err();
+        assert_eq!(refusal.code(), Some(ErrorCode::Invalid));
+
+        let keyspace = "CREATE KEYSPACE explain WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}";
+        admin.query(keyspace).await.unwrap();
+        ann.query("USE explain").await.unwrap();
+        assert_ne!(
+            ann.prepare(&format!(" {INSERT}")).await.unwrap().id,
+            admin
+                .prepare(&format!("explain {INSERT}"))
+                .await
+                .unwrap()
+                .id
+        );
+    });
+}
+
+#[test]
+fn a_control_connection_is_not_shed_until_it_works_also_without_logins() {
+    run(1, async {
+        let network = SimNetwork::new(SeededRng::new(1));
+        let member = Member::start(1, Machine::in_network(&network, 1, 1)).await;
+        let mut client = member.node.connect(0).await.unwrap();
+        client.register(&[EventType::SchemaChange]).await.unwrap();
+        change_policy(&member, |policy| policy.requests_max = Some(0));
+        for table in ["peers", "local", "tablets"] {
+            client
+                .query(&format!("SELECT * FROM system.{table}"))
+                .await
+                .unwrap();
+        }
+        let refusal = client
+            .query("SELECT * FROM system.peers")
+            .await
+            .unwrap_err();
+        assert_eq!(refusal.code(), Some(ErrorCode::Overloaded));
     });
 }
 

@@ -45,6 +45,7 @@ fn udt() -> CqlType {
         keyspace: Arc::from("ks"),
         name: Arc::from("u"),
         fields: fields.into(),
+        added: 0,
     };
     CqlType::Udt {
         def: Arc::new(def),

@@ -9,7 +9,7 @@ use cql_mutation::{CellRef, Deletion, Liveness, RowBuilder, RowRef, element_cell
 use cql_types::{Bound, CqlType, ListIter, MapIter, Seconds, TupleIter, WriteTime};
 
 use crate::error::PlanError;
-use crate::expr::{BindContext, BindValues, Term, mix};
+use crate::expr::{BindContext, BindValues, mix};
 use crate::plan::{Action, ListEnd, Operation};
 
 /// Write time and time to live, which all cells of a statement share.
@@ -181,7 +181,7 @@ impl Operation {
                 Bound::Null | Bound::Unset => Ok(()),
             },
             Action::SetElement(key, value) => {
-                let key = bound_key(key, values, cells.ctx)?;
+                let key = bound_key(key.evaluate(values, cells.ctx)?)?;
                 match value.evaluate(values, cells.ctx)? {
                     Bound::Value(bytes) => self.put(&key, Some(&bytes), cells, row),
                     Bound::Null => self.put(&key, None, cells, row),
@@ -190,8 +190,11 @@ impl Operation {
                 Ok(())
             }
             Action::DeleteElement(key) => {
-                let key = bound_key(key, values, cells.ctx)?;
-                self.put(&key, None, cells, row);
+                match key.evaluate(values, cells.ctx)? {
+                    // As in Cassandra, which refuses the same for a map.
+                    Bound::Unset if matches!(self.ty, CqlType::Set { .. }) => {}
+                    key => self.put(&bound_key(key)?, None, cells, row),
+                }
                 Ok(())
             }
             Action::SetIndex(index, value) => {
@@ -286,12 +289,8 @@ impl Operation {
 }
 
 /// The key of a map or the element of a set.
-fn bound_key<'v, V: BindValues + ?Sized>(
-    key: &'v Term,
-    values: &'v V,
-    ctx: &BindContext,
-) -> Result<std::borrow::Cow<'v, [u8]>, PlanError> {
-    match key.evaluate(values, ctx)? {
+fn bound_key<T>(key: Bound<T>) -> Result<T, PlanError> {
+    match key {
         Bound::Value(bytes) => Ok(bytes),
         Bound::Null => Err(PlanError::invalid("Invalid null map key")),
         Bound::Unset => Err(PlanError::invalid("Invalid unset map key")),

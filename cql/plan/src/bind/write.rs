@@ -184,6 +184,7 @@ impl WritePlan {
             Some(term) => match term.evaluate(values, ctx)? {
                 Bound::Unset => default,
                 Bound::Null => 0,
+                Bound::Value(bytes) if bytes.is_empty() => 0,
                 Bound::Value(bytes) => time_to_live(&bytes)?,
             },
         };

@@ -231,16 +231,6 @@ fn columns(definitions: &[ast::ColumnDefinition]) -> Result<Vec<ColumnDefinition
 fn type_text(ty: &ast::TypeName) -> Result<String, PlanError> {
     use ast::TypeNameKind as Kind;
     let parts: &[&ast::TypeName] = match &ty.kind {
-        Kind::Custom(class)
-            if class
-                .split('(')
-                .next()
-                .is_some_and(|outer| outer.trim_end().ends_with("ReversedType")) =>
-        {
-            return Err(PlanError::invalid("ReversedType gives no order here")
-                .at(ty.span)
-                .help("name the type inside it, and say WITH CLUSTERING ORDER BY (column DESC)"));
-        }
         Kind::Named(_) | Kind::Custom(_) => &[],
         Kind::List(part) | Kind::Set(part) | Kind::Frozen(part) => &[part],
         Kind::Map(key, value) => &[key, value],

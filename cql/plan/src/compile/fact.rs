@@ -12,7 +12,7 @@ use cql_types::CqlType;
 use crate::compile::resolve::column;
 use crate::compile::selector::{Selected, Selecting};
 use crate::error::PlanError;
-use crate::expr::{FACT, FACT_OF_PART, FACTS_OF_SLICE, GREATEST, Term, Typed, call};
+use crate::expr::{FACT, FACT_OF_PART, FACT_OF_SLICE, FACTS_OF_SLICE, GREATEST, Term, Typed, call};
 use crate::plan::Source;
 
 /// Compiles `fact(of)`.
@@ -47,7 +47,8 @@ fn facts(
     let part = compiler.typed(of)?;
     let CqlType::List { element, .. } = &facts.ty else {
         let ty = facts.ty.clone();
-        return Ok(call(&FACT, vec![part, facts], ty, span));
+        let function = if is_slice { &FACT_OF_SLICE } else { &FACT };
+        return Ok(call(function, vec![part, facts], ty, span));
     };
     let (function, ty) = if is_slice {
         (&FACTS_OF_SLICE, facts.ty.clone())

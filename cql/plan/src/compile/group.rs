@@ -29,19 +29,20 @@ pub(super) fn grouping(
     };
     let (mut named, mut function) = (0, None);
     for (term, span) in by {
-        let column = match &term {
-            Term::Call(_) if span != last => {
+        let mut column = &term;
+        while let Term::Call(call) = column {
+            if span != last {
                 return refuse(
                     "Functions are only supported on the last element of the GROUP BY clause",
                     span,
                 );
             }
-            Term::Call(call) => match call.arguments.split_first() {
-                Some((column, rest))
+            column = match call.arguments.split_first() {
+                Some((first, rest))
                     if is_monotonic(call.function)
                         && !rest.iter().any(|term| term.reads(&|_| true)) =>
                 {
-                    column
+                    first
                 }
                 _ => {
                     return refuse(
@@ -49,9 +50,8 @@ pub(super) fn grouping(
                         span,
                     );
                 }
-            },
-            column => column,
-        };
+            };
+        }
         let place = match column {
             Term::Column(Source::Partition(place)) => *place,
             Term::Column(Source::Clustering(place)) => partition + place,

@@ -127,9 +127,9 @@ fn tables(kind: &PreparedKind) -> Vec<(TableId, Uuid)> {
         PreparedKind::Write(plan) => vec![&plan.table],
         PreparedKind::Batch(batch) => batch.statements.iter().map(|one| &one.table).collect(),
         PreparedKind::Read(plan) => vec![&plan.table],
+        PreparedKind::Truncate(table) => vec![table],
         PreparedKind::Schema(_)
         | PreparedKind::Use(_)
-        | PreparedKind::Truncate(_)
         | PreparedKind::Nothing
         | PreparedKind::Access
         | PreparedKind::Describe(_) => Vec::new(),

@@ -13,7 +13,7 @@ use crate::expr::markers::Receiver;
 use crate::expr::term::{Call, Term};
 
 impl<N: Names> Compiler<'_, N> {
-    /// Compiles an operator with its operands. Constants become what is `wanted`, if they can.
+    /// Compiles an operator with its operands. Constants and markers become what is `wanted`, if they can.
     pub(super) fn arithmetic(
         &mut self,
         expr: &Expr,
@@ -23,7 +23,13 @@ impl<N: Names> Compiler<'_, N> {
             ExprKind::Binary { op, left, right } => {
                 let name = |position| N::argument(name_of(op.node), position);
                 let left = self.operand(left, wanted, &name(0))?;
-                let right = self.operand(right, wanted, &name(1))?;
+                let beside = match (&left.ty, &right.kind) {
+                    (CqlType::Date | CqlType::Timestamp, ExprKind::Marker(_)) => {
+                        Some(&CqlType::Duration)
+                    }
+                    _ => wanted,
+                };
+                let right = self.operand(right, beside, &name(1))?;
                 calculation(op, [left, right])
             }
             ExprKind::Negate(of) => {
@@ -56,9 +62,7 @@ impl<N: Names> Compiler<'_, N> {
             ExprKind::Binary { .. } | ExprKind::Negate(_) => self.arithmetic(expr, wanted),
             _ if !is_open(expr) => self.typed_for(expr, name),
             _ => {
-                let wanted = wanted.filter(|ty| may_be(expr, ty)).cloned();
-                let is_marker = matches!(expr.kind, ExprKind::Marker(_));
-                let Some(ty) = wanted.filter(|_| !is_marker) else {
+                let Some(ty) = wanted.filter(|ty| may_be(expr, ty)).cloned() else {
                     return self.usual(expr, name);
                 };
                 let term = self.receive(expr, Receiver { name, ty: &ty })?;

@@ -110,6 +110,27 @@ pub(crate) fn named_call<N: Names>(
     Ok(call(function, arguments, returns, span))
 }
 
+/// A function of one argument, and the type of that, where only the type of the result tells them: `from_json(text)`, `abs(?)`.
+pub(crate) fn by_result(
+    name: &QualifiedName,
+    argument: &Expr,
+    result: &CqlType,
+) -> Option<(&'static Function, CqlType)> {
+    if FROM_JSON.names.contains(&name.name.as_str()) {
+        return Some((&FROM_JSON, CqlType::Text));
+    }
+    if !(matches!(argument.kind, cql_syntax::ExprKind::Marker(_)) && is_number(result)) {
+        return None;
+    }
+    let keeps_type = |function: &&Function| {
+        matches!(
+            (function.arguments, &function.returns),
+            ([Shape::Number], Returned::First)
+        )
+    };
+    Some((rows(name).find(keeps_type)?, result.clone()))
+}
+
 /// The call of a function that the planner has chosen.
 pub(crate) fn call<C>(
     function: &'static Function,

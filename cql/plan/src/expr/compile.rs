@@ -8,7 +8,6 @@ use std::sync::Arc;
 use cql_syntax::{Expr, ExprKind, QualifiedName, Span, TypeName};
 use cql_types::{CqlType, UdtType, parse_type};
 
-use super::functions::FROM_JSON;
 use crate::error::{About as _, PlanError, Topic};
 use crate::expr::choose;
 use crate::expr::constant::{constant, is_open, usual_type};
@@ -139,26 +138,20 @@ impl<N: Names> Compiler<'_, N> {
                     parts,
                 }
             }
+            ExprKind::Udt(entries) if matches!(to.ty, CqlType::Map { .. }) => {
+                return self.receive(&map_of_columns(entries, expr.span), to);
+            }
             ExprKind::Udt(entries) => self.fields(entries, expr.span, to)?,
             ExprKind::Tuple(items) => self.tuple(items, expr.span, to)?,
             ExprKind::Call {
                 function,
                 arguments,
-            } if arguments.len() == 1 && FROM_JSON.names.contains(&function.name.as_str()) => {
-                let (name, ty) = (&N::argument(function.name.as_str(), 0), &CqlType::Text);
-                let texts = arguments.iter().map(|text| {
-                    Ok(Typed {
-                        term: self.receive(text, Receiver { name, ty })?,
-                        ty: CqlType::Text,
-                    })
-                });
-                choose::call(
-                    &FROM_JSON,
-                    texts.collect::<Result<_, PlanError>>()?,
-                    to.ty.clone(),
-                    expr.span,
-                )
-                .term
+            } if let [argument] = arguments.as_slice()
+                && let Some((chosen, ty)) = choose::by_result(function, argument, to.ty) =>
+            {
+                let name = &N::argument(function.name.as_str(), 0);
+                let term = self.receive(argument, Receiver { name, ty: &ty })?;
+                choose::call(chosen, vec![Typed { term, ty }], to.ty.clone(), expr.span).term
             }
             // Where the type is not known, the hint is no more than a comment.
             ExprKind::TypeHint { ty, value } if self.hint(ty, expr.span).is_err() => {
@@ -332,6 +325,16 @@ impl<N: Names> Compiler<'_, N> {
             parts,
         })
     }
+}
+
+/// `{k: v}` of two columns is read as a value with fields; only its type tells that it is a map.
+fn map_of_columns(entries: &[(cql_syntax::Name, Expr)], span: Span) -> Expr {
+    let entries = entries.iter().map(|(name, value)| {
+        let (kind, span) = (ExprKind::Column(name.clone()), name.span);
+        (Expr { kind, span }, value.clone())
+    });
+    let kind = ExprKind::Map(entries.collect());
+    Expr { kind, span }
 }
 
 fn mismatch(what: &str, span: Span, to: Receiver<'_>) -> PlanError {

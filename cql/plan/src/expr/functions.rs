@@ -26,7 +26,9 @@ pub(crate) use convert::{CAST, can_cast};
 pub(crate) use function::{Function, Given, Returned, Shape};
 pub(crate) use ids::mix;
 pub(crate) use operator::{operator, result_of};
-pub(crate) use part::{ELEMENT, FACT, FACT_OF_PART, FACTS_OF_SLICE, FIELD, ONLY_FIELDS, SLICE};
+pub(crate) use part::{
+    ELEMENT, FACT, FACT_OF_PART, FACT_OF_SLICE, FACTS_OF_SLICE, FIELD, ONLY_FIELDS, SLICE,
+};
 pub(crate) use text::TO_JSON;
 pub(crate) use text::{FROM_JSON, JSON_ROW};
 pub(crate) use time::{CURRENT_TIMESTAMP, is_monotonic};

@@ -188,11 +188,12 @@ impl<C> Term<C> {
             Self::Column(column) => row.value(column).map_or(Bound::Null, Bound::Value),
             Self::Parts { ty, parts } => {
                 let inside = "collections, tuples and user types";
-                let parts = all_set(parts, inside, row, values, ctx)?;
+                let parts = all_set(parts, Some(inside), row, values, ctx)?;
                 Bound::Value(Cow::Owned(serialize(ty, &parts)?))
             }
             Self::Call(call) => {
-                let inside = "the arguments of a function";
+                let inside =
+                    (!call.function.takes_unset()).then_some("the arguments of a function");
                 let given = Given {
                     values: &all_set(&call.arguments, inside, row, values, ctx)?,
                     types: &call.types,
@@ -227,10 +228,10 @@ impl<C> Term<C> {
     }
 }
 
-/// Terms of which each has a value or is null.
+/// Terms of which each has a value or is null. One that is unset is refused `inside` something, and else is null.
 fn all_set<'v, C, V: BindValues + ?Sized, R: Row<C>>(
     terms: &'v [Term<C>],
-    inside: &str,
+    inside: Option<&str>,
     row: &'v R,
     values: &'v V,
     ctx: &BindContext,
@@ -240,9 +241,11 @@ fn all_set<'v, C, V: BindValues + ?Sized, R: Row<C>>(
         .map(|term| match term.evaluate_for(row, values, ctx)? {
             Bound::Value(bytes) => Ok(Some(bytes)),
             Bound::Null => Ok(None),
-            Bound::Unset => Err(PlanError::invalid(format!(
-                "unset value is not supported inside {inside}"
-            ))),
+            Bound::Unset => inside.map_or(Ok(None), |inside| {
+                Err(PlanError::invalid(format!(
+                    "unset value is not supported inside {inside}"
+                )))
+            }),
         });
     evaluated.collect()
 }

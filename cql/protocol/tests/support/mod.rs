@@ -45,6 +45,7 @@ pub(crate) fn all_types() -> Vec<CqlType> {
                 },
             ),
         ],
+        added: 0,
     };
     let udt = CqlType::Udt {
         def: Arc::new(udt),

@@ -277,7 +277,7 @@ fn with(
     }
     let altered = table.options.with(properties)?;
     if altered.id.is_some() {
-        return Err(SchemaError::invalid("Cannot alter the id of a table").at("id"));
+        return Err(SchemaError::config("Cannot alter the id of a table").at("id"));
     }
     parts.options = altered.options;
     Ok(altered.warnings)

@@ -57,6 +57,10 @@ pub(super) fn create(create: &CreateKeyspace, work: &mut Work<'_>) -> Result<Del
     let version = work.proposer.version();
     let mut delta = work.put_keyspace(keyspace, version);
     delta.warnings.extend(warning);
+    if set.tablets.is_some_and(|tablets| !tablets.enabled) {
+        let warning = "all tables lie in tablets; 'enabled': false has no effect";
+        delta.warnings.push(warning.to_owned());
+    }
     Ok(delta)
 }
 
@@ -70,6 +74,16 @@ fn without_replication(kind: fn(&'static str) -> SchemaError, work: &Work<'_>) -
 }
 
 pub(super) fn alter(alter: &AlterKeyspace, work: &mut Work<'_>) -> Result<Delta, SchemaError> {
+    // Every guide and script that sets up a cluster of Cassandra raises their factors.
+    if let "system_auth" | "system_distributed" | "system_traces" = alter.name.as_str() {
+        read(&alter.properties, None, work)?;
+        let mut delta = work.nothing();
+        delta.warnings.push(format!(
+            "{} needs no replication: every node has all roles and traces. Nothing was changed",
+            alter.name
+        ));
+        return Ok(delta);
+    }
     let Some(before) = work.keyspace_if(&alter.name, alter.if_exists)?.cloned() else {
         return Ok(work.nothing());
     };

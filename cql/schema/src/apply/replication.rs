@@ -38,15 +38,20 @@ pub(super) fn read(
         }
         "SimpleStrategy" => {
             map.entry(FACTOR.to_owned())
-                .or_insert_with(|| DEFAULT_FACTOR.to_owned());
+                .or_insert_with(|| unnamed_factor(before));
         }
         _ => {}
     }
     from_map(property, &map, &short)
 }
 
-/// The number of copies where a statement names none.
-const DEFAULT_FACTOR: &str = "1";
+/// The number of copies where a statement names none: that of before, if there is a single one.
+fn unnamed_factor(before: Option<&Replication>) -> String {
+    match before {
+        Some(Replication::Simple { rf }) => rf.to_string(),
+        Some(_) | None => "1".to_owned(),
+    }
+}
 
 fn from_map(
     property: Reader<'_>,
@@ -95,10 +100,7 @@ fn network_topology(
             .at(unknown));
     }
     if default.is_none() && map.is_empty() && set_before.is_none() {
-        default = Some(match before {
-            Some(Replication::Simple { rf }) => rf.to_string(),
-            Some(_) | None => DEFAULT_FACTOR.to_owned(),
-        });
+        default = Some(unnamed_factor(before));
     }
     if let Some(per_dc) = set_before
         && (default.is_some() || map.is_empty())

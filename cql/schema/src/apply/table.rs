@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cql_types::{ComponentOrder, CqlType, Partitioner};
+use cql_types::{ComponentOrder, CqlType, Partitioner, is_reversed};
 
 use super::work::{Work, table_event, table_refused};
 use crate::change::{ColumnDefinition, CreateTable, DropTable};
@@ -43,6 +43,18 @@ pub(super) fn create(create: &CreateTable, work: &mut Work<'_>) -> Result<Delta,
         }
     };
     let mut altered = options.with(&create.properties)?;
+    let names_chance = create
+        .properties
+        .iter()
+        .any(|(name, _)| name == "bloom_filter_fp_chance");
+    let class = altered.options.compaction.get("class");
+    // The default of Cassandra depends on it.
+    if create.like.is_none()
+        && !names_chance
+        && class.is_some_and(|class| class.ends_with("LeveledCompactionStrategy"))
+    {
+        altered.options.bloom_filter_fp_chance = 0.1;
+    }
     altered
         .warnings
         .extend(create.is_compact.then(|| NOT_COMPACT.to_owned()));
@@ -180,13 +192,12 @@ fn columns(create: &CreateTable, keyspace: &Keyspace) -> Result<Vec<Column>, Sch
                     .at(&name));
                 }
                 types::check_key_column(&ty, &name)?;
-                let order = orders
-                    .get(usize::from(position))
-                    .filter(|_| kind == ColumnKind::Clustering);
-                (
-                    ColumnNumber::KEY,
-                    order.copied().unwrap_or(ComponentOrder::Asc),
-                )
+                let order = match orders.get(usize::from(position)) {
+                    Some(_) if kind == ColumnKind::PartitionKey => ComponentOrder::Asc,
+                    Some(_) if is_reversed(&definition.ty) => ComponentOrder::Desc,
+                    order => order.copied().unwrap_or(ComponentOrder::Asc),
+                };
+                (ColumnNumber::KEY, order)
             }
             ColumnKind::Static | ColumnKind::Regular => {
                 types::check_cell_column(&ty, &name)?;

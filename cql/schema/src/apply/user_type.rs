@@ -1,6 +1,6 @@
 //! CREATE, ALTER and DROP TYPE.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cql_types::{CqlType, MAX_TYPE_DEPTH, UdtType};
@@ -51,6 +51,7 @@ pub(super) fn create(create: &CreateType, work: &mut Work<'_>) -> Result<Delta, 
         keyspace: Arc::clone(&keyspace.name),
         name: Arc::from(name),
         fields,
+        added: 0,
     });
     check_whole(&def)?;
     let version = work.proposer.version();
@@ -106,9 +107,7 @@ pub(super) fn alter(alter: &AlterType, work: &mut Work<'_>) -> Result<Delta, Sch
             add_field(&mut def, field, ty, *if_not_exists, &keyspace)?;
         }
         AlterTypeAction::Rename { fields, if_exists } => {
-            for (from, to) in fields {
-                rename_field(&mut def, from, to, *if_exists)?;
-            }
+            def.fields = renamed(before, fields, *if_exists)?;
         }
         AlterTypeAction::AlterType { field } => {
             return Err(
@@ -166,41 +165,47 @@ fn add_field(
         .at(field));
     }
     def.fields.push((Arc::from(field), ty));
+    def.added += 1;
     Ok(())
 }
 
-fn rename_field(
-    def: &mut UdtType,
-    from: &str,
-    to: &str,
+/// The fields with their new names. All change at once, so two may swap theirs.
+fn renamed(
+    def: &UdtType,
+    names: &[(String, String)],
     if_exists: bool,
-) -> Result<(), SchemaError> {
-    names::check_column(to)?;
-    let name = Arc::clone(&def.name);
-    let taken = def.field(to).is_some();
-    let known: Vec<Arc<str>> = def
-        .fields
-        .iter()
-        .map(|(field, _)| Arc::clone(field))
-        .collect();
-    let Some((field, _)) = def.fields.iter_mut().find(|(field, _)| **field == *from) else {
-        return if if_exists {
-            Ok(())
-        } else {
-            Err(
-                SchemaError::invalid(format!("Unrecognized field {from} in user type {name}"))
-                    .at(from)
-                    .did_you_mean(from, known.iter().map(|field| &**field)),
-            )
-        };
-    };
-    if taken {
-        return Err(
-            SchemaError::invalid(format!("Duplicate field name {to} in type {name}")).at(to),
-        );
+) -> Result<Vec<(Arc<str>, CqlType)>, SchemaError> {
+    let (name, mut fields) = (&def.name, def.fields.clone());
+    let known = || def.fields.iter().map(|(field, _)| &**field);
+    let places = BTreeMap::from_iter(known().zip(0_usize..));
+    for (from, to) in names {
+        names::check_column(to)?;
+        match places
+            .get(from.as_str())
+            .and_then(|place| fields.get_mut(*place))
+        {
+            Some((field, _)) => *field = Arc::from(to.as_str()),
+            None if if_exists => {}
+            None => {
+                return Err(SchemaError::invalid(format!(
+                    "Unrecognized field {from} in user type {name}"
+                ))
+                .at(from)
+                .did_you_mean(from, known()));
+            }
+        }
     }
-    *field = Arc::from(to);
-    Ok(())
+    let mut seen = BTreeSet::new();
+    match fields
+        .iter()
+        .find(|(field, _)| !seen.insert(Arc::clone(field)))
+    {
+        Some((twice, _)) => Err(SchemaError::invalid(format!(
+            "Duplicate field name {twice} in type {name}"
+        ))
+        .at(twice)),
+        None => Ok(fields),
+    }
 }
 
 /// Puts the new definition wherever the old one was: in the keyspace, in other types, in tables.

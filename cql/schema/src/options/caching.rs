@@ -6,7 +6,7 @@ use crate::options::property::{Reader, parse_boolean};
 
 /// Checks `caching` and gives its stored form.
 pub(crate) fn caching(property: Reader<'_>) -> Result<OptionMap, SchemaError> {
-    let mut keys = "ALL".to_owned();
+    let mut keys = "NONE".to_owned();
     let mut rows = "NONE".to_owned();
     let word = |value: &str| {
         ["ALL", "NONE"]
@@ -24,11 +24,11 @@ pub(crate) fn caching(property: Reader<'_>) -> Result<OptionMap, SchemaError> {
                 })?;
             }
             "rows_per_partition" => {
-                let count = value
-                    .trim()
-                    .parse::<u32>()
-                    .ok()
-                    .map(|count| count.to_string());
+                let count = value.trim().parse::<u32>().ok().map(|count| match count {
+                    0 => "NONE".to_owned(),
+                    0x7fff_ffff => "ALL".to_owned(),
+                    count => count.to_string(),
+                });
                 rows = word(&value).or(count).ok_or_else(|| {
                     property.config(format!(
                         "Invalid value '{value}' for caching sub-option 'rows_per_partition': \

@@ -42,8 +42,11 @@ pub(crate) fn normalize(text: &str) -> Option<String> {
             let inside = inside.trim().strip_prefix('(')?.strip_suffix(')')?;
             let (first, second) = inside.split_once(',')?;
             let (first, second) = (threshold(first)?, threshold(second)?);
-            let one_of_each = first.ends_with('p') != second.ends_with('p');
-            return one_of_each.then(|| format!("{function}({first},{second})"));
+            return match (first.ends_with('p'), second.ends_with('p')) {
+                (true, false) => Some(format!("{function}({first},{second})")),
+                (false, true) => Some(format!("{function}({second},{first})")),
+                (true, true) | (false, false) => None,
+            };
         }
     }
     threshold(&upper)
@@ -99,7 +102,7 @@ mod tests {
             ("always", Some("ALWAYS")),
             ("NONE", Some("NEVER")),
             ("MIN(99p, 50ms)", Some("MIN(99p,50ms)")),
-            ("max(10ms,95p)", Some("MAX(10ms,95p)")),
+            ("max(10ms,95p)", Some("MAX(95p,10ms)")),
             ("MIN(99p,98p)", None),
             ("100p", None),
             ("0p", None),

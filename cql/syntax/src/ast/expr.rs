@@ -195,3 +195,42 @@ impl ArithmeticOp {
         }
     }
 }
+
+impl Expr {
+    /// The levels of its tree; costs a look at all of it.
+    pub(crate) fn height(&self) -> usize {
+        let below = match &self.kind {
+            ExprKind::Literal(_)
+            | ExprKind::Marker(_)
+            | ExprKind::CountRows
+            | ExprKind::Column(_) => 0,
+            ExprKind::List(items)
+            | ExprKind::Set(items)
+            | ExprKind::Tuple(items)
+            | ExprKind::Token(items)
+            | ExprKind::Call {
+                arguments: items, ..
+            } => highest(items),
+            ExprKind::Map(entries) => highest(entries.iter().flat_map(|(key, value)| [key, value])),
+            ExprKind::Udt(fields) => highest(fields.iter().map(|(_, value)| value)),
+            ExprKind::CellFact { of: only, .. }
+            | ExprKind::Cast { value: only, .. }
+            | ExprKind::TypeHint { value: only, .. }
+            | ExprKind::Negate(only)
+            | ExprKind::Field { base: only, .. } => only.height(),
+            ExprKind::Binary { left, right, .. }
+            | ExprKind::Element {
+                base: left,
+                key: right,
+            } => left.height().max(right.height()),
+            ExprKind::Slice { base, from, to } => {
+                highest(from.iter().chain(to).chain([base]).map(|part| &**part))
+            }
+        };
+        below + 1
+    }
+}
+
+fn highest<'e>(parts: impl IntoIterator<Item = &'e Expr>) -> usize {
+    parts.into_iter().map(Expr::height).fold(0, usize::max)
+}

@@ -39,11 +39,24 @@ fn service_levels_words(input: Tokens<'_>) -> Parsed<'_, Span> {
 }
 
 fn service_level(input: Tokens<'_>) -> Parsed<'_, Name> {
-    name("a service level")(input)
+    name_or_string("a service level", input)
 }
 
-/// The name of a role, which may be a string.
 fn role(input: Tokens<'_>) -> Parsed<'_, Name> {
+    name_or_string("a role", input)
+}
+
+/// A role in a statement that calls it USER: as in Cassandra, it keeps its capitals without quotes.
+fn user(input: Tokens<'_>) -> Parsed<'_, Name> {
+    let (rest, mut name) = role(input)?;
+    let written = input.text_of(name.span);
+    if !name.quoted && written != name.as_str() {
+        (name.text, name.quoted) = (written.into(), true);
+    }
+    Ok((rest, name))
+}
+
+fn name_or_string<'a>(what: &'static str, input: Tokens<'a>) -> Parsed<'a, Name> {
     let token = input.first();
     match string_content(token, input.text_of(token.span)) {
         Some(text) if !text.is_empty() => {
@@ -54,7 +67,7 @@ fn role(input: Tokens<'_>) -> Parsed<'_, Name> {
             };
             Ok((input.advance(), name))
         }
-        _ => name("a role")(input),
+        _ => name(what)(input),
     }
 }
 
@@ -77,6 +90,11 @@ pub(super) fn drop(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
         let drop = DropServiceLevel { if_exists, name };
         return Ok((input, StatementKind::DropServiceLevel(drop)));
     }
+    let named = if input.keyword_at(0) == Some(Keyword::User) {
+        user
+    } else {
+        role
+    };
     let (input, make) = alt((
         keyword(Keyword::Role).map(|_| StatementKind::DropRole as Make),
         keyword(Keyword::User).map(|_| StatementKind::DropUser as Make),
@@ -84,7 +102,7 @@ pub(super) fn drop(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
     ))
     .parse(input)?;
     let (input, if_exists) = if_exists(input)?;
-    let (input, name) = role(input)?;
+    let (input, name) = named(input)?;
     Ok((input, make(DropRole { if_exists, name })))
 }
 
@@ -181,7 +199,7 @@ fn boolean(input: Tokens<'_>) -> Parsed<'_, Spanned<bool>> {
 fn create_user(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
     let (input, _) = keyword(Keyword::User)(input)?;
     let (input, if_not_exists) = if_not_exists(input)?;
-    let (input, name) = role(input)?;
+    let (input, name) = user(input)?;
     let (input, password) = user_password(input)?;
     let (input, superuser) = superuser(input)?;
     let create = CreateUser {
@@ -196,7 +214,7 @@ fn create_user(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
 fn alter_user(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
     let (input, _) = keyword(Keyword::User)(input)?;
     let (input, if_exists) = if_exists(input)?;
-    let (input, name) = role(input)?;
+    let (input, name) = user(input)?;
     let (input, password) = user_password(input)?;
     let (input, superuser) = superuser(input)?;
     let alter = AlterUser {

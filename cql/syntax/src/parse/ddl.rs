@@ -323,6 +323,7 @@ fn rename(input: Tokens<'_>) -> Parsed<'_, (bool, Renames)> {
 /// `ALTER a TYPE t`
 fn retype(input: Tokens<'_>) -> Parsed<'_, (Name, TypeName)> {
     let (input, _) = keyword(Keyword::Alter)(input)?;
+    let (input, _) = if_exists(input)?;
     let (input, name) = name("a name")(input)?;
     refuse(input, [Keyword::Masked, Keyword::With], "MASKED WITH")?;
     refuse(input, [Keyword::Drop, Keyword::Masked], "DROP MASKED")?;

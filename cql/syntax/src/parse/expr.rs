@@ -9,9 +9,14 @@ use super::tokens::{
 };
 use super::types::type_name;
 use crate::ast::{ArithmeticOp, CellFact, Expr, ExprKind, Literal, Marker, TypeName, TypeNameKind};
+use crate::error::Problem;
 use crate::keyword::Keyword;
 use crate::token::{Symbol, Token, TokenKind};
 use crate::{Span, Spanned};
+
+/// Operators and suffixes make a tree higher in a loop, on top of whatever stands before them: the depth of the parser does not
+/// bound that, and everybody behind it walks the tree by recursion.
+const HEIGHT_MAX: usize = 160;
 
 /// The meaning of a bare name.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -57,13 +62,14 @@ fn sum(input: Tokens<'_>, names: Names) -> Parsed<'_, Expr> {
     Ok((rest.back_to(input), expr))
 }
 
-/// Operands with operators between them, grouped to the left. Each operator uses up a level of depth until the chain ends.
+/// Operands with operators between them, grouped to the left.
 fn chain<'a>(
     input: Tokens<'a>,
     operator: impl Fn(Symbol) -> Option<ArithmeticOp>,
     operand: impl Fn(Tokens<'a>) -> Parsed<'a, Expr>,
 ) -> Parsed<'a, Expr> {
     let (mut rest, mut expr) = operand(input)?;
+    let mut height = None;
     loop {
         let token = rest.first();
         let TokenKind::Symbol(symbol) = token.kind else {
@@ -71,11 +77,16 @@ fn chain<'a>(
         };
         let Some(op) = operator(symbol) else { break };
         // In `SET l = [1] + l` the tail `+ l` is no part of the term.
-        let (next, right) = match operand(rest.advance().deeper()?) {
+        let (next, right) = match operand(rest.advance()) {
             Ok(read) => read,
             Err(nom::Err::Error(_)) => break,
             Err(fatal) => return Err(fatal),
         };
+        let below = height.unwrap_or_else(|| expr.height()).max(right.height());
+        if below >= HEIGHT_MAX {
+            return rest.fatal(Problem::TooDeep, token.span);
+        }
+        height = Some(below + 1);
         expr = Expr {
             span: expr.span.to(right.span),
             kind: ExprKind::Binary {
@@ -86,7 +97,7 @@ fn chain<'a>(
         };
         rest = next;
     }
-    Ok((rest.back_to(input), expr))
+    Ok((rest, expr))
 }
 
 /// An operand: a value with what is before it (a sign) and behind it (`.f`, `[k]`).
@@ -383,6 +394,9 @@ fn suffixes(input: Tokens<'_>, mut base: Expr) -> Parsed<'_, Expr> {
             kind,
             span: start.to(end),
         };
+    }
+    if base.span != start && base.height() > HEIGHT_MAX {
+        return rest.fatal(Problem::TooDeep, base.span);
     }
     Ok((rest.back_to(input), base))
 }

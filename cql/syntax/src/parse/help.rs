@@ -91,6 +91,7 @@ fn habit(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
         let objects = match around.written(1).to_ascii_uppercase().as_str() {
             "TABLES" => " TABLES",
             "DATABASES" | "SCHEMAS" | "KEYSPACES" => " KEYSPACES",
+            "ROLES" | "USERS" => return Some("did you mean LIST ROLES?".to_owned()),
             _ => "",
         };
         return Some(format!("did you mean DESCRIBE{objects}?"));
@@ -111,6 +112,17 @@ fn habit(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
         "name the columns: INSERT INTO t (a, b) VALUES (...)"
     } else if around.is(0, "*") && around.is(-1, "DELETE") {
         "rows are deleted by DELETE FROM"
+    } else if around.at == 1
+        && expects(Keyword::Modify)
+        && ["INSERT", "UPDATE", "DELETE", "TRUNCATE"]
+            .iter()
+            .any(|verb| around.is(0, verb))
+    {
+        "the permission for all writes is MODIFY"
+    } else if around.is(-1, "LIST") && around.is(0, "PERMISSIONS") {
+        "did you mean LIST ALL PERMISSIONS?"
+    } else if around.is(-2, "LIST") && around.is(0, "LEVELS") {
+        "did you mean LIST ALL SERVICE LEVELS?"
     } else if around.defines() {
         return habit_of_definitions(around, expected);
     } else {

@@ -65,7 +65,12 @@ fn modifier(input: Tokens<'_>, word: Keyword) -> (Tokens<'_>, bool) {
                 | Symbol::Question
                 | Symbol::Colon
         ),
-        TokenKind::Word(Some(Keyword::From | Keyword::As)) | TokenKind::End => false,
+        // A column may be called `as`, and an alias cannot be called `from`.
+        TokenKind::Word(Some(Keyword::As)) => matches!(
+            input.ahead(2).kind,
+            TokenKind::Word(Some(Keyword::From)) | TokenKind::Symbol(Symbol::Comma)
+        ),
+        TokenKind::Word(Some(Keyword::From)) | TokenKind::End => false,
         _ => true,
     };
     if selected {

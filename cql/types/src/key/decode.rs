@@ -73,7 +73,10 @@ pub fn decode_clustering(
 /// # Errors
 /// [`KeyError::Malformed`]; `out` may then hold part of the value.
 pub fn decode_value(ty: &CqlType, input: &[u8], out: &mut Vec<u8>) -> Result<(), KeyError> {
-    let mut reader = Reader::new(input);
+    let mut reader = Reader {
+        fills_added: false,
+        ..Reader::new(input)
+    };
     reader.unframed(ty, out)?;
     reader.expect(TERMINATOR)?;
     match reader.rest() {
@@ -142,11 +145,17 @@ pub(super) const fn malformed(what: &'static str) -> KeyError {
 pub(super) struct Reader<'a> {
     pub(super) input: &'a [u8],
     pub(super) invert: u8,
+    /// Whether nulls at the end of a user type are written also for fields that were added to it.
+    fills_added: bool,
 }
 
 impl<'a> Reader<'a> {
     const fn new(input: &'a [u8]) -> Self {
-        Self { input, invert: 0 }
+        Self {
+            input,
+            invert: 0,
+            fills_added: true,
+        }
     }
 
     const fn rest(&self) -> &'a [u8] {
@@ -240,8 +249,15 @@ impl<'a> Reader<'a> {
                 self.counted(&[element], out)?;
             }
             CqlType::Map { key, value, .. } => self.counted(&[key, value], out)?,
-            CqlType::Tuple(parts) => self.fields(parts.iter(), out)?,
-            CqlType::Udt { def, .. } => self.fields(def.fields.iter().map(|(_, ty)| ty), out)?,
+            CqlType::Tuple(parts) => self.fields(parts.iter(), parts.len(), out)?,
+            CqlType::Udt { def, .. } => {
+                let left_out = if self.fills_added { 0 } else { def.added };
+                self.fields(
+                    def.fields.iter().map(|(_, ty)| ty),
+                    def.fields.len() - left_out,
+                    out,
+                )?;
+            }
             CqlType::Vector {
                 element,
                 dimensions,
@@ -293,18 +309,18 @@ impl<'a> Reader<'a> {
         patch_len(out, count_at, count)
     }
 
+    /// The fields that were encoded, and nulls behind them until there are `least`.
     fn fields<'t>(
         &mut self,
         types: impl Iterator<Item = &'t CqlType>,
+        least: usize,
         out: &mut Vec<u8>,
     ) -> Result<(), KeyError> {
-        let mut ended = false;
-        for ty in types {
-            ended = ended || self.peek() == Some(TERMINATOR);
-            if ended {
-                out.extend([0xff; 4]);
-            } else {
+        for (index, ty) in types.enumerate() {
+            if self.peek() != Some(TERMINATOR) {
                 self.nullable(ty, out)?;
+            } else if index < least {
+                out.extend([0xff; 4]);
             }
         }
         self.expect(TERMINATOR)

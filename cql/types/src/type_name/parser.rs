@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
-use super::{PACKAGE, ResolveUdt, SCALARS, TypeParseError, java_class_name, parse_java_class_name};
+use super::{
+    PACKAGE, ResolveUdt, SCALARS, TypeParseError, is_reversed, java_class_name,
+    parse_java_class_name,
+};
 use crate::ty::{CqlType, MAX_TYPE_DEPTH, UdtType};
 
 /// Whether a class name not inside `FrozenType` means one cell or many.
@@ -217,10 +220,7 @@ impl<'a> Parser<'a> {
                 }
                 _ => String::new(),
             };
-            let is_reversed = self
-                .rest()
-                .trim_start_matches(PACKAGE)
-                .starts_with("ReversedType");
+            let is_reversed = is_reversed(self.rest());
             let class = java_class_name(&self.class(Cells::Many)?);
             components.push(if is_reversed {
                 format!("{alias}{PACKAGE}ReversedType({class})")
@@ -255,6 +255,7 @@ impl<'a> Parser<'a> {
             keyspace,
             name,
             fields,
+            added: 0,
         })
     }
 

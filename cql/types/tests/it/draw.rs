@@ -97,6 +97,7 @@ impl Draw<'_> {
                     keyspace: Arc::from("ks"),
                     name: Arc::from("Pair"),
                     fields,
+                    added: 0,
                 };
                 CqlType::Udt {
                     def: Arc::new(def),

@@ -24,6 +24,7 @@ fn address() -> Arc<UdtType> {
         keyspace: Arc::from("ks"),
         name: Arc::from("Address"),
         fields,
+        added: 0,
     })
 }
 

@@ -24,12 +24,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         if self.sheds_from.is_some() && !self.is_full() {
             self.sheds_from = None;
         }
+        let is_control = self.is_control();
         let (executor, caller) = (&self.service.executor, &mut self.session.caller);
-        // Some drivers register for events on a connection that they also work with.
-        let (state, is_control) = (
-            executor.coordinator().state(),
-            self.events.is_some() && !caller.works.get(),
-        );
+        let state = executor.coordinator().state();
         let seen = (state.version, is_control);
         if self.followed.replace(seen) == Some(seen)
             || self.service.broken == Some(BrokenRule::RightsAreCurrent)
@@ -44,13 +41,18 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             .map(|is_control| access.level_of(Some(&user.login.role), is_control));
         caller.timeout = own.timeout();
         self.inbound.patience = level.is_interactive().then_some(INTERACTIVE_PATIENCE);
-        let class = (access.created_levels() > 0).then(|| {
+        let class = access.uses_levels().then(|| {
             let share = executor.clients.share(access, &level.of_shares.name);
             share.set_weight(level.of_shares.shares.unsigned_abs());
             executor.coordinator().scheduler().class(share)
         });
         self.turn.class.replace(class);
         self.client.note(|client| client.is_control = is_control);
+    }
+
+    /// Whether a driver follows the cluster on it. Some register for events on a connection that they also work with.
+    fn is_control(&self) -> bool {
+        self.events.is_some() && !self.session.caller.works.get()
     }
 
     /// The connection is full: whether its next request waits, and is not shed.
@@ -99,7 +101,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         );
         // A driver whose heartbeat is refused gives the node up, and one without its control connection the cluster.
         let is_spared = matches!(frame.opcode, Opcode::Options | Opcode::Register)
-            || matches!(self.followed, Some((_, true))) && !self.is_full();
+            || self.is_control() && !self.is_full();
         if !is_spared && let Some(why) = self.overload(policy.requests_max) {
             self.service.counters.shed.add(1);
             if let Some(class) = &*self.turn.class.borrow() {

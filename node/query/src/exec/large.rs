@@ -30,7 +30,7 @@ use crate::limits::QueryLimits;
 use crate::responder::Responder;
 use crate::session::Session;
 use crate::statement::Statement;
-use crate::statement_cache::{Recent, StatementCache, StatementId, statement_id};
+use crate::statement_cache::{Recent, StatementCache, StatementId};
 
 /// With more bytes than this values take a turn's time to bind; a text takes that with a quarter of it.
 const VALUES_PER_TURN: usize = 256 << 10;
@@ -83,11 +83,9 @@ impl Parser {
                 self.bind(statement, &execute.parameters)
             }
             Request::Prepare(prepare) => {
-                let keyspace = prepare.keyspace.or(keyspace);
-                let id = statement_id(keyspace, prepare.text);
-                let statement = self
+                let (id, statement) = self
                     .statements
-                    .plan(&self.state, &id, keyspace, prepare.text)
+                    .prepare(&self.state, keyspace, *prepare)
                     .inspect_err(|error| self.caller.note_refusal(prepare.text, error))?;
                 self.caller.prepares(&statement)?;
                 Ok(Parsed::Prepare(id, statement))

@@ -12,7 +12,7 @@ use node_env::Sampling;
 
 use super::executor::Executor;
 use super::outcome::Outcome;
-use crate::answer::{Answer, Hold, is_error};
+use crate::answer::{Answer, Hold, is_error, may_be_syntax_error};
 use crate::responder::Responder;
 use crate::session::Session;
 use crate::statement::shown;
@@ -113,6 +113,10 @@ impl Executor {
             request.slow_ttl =
                 (sampling.logs_slow && request.took >= sampling.threshold).then_some(sampling.ttl);
             drop(trace);
+            if may_be_syntax_error(&answer.bytes) {
+                // All may read traces, and nobody can tell where the password is in what does not parse.
+                request.parameters.remove("query");
+            }
             match reason {
                 Reason::Asked => responder.encoder.name_trace(
                     &mut answer.bytes,

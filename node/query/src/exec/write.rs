@@ -11,7 +11,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use cql_mutation::{Mutation, PageLimit, ReadCommand, ReadResult};
+use cql_mutation::{Mutation, MutationsByPartition, PageLimit, ReadCommand, ReadResult};
 use cql_plan::{Draft, Topic, Writes};
 use cql_protocol::{ErrorBody, RateLimitedOperation, WriteType};
 use node_auth::Inspection;
@@ -228,10 +228,15 @@ impl WriteExecution {
                 .write_level(self.reply.terms.level)
                 .map_err(refused)?;
         }
+        // Statements of a batch add up.
+        let mut guarded = MutationsByPartition::default();
         for (mutation, _) in
             tables().filter(|(_, table)| table.options.large_data_guardrails_enabled)
         {
-            inspection.sizes(mutation).map_err(refused)?;
+            guarded.add(mutation.clone());
+        }
+        for mutation in guarded.finish() {
+            inspection.sizes(&mutation).map_err(refused)?;
             inspection.warnings.truncate(WARNINGS_MAX);
         }
         if self.reply.is_limited {

@@ -38,6 +38,7 @@ pub const VERSIONS: Versions = Versions {
     cql: "3.4.7",
     protocol: Version::GREATEST.number(),
     features: &[
+        "added_fields",
         "agreed_tables_by_difference",
         "batch_log_copies",
         "custom_types",

@@ -39,9 +39,16 @@ pub(super) fn wanted(options: &Options) -> Result<Option<AccessChange>, BootErro
     )))
 }
 
-/// Makes it unless there are roles, and warns of the password that everybody knows.
+/// Makes it unless there are roles, and warns of an open door or the password that everybody knows.
 pub(super) async fn provide(node: NodeShared, superuser: Option<AccessChange>) {
-    let Some(superuser) = superuser else { return };
+    let Some(superuser) = superuser else {
+        if node.published.load().access.has_roles() {
+            tracing::warn!(
+                "the cluster has roles, and this node lets everybody in: its authenticator is AllowAllAuthenticator. Is --options-file missing?"
+            );
+        }
+        return;
+    };
     let resets = node.config.load().options.auth_superuser_reset;
     while (resets || !node.published.load().access.has_roles())
         && let Err(error) = node

@@ -103,7 +103,7 @@ fn main() -> ExitCode {
         arg!(--seeds <NUMBER> "How many seeds each workload plays").value_parser(value_parser!(u64)).default_value("1"),
         arg!(--workload <NAMES> "All but idle need three nodes").value_delimiter(',').value_parser([&WORKLOADS[..], &["idle"]].concat()).default_values(WORKLOADS),
         arg!(--faults <NAMES>).value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
-        arg!(--rules "Instead, breaks one rule after the other, and counts the seeds until a story goes wrong"),
+        arg!(--rules "Instead, breaks one rule of these workloads after the other, and counts the seeds until a story goes wrong"),
     ]).get_matches();
     let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned());
     tracing_subscriber::fmt()
@@ -113,8 +113,10 @@ fn main() -> ExitCode {
         .init();
 
     let mut violations = 0;
+    let workloads = Vec::from_iter(arguments.get_many::<String>("workload").unwrap());
     if arguments.get_flag("rules") {
-        for (rule, workload) in RULES {
+        let is_wanted = |name: &str| workloads.iter().any(|workload| *workload == name);
+        for (rule, workload) in RULES.into_iter().filter(|(_, name)| is_wanted(name)) {
             let found = first_to_miss(rule, workload);
             violations += u64::from(found.is_none());
             println!(
@@ -125,7 +127,7 @@ fn main() -> ExitCode {
     } else {
         let [first, count]: [u64; 2] =
             ["seed", "seeds"].map(|name| *arguments.get_one(name).unwrap());
-        for workload in arguments.get_many::<String>("workload").unwrap() {
+        for workload in workloads {
             let mut answers = 0;
             for seed in first..first + count {
                 let mut plot = Plot::new(seed);

@@ -60,6 +60,8 @@ pub(crate) enum Nulls {
     GiveNull,
     /// The function looks at it.
     AreValues,
+    /// The same, and an unset value counts as null.
+    AreOpenEnds,
 }
 
 /// The arguments of a call, and everything else that it may depend on.
@@ -93,6 +95,17 @@ impl Function {
     pub(super) const fn with_nulls(mut self) -> Self {
         self.nulls = Nulls::AreValues;
         self
+    }
+
+    /// The same, for a slice.
+    pub(super) const fn with_open_ends(mut self) -> Self {
+        self.nulls = Nulls::AreOpenEnds;
+        self
+    }
+
+    /// Whether an argument may be unset.
+    pub(crate) fn takes_unset(&self) -> bool {
+        self.nulls == Nulls::AreOpenEnds
     }
 
     /// Evaluates the function.

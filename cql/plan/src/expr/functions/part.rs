@@ -49,7 +49,8 @@ pub(crate) static ELEMENT: Function = Function::new(&[], &[], Returned::First, |
 });
 
 /// The entries of a map, or elements of a set, between two keys; a null is no bound.
-pub(crate) static SLICE: Function = Function::new(&[], &[], Returned::First, slice).with_nulls();
+pub(crate) static SLICE: Function =
+    Function::new(&[], &[], Returned::First, slice).with_open_ends();
 
 fn slice(given: &Given<'_>) -> Answer {
     let Some(whole) = given.value(0) else {
@@ -92,6 +93,12 @@ pub(crate) static FACT: Function = Function::new(&[], &[], Returned::First, |giv
     Ok(given.value(1).map(<[u8]>::to_vec))
 });
 
+/// The same for a slice, which is there if it has an element.
+pub(crate) static FACT_OF_SLICE: Function = Function::new(&[], &[], Returned::First, |given| {
+    let has_element = given.keys().next().is_some();
+    Ok(given.value(1).filter(|_| has_element).map(<[u8]>::to_vec))
+});
+
 /// The fact of one cell of several: the whole value, the key or the number of the field, and the facts of all cells.
 pub(crate) static FACT_OF_PART: Function = Function::new(&[], &[], Returned::First, |given| {
     let wanted = given.value(1).unwrap_or_default();
@@ -109,7 +116,7 @@ pub(crate) static FACT_OF_PART: Function = Function::new(&[], &[], Returned::Fir
 
 /// The facts of the cells of a slice: the whole value, both bounds, and the facts of all cells.
 pub(crate) static FACTS_OF_SLICE: Function =
-    Function::new(&[], &[], Returned::First, facts_of_slice).with_nulls();
+    Function::new(&[], &[], Returned::First, facts_of_slice).with_open_ends();
 
 fn facts_of_slice(given: &Given<'_>) -> Answer {
     let all = ListIter::trusted(given.value(3).unwrap_or_default());

@@ -1,0 +1,60 @@
+# A value of a user type is the same element before and after the type has got more fields.
+CREATE TYPE inner_part (a int, b int);
+-- created type $KS.inner_part
+CREATE TYPE outer_part (n int, part frozen<inner_part>);
+-- created type $KS.outer_part
+CREATE TABLE t (k int PRIMARY KEY, s set<frozen<inner_part>>, m map<frozen<outer_part>, int>);
+-- created table $KS.t
+INSERT INTO t (k, s, m) VALUES (1, {{a: 1}, {a: 2, b: 2}}, {{n: 1, part: {a: 1}}: 1, {n: 2}: 2});
+-- ok
+ALTER TYPE inner_part ADD c int;
+-- updated type $KS.inner_part
+UPDATE t SET s = s + {{a: 1}, {a: 3}, {a: 3, c: 3}}, m = m + {{n: 1, part: {a: 1}}: 10} WHERE k = 1;
+-- ok
+SELECT to_json(s) AS s, to_json(m) AS m FROM t;
+-- each row:
+--   s text
+--   m text
+-- row 1:
+--   '[{"a": 1, "b": null, "c": null}, {"a": 2, "b": 2, "c": null}, {"a": 3, "b": null, "c": null}, {"a": 3, "b": null, "c": 3}]'
+--   '{"{\"n\": 1, \"part\": {\"a\": 1, \"b\": null, \"c\": null}}": 10, "{\"n\": 2, \"part\": null}": 2}'
+ALTER TYPE inner_part ADD d int;
+-- updated type $KS.inner_part
+ALTER TYPE outer_part ADD more text;
+-- updated type $KS.outer_part
+UPDATE t SET s = s - {{a: 1}, {a: 3}, {a: 3, c: 3}} WHERE k = 1;
+-- ok
+DELETE m[{n: 1, part: {a: 1}}] FROM t WHERE k = 1;
+-- ok
+UPDATE t SET m[{n: 2}] = 20 WHERE k = 1;
+-- ok
+SELECT to_json(s) AS s, to_json(m) AS m FROM t;
+-- s text                                     | m text
+-- '[{"a": 2, "b": 2, "c": null, "d": null}]' | '{"{\"n\": 2, \"part\": null, \"more\": null}": 20}'
+
+# Fields get their new names all at once.
+ALTER TYPE inner_part RENAME a TO b AND b TO a AND c TO c;
+-- updated type $KS.inner_part
+ALTER TYPE inner_part RENAME a TO x AND x TO a;
+-- error INVALID: Unrecognized field x in user type inner_part (line 1:40 'x') [errors#definition]
+ALTER TYPE inner_part RENAME a TO d;
+-- error INVALID: Duplicate field name d in type inner_part (line 1:34 'd') [errors#definition]
+SELECT field_names FROM system_schema.types WHERE keyspace_name = '$KS' AND type_name = 'inner_part';
+-- field_names list<text>
+-- ['b', 'a', 'c', 'd']
+
+# A type that is made anew has no past.
+CREATE TYPE brief (a int);
+-- created type $KS.brief
+ALTER TYPE brief ADD b int;
+-- updated type $KS.brief
+DROP TYPE brief;
+-- dropped type $KS.brief
+CREATE TYPE brief (a int);
+-- created type $KS.brief
+
+CREATE TABLE whole (k int PRIMARY KEY, v brief);
+-- created table $KS.whole
+ALTER TYPE brief ADD l list<int>;
+-- differs from Cassandra: A user type that is a column without `frozen` gets no field that is a collection without it: CREATE TABLE would refuse the table's own description.
+-- error INVALID: Non-frozen UDTs with nested non-frozen collections are not supported for column v; write frozen<brief> [errors#definition]
