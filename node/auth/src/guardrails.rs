@@ -253,6 +253,7 @@ impl Inspection<'_> {
             for (_, column) in row.as_ref().cells() {
                 match column {
                     ColumnRef::Simple(cell) => {
+                        // A tombstone has no value.
                         cell_bytes = cell_bytes.max(bytes(&cell).unwrap_or(0))
                     }
                     ColumnRef::Complex(collection) => {
