@@ -1,4 +1,4 @@
-//! Programs that measure; each figure in `docs/performance.md` names one of them.
+//! Programs that measure; each figure in `docs/reference/performance.md` names one of them.
 //!
 //! A benchmark is a program in `src/bin`, one for each question, that prints one table.
 //! Build them with the node that they start: `cargo build --release -p messina -p messina-benches`.

@@ -8,7 +8,7 @@ use schema_dsl::{Sources, check, compile, fmt, parse};
 
 #[test]
 fn the_texts_of_the_tutorial_are_true() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/schema-dsl.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/internals/schema-dsl.md");
     let page = std::fs::read_to_string(page).unwrap();
     let texts: Vec<&str> = page
         .split("```text\n")

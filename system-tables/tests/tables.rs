@@ -45,6 +45,6 @@ fn the_page_of_tables_is_current() {
     let (sources, _) = Sources::load(&[path("tables")]);
     let page = doc::markdown(&compile(&sources).0).replacen("# Tables", "# System tables", 1);
     let mut docs = Mint::new(path("../docs"));
-    let mut current = docs.new_goldenfile("system-tables.md").unwrap();
+    let mut current = docs.new_goldenfile("reference/system-tables.md").unwrap();
     current.write_all(page.as_bytes()).unwrap();
 }

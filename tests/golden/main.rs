@@ -7,7 +7,7 @@
 //! The scripts in `access` need logins, and a node each; those that begin with `own_` are about what Cassandra lacks.
 //! Ask a Cassandra for the others with `roles_ --test-threads 1`, its caches of roles off and no pause between changes of a password.
 //! That drops all its roles but the superuser.
-//! Where answers differ on purpose, the statement says so and `docs/cql-differences.md` explains it.
+//! Where answers differ on purpose, the statement says so and `docs/guide/compatibility.md` explains it.
 #![expect(
     clippy::unwrap_used,
     clippy::print_stdout,
@@ -289,7 +289,7 @@ async fn rows_are_the_same_when_they_are_flushed() {
 
 #[test]
 fn every_difference_is_explained() {
-    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/cql-differences.md");
+    let page = Path::new(env!("CARGO_MANIFEST_DIR")).join("../docs/guide/compatibility.md");
     let page = std::fs::read_to_string(page).unwrap_or_default();
     let mut missing: Vec<String> = ["scripts", "access"]
         .map(scripts)
@@ -303,7 +303,7 @@ fn every_difference_is_explained() {
     missing.dedup();
     assert!(
         missing.is_empty(),
-        "docs/cql-differences.md does not say:\n{}",
+        "docs/guide/compatibility.md does not say:\n{}",
         missing.join("\n")
     );
 }

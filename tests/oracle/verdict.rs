@@ -10,7 +10,7 @@ pub(crate) fn is_error(answer: &[String]) -> bool {
     answer[0].starts_with("error ")
 }
 
-/// `None` is a difference that nothing explains. The others stand in `docs/cql-differences.md`.
+/// `None` is a difference that nothing explains. The others stand in `docs/guide/compatibility.md`.
 pub(crate) fn verdict(step: &Step, theirs: &[String], ours: &[String]) -> Option<&'static str> {
     let says = |words| step.text.contains(words);
     let is_same_with = |from, to| words(theirs, from, to) == words(ours, from, to);

@@ -1,11 +1,11 @@
-//! Who may know whom: the table of crates in `docs/architecture.md`, compared with the manifests.
+//! Who may know whom: the table of crates in `docs/internals/architecture.md`, compared with the manifests.
 
 use std::collections::BTreeMap;
 
 use crate::tree::{File, Tree};
 
 /// The page with the table.
-const ARCHITECTURE: &str = "docs/architecture.md";
+const ARCHITECTURE: &str = "docs/internals/architecture.md";
 
 /// How the line above the table begins that says what all crates of `node/` may use, but for [`LOWEST`].
 const EVERY_NODE_CRATE: &str = "Crates of `node/` above";

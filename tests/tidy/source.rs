@@ -15,11 +15,11 @@ const LONG_FUNCTION_REASON: &str = "One thing:";
 const BANNED_WORDS: &[(&str, &str)] = &[
     (
         concat!("FIX", "ME"),
-        "mend it, or write it into docs/limits.md",
+        "mend it, or write it into docs/guide/limits.md",
     ),
     (
         concat!("TO", "DO"),
-        "do it, or write it into docs/limits.md",
+        "do it, or write it into docs/guide/limits.md",
     ),
     (concat!("HA", "CK"), "say what it works around and why"),
     (concat!("XX", "X"), "say what is meant"),

@@ -1,8 +1,8 @@
-//! The tutorial of `docs/backends.md`, as it stands there: its files are these files, and its node keeps what it is told.
+//! The tutorial of `docs/internals/backends.md`, as it stands there: its files are these files, and its node keeps what it is told.
 
 use messina_tests::node::Node;
 
-const PAGE: &str = include_str!("../../docs/backends.md");
+const PAGE: &str = include_str!("../../docs/internals/backends.md");
 
 #[test]
 fn the_page_shows_these_files() {
@@ -14,7 +14,7 @@ fn the_page_shows_these_files() {
         let shown = format!("`{name}`:\n\n```rust\n{text}```\n");
         assert!(
             PAGE.contains(&shown),
-            "docs/backends.md shows another {name}; copy tests/tutorial/{name} into it"
+            "docs/internals/backends.md shows another {name}; copy tests/tutorial/{name} into it"
         );
     }
 }

@@ -1,4 +1,4 @@
-//! Each engine's capabilities and costs: two tables in Markdown, for `docs/backends.md`.
+//! Each engine's capabilities and costs: two tables in Markdown, for `docs/internals/backends.md`.
 //!
 //! ```text
 //! cargo run --release -p messina-backend-engines --example scorecard

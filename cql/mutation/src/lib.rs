@@ -2,7 +2,7 @@
 //!
 //! Rows live as bytes: the stored form, the log form, the form in a memtable and the form in an answer
 //! are the same self-contained bytes, so data moves by copying and is never taken apart on its way.
-//! `docs/row-format.md` has every byte.
+//! `docs/internals/row-format.md` has every byte.
 //!
 //! ```text
 //!  write   RowBuilder ─► RowBuf ─► PartitionUpdate ─► Mutation ─► bytes: log, other shards, other nodes

@@ -9,7 +9,7 @@
 //! element          head  length path  [time]  ...                     as in a simple column
 //! ```
 //!
-//! `docs/row-format.md` has every byte. Times are differences to the base time, expiry and deletion
+//! `docs/internals/row-format.md` has every byte. Times are differences to the base time, expiry and deletion
 //! seconds differences to the second of their write time, column numbers differences to the
 //! number before: a row of five columns written at one time costs 19 bytes beside its values.
 //!

@@ -21,7 +21,7 @@ pub struct PlanError {
 
 macro_rules! topics {
     ($(#[doc = $doc:literal] $topic:ident = $code:literal,)+) => {
-        /// What an error is about: a section of `docs/errors.md`.
+        /// What an error is about: a section of `docs/reference/errors.md`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         pub enum Topic {
             $(#[doc = $doc] $topic,)+

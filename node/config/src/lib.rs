@@ -3,7 +3,7 @@
 //! ```text
 //!              options.rs: the table (name, type, default, range, live?, meaning)
 //!      ┌────────────┬─────────────┬───────────────┬──────────────┬───────────────┐
-//!   Options      cli: flags    MESSINA_*       yaml: file    system.config   docs/options.md
+//!   Options      cli: flags    MESSINA_*       yaml: file    system.config   docs/reference/options.md
 //!   (typed)      and --help    variables       with lines    (rows)          (markdown)
 //! ```
 //!

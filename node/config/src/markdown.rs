@@ -1,4 +1,4 @@
-//! `docs/options.md`, made from the table.
+//! `docs/reference/options.md`, made from the table.
 
 use std::fmt::Write;
 

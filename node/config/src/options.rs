@@ -1,7 +1,7 @@
 //! The table of options: every name, type, default, range and meaning, once.
 //!
 //! Everything else is made from it: the typed [`Options`], the flags and their help, the environment variables,
-//! what the file may hold, `system.config` and `docs/options.md`.
+//! what the file may hold, `system.config` and `docs/reference/options.md`.
 
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -103,7 +103,7 @@ macro_rules! options {
         $(#[doc = $doc:literal])+
         $name:ident: $type:ty = $default:expr, $live:ident $(, in $range:expr)?;
     )+ } )+) => {
-        /// All options with their values. The fields are those of the table; see `docs/options.md`.
+        /// All options with their values. The fields are those of the table; see `docs/reference/options.md`.
         #[derive(Clone, Debug, PartialEq, Eq)]
         pub struct Options { $($(
             $(#[doc = $doc])+

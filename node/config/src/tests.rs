@@ -522,7 +522,7 @@ fn the_page_on_options_is_complete() {
 #[test]
 fn the_page_on_options_is_what_the_table_says() {
     let mut docs = Mint::new(concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs"));
-    let mut page = docs.new_goldenfile("options.md").unwrap();
+    let mut page = docs.new_goldenfile("reference/options.md").unwrap();
     page.write_all(options_markdown().as_bytes()).unwrap();
 }
 

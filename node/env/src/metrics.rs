@@ -1,5 +1,5 @@
 //! Numbers for operators. Each is declared once, beside the code that knows it: the text for Prometheus, the status page, its
-//! JSON and the table in `docs/operations.md` follow from the declarations.
+//! JSON and the table in `docs/operations/running.md` follow from the declarations.
 //!
 //! ```text
 //!   counters! { struct }   counted while the node runs          a field, its type, the metric's name

@@ -35,7 +35,7 @@ impl Responder {
     }
 }
 
-/// The message of an error, and behind it the name of its section in `docs/errors.md`.
+/// The message of an error, and behind it the name of its section in `docs/reference/errors.md`.
 pub(crate) fn with_code(error: &ErrorBody) -> ErrorBody {
     let code = error.topic.unwrap_or(match error.kind.code() {
         ErrorCode::SyntaxError => "syntax",
@@ -56,7 +56,7 @@ pub(crate) fn with_code(error: &ErrorBody) -> ErrorBody {
         ErrorCode::ServerError => "server",
     });
     debug_assert!(
-        include_str!("../../../docs/errors.md").contains(&format!("\n## {code}\n")),
+        include_str!("../../../docs/reference/errors.md").contains(&format!("\n## {code}\n")),
         "{code} is not explained"
     );
     ErrorBody::new(

@@ -349,11 +349,11 @@ mod tests {
         let status = run(first_status());
         assert_eq!(status.troubles, [""; 0]);
         let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
-        let page = std::fs::read_to_string(docs.join("operations.md")).unwrap();
+        let page = std::fs::read_to_string(docs.join("operations/running.md")).unwrap();
         let page = with_table(&page, "endpoints", &endpoints_markdown());
         let page = with_table(&page, "metrics", &metrics_markdown(&status));
         let mut golden = Mint::new(docs);
-        let mut file = golden.new_goldenfile("operations.md").unwrap();
+        let mut file = golden.new_goldenfile("operations/running.md").unwrap();
         file.write_all(page.as_bytes()).unwrap();
     }
 

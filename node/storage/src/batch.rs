@@ -1,6 +1,6 @@
 //! A batch: what becomes one frame of the log and visible in one turn.
 //!
-//! Its bytes, the body of a frame, are in `docs/storage-format.md`.
+//! Its bytes, the body of a frame, are in `docs/internals/storage-format.md`.
 
 use cql_mutation::{LeftOut, LongCell, Mutation, RowBuf};
 use cql_types::{Space, WriteTime, length_u32};

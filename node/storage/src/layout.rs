@@ -1,4 +1,4 @@
-//! Keys and values inside the engine. Every byte of it is in `docs/storage-format.md`.
+//! Keys and values inside the engine. Every byte of it is in `docs/internals/storage-format.md`.
 //!
 //! ```text
 //!  memtable, reads, merger          whole keys, rows, headers, chunks

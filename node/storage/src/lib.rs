@@ -23,7 +23,7 @@
 //! * A tombstone goes only if it is older than the gc grace of its table and below the replay floor of its space
 //!   ([`floor`]); those of ranges and partitions also need a scan that finds nothing older.
 //!
-//! The bytes on disk are in `docs/storage-format.md`.
+//! The bytes on disk are in `docs/internals/storage-format.md`.
 
 mod batch;
 mod budget;

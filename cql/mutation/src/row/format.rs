@@ -1,4 +1,4 @@
-//! The numbers in the bytes of a row; `docs/row-format.md` draws them.
+//! The numbers in the bytes of a row; `docs/internals/row-format.md` draws them.
 
 /// The format byte of a row.
 pub const ROW_FORMAT: u8 = 1;

@@ -1,4 +1,4 @@
-//! The golden bytes of `docs/row-format.md`: each block is decoded, printed and encoded again.
+//! The golden bytes of `docs/internals/row-format.md`: each block is decoded, printed and encoded again.
 
 use std::fmt::Write as _;
 
@@ -10,7 +10,7 @@ use cql_types::{Partitioner, Seconds, WriteTime};
 
 use crate::table::{partition, table};
 
-const DOCUMENT: &str = include_str!("../../../../docs/row-format.md");
+const DOCUMENT: &str = include_str!("../../../../docs/internals/row-format.md");
 
 /// Blocks between "```golden KIND" and "```": lines of text, `---`, lines of hex with remarks after `;`.
 fn blocks() -> Vec<(&'static str, String, Vec<u8>)> {

@@ -12,9 +12,9 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "what this version does not do yet, and where it answers otherwise than Apache Cassandra",
         Run::Now(|_, _| {
             let pages = concat!(
-                include_str!("../../../../docs/limits.md"),
+                include_str!("../../../../docs/guide/limits.md"),
                 "\n",
-                include_str!("../../../../docs/cql-differences.md"),
+                include_str!("../../../../docs/guide/compatibility.md"),
             );
             text(pages)
         }),
@@ -23,7 +23,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/errors",
         "what the code at the end of an error means, and what to do",
-        Run::Now(|_, _| text(include_str!("../../../../docs/errors.md"))),
+        Run::Now(|_, _| text(include_str!("../../../../docs/reference/errors.md"))),
     )
     .harmless(),
 ];

@@ -5,7 +5,7 @@ use std::path::Path;
 /// Words of the glossary are found by looking, so they are sorted.
 #[test]
 fn the_glossary_is_sorted() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/glossary.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/internals/glossary.md");
     let page = std::fs::read_to_string(path).unwrap();
     let rows = page.lines().skip_while(|line| !line.starts_with("|---"));
     let words: Vec<String> = rows
@@ -20,7 +20,7 @@ fn the_glossary_is_sorted() {
 /// Metrics in the examples of the page are metrics that there are.
 #[test]
 fn alerts_name_metrics_that_exist() {
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operations.md");
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/operations/running.md");
     let page = std::fs::read_to_string(path).unwrap();
     let (alerts, rest) = page.split_once("<!-- metrics -->").unwrap();
     let (table, _) = rest.split_once("<!-- end of metrics -->").unwrap();

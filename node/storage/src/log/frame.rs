@@ -2,7 +2,7 @@
 //!
 //! The shard reserves the header and writes the body ([`append`]); the log thread, which alone knows what is durable by
 //! then, seals it ([`seal`]). Long values of a body are not copied: they lie [`Apart`] until they are written.
-//! Layout in `docs/storage-format.md`.
+//! Layout in `docs/internals/storage-format.md`.
 //!
 //! # Invariants
 //! * A frame starts at a multiple of [`ALIGN`] and is padded with zeros to one.

@@ -1,4 +1,4 @@
-//! Reads an old log back, frame by frame. The rules of torn tails and holes are in `docs/storage-format.md`.
+//! Reads an old log back, frame by frame. The rules of torn tails and holes are in `docs/internals/storage-format.md`.
 //!
 //! A frame that was read is not always durable, and a sync does not always help: after one that failed, the operating
 //! system shows bytes that it will never write again. So the frames that no later one calls durable are written once

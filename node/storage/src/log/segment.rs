@@ -1,4 +1,4 @@
-//! The header of a commit-log segment, and its place in the directory. Layout in `docs/storage-format.md`.
+//! The header of a commit-log segment, and its place in the directory. Layout in `docs/internals/storage-format.md`.
 
 use cql_types::{ShardId, length_usize};
 

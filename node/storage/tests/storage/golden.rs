@@ -1,4 +1,4 @@
-//! The bytes of `docs/storage-format.md`, as they are on disk.
+//! The bytes of `docs/internals/storage-format.md`, as they are on disk.
 //!
 //! A difference here is a new format: it needs another format version and a way to read the old one.
 
@@ -149,7 +149,7 @@ fn the_log() {
     });
 }
 
-/// The bytes of a mutation belong to `docs/row-format.md`; here it only matters that they are inside.
+/// The bytes of a mutation belong to `docs/internals/row-format.md`; here it only matters that they are inside.
 fn golden_mutation(life: &Life) -> String {
     let batch = write_batch(&life.table, &story()[1], 1_600_000_000);
     let mut out = Vec::new();

@@ -183,7 +183,7 @@ mod tests {
         }
     }
 
-    /// `docs/reliability.md` says how.
+    /// `docs/internals/testing.md` says how.
     #[rstest]
     #[case("ddl", 55)]
     #[case("ddl", 67)]
