@@ -35,7 +35,7 @@ use node_coordinator::{CoordinatorCounters, HintOptions};
 use node_env::files::Crash;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Rng as _, SeededRng};
-use node_rpc::simulation::{SimNetwork, Way};
+use node_rpc::simulation::{SimLink, SimNetwork};
 
 use crate::machine::{Machine, Node};
 
@@ -212,16 +212,16 @@ fn disturb(network: &SimNetwork, nodes: u8, chance: &mut SeededRng) {
     match chance.below(6) {
         0 => network.set_cut(from, to, true),
         1 => {
-            let way = Way {
+            let way = SimLink {
                 is_cut,
-                ..Way::default()
+                ..SimLink::default()
             };
-            network.set_way(from, to, way);
+            network.set_link(from, to, way);
         }
         2 => {
             let delay = Duration::from_millis(1)..Duration::from_millis(1_500);
             let is_cut = false;
-            network.set_way(from, to, Way { is_cut, delay });
+            network.set_link(from, to, SimLink { is_cut, delay });
         }
         3 => network.reset(from, to),
         4 => {

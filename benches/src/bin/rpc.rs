@@ -18,8 +18,8 @@ use messina_benches::rows::micros_each;
 use node_env::{Deadline, Env, Published, TaskGroup};
 use node_rpc::verb::SHARD_ECHO;
 use node_rpc::{
-    CallError, Endpoint, Handlers, Hello, LinkOptions, Peer, Peers, Recipient, TcpNetwork, Threads,
-    echo,
+    CallError, ConnectionOptions, Endpoint, Handlers, Hello, Peer, Peers, ResponseCallback,
+    ServerThreads, TcpNetwork, echo,
 };
 use node_tls::{Credentials, NodeTls};
 use tokio::sync::{Notify, mpsc};
@@ -35,8 +35,8 @@ struct Window {
     has_room: Notify,
 }
 
-impl Recipient for Window {
-    fn answered(&self, _: usize, _: Peer, answer: Result<Bytes, CallError>) {
+impl ResponseCallback for Window {
+    fn on_response(&self, _: usize, _: Peer, answer: Result<Bytes, CallError>) {
         assert!(answer.is_ok(), "{answer:?}");
         self.taken.update(|taken| taken - 1);
         self.has_room.notify_one();
@@ -58,16 +58,16 @@ fn endpoint(
         features: Default::default(),
         claims: Default::default(),
         shards: 1,
-        takes: 64 << 20,
-        takes_answer: None,
+        max_in_flight_bytes: 64 << 20,
+        max_response_bytes: None,
         time: 0,
     };
     Endpoint::new(
         hello,
         Arc::new(TcpNetwork { from: address.ip() }),
-        LinkOptions {
+        ConnectionOptions {
             tls,
-            ..LinkOptions::default()
+            ..ConnectionOptions::default()
         },
         env,
     )
@@ -83,17 +83,17 @@ async fn measure(tls: Option<Published<NodeTls>>, calls: u64, body: &[u8]) -> Ou
     let [asking, answering] =
         [1, 2].map(|number| endpoint(number, peer.address, tls.clone(), &env));
     let ((control, mut arrivals), door) = (mpsc::channel(1), answering.clone());
-    let threads = Threads {
+    let threads = ServerThreads {
         shards: vec![control.clone()],
         control,
     };
     tasks.spawn("door", async move {
-        door.receive(Box::new(listener), threads).await
+        door.listen(Box::new(listener), threads).await
     })?;
     tasks.spawn("answers", async move {
         if let Some(arrival) = arrivals.recv().await {
             answering
-                .answer(
+                .serve(
                     arrival,
                     Rc::new(Handlers::default().with(&SHARD_ECHO, echo)),
                 )

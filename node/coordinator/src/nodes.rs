@@ -108,8 +108,7 @@ impl Nodes {
             .current()
             .filter(|_| all_know(state, &verb::TRACED) && verb.number != verb::AWAIT_SCHEMA.number);
         async move {
-            let peer =
-                peer.ok_or_else(|| CallError::NotSent("nobody knows its address".to_owned()))?;
+            let peer = peer.ok_or(CallError::NotSent(node_rpc::SendError::UnknownAddress))?;
             match trace {
                 None => self.peers.call(peer, verb, request, deadline).await,
                 Some(trace) => {
@@ -140,7 +139,7 @@ impl Nodes {
         let answer = answer
             .inspect_err(|error| trace.note(format!("No answer to {name} from {node}: {error}")))?;
         let TracedAnswer { answer, steps } =
-            body::from_bytes(&answer).map_err(|bad| CallError::Lost(bad.to_string()))?;
+            body::from_bytes(&answer).map_err(|bad| CallError::BadResponse(bad.into()))?;
         for step in steps {
             trace.add(Step {
                 at: sent.saturating_add(step.elapsed),

@@ -16,7 +16,7 @@ use std::rc::Rc;
 use std::task::Poll;
 
 use node_replica::LogPosition;
-use node_rpc::{Answer, Handlers, Reply, Request, verb};
+use node_rpc::{HandlerResult, Handlers, Reply, Request, verb};
 
 use crate::coordinator::Coordinator;
 
@@ -29,7 +29,7 @@ impl Coordinator {
     pub fn answer_nodes(self: &Rc<Self>, handlers: Handlers) -> Handlers {
         let coordinator = Rc::clone(self);
         handlers
-            .with_log(move |position, context| {
+            .with_commit_log(move |position, context| {
                 match pin!(coordinator.durable_at(LogPosition(position))).poll(context) {
                     Poll::Ready(Ok(())) => Poll::Ready(()),
                     // A node whose log has failed ends, and the peer takes that for what it is: nobody knows.
@@ -40,7 +40,7 @@ impl Coordinator {
             .with(&verb::HINTS, self.later(hints::serve))
             .with(&verb::READ, self.handler(read::serve))
             .with(&verb::DIGEST, self.handler(digest::serve))
-            .with(&verb::VERSIONS, self.later(versions::serve))
+            .with(&verb::MUTATION_READ, self.later(versions::serve))
             .with(&verb::TRACED, self.later(traced::serve))
             .with(&verb::AWAIT_SCHEMA, self.later(schema::serve))
     }
@@ -54,7 +54,7 @@ impl Coordinator {
     }
 
     /// For verbs that are never answered in the turn in which they come.
-    fn later<F: Future<Output = Answer> + 'static>(
+    fn later<F: Future<Output = HandlerResult> + 'static>(
         self: &Rc<Self>,
         serve: fn(Rc<Self>, Request) -> F,
     ) -> impl Fn(Request) -> Reply + use<F> {

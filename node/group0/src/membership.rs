@@ -9,7 +9,7 @@ use cql_types::{HostId, Uuid, WriteTime};
 use node_cluster::LocalImage;
 use node_env::{Deadline, Env, Rng as _};
 use node_local::{LocalFrame, LocalStore};
-use node_rpc::{Generation, Lineage, Membership, MistakenCall};
+use node_rpc::{Generation, Lineage, Membership, MisdirectedCall};
 use system_tables::system::scylla_local;
 use system_tables::{Change, Local};
 
@@ -46,7 +46,7 @@ pub enum Refusal {
         count: u64,
     },
     /// The node has founded a cluster at the address of a member of another.
-    SecondCluster(MistakenCall),
+    SecondCluster(MisdirectedCall),
 }
 
 /// Reads and writes those rows.
@@ -117,7 +117,7 @@ impl MembershipStore {
             if let Some(Ok(host)) = host
                 && let Some(generation) = read(image, &name.key)?
             {
-                membership.remember(HostId(host), generation);
+                membership.set_peer_generation(HostId(host), generation);
             }
         }
         Ok(())
@@ -184,7 +184,7 @@ impl MembershipStore {
                 );
                 (code, reason, Some(row(LOST_KEY, &count, at)))
             }
-            Refusal::SecondCluster(MistakenCall {
+            Refusal::SecondCluster(MisdirectedCall {
                 caller, expected, ..
             }) => {
                 let code = format!("alone-{number:08x}");

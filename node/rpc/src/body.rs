@@ -1,24 +1,15 @@
 //! Bodies of verbs that are no data: CBOR with the names of fields, so that another version skips what it does not know.
 
-use std::fmt;
-
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// Bytes from a peer that are no such value.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("malformed message: {why}")]
 pub struct BadBody {
     /// What is wrong with them.
     pub why: String,
 }
-
-impl fmt::Display for BadBody {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "it is damaged: {}", self.why)
-    }
-}
-
-impl std::error::Error for BadBody {}
 
 /// The bytes of a value.
 #[must_use]
@@ -26,7 +17,7 @@ pub fn to_bytes(value: &impl Serialize) -> Vec<u8> {
     let mut out = Vec::new();
     match ciborium::into_writer(value, &mut out) {
         Ok(()) => out,
-        Err(error) => unreachable!("a value that cannot be written: {error}"),
+        Err(error) => unreachable!("failed to encode a message: {error}"),
     }
 }
 

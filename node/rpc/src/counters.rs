@@ -1,21 +1,21 @@
 //! The metrics of connections between nodes.
 
 node_env::counters! {
-    /// What a node says to others and hears from them, over all its threads.
+    /// Internode traffic of a node, over all its threads.
     pub struct RpcCounters {
-        /// Calls to other nodes that were sent.
+        /// RPC requests sent to other nodes.
         calls: node_env::Counter = "messina_rpc_calls_total",
-        /// Calls to other nodes that had no answer, or another one than what they asked for.
+        /// RPC requests to other nodes that failed or timed out.
         calls_failed: node_env::Counter = "messina_rpc_calls_failed_total",
-        /// Messages to other nodes that were not sent, because no connection took them.
-        notices_dropped: node_env::Counter = "messina_rpc_notices_dropped_total",
-        /// Requests and messages that came from other nodes.
+        /// One-way messages dropped because no connection was available.
+        one_way_dropped: node_env::Counter = "messina_rpc_notices_dropped_total",
+        /// RPC requests and one-way messages received from other nodes.
         requests: node_env::Counter = "messina_rpc_requests_total",
-        /// Connections to other nodes that were opened.
+        /// Outbound internode connections opened.
         connections_opened: node_env::Counter = "messina_rpc_connections_opened_total",
-        /// Connections that other nodes, or programs that are none, tried to open and that were refused.
-        connections_refused: node_env::Counter = "messina_rpc_connections_refused_total",
-        /// Connections that ended because the other node broke the protocol.
+        /// Inbound connections to the internode port that were rejected.
+        connections_rejected: node_env::Counter = "messina_rpc_connections_refused_total",
+        /// Internode connections closed because of a protocol error.
         protocol_errors: node_env::Counter = "messina_rpc_protocol_errors_total",
     }
 }

@@ -3,70 +3,72 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::HostId;
 use node_env::{Env, Injections, Lane, NodeClock, Published, SeededRng};
 use node_tls::NodeTls;
+use parking_lot::Mutex;
 use tokio::sync::broadcast;
 use tokio::sync::broadcast::error::RecvError;
 
 use crate::counters::RpcCounters;
-use crate::hello::Hello;
+use crate::error::Rejection;
+use crate::handshake::Hello;
 use crate::membership::Membership;
 use crate::network::Network;
 use crate::verb;
 
-/// Cuts that a connection may be late to hear of; one that misses more is cut to be on the safe side.
-const CUTS: usize = 16;
+/// Disconnect requests that a connection may lag behind; one that misses more closes, to be safe.
+const DISCONNECT_BACKLOG: usize = 16;
 
 /// The feature of nodes that read compressed frames.
 const LZ4: &str = "lz4";
 
 /// A node that was heard so recently still runs.
-const STILL_RUNS: Duration = Duration::from_millis(1_500);
+const ALIVE_WINDOW: Duration = Duration::from_millis(1_500);
 
 /// What is done to the bytes of connections.
 #[derive(Clone, Default)]
-pub struct LinkOptions {
+pub struct ConnectionOptions {
     /// Without it nothing is encrypted.
     pub tls: Option<Published<NodeTls>>,
     /// Whether what goes to nodes of this data center is compressed.
-    pub compresses_near: bool,
+    pub compress_local_dc: bool,
     /// The same for other data centers.
-    pub compresses_far: bool,
+    pub compress_remote_dc: bool,
 }
 
 /// This node, as others know it. A clone is the same; all threads share it.
 #[derive(Clone)]
 pub struct Endpoint {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) inner: Arc<EndpointInner>,
 }
 
-pub(crate) struct Shared {
+pub(crate) struct EndpointInner {
     hello: Hello,
     membership: Membership,
     pub(crate) network: Arc<dyn Network>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) injections: Injections,
-    pub(crate) chance: SeededRng,
+    pub(crate) rng: SeededRng,
     pub(crate) counters: RpcCounters,
     /// How many connections other nodes have opened.
-    pub(crate) arrivals: node_env::Counter,
-    pub(crate) options: LinkOptions,
+    pub(crate) accepted_count: node_env::Counter,
+    pub(crate) options: ConnectionOptions,
     pub(crate) handshakes: Lane,
     /// Where each node was last heard, and when.
-    heard: Mutex<BTreeMap<HostId, (SocketAddr, Duration)>>,
-    /// The reasons of the refusals that were logged lately, and when.
-    told: Mutex<BTreeMap<String, Duration>>,
-    cuts: broadcast::Sender<IpAddr>,
+    last_seen: Mutex<BTreeMap<HostId, (SocketAddr, Duration)>>,
+    /// The reasons of the rejections that were logged lately, and when.
+    logged_rejections: Mutex<BTreeMap<String, Duration>>,
+    disconnects: broadcast::Sender<IpAddr>,
 }
 
 impl fmt::Debug for Endpoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Endpoint")
-            .field("hello", &self.shared.hello)
+            .field("hello", &self.inner.hello)
             .finish_non_exhaustive()
     }
 }
@@ -77,48 +79,48 @@ impl Endpoint {
     pub fn new(
         mut hello: Hello,
         network: Arc<dyn Network>,
-        options: LinkOptions,
+        options: ConnectionOptions,
         env: &Env,
     ) -> Self {
         hello.features.insert(LZ4.to_owned());
         env.injections.register(&verb::points());
-        let (cuts, _) = broadcast::channel(CUTS);
-        let shared = Shared {
+        let (disconnects, _) = broadcast::channel(DISCONNECT_BACKLOG);
+        let inner = EndpointInner {
             hello,
             membership: Membership::default(),
             network,
             clock: Arc::clone(&env.clock),
             injections: env.injections.clone(),
-            chance: env.rng("connections to other nodes"),
+            rng: env.rng("connections to other nodes"),
             counters: RpcCounters::default(),
-            arrivals: node_env::Counter::default(),
+            accepted_count: node_env::Counter::default(),
             options,
-            handshakes: Lane::new("TLS handshake with a node", &env.spawn),
-            heard: Mutex::default(),
-            told: Mutex::default(),
-            cuts,
+            handshakes: Lane::new("internode TLS handshake", &env.spawn),
+            last_seen: Mutex::default(),
+            logged_rejections: Mutex::default(),
+            disconnects,
         };
         Self {
-            shared: Arc::new(shared),
+            inner: Arc::new(inner),
         }
     }
 
     /// The endpoint's RPC counters.
     #[must_use]
     pub fn counters(&self) -> &RpcCounters {
-        &self.shared.counters
+        &self.inner.counters
     }
 
     /// What hellos say and reveal about this node's membership.
     #[must_use]
     pub fn membership(&self) -> &Membership {
-        &self.shared.membership
+        &self.inner.membership
     }
 
     /// See [`Hello::incarnation`].
     #[must_use]
     pub fn incarnation(&self) -> u64 {
-        self.shared.hello.incarnation
+        self.inner.hello.incarnation
     }
 
     /// The hello for a peer, or for whoever is at an address.
@@ -129,34 +131,34 @@ impl Endpoint {
         }
     }
 
-    /// Cuts all connections with the nodes at that address, whichever side opened them. Calls under way fail; the next
+    /// Cuts all connections with the nodes at that address, whichever side opened them. Calls in flight fail; the next
     /// ones open new connections.
     pub fn disconnect(&self, address: IpAddr) {
         // Nobody listens when there is no connection.
-        let _ = self.shared.cuts.send(address);
+        let _ = self.inner.disconnects.send(address);
     }
 
     /// The endpoint's current hello message.
     pub(crate) fn hello(&self) -> Hello {
         Hello {
-            time: self.shared.clock.newest_time().0,
-            ..self.shared.hello.clone()
+            time: self.inner.clock.newest_time().0,
+            ..self.inner.hello.clone()
         }
     }
 
-    pub(crate) fn compresses_for(&self, peer: &Hello) -> bool {
-        let Shared { hello, options, .. } = &*self.shared;
+    pub(crate) fn should_compress(&self, peer: &Hello) -> bool {
+        let EndpointInner { hello, options, .. } = &*self.inner;
         peer.features.contains(LZ4)
             && if peer.data_center == hello.data_center {
-                options.compresses_near
+                options.compress_local_dc
             } else {
-                options.compresses_far
+                options.compress_remote_dc
             }
     }
 
     /// The encryption of the connections that this node opens.
     pub(crate) fn dialing_tls(&self) -> Option<Arc<NodeTls>> {
-        self.shared
+        self.inner
             .options
             .tls
             .as_ref()
@@ -164,56 +166,47 @@ impl Endpoint {
             .filter(|tls| tls.dials)
     }
 
-    /// Notes that a node runs.
+    /// Records that a node is alive at its address.
     ///
     /// # Errors
     /// It still runs at another address, so this one is a copy.
-    pub(crate) fn hear(&self, peer: &Hello, now: Duration) -> Result<(), String> {
-        let mut heard = self
-            .shared
-            .heard
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        heard.retain(|_, (_, at)| now < *at + STILL_RUNS);
-        let (address, at) = heard.entry(peer.host_id).or_insert((peer.address, now));
+    pub(crate) fn mark_seen(&self, peer: &Hello, now: Duration) -> Result<(), Box<Rejection>> {
+        let mut last_seen = self.inner.last_seen.lock();
+        last_seen.retain(|_, (_, at)| now < *at + ALIVE_WINDOW);
+        let (address, at) = last_seen.entry(peer.host_id).or_insert((peer.address, now));
         if *address != peer.address {
-            return Err(peer.is_copy_of(*address));
+            return Err(Box::new(peer.duplicate_of(*address)));
         }
         *at = now;
         Ok(())
     }
 
-    /// Whether a refusal is worth a line in the log: who is refused tries again and again.
-    pub(crate) fn is_news(&self, why: &str) -> bool {
-        const QUIET: Duration = Duration::from_secs(30);
+    /// Rate limit for logging a rejection: a rejected peer keeps retrying.
+    pub(crate) fn should_log(&self, why: &str) -> bool {
+        const LOG_INTERVAL: Duration = Duration::from_secs(30);
         const REASONS_MAX: usize = 32;
-        let (mut told, now) = (
-            self.shared
-                .told
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner),
-            self.now(),
-        );
-        told.retain(|_, at| now < *at + QUIET);
-        let is_news = told.len() < REASONS_MAX && !told.contains_key(why);
-        if is_news {
-            told.insert(why.to_owned(), now);
+        let (mut logged_rejections, now) = (self.inner.logged_rejections.lock(), self.now());
+        logged_rejections.retain(|_, at| now < *at + LOG_INTERVAL);
+        let should_log =
+            logged_rejections.len() < REASONS_MAX && !logged_rejections.contains_key(why);
+        if should_log {
+            logged_rejections.insert(why.to_owned(), now);
         }
-        is_news
+        should_log
     }
 
     pub(crate) fn now(&self) -> Duration {
-        self.shared.clock.monotonic()
+        self.inner.clock.monotonic()
     }
 
     /// Waits until connections with that address are cut.
-    pub(crate) async fn cut(&self, address: IpAddr) {
-        let mut cuts = self.shared.cuts.subscribe();
+    pub(crate) async fn disconnected(&self, address: IpAddr) {
+        let mut disconnects = self.inner.disconnects.subscribe();
         loop {
-            match cuts.recv().await {
+            match disconnects.recv().await {
                 Ok(cut) if cut != address => {}
                 Ok(_) | Err(RecvError::Lagged(_)) => return,
-                Err(RecvError::Closed) => unreachable!("the endpoint has the sending half"),
+                Err(RecvError::Closed) => unreachable!("the endpoint holds the sender"),
             }
         }
     }

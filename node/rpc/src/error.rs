@@ -1,109 +1,257 @@
-//! Call errors, and whether the call may have been carried out anyway.
+//! Errors of calls and handshakes, and whether a failed call may have been executed anyway.
 
-use std::fmt;
+use std::borrow::Cow;
+use std::io;
+use std::net::SocketAddr;
+use std::sync::Arc;
 
-/// Why a peer gives no answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Failure {
-    /// It does not know the verb, being of an older version. Nothing was done.
-    UnknownVerb,
-    /// It does not want to, and says why. Nothing was done.
-    Refused(String),
-    /// The answer is longer than the node that asks takes, and will be again.
-    TooLarge(String),
-    /// The time of the call was over before it was done.
-    Late,
-}
+use cql_types::{HostId, Uuid};
+use node_env::injection::Injected;
 
-impl Failure {
-    /// The longest reason that goes over the wire.
-    const WHY_MAX: usize = 512;
+use crate::body::BadBody;
+use crate::connection_error::ConnectionError;
 
-    /// An answer that is too large is a refusal on the wire, which all versions begin with these words.
-    const TOO_LARGE: &str = "an answer of ";
-
-    pub(crate) fn too_large(bytes: usize, max: usize) -> Self {
-        Self::TooLarge(format!(
-            "{}{bytes} bytes, and the node that asks takes {max}",
-            Self::TOO_LARGE
-        ))
-    }
-
-    /// Its number on the wire, and the words that follow.
-    pub(crate) fn to_parts(&self) -> (u16, &[u8]) {
-        match self {
-            Self::UnknownVerb => (1, b""),
-            Self::Refused(why) | Self::TooLarge(why) => {
-                let end = why.floor_char_boundary(Self::WHY_MAX);
-                (2, why.as_bytes().get(..end).unwrap_or_default())
-            }
-            Self::Late => (3, b""),
-        }
-    }
-
-    /// A reason that only later versions give is taken for the one that promises least.
-    pub(crate) fn from_parts(number: u16, why: &[u8]) -> Self {
-        match number {
-            1 => Self::UnknownVerb,
-            2 if why.starts_with(Self::TOO_LARGE.as_bytes()) => {
-                Self::TooLarge(String::from_utf8_lossy(why).into_owned())
-            }
-            2 => Self::Refused(String::from_utf8_lossy(why).into_owned()),
-            _ => Self::Late,
-        }
-    }
-}
-
-/// Why a call has no answer.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Why a call returned no response.
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum CallError {
-    /// It was not sent: nothing was done.
-    NotSent(String),
-    /// It is longer than the peer takes: nothing was done, and sending it again is of no use.
-    TooLarge(String),
-    /// The peer says so.
-    Failed(Failure),
-    /// No answer came in time.
-    Late,
-    /// The connection ended before the answer came.
-    Lost(String),
+    /// The request was not sent, so it was not executed.
+    #[error("request not sent: {0}")]
+    NotSent(SendError),
+    /// The request exceeds the peer's limit. It was not sent, and a retry fails too.
+    #[error("request not sent: {0}")]
+    TooLarge(RequestTooLarge),
+    /// The peer responded with an error.
+    #[error(transparent)]
+    Remote(RemoteError),
+    /// No response arrived by the deadline.
+    #[error("{TIMED_OUT}")]
+    Timeout,
+    /// The connection ended before the response arrived.
+    #[error(
+        "connection lost before the response arrived ({0}); the request may have been executed"
+    )]
+    ConnectionLost(Arc<ConnectionError>),
+    /// The caller could not decode the response.
+    #[error("invalid response ({0}); the request may have been executed")]
+    BadResponse(Arc<BadBody>),
 }
+
+const TIMED_OUT: &str = "request timed out; it may have been executed";
 
 impl CallError {
-    /// Whether the peer may have done what was asked.
+    /// Whether the peer may have executed the request.
     #[must_use]
-    pub fn may_be_done(&self) -> bool {
+    pub fn may_have_executed(&self) -> bool {
         match self {
             Self::NotSent(_)
             | Self::TooLarge(_)
-            | Self::Failed(Failure::UnknownVerb | Failure::Refused(_)) => false,
-            Self::Failed(Failure::Late | Failure::TooLarge(_)) | Self::Late | Self::Lost(_) => true,
+            | Self::Remote(RemoteError::UnknownVerb | RemoteError::Rejected(_)) => false,
+            Self::Remote(RemoteError::Timeout | RemoteError::TooLarge(_))
+            | Self::Timeout
+            | Self::ConnectionLost(_)
+            | Self::BadResponse(_) => true,
         }
     }
 }
 
-impl fmt::Display for CallError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+/// Why a request was not sent. A retry may succeed.
+#[derive(Clone, Debug, thiserror::Error)]
+pub enum SendError {
+    /// The caller has no address for the node.
+    #[error("the address of the node is unknown")]
+    UnknownAddress,
+    /// The requests in flight fill the peer's flow control window.
+    #[error("too many requests to the peer are in flight")]
+    Backpressure,
+    /// The last attempt to connect failed.
+    #[error(transparent)]
+    Connect(Arc<ConnectError>),
+    /// The connection ended while the request waited for it.
+    #[error("connection closed before the request was sent")]
+    Closed,
+    /// An injection point failed the call.
+    #[error(transparent)]
+    Injected(Arc<Injected>),
+}
+
+/// A request that is larger than the peer accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a request of {bytes} bytes exceeds the peer's limit of {max} bytes")]
+pub struct RequestTooLarge {
+    /// The size of its body.
+    pub bytes: usize,
+    /// The peer's limit.
+    pub max: usize,
+}
+
+/// A response that is larger than the caller accepts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("a response of {bytes} bytes, which exceeds the requester's limit of {max} bytes")]
+pub struct ResponseTooLarge {
+    /// The size of its body.
+    pub bytes: usize,
+    /// The caller's limit.
+    pub max: usize,
+}
+
+impl ResponseTooLarge {
+    /// It has no error code of its own: all versions send it as a rejection with these words around the two sizes.
+    const WIRE_TEXT: [&str; 2] = ["an answer of ", " bytes, and the node that asks takes "];
+
+    fn to_wire(self) -> String {
+        let [prefix, infix] = Self::WIRE_TEXT;
+        format!("{prefix}{}{infix}{}", self.bytes, self.max)
+    }
+
+    fn from_wire(text: &str) -> Option<Self> {
+        let [prefix, infix] = Self::WIRE_TEXT;
+        let (bytes, max) = text.strip_prefix(prefix)?.split_once(infix)?;
+        Some(Self {
+            bytes: bytes.parse().ok()?,
+            max: max.parse().ok()?,
+        })
+    }
+}
+
+/// The error with which a peer responds to a request.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum RemoteError {
+    /// The peer runs an older version, which lacks the verb. The request was not executed.
+    #[error("the peer runs an older version that does not support this request; upgrade it")]
+    UnknownVerb,
+    /// The handler rejected the request, for the reason in the peer's words. It was not executed.
+    #[error("request rejected by the peer: {0}")]
+    Rejected(String),
+    /// The response exceeds the caller's limit, and will again on a retry.
+    #[error("the peer cannot send {0}")]
+    TooLarge(ResponseTooLarge),
+    /// The deadline passed before the handler finished.
+    #[error("{TIMED_OUT}")]
+    Timeout,
+}
+
+impl RemoteError {
+    /// The longest reason that is sent, in bytes.
+    const REASON_MAX: usize = 512;
+
+    pub(crate) fn too_large(bytes: usize, max: usize) -> Self {
+        Self::TooLarge(ResponseTooLarge { bytes, max })
+    }
+
+    /// Its error code on the wire, and the body of the frame.
+    pub(crate) fn to_parts(&self) -> (u16, Cow<'_, [u8]>) {
         match self {
-            Self::NotSent(why) | Self::TooLarge(why) => write!(f, "not sent: {why}"),
-            Self::Failed(Failure::UnknownVerb) => {
-                f.write_str("the other node has an older version, which cannot do this; upgrade it")
+            Self::UnknownVerb => (1, Cow::default()),
+            Self::Rejected(reason) => {
+                let end = reason.floor_char_boundary(Self::REASON_MAX);
+                (2, reason.as_bytes().get(..end).unwrap_or_default().into())
             }
-            Self::Failed(Failure::Refused(why) | Failure::TooLarge(why)) => {
-                write!(f, "the other node refuses: {why}")
+            Self::TooLarge(sizes) => (2, sizes.to_wire().into_bytes().into()),
+            Self::Timeout => (3, Cow::default()),
+        }
+    }
+
+    /// A code of a later version counts as a timeout, which promises least.
+    pub(crate) fn from_parts(code: u16, body: &[u8]) -> Self {
+        match code {
+            1 => Self::UnknownVerb,
+            2 => {
+                let reason = String::from_utf8_lossy(body);
+                match ResponseTooLarge::from_wire(&reason) {
+                    Some(sizes) => Self::TooLarge(sizes),
+                    None => Self::Rejected(reason.into_owned()),
+                }
             }
-            Self::Failed(Failure::Late) | Self::Late => {
-                f.write_str("no answer came in time; it may have been done")
-            }
-            Self::Lost(why) => write!(
-                f,
-                "the connection ended before the answer came ({why}); it may have been done"
-            ),
+            _ => Self::Timeout,
         }
     }
 }
 
-impl std::error::Error for CallError {}
+/// Why an outbound connection could not be established.
+#[derive(Debug, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages document variants and fields")]
+pub enum ConnectError {
+    #[error("failed to connect to {address}: {error}")]
+    Unreachable {
+        address: SocketAddr,
+        error: ConnectionError,
+    },
+    #[error("timed out connecting to {0}")]
+    Timeout(SocketAddr),
+    #[error("TLS handshake with {address} failed: {error}")]
+    Tls {
+        address: SocketAddr,
+        error: io::Error,
+    },
+    #[error(
+        "TLS handshake with {address} failed: {error}; check that this is its storage_port and that it has a \
+         certificate in server_encryption_options"
+    )]
+    TlsUnsupported {
+        address: SocketAddr,
+        error: io::Error,
+    },
+    /// The text is the peer's [`Rejection`].
+    #[error("{0}")]
+    RejectedByPeer(String),
+    #[error(transparent)]
+    Rejected(Box<Rejection>),
+    #[error("another node is at {address}: expected host ID {expected}, found {found}")]
+    WrongNode {
+        address: SocketAddr,
+        expected: HostId,
+        found: HostId,
+    },
+}
+
+/// Why a node rejects a peer after its hello. The operators of both nodes read the message.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages document variants and fields")]
+pub enum Rejection {
+    #[error("only encrypted connections are accepted; set server_encryption_options on all nodes")]
+    EncryptionRequired,
+    #[error("{0} is this node itself")]
+    SelfConnection(SocketAddr),
+    #[error(
+        "the nodes at {first} and {second} have the same host ID {host_id}, so one runs on a copy of the other's data; \
+         start it with an empty workdir"
+    )]
+    DuplicateHostId {
+        first: SocketAddr,
+        second: SocketAddr,
+        host_id: HostId,
+    },
+    #[error(
+        "cluster name mismatch: the node at {local} belongs to the cluster {local_name:?}, the node at {remote} to \
+         {remote_name:?}; check cluster_name and seeds on both"
+    )]
+    ClusterNameMismatch {
+        local: SocketAddr,
+        local_name: String,
+        remote: SocketAddr,
+        remote_name: String,
+    },
+    #[error(
+        "the nodes at {local} and {remote} belong to two different clusters that are both named {cluster_name:?} \
+         (group 0 IDs {local_group} and {remote_group}); clusters cannot merge, so correct the seeds, or rejoin one \
+         node with an empty workdir"
+    )]
+    GroupMismatch {
+        local: SocketAddr,
+        remote: SocketAddr,
+        cluster_name: String,
+        local_group: Uuid,
+        remote_group: Uuid,
+    },
+    #[error(
+        "the node at {node} runs on an older copy of its data directory than the node at {witness} has seen; see its \
+         log for what to do"
+    )]
+    StaleDataDirectory {
+        node: SocketAddr,
+        witness: SocketAddr,
+    },
+}
 
 #[cfg(test)]
 mod tests {
@@ -112,8 +260,8 @@ mod tests {
     #[test]
     fn an_answer_that_is_too_large_has_the_bytes_of_older_versions() {
         let said = b"an answer of 30 bytes, and the node that asks takes 20";
-        let failure = Failure::too_large(30, 20);
-        assert_eq!(failure.to_parts(), (2, &said[..]));
-        assert_eq!(Failure::from_parts(2, said), failure);
+        let error = RemoteError::too_large(30, 20);
+        assert_eq!(error.to_parts(), (2, said[..].into()));
+        assert_eq!(RemoteError::from_parts(2, said), error);
     }
 }

@@ -2,17 +2,15 @@
 //!
 //! ```text
 //!  0  length   u32   bytes of the body
-//!  4  kind     u8    see [`Kind`]
+//!  4  kind     u8    see [`FrameKind`]
 //!  5  flags    u8    1: the body is its length, u32, and a block of LZ4; any other means something that this version does not know
-//!  6  detail   u16   the verb of a request or notice, the reason of a failure
-//!  8  call     u32   which call; its answer has the same number
-//! 12  wait     u32   milliseconds that the asker waits
+//!  6  detail   u16   the verb of a request or one-way message, or an error code
+//!  8  call     u32   which call; its response has the same number
+//! 12  timeout  u32   the caller's timeout in milliseconds
 //! 16  body
 //! ```
 //!
 //! Numbers are little-endian. The time to wait is relative, so clocks need not agree.
-
-use std::fmt;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 
@@ -27,47 +25,47 @@ const COMPRESSED: std::ops::RangeInclusive<usize> = 256..=2 << 20;
 
 /// The type of a frame.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub enum FrameKind {
     /// The first of a connection: who is there.
     Hello,
-    /// The answer to a hello that is not welcome, in words.
-    Refusal,
+    /// The response to a hello that is not welcome, in words.
+    Reject,
     /// A request.
-    Ask,
-    /// The answer to a request.
-    Answer,
-    /// Why there is no answer.
-    Failure,
-    /// A request that wants no answer.
-    Notice,
-    /// Nobody waits for an answer any more.
-    GiveUp,
-    /// Is there somebody? The answer is the same frame.
-    Beat,
+    Request,
+    /// The response to a request.
+    Response,
+    /// Why there is no response.
+    Error,
+    /// A request that wants no response.
+    OneWay,
+    /// Nobody waits for a response any more.
+    Cancel,
+    /// A keepalive. The peer sends the same frame back.
+    Ping,
 }
 
-impl Kind {
+impl FrameKind {
     const ALL: [Self; 8] = [
         Self::Hello,
-        Self::Refusal,
-        Self::Ask,
-        Self::Answer,
-        Self::Failure,
-        Self::Notice,
-        Self::GiveUp,
-        Self::Beat,
+        Self::Reject,
+        Self::Request,
+        Self::Response,
+        Self::Error,
+        Self::OneWay,
+        Self::Cancel,
+        Self::Ping,
     ];
 
     const fn number(self) -> u8 {
         match self {
             Self::Hello => 0,
-            Self::Refusal => 1,
-            Self::Ask => 2,
-            Self::Answer => 3,
-            Self::Failure => 4,
-            Self::Notice => 5,
-            Self::GiveUp => 6,
-            Self::Beat => 7,
+            Self::Reject => 1,
+            Self::Request => 2,
+            Self::Response => 3,
+            Self::Error => 4,
+            Self::OneWay => 5,
+            Self::Cancel => 6,
+            Self::Ping => 7,
         }
     }
 }
@@ -75,20 +73,20 @@ impl Kind {
 /// A frame without its body.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Header {
-    pub(crate) kind: Kind,
+    pub(crate) kind: FrameKind,
     pub(crate) detail: u16,
     pub(crate) call: u32,
-    pub(crate) wait: u32,
+    pub(crate) timeout: u32,
 }
 
 impl Header {
     /// A frame of which only the kind counts.
-    pub(crate) const fn bare(kind: Kind) -> Self {
+    pub(crate) const fn bare(kind: FrameKind) -> Self {
         Self {
             kind,
             detail: 0,
             call: 0,
-            wait: 0,
+            timeout: 0,
         }
     }
 }
@@ -101,29 +99,25 @@ pub(crate) struct Frame {
 }
 
 /// Bytes that no peer of this version sends. The connection has no next frame.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum BadFrame {
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum BadFrame {
     /// A body longer than what the connection carries.
-    TooLong { bytes: usize, max: usize },
+    #[error("a frame of {bytes} bytes, which exceeds the limit of {max} bytes")]
+    TooLong {
+        /// The announced length.
+        bytes: usize,
+        /// The limit.
+        max: usize,
+    },
     /// A kind that is not known.
-    Kind(u8),
+    #[error("a frame of unknown kind {0}")]
+    UnknownKind(u8),
     /// A flag that is not known.
+    #[error("a frame with unknown flags {0:#04x}")]
     Flags(u8),
     /// A compressed body that is not what it says.
+    #[error("a frame that cannot be decompressed")]
     Compression,
-}
-
-impl fmt::Display for BadFrame {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::TooLong { bytes, max } => {
-                write!(f, "a frame of {bytes} bytes, where {max} are allowed")
-            }
-            Self::Compression => f.write_str("a frame that cannot be decompressed"),
-            Self::Kind(kind) => write!(f, "a frame of the unknown kind {kind}"),
-            Self::Flags(flags) => write!(f, "a frame with the unknown flags {flags:#04x}"),
-        }
-    }
 }
 
 /// Writes a frame.
@@ -132,8 +126,8 @@ pub(crate) fn write(out: &mut BytesMut, header: Header, body: &[u8]) {
 }
 
 /// Writes a frame, compressed if that is wanted and makes it shorter.
-pub(crate) fn pack(out: &mut BytesMut, header: Header, body: &[u8], compresses: bool) {
-    let packed = (compresses && COMPRESSED.contains(&body.len()))
+pub(crate) fn pack(out: &mut BytesMut, header: Header, body: &[u8], compress: bool) {
+    let packed = (compress && COMPRESSED.contains(&body.len()))
         .then(|| lz4_flex::compress_prepend_size(body));
     match packed.filter(|packed| packed.len() < body.len()) {
         Some(packed) => write_flagged(out, header, LZ4, &packed),
@@ -152,7 +146,7 @@ fn unpack(packed: &[u8], body_max: usize) -> Option<Bytes> {
 
 fn write_flagged(out: &mut BytesMut, header: Header, flags: u8, body: &[u8]) {
     let Ok(length) = u32::try_from(body.len()) else {
-        unreachable!("a body of {} bytes was let through", body.len())
+        unreachable!("a body of {} bytes passed the size check", body.len())
     };
     out.reserve(HEADER + body.len());
     out.put_u32_le(length);
@@ -160,7 +154,7 @@ fn write_flagged(out: &mut BytesMut, header: Header, flags: u8, body: &[u8]) {
     out.put_u8(flags);
     out.put_u16_le(header.detail);
     out.put_u32_le(header.call);
-    out.put_u32_le(header.wait);
+    out.put_u32_le(header.timeout);
     out.put_slice(body);
 }
 
@@ -173,9 +167,11 @@ pub(crate) fn take(input: &mut BytesMut, body_max: usize) -> Result<Option<Frame
     };
     let length = head.get_u32_le() as usize;
     let (kind, flags) = (head.get_u8(), head.get_u8());
-    let (detail, call, wait) = (head.get_u16_le(), head.get_u32_le(), head.get_u32_le());
-    let found = Kind::ALL.into_iter().find(|known| known.number() == kind);
-    let kind = found.ok_or(BadFrame::Kind(kind))?;
+    let (detail, call, timeout) = (head.get_u16_le(), head.get_u32_le(), head.get_u32_le());
+    let found = FrameKind::ALL
+        .into_iter()
+        .find(|known| known.number() == kind);
+    let kind = found.ok_or(BadFrame::UnknownKind(kind))?;
     if flags & !LZ4 != 0 {
         return Err(BadFrame::Flags(flags));
     }
@@ -195,7 +191,7 @@ pub(crate) fn take(input: &mut BytesMut, body_max: usize) -> Result<Option<Frame
             kind,
             detail,
             call,
-            wait,
+            timeout,
         },
         body: if flags == LZ4 {
             unpack(&body, body_max).ok_or(BadFrame::Compression)?
@@ -211,19 +207,19 @@ mod tests {
 
     use super::*;
 
-    fn header(kind: Kind) -> Header {
+    fn header(kind: FrameKind) -> Header {
         Header {
             kind,
             detail: 0x0102,
             call: 0x0304_0506,
-            wait: 0x0708_090a,
+            timeout: 0x0708_090a,
         }
     }
 
     #[test]
-    fn a_compressed_body_gets_no_more_room_than_another() {
+    fn a_compressed_body_has_the_same_size_limit() {
         let (mut out, body) = (BytesMut::new(), [7; 5_000]);
-        pack(&mut out, Header::bare(Kind::Ask), &body, true);
+        pack(&mut out, Header::bare(FrameKind::Request), &body, true);
         assert!(out.len() < 100);
         assert_eq!(
             take(&mut out.clone(), 5_000).unwrap().unwrap().body,
@@ -237,7 +233,7 @@ mod tests {
     #[test]
     fn the_bytes_of_a_frame() {
         let mut out = BytesMut::new();
-        write(&mut out, header(Kind::Ask), b"xyz");
+        write(&mut out, header(FrameKind::Request), b"xyz");
         let expected = [
             3, 0, 0, 0, 2, 0, 2, 1, 6, 5, 4, 3, 10, 9, 8, 7, b'x', b'y', b'z',
         ];
@@ -247,7 +243,7 @@ mod tests {
     #[test]
     fn a_frame_is_there_when_its_last_byte_is() {
         let mut whole = BytesMut::new();
-        for kind in Kind::ALL {
+        for kind in FrameKind::ALL {
             write(&mut whole, header(kind), b"xyz");
         }
         let mut input = BytesMut::new();
@@ -256,8 +252,8 @@ mod tests {
             input.put_u8(byte);
             found.extend(take(&mut input, 3).unwrap());
         }
-        assert_eq!(found.len(), Kind::ALL.len());
-        for (frame, kind) in found.iter().zip(Kind::ALL) {
+        assert_eq!(found.len(), FrameKind::ALL.len());
+        for (frame, kind) in found.iter().zip(FrameKind::ALL) {
             assert_eq!((frame.header, &frame.body[..]), (header(kind), &b"xyz"[..]));
         }
     }

@@ -10,7 +10,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use node_env::Deadline;
 
-use crate::hello::Hello;
+use crate::handshake::Hello;
 use crate::verb::Verb;
 
 /// Something that a peer asks for.
@@ -23,23 +23,23 @@ pub struct Request {
     pub deadline: Deadline,
 }
 
-/// The answer's body, or why nothing was done.
-pub type Answer = Result<Bytes, String>;
+/// The response's body, or why nothing was done.
+pub type HandlerResult = Result<Bytes, String>;
 
 /// A handler's reply, immediate or deferred.
 pub enum Reply {
-    /// At once: costs no allocation.
-    Now(Answer),
-    /// When the [log](Handlers::with_log) is durable up to a position: costs none either.
-    Held(u64, Bytes),
-    /// When this is done. A verb that changes nothing is broken off when nobody waits any more.
-    Later(LocalBoxFuture<'static, Answer>),
+    /// Immediately: costs no allocation.
+    Now(HandlerResult),
+    /// When the [log](Handlers::with_commit_log) is durable up to a position: costs none either.
+    WhenDurable(u64, Bytes),
+    /// When this is done. A read-only verb is cancelled when nobody waits any more.
+    Later(LocalBoxFuture<'static, HandlerResult>),
 }
 
 impl Reply {
-    /// The answer of a future.
-    pub fn later(answer: impl Future<Output = Answer> + 'static) -> Self {
-        Self::Later(answer.boxed_local())
+    /// The response of a future.
+    pub fn later(response: impl Future<Output = HandlerResult> + 'static) -> Self {
+        Self::Later(response.boxed_local())
     }
 }
 
@@ -62,20 +62,27 @@ impl Handlers {
     #[must_use]
     pub fn with(mut self, verb: &Verb, handler: impl Fn(Request) -> Reply + 'static) -> Self {
         let former = self.by_number.insert(verb.number, Box::new(handler));
-        assert!(former.is_none(), "two answer `{}`", verb.name);
+        assert!(
+            former.is_none(),
+            "duplicate handler for verb `{}`",
+            verb.name
+        );
         self
     }
 
-    /// With the log that [`Reply::Held`] waits for: ready when a position is durable.
+    /// With the log that [`Reply::WhenDurable`] waits for: ready when a position is durable.
     #[must_use]
-    pub fn with_log(mut self, log: impl Fn(u64, &mut Context<'_>) -> Poll<()> + 'static) -> Self {
+    pub fn with_commit_log(
+        mut self,
+        log: impl Fn(u64, &mut Context<'_>) -> Poll<()> + 'static,
+    ) -> Self {
         self.log = Some(Box::new(log));
         self
     }
 
     pub(crate) fn poll_durable(&self, position: u64, context: &mut Context<'_>) -> Poll<()> {
         let Some(log) = &self.log else {
-            unreachable!("an answer is held on a thread without a log")
+            unreachable!("a response awaits a sync on a thread without a commit log")
         };
         log(position, context)
     }

@@ -1,70 +1,74 @@
-//! How nodes talk: verbs, calls with deadlines, connections.
+//! Internode RPC: verbs, calls with deadlines, connections.
 //!
 //! ```text
-//!  Peers::call(peer, verb, body, deadline)              Handlers: verb ─► answer
+//!  Peers::call(peer, verb, body, deadline)              Handlers: verb ─► response
 //!        │                                                      ▲
-//!   link: dials, rests, carries                     door ─► answer: a connection of a peer
+//!   outbound: connect, back off, poll               listener ─► inbound: handshake, poll
 //!        │                                                      │
-//!   asking: calls under way        (no I/O)         answering: requests under way
+//!   client: calls in flight        (no I/O)         server: requests in flight
 //!        │ frames                                               ▲ frames
 //!        └──────── Network: TCP, or memory in a simulation ─────┘
 //! ```
 //!
-//! A connection carries requests one way only: each node dials whom it asks. There is one for each peer, class of verbs and
-//! thread, so that nothing waits behind what matters less, and shard talks to shard.
+//! A connection carries requests in one direction: each node connects to the peers that it calls. There is one per peer, verb
+//! class and thread, so that urgent traffic never queues behind bulk traffic, and shard talks to shard.
 //!
 //! # Cost
-//! A call takes a slot, a copy of its body into the buffer of the connection, and an allocation for the one who waits; all
-//! calls of a turn share one write, and all their answers one read. Deadlines cost no timers of their own.
+//! A call takes a slot, a copy of its body into the buffer of the connection, and an allocation for the waiter. All calls of
+//! one poll share one write, and their responses one read. Deadlines need no timers of their own.
 //!
-//! # What can go wrong
-//! * A call that has no answer says whether it may have been done ([`CallError::may_be_done`]).
-//! * A peer that is gone, cut off or stuck is noticed within two seconds while something is asked of it.
-//! * A peer that breaks the protocol, by mistake or on purpose, loses its connection, with a line in the log. It gets no memory
-//!   for what it only announces, and no more for requests than it was offered; it is not read from while it does not read.
-//! * Verbs that only a newer version knows are refused one by one, and the connection goes on.
+//! # Failures
+//! * A failed call says whether it may have been executed ([`CallError::may_have_executed`]).
+//! * A dead, partitioned or stuck peer is detected within two seconds while a call to it is in flight.
+//! * A peer that violates the protocol is disconnected and logged. No memory is allocated for a length that it only announces,
+//!   nor beyond its flow control window; it is not read from while it does not read.
+//! * A verb that only a newer version knows is rejected, and the connection stays open.
 //!
-//! Without TLS, anyone who can reach the port and knows the name of the cluster is believed.
+//! Without TLS, anyone who can reach the port and knows the cluster name is trusted.
 
-mod answer;
-mod answering;
-mod asking;
 pub mod body;
-mod broken;
+mod client;
+mod connection_error;
 mod counters;
-mod door;
 mod endpoint;
 mod error;
 mod frame;
+mod framed_socket;
 #[doc(hidden)]
 pub mod fuzz;
 mod handlers;
-mod hello;
-mod line;
+mod handshake;
+mod inbound;
 mod lineage;
-mod link;
+mod listener;
 mod membership;
 mod network;
+mod outbound;
 mod peers;
+mod server;
 #[cfg(any(test, feature = "simulation"))]
 pub mod simulation;
 mod tcp;
-mod timetable;
+mod timer_queue;
 pub mod verb;
 
 #[cfg(test)]
 mod tests;
 
+pub use connection_error::ConnectionError;
 pub use counters::RpcCounters;
-pub use door::{Arrival, Threads};
-pub use endpoint::{Endpoint, LinkOptions};
-pub use error::{CallError, Failure};
-pub use handlers::{Answer, Handlers, Reply, Request, echo};
-pub use hello::Hello;
+pub use endpoint::{ConnectionOptions, Endpoint};
+pub use error::{
+    CallError, ConnectError, Rejection, RemoteError, RequestTooLarge, ResponseTooLarge, SendError,
+};
+pub use frame::{BadFrame, FrameKind};
+pub use handlers::{HandlerResult, Handlers, Reply, Request, echo};
+pub use handshake::Hello;
 pub use lineage::{Generation, Lineage};
-pub use link::Recipient;
-pub use membership::{Claims, LostGeneration, Membership, MistakenCall};
-pub use network::{Listener, Network, Parked, Socket};
+pub use listener::{IncomingConnection, ServerThreads};
+pub use membership::{Claims, LostGeneration, Membership, MisdirectedCall};
+pub use network::{DetachedSocket, Listener, Network, Socket};
+pub use outbound::ResponseCallback;
 pub use peers::{Peer, Peers};
 pub use tcp::TcpNetwork;
 pub use verb::{Class, Verb};

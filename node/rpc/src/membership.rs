@@ -2,13 +2,14 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use cql_types::{HostId, Uuid};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
-use crate::hello::Hello;
+use crate::error::Rejection;
+use crate::handshake::Hello;
 use crate::lineage::{Generation, Lineage};
 
 /// The part of a hello that the endpoint fills in for each peer. Older versions send none of it.
@@ -42,7 +43,7 @@ pub struct LostGeneration {
 
 /// A member of a cluster with this node's name has called another member at this node's address.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MistakenCall {
+pub struct MisdirectedCall {
     /// Where the caller is.
     pub caller: SocketAddr,
     /// The id of its group 0.
@@ -64,55 +65,51 @@ struct State {
     lineage: Lineage,
     peers: BTreeMap<HostId, Generation>,
     lost: Option<LostGeneration>,
-    mistaken: Option<MistakenCall>,
+    misdirected: Option<MisdirectedCall>,
 }
 
 impl Membership {
-    fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The id of this node's group 0.
     pub fn group(&self) -> Option<Uuid> {
-        self.state().group
+        self.state.lock().group
     }
 
-    /// From now on, nodes of other groups are refused.
+    /// From now on, nodes of other groups are rejected.
     pub fn set_group(&self, group: Uuid) {
-        self.state().group = Some(group);
+        self.state.lock().group = Some(group);
     }
 
     /// The lineage of this node's data directory.
     pub fn lineage(&self) -> Lineage {
-        self.state().lineage.clone()
+        self.state.lock().lineage.clone()
     }
 
     /// The lineage must be durable: peers will hold this node to it.
     pub fn set_lineage(&self, lineage: Lineage) {
-        self.state().lineage = lineage;
+        self.state.lock().lineage = lineage;
     }
 
     /// The last generation of a peer that was heard of.
-    pub fn remembered(&self, peer: HostId) -> Option<Generation> {
-        self.state().peers.get(&peer).copied()
+    pub fn peer_generation(&self, peer: HostId) -> Option<Generation> {
+        self.state.lock().peers.get(&peer).copied()
     }
 
-    /// From now on, the peer is refused unless it has been through this generation.
-    pub fn remember(&self, peer: HostId, generation: Generation) {
-        self.state().peers.insert(peer, generation);
+    /// From now on, the peer is rejected unless it has been through this generation.
+    pub fn set_peer_generation(&self, peer: HostId, generation: Generation) {
+        self.state.lock().peers.insert(peer, generation);
     }
 
     /// The evidence that this node runs on an older copy of its data directory.
     pub fn lost_generation(&self) -> Option<LostGeneration> {
-        self.state().lost
+        self.state.lock().lost
     }
 
     /// The last call that was meant for another member, once.
-    pub fn take_mistaken_call(&self) -> Option<MistakenCall> {
-        self.state().mistaken.take()
+    pub fn take_misdirected_call(&self) -> Option<MisdirectedCall> {
+        self.state.lock().misdirected.take()
     }
 
-    /// Waits until there may be a lost generation or a mistaken call. For one waiter.
+    /// Waits until there may be a lost generation or a misdirected call. For one waiter.
     ///
     /// # Cancel safety
     /// Safe.
@@ -122,7 +119,7 @@ impl Membership {
 
     /// What this node says to a peer, or to whoever is at an address.
     pub(crate) fn claims(&self, to: Option<HostId>) -> Claims {
-        let state = self.state();
+        let state = self.state.lock();
         Claims {
             group: state.group.map(|group| group.as_u128()),
             lineage: Some(state.lineage.clone()),
@@ -132,7 +129,7 @@ impl Membership {
     }
 
     /// Notes what a peer's hello reveals about this node. Only members of a cluster of the same name count.
-    pub(crate) fn note(&self, own: &Hello, peer: &Hello) {
+    pub(crate) fn observe(&self, own: &Hello, peer: &Hello) {
         let (Some(group), Some(expected)) = (peer.claims.group, peer.claims.expects) else {
             return;
         };
@@ -141,12 +138,12 @@ impl Membership {
         }
         let expected = HostId(Uuid::from_u128(expected));
         if let Some(generation) = own.generation_lost_to(peer) {
-            self.state().lost = Some(LostGeneration {
+            self.state.lock().lost = Some(LostGeneration {
                 witness: peer.address,
                 generation,
             });
         } else if expected != own.host_id && own.claims.group != Some(group) {
-            self.state().mistaken = Some(MistakenCall {
+            self.state.lock().misdirected = Some(MisdirectedCall {
                 caller: peer.address,
                 group: Uuid::from_u128(group),
                 expected,
@@ -177,27 +174,23 @@ impl Hello {
     }
 
     /// Why two nodes with one cluster name are not members of one cluster.
-    pub(crate) fn membership_objection(&self, peer: &Self) -> Option<String> {
-        if let Some((own, other)) = self.other_groups(peer) {
-            return Some(format!(
-                "the nodes at {} and {} belong to two different clusters that are both named {:?} (group 0 is {} and {}); \
-                 clusters cannot merge, so correct the seeds, or let one node join with an empty workdir",
-                self.address,
-                peer.address,
-                self.cluster_name,
-                Uuid::from_u128(own),
-                Uuid::from_u128(other)
-            ));
+    pub(crate) fn check_membership(&self, peer: &Self) -> Option<Rejection> {
+        if let Some((local, remote)) = self.other_groups(peer) {
+            return Some(Rejection::GroupMismatch {
+                local: self.address,
+                remote: peer.address,
+                cluster_name: self.cluster_name.clone(),
+                local_group: Uuid::from_u128(local),
+                remote_group: Uuid::from_u128(remote),
+            });
         }
         let mut pairs = [(self, peer), (peer, self)].into_iter();
         pairs.find_map(|(node, witness)| {
-            node.generation_lost_to(witness).map(|_| {
-                format!(
-                    "the node at {} runs on an older copy of its data directory than the node at {} has seen; \
-                     its own log says what to do",
-                    node.address, witness.address
-                )
-            })
+            node.generation_lost_to(witness)
+                .map(|_| Rejection::StaleDataDirectory {
+                    node: node.address,
+                    witness: witness.address,
+                })
         })
     }
 }
@@ -205,8 +198,8 @@ impl Hello {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::hello::HELLO_MAX;
-    use crate::hello::tests::hello;
+    use crate::handshake::HELLO_MAX;
+    use crate::handshake::tests::hello;
 
     fn member(group: u128) -> Membership {
         let membership = Membership::default();
@@ -226,27 +219,27 @@ mod tests {
     #[test]
     fn other_groups_are_refused_and_older_versions_are_not() {
         let own = says(&member(7), 1, 2);
-        let why = own.objection_to(&says(&member(8), 2, 1)).unwrap();
+        let why = own.check_peer(&says(&member(8), 2, 1)).unwrap().to_string();
         assert!(why.contains("two different clusters"), "{why}");
         let joiner = says(&Membership::default(), 2, 1);
         for welcome in [says(&member(7), 2, 1), joiner, hello(2)] {
-            assert_eq!(own.objection_to(&welcome), None);
-            assert_eq!(welcome.objection_to(&own), None);
+            assert_eq!(own.check_peer(&welcome), None);
+            assert_eq!(welcome.check_peer(&own), None);
         }
     }
 
     #[test]
-    fn only_a_member_of_another_group_of_this_name_makes_a_mistaken_call() {
+    fn only_a_member_of_another_group_of_this_name_makes_a_misdirected_call() {
         let own = member(7);
-        let is_mistaken = |caller: Hello| {
-            own.note(&says(&own, 1, 2), &caller);
-            own.take_mistaken_call().is_some()
+        let is_misdirected = |caller: Hello| {
+            own.observe(&says(&own, 1, 2), &caller);
+            own.take_misdirected_call().is_some()
         };
-        assert!(is_mistaken(says(&member(8), 2, 3)));
-        assert!(!is_mistaken(says(&member(8), 2, 1)));
-        assert!(!is_mistaken(says(&member(7), 2, 3)), "swapped addresses");
-        assert!(!is_mistaken(says(&Membership::default(), 2, 3)));
-        assert!(!is_mistaken(Hello {
+        assert!(is_misdirected(says(&member(8), 2, 3)));
+        assert!(!is_misdirected(says(&member(8), 2, 1)));
+        assert!(!is_misdirected(says(&member(7), 2, 3)), "swapped addresses");
+        assert!(!is_misdirected(says(&Membership::default(), 2, 3)));
+        assert!(!is_misdirected(Hello {
             cluster_name: "prod".to_owned(),
             ..says(&member(8), 2, 3)
         }));
@@ -260,19 +253,19 @@ mod tests {
             (7, hello(1).incarnation, false),
         ] {
             let (own, witness) = (member(7), member(group));
-            witness.remember(hello(1).host_id, Generation { count: 1, run });
-            own.note(&says(&own, 1, 2), &says(&witness, 2, 1));
+            witness.set_peer_generation(hello(1).host_id, Generation { count: 1, run });
+            own.observe(&says(&own, 1, 2), &says(&witness, 2, 1));
             assert_eq!(own.lost_generation().is_some(), is_lost);
-            assert_eq!(says(&witness, 2, 1).objection_to(&hello(1)), None);
+            assert_eq!(says(&witness, 2, 1).check_peer(&hello(1)), None);
         }
     }
 
     #[test]
-    fn the_longest_claims_leave_room_in_a_hello() {
+    fn the_longest_claims_fit_in_a_hello() {
         let (own, mut lineage) = (member(u128::MAX), Lineage::default());
         lineage.supersede(0);
         (0..100).for_each(|run| lineage.advance(u64::MAX - run));
-        own.remember(hello(2).host_id, lineage.current().unwrap());
+        own.set_peer_generation(hello(2).host_id, lineage.current().unwrap());
         own.set_lineage(lineage);
         assert!(says(&own, 1, 2).to_bytes().len() < HELLO_MAX / 4);
     }

@@ -1,4 +1,4 @@
-//! The seam to the network: bytes between two addresses. Real ones go over TCP, simulated ones through memory.
+//! The network interface: byte streams between two addresses, over TCP or, in a simulation, through memory.
 
 use std::fmt;
 use std::io;
@@ -14,11 +14,11 @@ pub trait Socket: AsyncRead + AsyncWrite + Unpin + Send {
     ///
     /// # Errors
     /// Of the operating system; the connection is closed.
-    fn park(self: Box<Self>) -> io::Result<Parked>;
+    fn detach(self: Box<Self>) -> io::Result<DetachedSocket>;
 }
 
 /// A connection on its way to another thread: call it there, inside of the runtime.
-pub type Parked = Box<dyn FnOnce() -> io::Result<Box<dyn Socket>> + Send>;
+pub type DetachedSocket = Box<dyn FnOnce() -> io::Result<Box<dyn Socket>> + Send>;
 
 /// Opens connections.
 pub trait Network: fmt::Debug + Send + Sync {

@@ -12,9 +12,9 @@ use cql_types::{HostId, ShardId};
 use node_env::{Deadline, TaskGroup};
 
 use crate::endpoint::Endpoint;
-use crate::error::CallError;
-use crate::hello::Opening;
-use crate::link::{Link, Recipient};
+use crate::error::{CallError, SendError};
+use crate::handshake::Preamble;
+use crate::outbound::{OutboundConnection, ResponseCallback};
 use crate::verb::{Class, Verb};
 
 /// Another node.
@@ -42,7 +42,7 @@ pub struct Peers {
     endpoint: Endpoint,
     /// The shard that talks; its connections go to the one with the same number, as far as there is one.
     shard: u16,
-    links: RefCell<BTreeMap<(Peer, Class), Rc<Link>>>,
+    connections: RefCell<BTreeMap<(Peer, Class), Rc<OutboundConnection>>>,
     tasks: TaskGroup,
 }
 
@@ -55,18 +55,18 @@ impl Peers {
         Self {
             endpoint,
             shard: u16::from_le_bytes([low, high]),
-            links: RefCell::default(),
-            tasks: TaskGroup::new("connections to other nodes"),
+            connections: RefCell::default(),
+            tasks: TaskGroup::new("outbound internode connections"),
         }
     }
 
     /// Asks a peer for something.
     ///
     /// # Errors
-    /// [`CallError::may_be_done`] says whether it may have been done all the same.
+    /// [`CallError::may_have_executed`] says whether it may have been done all the same.
     ///
     /// # Cancel safety
-    /// The answer is lost, and the peer is told that nobody waits: it breaks off what changes nothing.
+    /// The response is lost, and the peer is told that nobody waits: it cancels a read-only request.
     pub async fn call(
         &self,
         peer: Peer,
@@ -75,52 +75,54 @@ impl Peers {
         deadline: Deadline,
     ) -> Result<Bytes, CallError> {
         let counters = self.endpoint.counters();
-        let injected = self.endpoint.shared.injections.pass(verb.sending).await;
-        let answer = match injected {
+        let injected = self.endpoint.inner.injections.pass(verb.send_point).await;
+        let response = match injected {
             Ok(()) => {
                 counters.calls.add(1);
-                self.link(peer, verb.class).call(verb, body, deadline).await
+                self.connection(peer, verb.class)
+                    .call(verb, body, deadline)
+                    .await
             }
-            Err(injected) => Err(CallError::NotSent(injected.to_string())),
+            Err(injected) => Err(CallError::NotSent(SendError::Injected(injected.into()))),
         };
-        if answer.is_err() {
+        if response.is_err() {
             counters.calls_failed.add(1);
         }
-        answer
+        response
     }
 
-    /// Asks a peer for something without an allocation; the answer goes to the recipient, with the tag.
+    /// Asks a peer for something without an allocation; the response goes to the callback, with the tag.
     ///
-    /// Gives `false` if it cannot go at once. Then nothing is sent, and [`Peers::call`] waits or says why.
+    /// Gives `false` if it cannot go immediately. Then nothing is sent, and [`Peers::call`] waits or says why.
     #[must_use]
     pub fn try_send(
         &self,
         peer: Peer,
         verb: &Verb,
         body: &[u8],
-        wait: Duration,
-        to: Weak<dyn Recipient>,
+        timeout: Duration,
+        to: Weak<dyn ResponseCallback>,
         tag: usize,
     ) -> bool {
-        let is_sent = !self.endpoint.shared.injections.is_enabled(verb.sending)
+        let is_sent = !self.endpoint.inner.injections.is_enabled(verb.send_point)
             && self
-                .link(peer, verb.class)
-                .try_send(verb, body, wait, to, tag);
+                .connection(peer, verb.class)
+                .try_send(verb, body, timeout, to, tag);
         self.endpoint.counters().calls.add(is_sent.into());
         is_sent
     }
 
     /// Tells a peer something, if a connection takes it or is about to.
     pub fn notify(&self, peer: Peer, verb: &'static Verb, body: &[u8]) {
-        let injected = self.endpoint.shared.injections.check(verb.sending);
-        if injected.is_err() || !self.link(peer, verb.class).notify(verb, body) {
-            self.endpoint.counters().notices_dropped.add(1);
+        let injected = self.endpoint.inner.injections.check(verb.send_point);
+        if injected.is_err() || !self.connection(peer, verb.class).notify(verb, body) {
+            self.endpoint.counters().one_way_dropped.add(1);
         }
     }
 
-    /// Ends the connections with a node that has left or moved; calls under way fail.
+    /// Ends the connections with a node that has left or moved; calls in flight fail.
     pub fn forget(&self, address: IpAddr) {
-        self.links
+        self.connections
             .borrow_mut()
             .retain(|(peer, _), _| peer.address.ip() != address);
         self.endpoint.disconnect(address);
@@ -134,26 +136,30 @@ impl Peers {
         self.tasks.close(deadline).await;
     }
 
-    fn link(&self, peer: Peer, class: Class) -> Rc<Link> {
-        let mut links = self.links.borrow_mut();
-        let link = links.entry((peer, class)).or_insert_with(|| {
-            let opening = Opening {
+    fn connection(&self, peer: Peer, class: Class) -> Rc<OutboundConnection> {
+        let mut connections = self.connections.borrow_mut();
+        let connection = connections.entry((peer, class)).or_insert_with(|| {
+            let preamble = Preamble {
                 class,
                 shard: self.shard,
                 is_encrypted: self.endpoint.dialing_tls().is_some(),
             };
-            Rc::new(Link::new(self.endpoint.clone(), peer, opening))
+            Rc::new(OutboundConnection::new(
+                self.endpoint.clone(),
+                peer,
+                preamble,
+            ))
         });
-        let link = Rc::clone(link);
-        drop(links);
-        if link.begins_to_dial() {
+        let connection = Rc::clone(connection);
+        drop(connections);
+        if connection.start_connecting() {
             let stop = self.tasks.stop_token();
-            let running = Rc::clone(&link).run();
-            // A node that stops opens no connections; the link says so when it is dropped.
+            let running = Rc::clone(&connection).run();
+            // A node that stops opens no connections; the connection says so when it is dropped.
             let _ = self.tasks.spawn(format!("to {peer}"), async move {
                 stop.run_until_cancelled_owned(running).await;
             });
         }
-        link
+        connection
     }
 }

@@ -2,13 +2,13 @@
 //!
 //! ```text
 //! let network = SimNetwork::new(chance);
-//! let place = network.at(address);      // one machine's end of it: its `Network`, and its listeners
-//! network.set_way(from, to, way);       // slow, or cut in one direction
+//! let host = network.at(address);         // one machine's end of it: its `Network`, and its listeners
+//! network.set_link(from, to, link);        // slow, or cut in one direction
 //! network.reset(a, b);                  // their connections break, with what was on its way
 //! ```
 //!
-//! Bytes of a connection keep their order and are not lost while it lives: a cut way holds them back until it is whole again,
-//! as TCP sends them again. What an end learns of a broken connection arrives over the same way, so it may never arrive.
+//! Bytes of a connection keep their order and are not lost while it lives: a cut link holds them back until it is whole again,
+//! as TCP sends them again. What an end learns of a broken connection arrives over the same link, so it may never arrive.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
@@ -16,7 +16,7 @@ use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::Range;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -24,24 +24,25 @@ use bytes::{Buf as _, Bytes};
 use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use node_env::{Deadline, Rng as _, SeededRng};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::Sleep;
 
-use crate::network::{Listener, Network, Parked, Socket};
+use crate::network::{DetachedSocket, Listener, Network, Socket};
 
 /// Bytes that one direction of a connection holds before its writer has to wait.
 const WINDOW: usize = 256 << 10;
 
-/// How bytes travel from one machine to another; the way back is another one.
+/// How bytes travel from one machine to another; the reverse direction is another link.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Way {
+pub struct SimLink {
     /// Nothing arrives.
     pub is_cut: bool,
     /// How long bytes take.
     pub delay: Range<Duration>,
 }
 
-impl Default for Way {
+impl Default for SimLink {
     fn default() -> Self {
         Self {
             is_cut: false,
@@ -53,12 +54,12 @@ impl Default for Way {
 /// The network; a clone is the same.
 #[derive(Clone)]
 pub struct SimNetwork {
-    shared: Arc<Mutex<Shared>>,
+    state: Arc<Mutex<NetworkState>>,
 }
 
-struct Shared {
-    chance: SeededRng,
-    ways: BTreeMap<(IpAddr, IpAddr), Way>,
+struct NetworkState {
+    rng: SeededRng,
+    links: BTreeMap<(IpAddr, IpAddr), SimLink>,
     listeners: BTreeMap<SocketAddr, Backlog>,
     /// Both directions of all connections, by number.
     pipes: BTreeMap<u64, Pipe>,
@@ -80,7 +81,7 @@ struct Pipe {
     to: IpAddr,
     /// What is on its way, and when it arrives. No bytes: the writer has closed its end.
     chunks: VecDeque<(Deadline, Bytes)>,
-    held: usize,
+    buffered: usize,
     is_reset: bool,
     has_reader: bool,
     /// Ends that are still there.
@@ -96,31 +97,31 @@ impl Pipe {
     }
 }
 
-impl Shared {
-    fn way(&self, from: IpAddr, to: IpAddr) -> Way {
-        self.ways.get(&(from, to)).cloned().unwrap_or_default()
+impl NetworkState {
+    fn link(&self, from: IpAddr, to: IpAddr) -> SimLink {
+        self.links.get(&(from, to)).cloned().unwrap_or_default()
     }
 
     /// A direction of a connection that one end still has, and how its bytes travel.
-    fn pipe_and_way(&mut self, number: u64) -> (&mut Pipe, Way) {
+    fn pipe_and_link(&mut self, number: u64) -> (&mut Pipe, SimLink) {
         let ends = self.pipes.get(&number).map(|pipe| (pipe.from, pipe.to));
-        let way = ends.map(|(from, to)| self.way(from, to));
-        match (self.pipes.get_mut(&number), way) {
-            (Some(pipe), Some(way)) => (pipe, way),
-            _ => unreachable!("an end of direction {number} is there, and the direction is not"),
+        let link = ends.map(|(from, to)| self.link(from, to));
+        match (self.pipes.get_mut(&number), link) {
+            (Some(pipe), Some(link)) => (pipe, link),
+            _ => unreachable!("pipe {number} was removed while a socket uses it"),
         }
     }
 
-    fn way_back(&mut self, number: u64) -> Way {
-        let (pipe, _) = self.pipe_and_way(number);
+    fn reverse_link(&mut self, number: u64) -> SimLink {
+        let (pipe, _) = self.pipe_and_link(number);
         let (from, to) = (pipe.from, pipe.to);
-        self.way(to, from)
+        self.link(to, from)
     }
 
     fn arrival(&mut self, from: IpAddr, to: IpAddr) -> Deadline {
-        let delay = self.way(from, to).delay;
+        let delay = self.link(from, to).delay;
         let micros = |time: Duration| u64::try_from(time.as_micros()).unwrap_or(u64::MAX);
-        let delay = self.chance.between(micros(delay.start), micros(delay.end));
+        let delay = self.rng.between(micros(delay.start), micros(delay.end));
         Deadline::after(Duration::from_micros(delay))
     }
 
@@ -132,7 +133,7 @@ impl Shared {
                 from,
                 to,
                 chunks: VecDeque::new(),
-                held: 0,
+                buffered: 0,
                 is_reset: false,
                 has_reader: true,
                 ends: 2,
@@ -144,7 +145,7 @@ impl Shared {
     }
 
     /// One end of a direction is dropped.
-    fn leave(&mut self, number: u64) {
+    fn release_end(&mut self, number: u64) {
         if let Some(pipe) = self.pipes.get_mut(&number) {
             pipe.ends -= 1;
             if pipe.ends == 0 {
@@ -162,7 +163,7 @@ impl Shared {
         if let Some(pipe) = self.pipes.get_mut(&number) {
             let last = pipe.chunks.back().map(|(last, _)| *last);
             let arrival = last.map_or(arrival, |last| last.or_later(arrival));
-            pipe.held += bytes.len();
+            pipe.buffered += bytes.len();
             pipe.chunks.push_back((arrival, bytes));
             pipe.reader.take().into_iter().for_each(Waker::wake);
         }
@@ -170,46 +171,46 @@ impl Shared {
 }
 
 impl SimNetwork {
-    /// A network whose delays come from a seed. All ways are open.
+    /// A network whose delays come from a seed. No link is cut.
     #[must_use]
-    pub fn new(chance: SeededRng) -> Self {
-        let shared = Shared {
-            chance,
-            ways: BTreeMap::new(),
+    pub fn new(rng: SeededRng) -> Self {
+        let state = NetworkState {
+            rng,
+            links: BTreeMap::new(),
             listeners: BTreeMap::new(),
             pipes: BTreeMap::new(),
             next: 0,
             last_port: 32_768,
         };
         Self {
-            shared: Arc::new(Mutex::new(shared)),
+            state: Arc::new(Mutex::new(state)),
         }
     }
 
     /// The end of a machine with that address.
     #[must_use]
-    pub fn at(&self, address: IpAddr) -> SimPlace {
-        SimPlace {
+    pub fn at(&self, address: IpAddr) -> SimHost {
+        SimHost {
             network: self.clone(),
             address,
         }
     }
 
     /// Changes how bytes travel from one machine to another, also those on their way if it is cut.
-    pub fn set_way(&self, from: IpAddr, to: IpAddr, way: Way) {
-        let mut shared = self.lock();
-        shared.ways.insert((from, to), way);
-        for pipe in shared.pipes.values_mut() {
+    pub fn set_link(&self, from: IpAddr, to: IpAddr, link: SimLink) {
+        let mut state = self.lock();
+        state.links.insert((from, to), link);
+        for pipe in state.pipes.values_mut() {
             pipe.wake();
         }
     }
 
-    /// All ways are as good as new, and what was on them arrives.
-    pub fn mend(&self) {
-        let mut shared = self.lock();
-        shared.ways.clear();
+    /// All links are restored, and what was on them arrives.
+    pub fn heal(&self) {
+        let mut state = self.lock();
+        state.links.clear();
         let now = Deadline::after(Duration::ZERO);
-        for pipe in shared.pipes.values_mut() {
+        for pipe in state.pipes.values_mut() {
             pipe.chunks
                 .iter_mut()
                 .for_each(|(arrival, _)| *arrival = now);
@@ -217,15 +218,15 @@ impl SimNetwork {
         }
     }
 
-    /// Cuts both ways between two machines, or mends them.
+    /// Cuts or restores both links between two machines.
     pub fn set_cut(&self, one: IpAddr, other: IpAddr, is_cut: bool) {
         for (from, to) in [(one, other), (other, one)] {
-            let way = self.lock().way(from, to);
-            self.set_way(from, to, Way { is_cut, ..way });
+            let link = self.lock().link(from, to);
+            self.set_link(from, to, SimLink { is_cut, ..link });
         }
     }
 
-    /// Breaks all connections between two machines; both ends see it at once, and what was on its way is lost.
+    /// Breaks all connections between two machines; both ends see it immediately, and what was on its way is lost.
     pub fn reset(&self, one: IpAddr, other: IpAddr) {
         for pipe in self.lock().pipes.values_mut() {
             if [(one, other), (other, one)].contains(&(pipe.from, pipe.to)) {
@@ -235,8 +236,8 @@ impl SimNetwork {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Shared> {
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, NetworkState> {
+        self.state.lock()
     }
 }
 
@@ -248,27 +249,27 @@ impl fmt::Debug for SimNetwork {
 
 /// A machine's end of the network.
 #[derive(Clone, Debug)]
-pub struct SimPlace {
+pub struct SimHost {
     network: SimNetwork,
     address: IpAddr,
 }
 
-impl SimPlace {
-    /// Listens at a port of this machine, until it is dropped or the next life of the machine listens there.
+impl SimHost {
+    /// Listens at a port of this machine, until it is dropped or the next process on the machine listens there.
     #[must_use]
     pub fn listen(&self, port: u16) -> SimListener {
         let address = SocketAddr::new(self.address, port);
-        let mut shared = self.network.lock();
-        shared.next += 1;
-        let number = shared.next;
+        let mut state = self.network.lock();
+        state.next += 1;
+        let number = state.next;
         let backlog = Backlog {
             listener: number,
             ..Backlog::default()
         };
-        let former = shared.listeners.insert(address, backlog);
-        drop(shared);
+        let previous = state.listeners.insert(address, backlog);
+        drop(state);
         // Its sockets lock the network when they are dropped.
-        drop(former);
+        drop(previous);
         SimListener {
             network: self.network.clone(),
             address,
@@ -277,34 +278,34 @@ impl SimPlace {
     }
 }
 
-impl Network for SimPlace {
+impl Network for SimHost {
     fn dial(&self, to: SocketAddr) -> LocalBoxFuture<'_, io::Result<Box<dyn Socket>>> {
         async move {
-            let (here, there) = (self.address, to.ip());
-            let arrival = self.network.lock().arrival(here, there);
+            let (local, remote) = (self.address, to.ip());
+            let arrival = self.network.lock().arrival(local, remote);
             tokio::time::sleep_until(arrival.instant()).await;
             let is_cut = {
-                let shared = self.network.lock();
-                shared.way(here, there).is_cut || shared.way(there, here).is_cut
+                let state = self.network.lock();
+                state.link(local, remote).is_cut || state.link(remote, local).is_cut
             };
             if is_cut {
                 // Nobody says no. TCP would try again; the dialer has a deadline.
                 std::future::pending::<()>().await;
             }
-            let mut shared = self.network.lock();
-            if !shared.listeners.contains_key(&to) {
+            let mut state = self.network.lock();
+            if !state.listeners.contains_key(&to) {
                 return Err(io::ErrorKind::ConnectionRefused.into());
             }
-            let (out, back) = (shared.pipe(here, there), shared.pipe(there, here));
-            shared.last_port = shared.last_port.checked_add(1).unwrap_or(32_768);
-            let from = SocketAddr::new(here, shared.last_port);
+            let (out, back) = (state.pipe(local, remote), state.pipe(remote, local));
+            state.last_port = state.last_port.checked_add(1).unwrap_or(32_768);
+            let from = SocketAddr::new(local, state.last_port);
             let end = |reads, writes| SimSocket {
                 network: self.network.clone(),
                 reads,
                 writes,
                 timer: None,
             };
-            if let Some(backlog) = shared.listeners.get_mut(&to) {
+            if let Some(backlog) = state.listeners.get_mut(&to) {
                 backlog.waiting.push_back((end(out, back), from));
                 backlog.waker.take().into_iter().for_each(Waker::wake);
             }
@@ -327,8 +328,8 @@ impl Listener for SimListener {
         &mut self,
         context: &mut Context<'_>,
     ) -> Poll<io::Result<(Box<dyn Socket>, SocketAddr)>> {
-        let mut shared = self.network.lock();
-        let backlog = shared.listeners.get_mut(&self.address);
+        let mut state = self.network.lock();
+        let backlog = state.listeners.get_mut(&self.address);
         let Some(backlog) = backlog.filter(|backlog| backlog.listener == self.number) else {
             return Poll::Pending;
         };
@@ -344,11 +345,11 @@ impl Listener for SimListener {
 
 impl Drop for SimListener {
     fn drop(&mut self) {
-        let mut shared = self.network.lock();
-        let listening = shared.listeners.get(&self.address);
+        let mut state = self.network.lock();
+        let listening = state.listeners.get(&self.address);
         let is_own = listening.is_some_and(|backlog| backlog.listener == self.number);
-        let backlog = is_own.then(|| shared.listeners.remove(&self.address));
-        drop(shared);
+        let backlog = is_own.then(|| state.listeners.remove(&self.address));
+        drop(state);
         // Its sockets lock the network when they are dropped.
         drop(backlog);
     }
@@ -364,7 +365,7 @@ struct SimSocket {
 }
 
 impl Socket for SimSocket {
-    fn park(mut self: Box<Self>) -> io::Result<Parked> {
+    fn detach(mut self: Box<Self>) -> io::Result<DetachedSocket> {
         // A timer belongs to its runtime.
         self.timer = None;
         Ok(Box::new(move || Ok(self as Box<dyn Socket>)))
@@ -373,14 +374,14 @@ impl Socket for SimSocket {
 
 impl Drop for SimSocket {
     fn drop(&mut self) {
-        let mut shared = self.network.lock();
-        shared.send(self.writes, Bytes::new());
-        shared.leave(self.writes);
-        if let Some(pipe) = shared.pipes.get_mut(&self.reads) {
+        let mut state = self.network.lock();
+        state.send(self.writes, Bytes::new());
+        state.release_end(self.writes);
+        if let Some(pipe) = state.pipes.get_mut(&self.reads) {
             pipe.has_reader = false;
             pipe.wake();
         }
-        shared.leave(self.reads);
+        state.release_end(self.reads);
     }
 }
 
@@ -391,13 +392,13 @@ impl AsyncRead for SimSocket {
         into: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
         let this = self.get_mut();
-        let mut shared = this.network.lock();
-        let (pipe, way) = shared.pipe_and_way(this.reads);
+        let mut state = this.network.lock();
+        let (pipe, link) = state.pipe_and_link(this.reads);
         if pipe.is_reset {
             return Poll::Ready(Err(io::ErrorKind::ConnectionReset.into()));
         }
         pipe.reader = Some(context.waker().clone());
-        let Some((arrival, bytes)) = pipe.chunks.front_mut().filter(|_| !way.is_cut) else {
+        let Some((arrival, bytes)) = pipe.chunks.front_mut().filter(|_| !link.is_cut) else {
             return Poll::Pending;
         };
         if !arrival.has_passed() {
@@ -409,12 +410,12 @@ impl AsyncRead for SimSocket {
             }
         }
         // The end stays, so that it is read again and again.
-        let taken = bytes.len().min(into.remaining());
-        into.put_slice(&bytes.split_to(taken));
-        if taken > 0 && !bytes.has_remaining() {
+        let chunk = bytes.len().min(into.remaining());
+        into.put_slice(&bytes.split_to(chunk));
+        if chunk > 0 && !bytes.has_remaining() {
             pipe.chunks.pop_front();
         }
-        pipe.held -= taken;
+        pipe.buffered -= chunk;
         pipe.writer.take().into_iter().for_each(Waker::wake);
         Poll::Ready(Ok(()))
     }
@@ -426,25 +427,25 @@ impl AsyncWrite for SimSocket {
         context: &mut Context<'_>,
         bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        let mut shared = self.network.lock();
-        let (pipe, _) = shared.pipe_and_way(self.writes);
+        let mut state = self.network.lock();
+        let (pipe, _) = state.pipe_and_link(self.writes);
         let (is_reset, has_reader) = (pipe.is_reset, pipe.has_reader);
         // That the other end has gone is known when it can be told.
-        let is_told = !shared.way_back(self.writes).is_cut;
-        if is_reset || (!has_reader && is_told) {
+        let can_notify = !state.reverse_link(self.writes).is_cut;
+        if is_reset || (!has_reader && can_notify) {
             return Poll::Ready(Err(io::ErrorKind::BrokenPipe.into()));
         }
-        let (pipe, _) = shared.pipe_and_way(self.writes);
-        let room = WINDOW.saturating_sub(pipe.held).min(bytes.len());
-        if room == 0 && !bytes.is_empty() {
+        let (pipe, _) = state.pipe_and_link(self.writes);
+        let writable = WINDOW.saturating_sub(pipe.buffered).min(bytes.len());
+        if writable == 0 && !bytes.is_empty() {
             pipe.writer = Some(context.waker().clone());
             return Poll::Pending;
         }
-        let taken = Bytes::copy_from_slice(bytes.get(..room).unwrap_or_default());
-        if !taken.is_empty() {
-            shared.send(self.writes, taken);
+        let chunk = Bytes::copy_from_slice(bytes.get(..writable).unwrap_or_default());
+        if !chunk.is_empty() {
+            state.send(self.writes, chunk);
         }
-        Poll::Ready(Ok(room))
+        Poll::Ready(Ok(writable))
     }
 
     fn poll_flush(self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<io::Result<()>> {

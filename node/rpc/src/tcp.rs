@@ -8,7 +8,7 @@ use futures_util::FutureExt as _;
 use futures_util::future::LocalBoxFuture;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
-use crate::network::{Listener, Network, Parked, Socket};
+use crate::network::{DetachedSocket, Listener, Network, Socket};
 
 /// TCP, from one address of this machine.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl Network for TcpNetwork {
 }
 
 impl Socket for TcpStream {
-    fn park(self: Box<Self>) -> io::Result<Parked> {
+    fn detach(self: Box<Self>) -> io::Result<DetachedSocket> {
         let stream = self.into_std()?;
         Ok(Box::new(|| {
             Ok(Box::new(TcpStream::from_std(stream)?) as Box<dyn Socket>)

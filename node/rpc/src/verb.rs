@@ -35,12 +35,13 @@ impl Class {
 }
 
 /// How a verb that changes data proves that its sender knows where the data belongs.
+#[cfg(test)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Permit {
-    /// It changes nothing that has a place.
+enum Fencing {
+    /// It changes no tablet.
     None,
     /// It carries the version of the topology, or the session, that it was made under.
-    Carried,
+    Token,
 }
 
 /// Something that a node can ask of another.
@@ -52,18 +53,19 @@ pub struct Verb {
     pub name: &'static str,
     /// Which connections carry it.
     pub class: Class,
-    /// Whether it changes anything. Such a request is never broken off, and one without an answer may have been done.
-    pub changes: bool,
+    /// Whether it changes anything. Such a request is never cancelled, and one without a response may have been done.
+    pub mutates: bool,
     /// How it is fenced off when it comes late.
-    pub permit: Permit,
+    #[cfg(test)]
+    fencing: Fencing,
     /// Whether doing it twice is the same as doing it once.
-    pub repeatable: bool,
+    pub idempotent: bool,
     /// The feature that a peer must have to understand it; `None` for those that every version knows.
     pub feature: Option<&'static str>,
     /// Before it is sent.
-    pub sending: Point,
+    pub send_point: Point,
     /// After it has arrived, before it is done.
-    pub receiving: Point,
+    pub receive_point: Point,
 }
 
 /// Declares verbs, their injection points, and [`VERBS`].
@@ -71,7 +73,7 @@ macro_rules! verbs {
     ($(
         #[doc = $doc:literal]
         $verb:ident = $number:literal $name:literal {
-            class: $class:ident, changes: $changes:literal, permit: $permit:ident, repeatable: $repeatable:literal,
+            class: $class:ident, mutates: $mutates:literal, fencing: $fencing:ident, idempotent: $idempotent:literal,
             feature: $feature:expr
         }
     )+) => {
@@ -81,17 +83,18 @@ macro_rules! verbs {
                 number: $number,
                 name: $name,
                 class: Class::$class,
-                changes: $changes,
-                permit: Permit::$permit,
-                repeatable: $repeatable,
+                mutates: $mutates,
+                #[cfg(test)]
+                fencing: Fencing::$fencing,
+                idempotent: $idempotent,
                 feature: $feature,
-                sending: Point::new(
+                send_point: Point::new(
                     concat!("rpc_send_", $name),
-                    concat!("a node is about to send `", $name, "` to another"),
+                    concat!("before this node sends `", $name, "` to a peer"),
                 ),
-                receiving: Point::new(
+                receive_point: Point::new(
                     concat!("rpc_receive_", $name),
-                    concat!("`", $name, "` has come from another node and is about to be done"),
+                    concat!("before this node handles `", $name, "` from a peer"),
                 ),
             };
         )+
@@ -103,29 +106,29 @@ macro_rules! verbs {
 
 verbs! {
     /// Sends back what it was sent, on the control thread: is there somebody?
-    ECHO = 1 "echo" { class: Control, changes: false, permit: None, repeatable: true, feature: None }
+    ECHO = 1 "echo" { class: Control, mutates: false, fencing: None, idempotent: true, feature: None }
     /// Sends back what it was sent, on a shard: does it answer, and how fast?
-    SHARD_ECHO = 2 "shard_echo" { class: Data, changes: false, permit: None, repeatable: true, feature: None }
+    SHARD_ECHO = 2 "shard_echo" { class: Data, mutates: false, fencing: None, idempotent: true, feature: None }
     /// Asks a node whom it knows and whether it belongs to a cluster: from one that looks for its own.
-    DISCOVER = 3 "discover" { class: Control, changes: false, permit: None, repeatable: true, feature: None }
-    /// A message about the agreed log. It wants no answer; the log says it again if need be.
-    GROUP0 = 4 "group0" { class: Control, changes: true, permit: None, repeatable: true, feature: None }
-    /// The sender lives; it says so twice a second. As a call, it is answered with the time.
-    ALIVE = 7 "alive" { class: Control, changes: false, permit: None, repeatable: true, feature: None }
+    DISCOVER = 3 "discover" { class: Control, mutates: false, fencing: None, idempotent: true, feature: None }
+    /// A group 0 Raft message. One-way: Raft retransmits.
+    GROUP0 = 4 "group0" { class: Control, mutates: true, fencing: None, idempotent: true, feature: None }
+    /// A heartbeat, sent twice a second. As a call, it is answered with the time.
+    HEARTBEAT = 7 "alive" { class: Control, mutates: false, fencing: None, idempotent: true, feature: None }
     /// Waits until a node has a version of the schema, or a later one.
-    AWAIT_SCHEMA = 8 "await_schema" { class: Data, changes: false, permit: None, repeatable: true, feature: None }
+    AWAIT_SCHEMA = 8 "await_schema" { class: Data, mutates: false, fencing: None, idempotent: true, feature: None }
     /// Writes to the tables that a node keeps, as a coordinator on another node says.
-    WRITE = 5 "write" { class: Data, changes: true, permit: Carried, repeatable: true, feature: None }
+    WRITE = 5 "write" { class: Data, mutates: true, fencing: Token, idempotent: true, feature: None }
     /// Reads a part of a page from the tables that a node keeps.
-    READ = 6 "read" { class: Data, changes: false, permit: None, repeatable: true, feature: None }
-    /// Reads what a node keeps of a part of a page, dead or alive, to compare it with what others keep.
-    VERSIONS = 9 "versions" { class: Data, changes: false, permit: None, repeatable: true, feature: None }
+    READ = 6 "read" { class: Data, mutates: false, fencing: None, idempotent: true, feature: None }
+    /// Reads a part of a page as mutations, tombstones included, for read repair.
+    MUTATION_READ = 9 "versions" { class: Data, mutates: false, fencing: None, idempotent: true, feature: None }
     /// As `read`, but answered with a digest of the rows.
-    DIGEST = 10 "digest" { class: Data, changes: false, permit: None, repeatable: true, feature: Some("digest_reads") }
+    DIGEST = 10 "digest" { class: Data, mutates: false, fencing: None, idempotent: true, feature: Some("digest_reads") }
     /// Brings a node writes that it has missed.
-    HINTS = 11 "hints" { class: Background, changes: true, permit: Carried, repeatable: true, feature: Some("hints") }
+    HINTS = 11 "hints" { class: Background, mutates: true, fencing: Token, idempotent: true, feature: Some("hints") }
     /// A read or write whose answer comes with the steps that it took.
-    TRACED = 12 "traced" { class: Data, changes: true, permit: Carried, repeatable: true, feature: Some("traces") }
+    TRACED = 12 "traced" { class: Data, mutates: true, fencing: Token, idempotent: true, feature: Some("traces") }
 }
 
 /// The verb with that number.
@@ -136,7 +139,7 @@ pub(crate) fn by_number(number: u16) -> Option<&'static Verb> {
 /// The injection points of all verbs, to be registered when a node starts.
 #[must_use]
 pub fn points() -> Vec<Point> {
-    let both = |verb: &&'static Verb| [verb.sending, verb.receiving];
+    let both = |verb: &&'static Verb| [verb.send_point, verb.receive_point];
     VERBS.iter().flat_map(both).collect()
 }
 
@@ -157,7 +160,7 @@ mod tests {
     fn whatever_changes_data_can_be_fenced_off() {
         for verb in VERBS {
             assert!(
-                !verb.changes || verb.class == Class::Control || verb.permit == Permit::Carried,
+                !verb.mutates || verb.class == Class::Control || verb.fencing == Fencing::Token,
                 "{} can come late and do harm",
                 verb.name
             );

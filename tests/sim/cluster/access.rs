@@ -191,7 +191,7 @@ fn a_node_that_lags_lends_no_right_to_change_anything() {
             .unwrap();
         let mending = async {
             sleep(Duration::from_secs(1)).await;
-            network.mend();
+            network.heal();
         };
         let (granted, dropped, ()) = tokio::join!(
             one.query("CREATE USER back SUPERUSER"),

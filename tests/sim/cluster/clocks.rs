@@ -123,7 +123,7 @@ fn a_jump_that_the_others_contradict_is_not_followed_or_stops_the_node() {
         assert!(first.is_refusing().await, "silence acquits nobody");
 
         // When all clocks are corrected, all nodes follow.
-        network.mend();
+        network.heal();
         for _ in 0..2 {
             for member in members[1..]
                 .iter()
@@ -159,7 +159,7 @@ fn a_member_that_starts_alone_serves_but_destroys_nothing() {
         alone.node.shared.env.clock.follow_wall();
         assert!(!alone.is_refusing().await);
         alone.node.shared.storage.compact().await.unwrap();
-        network.mend();
+        network.heal();
         sleep(HEALING).await;
         assert!(alone.is_refusing().await);
         alone.machine.sim.clock.jump_wall_micros(-20 * DAY);

@@ -70,10 +70,10 @@ async fn play(seed: u64) {
             members.push(member.crash_and_start(&mut chance).await);
         }
         if chance.one_in(2) {
-            network.mend();
+            network.heal();
         }
     }
-    network.mend();
+    network.heal();
     sleep(HEALING).await;
     // Behind this one, no node has a change waiting.
     let last = race(&members, races.len(), HEALING * 6).await;

@@ -76,10 +76,10 @@ async fn play(seed: u64) -> usize {
         }
         failed += failures(&speakers, &mut chance).await;
         if chance.one_in(2) {
-            network.mend();
+            network.heal();
         }
     }
-    network.mend();
+    network.heal();
     tokio::time::sleep(HEALING).await;
     assert_eq!(
         failures(&speakers, &mut chance).await,

@@ -41,7 +41,7 @@ async fn converges(seed: u64, window: Duration) -> bool {
         sleep(Duration::from_millis(chance.below(400))).await;
         match chance.below(30) {
             0..4 => disturb(&network, NODES, &mut chance),
-            4..7 => network.mend(),
+            4..7 => network.heal(),
             7 => {
                 // A hint is made when the time of its write is over; a coordinator that dies before promises none.
                 sleep(Duration::from_secs(3)).await;
@@ -52,7 +52,7 @@ async fn converges(seed: u64, window: Duration) -> bool {
         }
     }
     assert!(acknowledged.len() > 90, "seed {seed}");
-    network.mend();
+    network.heal();
     sleep(HEALING).await;
     for member in &members {
         assert!(are_delivered(member).await, "seed {seed}");
@@ -103,7 +103,7 @@ fn hints_outlive_a_power_cut_and_their_shard() {
             machine,
             node,
         };
-        network.mend();
+        network.heal();
         assert!(are_delivered(&first).await);
         assert_eq!(members[1].keys("k.t").await, Vec::from_iter(0..600));
     });
@@ -186,7 +186,7 @@ fn a_hint_is_enough_at_any_as_long_as_the_window_is_open() {
         members[0].set_hints(|hints| hints.window = HEALING / 2);
         let refused = members[0].insert(Any, "single.t", elsewhere[0]).await;
         assert_eq!(refused.unwrap_err().code(), Some(ErrorCode::Unavailable));
-        network.mend();
+        network.heal();
         assert!(are_delivered(&members[0]).await);
         sleep(HEALING).await;
         assert_eq!(members[1].keys("single.t").await, Vec::from_iter(0..10));
@@ -210,7 +210,7 @@ fn writes_are_refused_while_too_many_hints_wait_for_the_disk() {
         }
         assert!((10..30).contains(&written.len()), "{written:?}");
         members[0].end_injections();
-        network.mend();
+        network.heal();
         assert!(are_delivered(&members[0]).await);
         assert_eq!(members[2].keys("k.t").await, written);
         members[0].insert(One, "k.t", 50).await.unwrap();

@@ -149,7 +149,7 @@ fn a_lone_node_is_refused_by_seeds_of_another_cluster() {
         let both = [seed, Member::start(2, machine).await];
         assert_all_go_on(&both).await;
         let counters = both[0].node.shared.endpoint.counters();
-        assert_eq!(counters.connections_refused.get(), 1);
+        assert_eq!(counters.connections_rejected.get(), 1);
     });
 }
 
@@ -176,7 +176,7 @@ fn a_copy_from_before_the_others_joined_can_be_forced() {
         isolate(&network, 1);
         let mending = async {
             sleep(SECOND).await;
-            network.mend();
+            network.heal();
         };
         members.push(tokio::join!(Member::start(1, machine), mending).0);
         assert_all_go_on(&members).await;

@@ -152,7 +152,7 @@ fn a_node_that_loses_the_majority_while_it_joins_says_so() {
         let (started, ()) = tokio::join!(timeout(6 * HEALING, machine.boot(1)), lose);
         let why = started.unwrap().err().unwrap().to_string();
         assert!(why.contains("timed out, there is no raft quorum"), "{why}");
-        network.mend();
+        network.heal();
         machine.crash(None, Crash::Process, 1).await;
         machine.boot(1).await.unwrap();
     });

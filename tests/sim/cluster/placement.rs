@@ -60,7 +60,7 @@ fn new_tables_avoid_a_node_that_is_long_down_if_they_can() {
             "{nodes}: {warning}"
         );
 
-        network.mend();
+        network.heal();
         sleep(HEALING).await;
         assert_eq!(
             create(&members[3], "k", "after").await,

@@ -58,7 +58,7 @@ async fn play(seed: u64) {
     }
     // Nothing is on its way to it any more.
     sleep(HEALING).await;
-    network.mend();
+    network.heal();
     isolate(&network, 2);
     sleep(HEALING).await;
     let mut third = members[2].node.connect(0).await.unwrap();

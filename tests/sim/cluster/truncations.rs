@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use node_env::injection::Action;
 use node_env::{Rng as _, SeededRng};
 use node_replica::{ApplyError, Origin, Permit};
-use node_rpc::simulation::Way;
+use node_rpc::simulation::SimLink;
 use tokio::time::sleep;
 
 use super::{HEALING, Member, address, cluster, cluster_of, disturb, nodes_of};
@@ -48,10 +48,10 @@ fn a_replica_that_hears_of_a_truncation_late_repairs_nobody() {
         let (network, members) = cluster(1, &[TABLE]).await;
         members[0].insert(All, "k.t", 1).await.unwrap();
         let delay = Duration::from_millis(600)..Duration::from_millis(601);
-        network.set_way(
+        network.set_link(
             address(1),
             address(3),
-            Way {
+            SimLink {
                 is_cut: false,
                 delay,
             },
@@ -94,14 +94,14 @@ async fn play(seed: u64) {
     let (mut gone, mut kept) = (BTreeSet::new(), BTreeSet::new());
     let operator = async {
         for round in 0..3 {
-            network.mend();
+            network.heal();
             disturb(&network, nodes_of(seed), &mut chance);
             sleep(Duration::from_millis(chance.below(1_500))).await;
             let before = written.borrow().clone();
             let member = &members[chance.index(members.len())];
             let healing = async {
                 sleep(Duration::from_millis(chance.below(3_000))).await;
-                network.mend();
+                network.heal();
             };
             kept.clear();
             if tokio::join!(member.ask(One, "TRUNCATE k.t"), healing)

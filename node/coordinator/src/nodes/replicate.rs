@@ -19,7 +19,7 @@ use cql_mutation::Mutation;
 use cql_types::{Consistency, HostId, WriteTime};
 use node_env::{BrokenRule, Deadline};
 use node_replica::{ApplyError, Letter, Origin, Permit, ShardView, Write};
-use node_rpc::{CallError, Peer, Recipient, verb};
+use node_rpc::{CallError, Peer, ResponseCallback, verb};
 use tokio::sync::oneshot;
 
 use super::slots::{Decision, Misses, Slot, may_be_applied};
@@ -39,8 +39,8 @@ const SLOT_BYTES: usize = 1 << 10;
 /// for the stragglers of statements that may take long.
 const SWEEP: Duration = Duration::from_millis(50);
 
-impl Recipient for Coordinator {
-    fn answered(&self, slot: usize, by: Peer, answer: Result<Bytes, CallError>) {
+impl ResponseCallback for Coordinator {
+    fn on_response(&self, slot: usize, by: Peer, answer: Result<Bytes, CallError>) {
         let Some(host) = by.host_id else {
             unreachable!("a write was sent to whoever is at {by}")
         };

@@ -13,7 +13,7 @@ use cql_mutation::Mutation;
 use cql_types::{HostId, WriteTime, length_u32};
 use node_env::{BrokenRule, Deadline};
 use node_replica::{Fence, WriteBatch};
-use node_rpc::{Answer, Request, verb};
+use node_rpc::{HandlerResult, Request, verb};
 
 use super::answer::of_write;
 use super::write_request::WriteRequest;
@@ -112,7 +112,7 @@ impl Coordinator {
     }
 }
 
-pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> Answer {
+pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> HandlerResult {
     Ok(of_write(
         coordinator
             .take_hints(&request.body, request.deadline)

@@ -12,7 +12,7 @@ use cql_mutation::{ReadCommand, ReadResult};
 use cql_schema::Table;
 use cql_types::{HostId, TableId, WriteTime};
 use node_env::Deadline;
-use node_rpc::{CallError, Failure, Reply, Request, Verb, verb};
+use node_rpc::{CallError, RemoteError, Reply, Request, Verb, verb};
 
 use super::answer::{of_read, to_read};
 use crate::coordinator::Coordinator;
@@ -87,7 +87,7 @@ impl Coordinator {
 
 fn unanswered(host: HostId, error: CallError) -> ReadError {
     match error {
-        CallError::Failed(Failure::TooLarge(why)) => ReadError::Refused {
+        CallError::Remote(RemoteError::TooLarge(why)) => ReadError::Refused {
             why: format!(
                 "node {host} has {why}; select fewer columns, or single elements, such as m['key'], or give this node \
                  more `memory`"
@@ -148,7 +148,9 @@ pub(super) fn serve_as(
     {
         match coordinator.read_here_now(table, &command) {
             Ok(Some((rows, position))) if coordinator.is_durable(position) => return now(Ok(rows)),
-            Ok(Some((rows, position))) => return Reply::Held(position.0, of_read(Ok(rows), form)),
+            Ok(Some((rows, position))) => {
+                return Reply::WhenDurable(position.0, of_read(Ok(rows), form));
+            }
             Ok(None) => {}
             Err(error) => return now(Err(error)),
         }

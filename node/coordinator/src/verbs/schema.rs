@@ -12,7 +12,7 @@ use cql_types::{HostId, TableId, Uuid, timeuuid_micros};
 use futures_util::future::join_all;
 use node_cluster::ClusterState;
 use node_env::Deadline;
-use node_rpc::{Answer, Request, verb};
+use node_rpc::{HandlerResult, Request, verb};
 
 use crate::coordinator::Coordinator;
 
@@ -85,7 +85,7 @@ impl Coordinator {
     }
 }
 
-pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> Answer {
+pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> HandlerResult {
     let version = Uuid::from_slice(&request.body).map_err(|_| "it is no version of a schema")?;
     let wanted = timeuuid_micros(&version);
     coordinator

@@ -4,13 +4,13 @@ use std::rc::Rc;
 
 use bytes::Buf as _;
 use node_replica::LogPosition;
-use node_rpc::{Answer, Reply, Request, body, verb};
+use node_rpc::{HandlerResult, Reply, Request, body, verb};
 
 use super::{digest, read, versions, write};
 use crate::coordinator::Coordinator;
 use crate::nodes::TracedAnswer;
 
-pub(super) async fn serve(coordinator: Rc<Coordinator>, mut request: Request) -> Answer {
+pub(super) async fn serve(coordinator: Rc<Coordinator>, mut request: Request) -> HandlerResult {
     let number = request
         .body
         .try_get_u16_le()
@@ -24,7 +24,7 @@ pub(super) async fn serve(coordinator: Rc<Coordinator>, mut request: Request) ->
         _ if number == verb::WRITE.number => write::serve(&coordinator, request),
         _ if number == verb::READ.number => read::serve(&coordinator, request),
         _ if number == verb::DIGEST.number => digest::serve(&coordinator, request),
-        _ if number == verb::VERSIONS.number => {
+        _ if number == verb::MUTATION_READ.number => {
             Reply::later(versions::serve(Rc::clone(&coordinator), request))
         }
         _ => Reply::Now(Err(format!("verb {number} cannot be traced"))),
@@ -32,7 +32,7 @@ pub(super) async fn serve(coordinator: Rc<Coordinator>, mut request: Request) ->
     let answer = match reply {
         Reply::Now(answer) => answer?,
         Reply::Later(answer) => trace.follow(answer).await?,
-        Reply::Held(position, answer) => {
+        Reply::WhenDurable(position, answer) => {
             trace.note("Waiting for the commit log".to_owned());
             if coordinator.durable_at(LogPosition(position)).await.is_err() {
                 // The node ends. An error would say that nothing was done.

@@ -9,7 +9,7 @@ use cql_schema::Table;
 use cql_types::HostId;
 use node_env::Deadline;
 use node_replica::{FetchError, Read, ReplicaRequest, StorageError};
-use node_rpc::{Answer, Request, verb};
+use node_rpc::{HandlerResult, Request, verb};
 
 use super::answer::of_read;
 use crate::coordinator::Coordinator;
@@ -17,7 +17,7 @@ use crate::error::ReadError;
 use crate::memory::{PART_BYTES_MAX, SHORT_ROW_BYTES};
 use crate::split::{Keeper, Scope, split};
 
-pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> Answer {
+pub(super) async fn serve(coordinator: Rc<Coordinator>, request: Request) -> HandlerResult {
     let rows = async {
         let (named, command) = super::read::decode(&request.body)?;
         let table = coordinator
@@ -43,7 +43,7 @@ impl Coordinator {
             return self.versions_here(table, command, deadline).await;
         }
         let decode = |answer: &Bytes| ReplicaRows::decode(answer, command, table);
-        self.call_to_read(host, &verb::VERSIONS, command, deadline, decode)
+        self.call_to_read(host, &verb::MUTATION_READ, command, deadline, decode)
             .await
     }
 

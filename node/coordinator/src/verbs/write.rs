@@ -87,7 +87,7 @@ pub(crate) fn written_by(host: HostId, answer: Result<Bytes, CallError>) -> Resu
             CallError::TooLarge(_) => WriteError::TooLarge {
                 why: format!("{why}; write less at a time, or give that node more `memory`"),
             },
-            error if error.may_be_done() => WriteError::Unknown { why },
+            error if error.may_have_executed() => WriteError::Unknown { why },
             _ => WriteError::Failed { why },
         }
     })?)
@@ -116,7 +116,7 @@ pub(super) fn serve(
         && coordinator.replica.has_room(&mutations)
     {
         mutations = match coordinator.replica.apply(mutations, fence.into()) {
-            Ok(position) => return Reply::Held(position.0, of_write(Ok(()))),
+            Ok(position) => return Reply::WhenDurable(position.0, of_write(Ok(()))),
             Err(ApplyError::Moved(mutations)) => mutations,
             Err(error) => return failed(write_error(error)),
         };

@@ -15,16 +15,16 @@ use node_tls::{Credentials, NodeTls};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 
-use crate::error::{CallError, Failure};
+use crate::error::{CallError, RemoteError};
 use crate::handlers::{Handlers, Reply, echo};
-use crate::hello::Hello;
-use crate::hello::tests::hello;
+use crate::handshake::Hello;
+use crate::handshake::tests::hello;
 use crate::network::{Listener, Network};
-use crate::simulation::{SimNetwork, Way};
+use crate::simulation::{SimLink, SimNetwork};
 use crate::verb::{ECHO, SHARD_ECHO};
-use crate::{Endpoint, LinkOptions, Peer, Peers, TcpNetwork, Threads};
+use crate::{ConnectionOptions, Endpoint, Peer, Peers, ServerThreads, TcpNetwork};
 
-/// A node that answers echoes: at once on its control thread, later on its only shard.
+/// A node that answers echoes: immediately on its control thread, later on its only shard.
 struct Node {
     endpoint: Endpoint,
     peers: Peers,
@@ -40,7 +40,7 @@ fn address(number: u8) -> IpAddr {
 impl Node {
     fn new(
         hello: Hello,
-        options: LinkOptions,
+        options: ConnectionOptions,
         env: Env,
         network: Arc<dyn Network>,
         listener: Box<dyn Listener>,
@@ -51,29 +51,29 @@ impl Node {
             .with(&ECHO, echo)
             .with(&SHARD_ECHO, |request| {
                 Reply::later(async move {
-                    let wait = request.body.first().copied().unwrap_or(0);
-                    tokio::time::sleep(Duration::from_millis(wait.into())).await;
+                    let timeout = request.body.first().copied().unwrap_or(0);
+                    tokio::time::sleep(Duration::from_millis(timeout.into())).await;
                     Ok(request.body)
                 })
             });
-        let (sender, mut arrivals) = mpsc::channel(8);
-        let threads = Threads {
+        let (sender, mut accepted) = mpsc::channel(8);
+        let threads = ServerThreads {
             control: sender.clone(),
             shards: vec![sender],
         };
-        let receiving = endpoint.clone();
-        let received = async move { receiving.receive(listener, threads).await };
-        tasks.spawn("door", received).unwrap();
-        let (answering, handlers) = (endpoint.clone(), Rc::new(handlers));
+        let listening = endpoint.clone();
+        let received = async move { listening.listen(listener, threads).await };
+        tasks.spawn("listener", received).unwrap();
+        let (serving, handlers) = (endpoint.clone(), Rc::new(handlers));
         let connections = TaskGroup::new("connections");
-        let answered = async move {
-            while let Some(arrival) = arrivals.recv().await {
-                let (endpoint, handlers) = (answering.clone(), Rc::clone(&handlers));
-                let answer = async move { endpoint.answer(arrival, handlers).await };
-                connections.spawn("connection", answer).unwrap();
+        let served = async move {
+            while let Some(incoming) = accepted.recv().await {
+                let (endpoint, handlers) = (serving.clone(), Rc::clone(&handlers));
+                let response = async move { endpoint.serve(incoming, handlers).await };
+                connections.spawn("connection", response).unwrap();
             }
         };
-        tasks.spawn("answers", answered).unwrap();
+        tasks.spawn("answers", served).unwrap();
         Self {
             peers: Peers::new(endpoint.clone(), ShardId(0)),
             endpoint,
@@ -84,14 +84,14 @@ impl Node {
     }
 
     fn simulated(network: &SimNetwork, hello: Hello) -> Self {
-        Self::with(network, hello, LinkOptions::default())
+        Self::with(network, hello, ConnectionOptions::default())
     }
 
-    fn with(network: &SimNetwork, hello: Hello, options: LinkOptions) -> Self {
+    fn with(network: &SimNetwork, hello: Hello, options: ConnectionOptions) -> Self {
         let env = SimMachine::new(1, SimSpawnOptions::default()).boot();
-        let place = network.at(hello.address.ip());
-        let listener = place.listen(hello.address.port());
-        Self::new(hello, options, env, Arc::new(place), Box::new(listener))
+        let host = network.at(hello.address.ip());
+        let listener = host.listen(hello.address.port());
+        Self::new(hello, options, env, Arc::new(host), Box::new(listener))
     }
 
     fn peer(&self) -> Peer {
@@ -101,8 +101,8 @@ impl Node {
         }
     }
 
-    async fn ask(&self, peer: &Self, wait: u64) -> Result<Bytes, CallError> {
-        let deadline = Deadline::after(Duration::from_millis(wait));
+    async fn call_echo(&self, peer: &Self, timeout: u64) -> Result<Bytes, CallError> {
+        let deadline = Deadline::after(Duration::from_millis(timeout));
         self.peers.call(peer.peer(), &ECHO, b"hey", deadline).await
     }
 }
@@ -118,22 +118,22 @@ fn two() -> (SimNetwork, Node, Node) {
 fn nodes_answer_each_other() {
     run(async {
         let (_, one, other) = two();
-        assert_eq!(one.ask(&other, 1_000).await.unwrap(), "hey");
-        assert_eq!(other.ask(&one, 1_000).await.unwrap(), "hey");
+        assert_eq!(one.call_echo(&other, 1_000).await.unwrap(), "hey");
+        assert_eq!(other.call_echo(&one, 1_000).await.unwrap(), "hey");
         let long = vec![0; 900_000];
         let deadline = Deadline::after(Duration::from_secs(9));
-        let answer = one
+        let response = one
             .peers
             .call(other.peer(), &SHARD_ECHO, &long, deadline)
             .await;
-        assert_eq!(answer.unwrap(), long);
+        assert_eq!(response.unwrap(), long);
         assert_eq!(one.endpoint.counters().connections_opened.get(), 2);
         let too_long = vec![0; 2 << 20];
-        let answer = one
+        let response = one
             .peers
             .call(other.peer(), &SHARD_ECHO, &too_long, deadline)
             .await;
-        assert!(!answer.unwrap_err().may_be_done());
+        assert!(!response.unwrap_err().may_have_executed());
     });
 }
 
@@ -142,16 +142,16 @@ fn an_answer_that_takes_too_long_is_late_and_the_next_is_not() {
     run(async {
         let (_, one, other) = two();
         let soon = || Deadline::after(Duration::from_millis(100));
-        let late = one
+        let expired = one
             .peers
             .call(other.peer(), &SHARD_ECHO, &[200], soon())
             .await;
-        assert!(late.unwrap_err().may_be_done());
-        let answer = one
+        assert!(expired.unwrap_err().may_have_executed());
+        let response = one
             .peers
             .call(other.peer(), &SHARD_ECHO, &[20], soon())
             .await;
-        assert_eq!(answer.unwrap(), &[20][..]);
+        assert_eq!(response.unwrap(), &[20][..]);
     });
 }
 
@@ -159,22 +159,22 @@ fn an_answer_that_takes_too_long_is_late_and_the_next_is_not() {
 fn a_cut_is_noticed_and_healed() {
     run(async {
         let (network, one, other) = two();
-        one.ask(&other, 1_000).await.unwrap();
+        one.call_echo(&other, 1_000).await.unwrap();
         network.set_cut(address(1), address(2), true);
         let start = Deadline::after(Duration::ZERO).instant();
-        let lost = one.ask(&other, 60_000).await.unwrap_err();
-        assert!(matches!(lost, CallError::Lost(_)), "{lost}");
+        let lost = one.call_echo(&other, 60_000).await.unwrap_err();
+        assert!(matches!(lost, CallError::ConnectionLost(_)), "{lost}");
         assert!(
             start.elapsed() < Duration::from_secs(3),
             "{:?}",
             start.elapsed()
         );
-        let unreached = one.ask(&other, 500).await.unwrap_err();
-        assert!(!unreached.may_be_done(), "{unreached}");
+        let unreached = one.call_echo(&other, 500).await.unwrap_err();
+        assert!(!unreached.may_have_executed(), "{unreached}");
         network.set_cut(address(1), address(2), false);
-        // The dial under way waits in vain until it gives up; then the next call gets through.
+        // The dial in flight waits in vain until it gives up; then the next call gets through.
         tokio::time::sleep(Duration::from_secs(6)).await;
-        assert_eq!(one.ask(&other, 1_000).await.unwrap(), "hey");
+        assert_eq!(one.call_echo(&other, 1_000).await.unwrap(), "hey");
     });
 }
 
@@ -182,15 +182,15 @@ fn a_cut_is_noticed_and_healed() {
 fn one_way_is_not_enough() {
     run(async {
         let (network, one, other) = two();
-        one.ask(&other, 1_000).await.unwrap();
-        let cut = Way {
+        one.call_echo(&other, 1_000).await.unwrap();
+        let cut = SimLink {
             is_cut: true,
-            ..Way::default()
+            ..SimLink::default()
         };
-        network.set_way(address(2), address(1), cut);
-        let lost = one.ask(&other, 60_000).await.unwrap_err();
+        network.set_link(address(2), address(1), cut);
+        let lost = one.call_echo(&other, 60_000).await.unwrap_err();
         assert!(
-            lost.may_be_done(),
+            lost.may_have_executed(),
             "it arrived, and only the answer did not"
         );
     });
@@ -207,8 +207,8 @@ fn a_reset_fails_calls_under_way_and_the_next_connect_anew() {
             network.reset(address(1), address(2));
         };
         let (lost, ()) = tokio::join!(call, reset);
-        assert!(matches!(lost, Err(CallError::Lost(_))));
-        assert_eq!(one.ask(&other, 1_000).await.unwrap(), "hey");
+        assert!(matches!(lost, Err(CallError::ConnectionLost(_))));
+        assert_eq!(one.call_echo(&other, 1_000).await.unwrap(), "hey");
         // As an operator does it, from either side.
         for node in [&one, &other] {
             let call = one.peers.call(other.peer(), &SHARD_ECHO, &[250], slow);
@@ -218,8 +218,8 @@ fn a_reset_fails_calls_under_way_and_the_next_connect_anew() {
                 node.endpoint.disconnect(address(far));
             };
             let (lost, ()) = tokio::join!(call, cut);
-            assert!(matches!(lost, Err(CallError::Lost(_))));
-            assert_eq!(one.ask(&other, 1_000).await.unwrap(), "hey");
+            assert!(matches!(lost, Err(CallError::ConnectionLost(_))));
+            assert_eq!(one.call_echo(&other, 1_000).await.unwrap(), "hey");
         }
     });
 }
@@ -234,18 +234,18 @@ fn a_node_that_is_not_there_is_asked_again_soon() {
             address: other.address,
             host_id: None,
         };
-        let ask = || {
+        let call_echo = || {
             one.peers
                 .call(peer, &ECHO, b"hey", Deadline::after(Duration::from_secs(9)))
         };
         for _ in 0..20 {
-            let why = ask().await.unwrap_err();
-            assert!(!why.may_be_done());
+            let why = call_echo().await.unwrap_err();
+            assert!(!why.may_have_executed());
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         let _other = Node::simulated(&network, other);
         tokio::time::sleep(Duration::from_secs(1)).await;
-        assert_eq!(ask().await.unwrap(), "hey");
+        assert_eq!(call_echo().await.unwrap(), "hey");
     });
 }
 
@@ -254,14 +254,18 @@ fn those_who_do_not_belong_together_are_told() {
     run(async {
         let network = SimNetwork::new(SeededRng::new(1));
         let one = Node::simulated(&network, hello(1));
-        let stranger = Hello {
+        let untrusted = Hello {
             cluster_name: "prod".to_owned(),
             ..hello(2)
         };
-        let stranger = Node::simulated(&network, stranger);
-        let why = stranger.ask(&one, 1_000).await.unwrap_err().to_string();
+        let untrusted = Node::simulated(&network, untrusted);
+        let why = untrusted
+            .call_echo(&one, 1_000)
+            .await
+            .unwrap_err()
+            .to_string();
         assert!(why.contains("belongs to the cluster"), "{why}");
-        assert_eq!(one.endpoint.counters().connections_refused.get(), 1);
+        assert_eq!(one.endpoint.counters().connections_rejected.get(), 1);
         // Another node has come to the address.
         let moved = Peer {
             host_id: Some(hello(3).host_id),
@@ -285,21 +289,31 @@ fn points_of_a_verb_disturb_it_at_both_ends() {
                 .enable(name, action, once, Parameters::new())
                 .unwrap();
         };
-        enable(&one, ECHO.sending.name, Action::Fail);
-        assert!(!one.ask(&other, 1_000).await.unwrap_err().may_be_done());
-        enable(&other, ECHO.receiving.name, Action::Fail);
-        let refused = one.ask(&other, 1_000).await.unwrap_err();
+        enable(&one, ECHO.send_point.name, Action::Fail);
         assert!(
-            matches!(refused, CallError::Failed(Failure::Refused(_))),
+            !one.call_echo(&other, 1_000)
+                .await
+                .unwrap_err()
+                .may_have_executed()
+        );
+        enable(&other, ECHO.receive_point.name, Action::Fail);
+        let refused = one.call_echo(&other, 1_000).await.unwrap_err();
+        assert!(
+            matches!(refused, CallError::Remote(RemoteError::Rejected(_))),
             "{refused}"
         );
         enable(
             &other,
-            ECHO.receiving.name,
+            ECHO.receive_point.name,
             Action::Delay(Duration::from_millis(300)),
         );
-        assert!(one.ask(&other, 100).await.unwrap_err().may_be_done());
-        assert_eq!(one.ask(&other, 1_000).await.unwrap(), "hey");
+        assert!(
+            one.call_echo(&other, 100)
+                .await
+                .unwrap_err()
+                .may_have_executed()
+        );
+        assert_eq!(one.call_echo(&other, 1_000).await.unwrap(), "hey");
     });
 }
 
@@ -307,12 +321,12 @@ fn points_of_a_verb_disturb_it_at_both_ends() {
 fn whatever_comes_to_the_port_does_no_harm() {
     run(async {
         let (network, one, other) = two();
-        let place = network.at(address(9));
-        let mut chance = SeededRng::new(3);
+        let host = network.at(address(9));
+        let mut rng = SeededRng::new(3);
         for round in 0..200 {
-            let mut socket = place.dial(one.hello.address).await.unwrap();
-            let mut garbage = vec![0; chance.index(300)];
-            chance.fill(&mut garbage);
+            let mut socket = host.dial(one.hello.address).await.unwrap();
+            let mut garbage = vec![0; rng.index(300)];
+            rng.fill(&mut garbage);
             // Some get beyond the opening, some beyond the hello.
             let mut bytes = Vec::new();
             if round % 3 > 0 {
@@ -320,7 +334,7 @@ fn whatever_comes_to_the_port_does_no_harm() {
             }
             if round % 3 > 1 {
                 let mut hello_frame = bytes::BytesMut::new();
-                let header = crate::frame::Header::bare(crate::frame::Kind::Hello);
+                let header = crate::frame::Header::bare(crate::frame::FrameKind::Hello);
                 crate::frame::write(&mut hello_frame, header, &hello(9).to_bytes());
                 bytes.extend(&hello_frame);
             }
@@ -335,7 +349,7 @@ fn whatever_comes_to_the_port_does_no_harm() {
                     .expect("it hangs up");
             }
         }
-        assert_eq!(other.ask(&one, 1_000).await.unwrap(), "hey");
+        assert_eq!(other.call_echo(&one, 1_000).await.unwrap(), "hey");
         assert_eq!(one.tasks.running().len(), 2);
     });
 }
@@ -368,13 +382,13 @@ fn nodes_answer_each_other_over_tcp() {
             ));
         }
         for (one, other) in [(&nodes[0], &nodes[1]), (&nodes[1], &nodes[0])] {
-            assert_eq!(one.ask(other, 10_000).await.unwrap(), "hey");
+            assert_eq!(one.call_echo(other, 10_000).await.unwrap(), "hey");
             let deadline = Deadline::after(Duration::from_secs(10));
-            let answer = one
+            let response = one
                 .peers
                 .call(other.peer(), &SHARD_ECHO, &[1], deadline)
                 .await;
-            assert_eq!(answer.unwrap(), &[1][..]);
+            assert_eq!(response.unwrap(), &[1][..]);
         }
         let nobody = Peer {
             address: SocketAddr::new(address(3), 9),
@@ -386,7 +400,7 @@ fn nodes_answer_each_other_over_tcp() {
             .call(nobody, &ECHO, b"", soon)
             .await
             .unwrap_err();
-        assert!(!why.may_be_done(), "{why}");
+        assert!(!why.may_have_executed(), "{why}");
     });
 }
 
@@ -398,46 +412,46 @@ const MEMBER: Credentials<'_> = Credentials {
     cipher_suites: &[],
 };
 
-const STRANGER: Credentials<'_> = Credentials {
+const UNTRUSTED: Credentials<'_> = Credentials {
     certificate: include_bytes!("../../testdata/stranger.pem"),
     key: include_bytes!("../../testdata/stranger.key"),
     ..MEMBER
 };
 
-fn secure(credentials: Credentials<'_>, change: impl FnOnce(&mut NodeTls)) -> LinkOptions {
+fn secure(credentials: Credentials<'_>, change: impl FnOnce(&mut NodeTls)) -> ConnectionOptions {
     let mut tls = NodeTls::new(credentials, false).unwrap();
     change(&mut tls);
-    LinkOptions {
+    ConnectionOptions {
         tls: Some(node_env::Published::new(tls)),
-        compresses_near: true,
-        compresses_far: true,
+        compress_local_dc: true,
+        compress_remote_dc: true,
     }
 }
 
 #[test]
 fn only_members_get_through_tls() {
-    let (plain, member, stranger) = (
-        LinkOptions::default(),
+    let (plain, member, untrusted) = (
+        ConnectionOptions::default(),
         secure(MEMBER, |_| {}),
-        secure(STRANGER, |_| {}),
+        secure(UNTRUSTED, |_| {}),
     );
     let strict = secure(MEMBER, |tls| *tls = NodeTls::new(MEMBER, true).unwrap());
     let prepared = secure(MEMBER, |tls| (tls.dials, tls.is_required) = (false, false));
-    for (dialer, answerer, refusal) in [
+    for (client, server, refusal) in [
         (&member, &member, ""),
         (&member, &prepared, ""),
         (&plain, &prepared, ""),
         (&prepared, &plain, ""),
         (&plain, &member, "only encrypted"),
-        (&member, &plain, "no TLS"),
-        (&member, &stranger, "neither in the truststore"),
-        (&stranger, &member, "does not trust this node"),
+        (&member, &plain, "TLS handshake with"),
+        (&member, &untrusted, "neither in the truststore"),
+        (&untrusted, &member, "does not trust this node"),
         (&strict, &member, "does not name the address"),
     ] {
         run(async {
             let network = SimNetwork::new(SeededRng::new(1));
-            let one = Node::with(&network, hello(1), dialer.clone());
-            let other = Node::with(&network, hello(2), answerer.clone());
+            let one = Node::with(&network, hello(1), client.clone());
+            let other = Node::with(&network, hello(2), server.clone());
             let mut body = vec![0; 900_000];
             SeededRng::new(1).fill(&mut body[..500_000]);
             match one
@@ -445,7 +459,7 @@ fn only_members_get_through_tls() {
                 .call(other.peer(), &ECHO, &body, Deadline::never())
                 .await
             {
-                Ok(answer) => assert!(refusal.is_empty() && answer == body, "{refusal}"),
+                Ok(response) => assert!(refusal.is_empty() && response == body, "{refusal}"),
                 Err(error) => assert!(
                     !refusal.is_empty() && error.to_string().contains(refusal),
                     "{error}"
@@ -456,7 +470,7 @@ fn only_members_get_through_tls() {
     assert!(
         NodeTls::new(
             Credentials {
-                key: STRANGER.key,
+                key: UNTRUSTED.key,
                 ..MEMBER
             },
             false
@@ -476,16 +490,16 @@ fn a_node_is_taken_at_another_address_only_when_it_is_silent_at_the_first() {
                 ..hello(3)
             },
         );
-        other.ask(&one, 1_000).await.unwrap();
+        other.call_echo(&one, 1_000).await.unwrap();
         assert!(
-            copy.ask(&one, 1_000)
+            copy.call_echo(&one, 1_000)
                 .await
                 .unwrap_err()
                 .to_string()
                 .contains("copy")
         );
         tokio::time::sleep(Duration::from_secs(2)).await;
-        copy.ask(&one, 1_000).await.unwrap();
-        other.ask(&one, 1_000).await.unwrap_err();
+        copy.call_echo(&one, 1_000).await.unwrap();
+        other.call_echo(&one, 1_000).await.unwrap_err();
     });
 }

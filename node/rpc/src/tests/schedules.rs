@@ -1,4 +1,4 @@
-//! Both ends of a connection without I/O, in random orders: each call is answered once, by its own answer, and in time.
+//! Both ends of a connection without I/O, in random orders: each call is answered once, by its own response, and in time.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -6,173 +6,188 @@ use std::time::Duration;
 use bytes::BytesMut;
 use node_env::{Rng as _, SeededRng};
 
-use crate::answering::{Answering, Arrived, Ticket};
-use crate::asking::Asking;
-use crate::error::{CallError, Failure};
+use crate::client::ClientState;
+use crate::error::{CallError, RemoteError};
+use crate::server::{RequestId, ServerEvent, ServerState};
 use crate::verb::{ECHO, SHARD_ECHO};
 
 /// How many schedules the usual run plays; `MESSINA_RPC_SCHEDULES` asks for more.
 const SCHEDULES: u64 = 2_000;
 
-/// Room for some calls, so that it is often full.
-const TAKES: usize = 4_000;
+/// A window for a few calls, so that it is often full.
+const WINDOW: usize = 4_000;
 
 /// What happened to a call that was sent.
 #[derive(Debug, PartialEq)]
-enum Told {
+enum Completion {
     Nothing,
     Once,
-    GivenUp,
+    Cancelled,
 }
 
-struct Play {
-    chance: SeededRng,
+struct Schedule {
+    rng: SeededRng,
     now: Duration,
-    asking: Asking<u64>,
-    answering: Answering,
+    client: ClientState<u64>,
+    server: ServerState,
     /// On the way to the other end; some of it at a time.
-    there: BytesMut,
-    back: BytesMut,
-    /// Requests under way at the peer: who waits, and until when.
-    working: Vec<(Ticket, Vec<u8>)>,
+    to_server: BytesMut,
+    to_client: BytesMut,
+    /// Requests in flight at the peer: who waits, and until when.
+    working: Vec<(RequestId, Vec<u8>)>,
     /// What became of the calls, when they are due, and their numbers.
-    calls: BTreeMap<u64, (Told, Duration, u32)>,
+    calls: BTreeMap<u64, (Completion, Duration, u32)>,
 }
 
 /// Moves some bytes, which need not be whole frames.
-fn travel(chance: &mut SeededRng, from: &mut BytesMut, to: &mut BytesMut) {
-    let some = chance.index(from.len() + 1);
+fn travel(rng: &mut SeededRng, from: &mut BytesMut, to: &mut BytesMut) {
+    let some = rng.index(from.len() + 1);
     to.extend_from_slice(&from.split_to(some));
 }
 
-impl Play {
+impl Schedule {
     fn new(seed: u64) -> Self {
         let start = Duration::from_secs(5);
         Self {
-            chance: SeededRng::new(seed),
+            rng: SeededRng::new(seed),
             now: start,
-            asking: Asking::new(TAKES, TAKES, start),
-            answering: Answering::new(TAKES, TAKES, start),
-            there: BytesMut::new(),
-            back: BytesMut::new(),
+            client: ClientState::new(WINDOW, WINDOW, start),
+            server: ServerState::new(WINDOW, WINDOW, start),
+            to_server: BytesMut::new(),
+            to_client: BytesMut::new(),
             working: Vec::new(),
             calls: BTreeMap::new(),
         }
     }
 
     fn step(&mut self) {
-        match self.chance.below(10) {
-            0..=2 => self.ask(),
-            3 => self.give_up(),
-            4 => self.now += Duration::from_millis(self.chance.below(40)),
+        match self.rng.below(10) {
+            0..=2 => self.send(),
+            3 => self.cancel(),
+            4 => self.now += Duration::from_millis(self.rng.below(40)),
             5 => self.work(),
             6 => {
-                let mut out = self.asking.out.split();
-                travel(&mut self.chance, &mut out, &mut self.there);
-                out.unsplit(self.asking.out.split());
-                self.asking.out = out;
-                self.arrive_there();
+                let mut out = self.client.out.split();
+                travel(&mut self.rng, &mut out, &mut self.to_server);
+                out.unsplit(self.client.out.split());
+                self.client.out = out;
+                self.deliver_to_server();
             }
             7 | 8 => {
-                let mut out = self.answering.out.split();
-                travel(&mut self.chance, &mut out, &mut self.back);
-                out.unsplit(self.answering.out.split());
-                self.answering.out = out;
-                self.arrive_back();
+                let mut out = self.server.out.split();
+                travel(&mut self.rng, &mut out, &mut self.to_client);
+                out.unsplit(self.server.out.split());
+                self.server.out = out;
+                self.deliver_to_client();
             }
-            _ => self.pass_time(),
+            _ => self.expire(),
         }
     }
 
-    fn ask(&mut self) {
+    fn send(&mut self) {
         let waiter = self.calls.len() as u64;
-        let wait = Duration::from_millis(self.chance.below(300));
+        let timeout = Duration::from_millis(self.rng.below(300));
         let mut body = waiter.to_le_bytes().to_vec();
-        body.resize(8 + self.chance.index(600), 7);
-        let verb = if self.chance.one_in(2) {
+        body.resize(8 + self.rng.index(600), 7);
+        let verb = if self.rng.one_in(2) {
             &ECHO
         } else {
             &SHARD_ECHO
         };
-        if let Ok(call) = self.asking.ask(verb, &body, self.now, wait, waiter) {
+        if let Ok(call) = self
+            .client
+            .send_request(verb, &body, self.now, timeout, waiter)
+        {
             self.calls
-                .insert(waiter, (Told::Nothing, self.now + wait, call));
+                .insert(waiter, (Completion::Nothing, self.now + timeout, call));
         } else {
-            self.calls.insert(waiter, (Told::Once, self.now, u32::MAX));
+            self.calls
+                .insert(waiter, (Completion::Once, self.now, u32::MAX));
         }
     }
 
-    fn give_up(&mut self) {
+    fn cancel(&mut self) {
         let open = self.calls.values_mut();
-        let open: Vec<_> = open.filter(|(told, ..)| *told == Told::Nothing).collect();
-        let chosen = self.chance.index(open.len());
-        if let Some((told, _, call)) = open.into_iter().nth(chosen) {
-            *told = Told::GivenUp;
-            self.asking.give_up(*call);
+        let open: Vec<_> = open
+            .filter(|(completion, ..)| *completion == Completion::Nothing)
+            .collect();
+        let chosen = self.rng.index(open.len());
+        if let Some((completion, _, call)) = open.into_iter().nth(chosen) {
+            *completion = Completion::Cancelled;
+            self.client.cancel(*call);
         }
     }
 
     /// Answers one of the requests, whether or not somebody still waits.
     fn work(&mut self) {
         if !self.working.is_empty() {
-            let (ticket, body) = self
-                .working
-                .swap_remove(self.chance.index(self.working.len()));
-            self.answering.answer(ticket, Ok(&body));
+            let (request_id, body) = self.working.swap_remove(self.rng.index(self.working.len()));
+            self.server.respond(request_id, Ok(&body));
         }
     }
 
-    fn arrive_there(&mut self) {
-        while let Some(arrived) = self
-            .answering
-            .take_request(&mut self.there, self.now)
+    fn deliver_to_server(&mut self) {
+        while let Some(event) = self
+            .server
+            .take_request(&mut self.to_server, self.now)
             .unwrap()
         {
-            match arrived {
-                Arrived::Request { body, ticket, .. } => {
-                    self.working.push((ticket.unwrap(), body.to_vec()));
+            match event {
+                ServerEvent::Request {
+                    body, request_id, ..
+                } => {
+                    self.working.push((request_id.unwrap(), body.to_vec()));
                 }
-                Arrived::GivenUp(ticket) => {
-                    if self.chance.one_in(2) {
-                        self.answering.answer(ticket, Err(&Failure::Late));
+                ServerEvent::Cancelled(request_id) => {
+                    if self.rng.one_in(2) {
+                        self.server.respond(request_id, Err(&RemoteError::Timeout));
                     }
                 }
             }
         }
     }
 
-    fn arrive_back(&mut self) {
-        while let Some((waiter, answer)) =
-            self.asking.take_answer(&mut self.back, self.now).unwrap()
+    fn deliver_to_client(&mut self) {
+        while let Some((waiter, response)) = self
+            .client
+            .take_response(&mut self.to_client, self.now)
+            .unwrap()
         {
-            match answer {
+            match response {
                 Ok(body) => assert_eq!(body[..8], waiter.to_le_bytes(), "another call's answer"),
-                Err(error) => assert_eq!(error, CallError::Failed(Failure::Late)),
+                Err(error) => assert!(
+                    matches!(error, CallError::Remote(RemoteError::Timeout)),
+                    "{error}"
+                ),
             }
-            self.tell(waiter);
+            self.complete(waiter);
         }
     }
 
-    fn pass_time(&mut self) {
-        self.answering.pass_time(self.now).unwrap();
-        for waiter in self.asking.pass_time(self.now).unwrap() {
+    fn expire(&mut self) {
+        self.server.expire(self.now).unwrap();
+        for waiter in self.client.expire(self.now).unwrap() {
             let (_, due, _) = self.calls[&waiter];
             assert!(self.now >= due, "told too early that it is late");
-            self.tell(waiter);
+            self.complete(waiter);
         }
-        for (told, due, _) in self.calls.values() {
+        for (completion, due, _) in self.calls.values() {
             let is_late = self.now > *due + Duration::from_millis(10);
             assert!(
-                !is_late || *told != Told::Nothing,
+                !is_late || *completion != Completion::Nothing,
                 "nobody told it that it is late"
             );
         }
     }
 
-    fn tell(&mut self, waiter: u64) {
-        let (told, ..) = self.calls.get_mut(&waiter).unwrap();
-        assert_eq!(*told, Told::Nothing, "told twice, or after giving up");
-        *told = Told::Once;
+    fn complete(&mut self, waiter: u64) {
+        let (completion, ..) = self.calls.get_mut(&waiter).unwrap();
+        assert_eq!(
+            *completion,
+            Completion::Nothing,
+            "told twice, or after giving up"
+        );
+        *completion = Completion::Once;
     }
 }
 
@@ -181,22 +196,26 @@ fn each_call_is_answered_once_and_in_time() {
     let asked = std::env::var("MESSINA_RPC_SCHEDULES");
     let schedules = asked.map_or(SCHEDULES, |count| count.parse().unwrap());
     for seed in 0..schedules {
-        let mut play = Play::new(seed);
-        for _ in 0..play.chance.index(400) {
-            play.step();
+        let mut schedule = Schedule::new(seed);
+        for _ in 0..schedule.rng.index(400) {
+            schedule.step();
         }
-        // Everything arrives in the end: no call keeps its room.
+        // Everything arrives in the end: no call stays in flight.
         for _ in 0..40 {
-            play.there.extend_from_slice(&play.asking.out.split());
-            play.arrive_there();
-            while !play.working.is_empty() {
-                play.work();
+            schedule
+                .to_server
+                .extend_from_slice(&schedule.client.out.split());
+            schedule.deliver_to_server();
+            while !schedule.working.is_empty() {
+                schedule.work();
             }
-            play.back.extend_from_slice(&play.answering.out.split());
-            play.arrive_back();
-            play.now += Duration::from_millis(10);
-            play.pass_time();
+            schedule
+                .to_client
+                .extend_from_slice(&schedule.server.out.split());
+            schedule.deliver_to_client();
+            schedule.now += Duration::from_millis(10);
+            schedule.expire();
         }
-        assert!(play.asking.is_idle(), "seed {seed} leaves calls behind");
+        assert!(schedule.client.is_idle(), "seed {seed} leaves calls behind");
     }
 }

@@ -157,8 +157,8 @@ mod tests {
                 features: BTreeSet::new(),
                 claims: Default::default(),
                 shards: 1,
-                takes: 1,
-                takes_answer: None,
+                max_in_flight_bytes: 1,
+                max_response_bytes: None,
                 time,
             };
             hellos.note(&hello, &Topology::default(), Duration::from_secs(now));

@@ -69,7 +69,7 @@ impl Liveness {
         let (peer, asked) = (self.places.peer(host)?, self.clock.monotonic());
         let call = self
             .peers
-            .call(peer, &verb::ALIVE, &report, Deadline::after(TIMEOUT));
+            .call(peer, &verb::HEARTBEAT, &report, Deadline::after(TIMEOUT));
         let response = call.await.ok()?;
         if response.is_empty() {
             return self.heard.hellos.reading(host);

@@ -157,7 +157,7 @@ impl Liveness {
         let mut says = None;
         for peer in others(&state).filter_map(|(host, _)| self.places.peer(host)) {
             let says = says.get_or_insert_with(|| self.report(&state, phase));
-            self.peers.notify(peer, &verb::ALIVE, says);
+            self.peers.notify(peer, &verb::HEARTBEAT, says);
         }
     }
 

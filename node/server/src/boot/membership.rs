@@ -15,7 +15,7 @@ use cql_types::{HostId, timeuuid_micros};
 use node_cluster::ClusterState;
 use node_env::{Deadline, Env, Published};
 use node_group0::{MembershipStore, Refusal, group_id, is_standalone};
-use node_rpc::{Endpoint, Generation, MistakenCall};
+use node_rpc::{Endpoint, Generation, MisdirectedCall};
 use tokio::sync::Notify;
 
 use super::error::{BootContext as _, BootError};
@@ -107,13 +107,13 @@ impl MembershipGuard {
         if !state.topology.is_normal(state.local.host_id) {
             return None;
         }
-        let call = membership.take_mistaken_call()?;
+        let call = membership.take_misdirected_call()?;
         self.is_second_cluster(&call, state)
             .then_some(Refusal::SecondCluster(call))
     }
 
     /// No caller ends a node that has other members, or whose cluster was there before the caller's.
-    fn is_second_cluster(&self, call: &MistakenCall, state: &ClusterState) -> bool {
+    fn is_second_cluster(&self, call: &MisdirectedCall, state: &ClusterState) -> bool {
         let topology = &state.topology;
         let mut members = topology
             .nodes
@@ -172,12 +172,12 @@ impl Recorder {
     fn hear(&mut self, reports: &BTreeMap<HostId, Report>) -> bool {
         let (membership, mut is_urgent) = (self.endpoint.membership(), false);
         for (host, report) in reports {
-            let known = membership.remembered(*host);
+            let known = membership.peer_generation(*host);
             if let Some(heard) = report.generation
                 && known.is_none_or(|known| heard.count > known.count)
             {
                 is_urgent |= report.is_stopping || known.is_none_or(|known| known.run != heard.run);
-                membership.remember(*host, heard);
+                membership.set_peer_generation(*host, heard);
                 self.unsaved.insert(*host, heard);
             }
         }

@@ -20,8 +20,8 @@ use node_env::{Env, Published, Rng as _, TaskGroup};
 use node_group0::{Discovery, OtherNodes, Outbox, Versions};
 use node_query::Events;
 use node_rpc::{
-    Arrival, Endpoint, Handlers, Hello, LinkOptions, Listener, Network, Peers, Reply, Threads,
-    echo, verb,
+    ConnectionOptions, Endpoint, Handlers, Hello, IncomingConnection, Listener, Network, Peers,
+    Reply, ServerThreads, echo, verb,
 };
 use node_storage::Storage;
 use node_tls::NodeTls;
@@ -81,21 +81,21 @@ pub(super) fn endpoint(
         claims: Default::default(),
         shards: local.shards,
         // A node takes as much from another as from all clients together.
-        takes: length_usize(options.query.request_bytes).max(MESSAGE_BYTES),
+        max_in_flight_bytes: length_usize(options.query.request_bytes).max(MESSAGE_BYTES),
         // What a client may get of a row must get here first. Reads ask for such rows only when they have room for them.
-        takes_answer: Some(length_usize(options.large_answers.part_bytes_max())),
+        max_response_bytes: Some(length_usize(options.large_answers.part_bytes_max())),
         time: 0,
     };
     let options = &options.config.options;
-    let links = LinkOptions {
+    let links = ConnectionOptions {
         tls: tls(
             env,
             &options.server_encryption_options,
             hello.address.ip(),
             tasks,
         )?,
-        compresses_near: options.internode_compression == InternodeCompression::All,
-        compresses_far: options.internode_compression != InternodeCompression::None,
+        compress_local_dc: options.internode_compression == InternodeCompression::All,
+        compress_remote_dc: options.internode_compression != InternodeCompression::None,
     };
     Ok(Endpoint::new(hello, network, links, env))
 }
@@ -132,13 +132,13 @@ fn tls(
 pub(super) async fn answer(
     endpoint: Endpoint,
     handlers: Handlers,
-    mut arrivals: mpsc::Receiver<Arrival>,
+    mut arrivals: mpsc::Receiver<IncomingConnection>,
 ) {
     let handlers = Rc::new(handlers);
     let connections = TaskGroup::new("connections of other nodes");
     while let Some(arrival) = arrivals.recv().await {
         let (endpoint, handlers) = (endpoint.clone(), Rc::clone(&handlers));
-        let answered = async move { endpoint.answer(arrival, handlers).await };
+        let answered = async move { endpoint.serve(arrival, handlers).await };
         if connections.spawn("connection", answered).is_err() {
             return;
         }
@@ -163,7 +163,7 @@ impl Control {
         options: &NodeOptions,
         published: &Arc<Published<ClusterState>>,
         listener: Option<Box<dyn Listener>>,
-        shards: Vec<mpsc::Sender<Arrival>>,
+        shards: Vec<mpsc::Sender<IncomingConnection>>,
         tasks: &TaskGroup,
     ) -> Result<Self, BootError> {
         let local = Arc::clone(&published.load().local);
@@ -200,7 +200,7 @@ impl Control {
                 let _ = messages.try_send((message.from.host_id, message.body));
                 Reply::Now(Ok(Bytes::new()))
             })
-            .with(&verb::ALIVE, move |says| {
+            .with(&verb::HEARTBEAT, move |says| {
                 let (host, now) = (says.from.host_id, clock.monotonic());
                 let noted = listening.note(host, &says.body, now);
                 greeted(&says.from);
@@ -218,8 +218,8 @@ impl Control {
         let answering = answer(endpoint.clone(), handlers, arrivals);
         spawn_until_stopped(tasks, "connections of other nodes", answering)?;
         if let Some(listener) = listener {
-            let (endpoint, threads) = (endpoint.clone(), Threads { control, shards });
-            let receiving = async move { endpoint.receive(listener, threads).await };
+            let (endpoint, threads) = (endpoint.clone(), ServerThreads { control, shards });
+            let receiving = async move { endpoint.listen(listener, threads).await };
             spawn_until_stopped(tasks, "door for other nodes", receiving)?;
         }
         Ok(Self {

@@ -17,7 +17,7 @@ use node_env::{Env, Published, Setting, TaskGroup};
 use node_group0::{Group0Handle, Group0Task};
 use node_query::{Clients, EventHub, Events, RequestCounters, Service};
 use node_replica::{AllPinned, Replica, ShardHandle, ShardInbox, Siblings};
-use node_rpc::{Arrival, Endpoint, Handlers, Peers, echo, verb};
+use node_rpc::{Endpoint, Handlers, IncomingConnection, Peers, echo, verb};
 use node_storage::{Owner, Replayed, Storage};
 use tokio::sync::mpsc;
 
@@ -123,7 +123,7 @@ impl Shard {
 pub(super) struct Inbox {
     number: ShardId,
     others: ShardInbox,
-    arrivals: mpsc::Receiver<Arrival>,
+    arrivals: mpsc::Receiver<IncomingConnection>,
     events: mpsc::Receiver<Events>,
     counters: Arc<RequestCounters>,
 }
@@ -132,7 +132,7 @@ pub(super) struct Inbox {
 #[derive(Default)]
 pub(super) struct Outlets {
     pub(super) requests: Vec<ShardHandle>,
-    pub(super) arrivals: Vec<mpsc::Sender<Arrival>>,
+    pub(super) arrivals: Vec<mpsc::Sender<IncomingConnection>>,
     pub(super) events: Vec<mpsc::Sender<Events>>,
     pub(super) counters: Vec<Arc<RequestCounters>>,
 }

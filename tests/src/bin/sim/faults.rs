@@ -5,7 +5,7 @@ use std::time::Duration;
 use node_env::files::{Fault, WriteFault};
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Rng as _, SeededRng};
-use node_rpc::simulation::Way;
+use node_rpc::simulation::SimLink;
 use node_rpc::verb;
 use tokio::time::{sleep, timeout};
 
@@ -56,12 +56,12 @@ pub(crate) async fn cause(
     );
     tracing::info!(kind, victim, form, mends, "a fault");
     if mends {
-        world.network.mend();
+        world.network.heal();
     }
 
     let host = &world.hosts[victim];
     // Nodes are counted from the victim.
-    let change = |way: Way, is_hit: &dyn Fn(usize, usize) -> bool| {
+    let change = |way: SimLink, is_hit: &dyn Fn(usize, usize) -> bool| {
         world.set_ways(|from, to| {
             is_hit(
                 (from + count - victim) % count,
@@ -70,11 +70,11 @@ pub(crate) async fn cause(
             .then(|| way.clone())
         });
     };
-    let cut = Way {
+    let cut = SimLink {
         is_cut: true,
-        ..Way::default()
+        ..SimLink::default()
     };
-    let slow = |millis| Way {
+    let slow = |millis| SimLink {
         is_cut: false,
         delay: Duration::ZERO..Duration::from_millis(millis),
     };
@@ -178,9 +178,9 @@ async fn die_at_a_verb(host: &Host, chance: &mut SeededRng) {
             verb::VERBS[chance.index(verb::VERBS.len())],
         ][chance.index(3)];
         let point = if chance.one_in(2) {
-            verb.sending
+            verb.send_point
         } else {
-            verb.receiving
+            verb.receive_point
         };
         injections
             .enable(point.name, Action::Custom, Times::Always, Parameters::new())

@@ -139,7 +139,7 @@ async fn tell<W: Workload>(world: &World, plot: &Plot) {
                 workload.cause_fault(wanted, world, &mut chance).await;
             }
         }
-        world.network.mend();
+        world.network.heal();
     };
     if W::EARLY_FAULTS > 0 {
         cause_faults("early faults", W::EARLY_FAULTS, 150, true).await;

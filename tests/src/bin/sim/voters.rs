@@ -10,7 +10,7 @@ use cql_types::Consistency::One;
 use cql_types::Uuid;
 use node_env::chance::shuffle;
 use node_env::{Deadline, Rng as _, SeededRng};
-use node_rpc::simulation::Way;
+use node_rpc::simulation::SimLink;
 use system_tables::system::raft_snapshot_config;
 use tokio::time::sleep;
 
@@ -86,11 +86,11 @@ async fn replace_voter(world: &World, chance: &mut SeededRng) {
         return;
     };
     tracing::info!(victim, "a voter is replaced");
-    let cut = || Way {
+    let cut = || SimLink {
         is_cut: true,
-        ..Way::default()
+        ..SimLink::default()
     };
-    world.network.mend();
+    world.network.heal();
     world.set_ways(|from, to| (from == victim || to == victim).then(cut));
     let deadline = Deadline::after(REPLACEMENT_TIMEOUT);
     while voters_at(world, witness).contains(&id) && !deadline.has_passed() {
@@ -101,7 +101,7 @@ async fn replace_voter(world: &World, chance: &mut SeededRng) {
     for other in &world.hosts {
         world.network.reset(host.address, other.address);
     }
-    world.network.mend();
+    world.network.heal();
     die_before_applying(host, chance).await;
     let mut half = Vec::from_iter(0..count);
     shuffle(chance, &mut half);

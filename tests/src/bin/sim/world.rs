@@ -15,7 +15,7 @@ use messina_tests::machine::{Client, Machine, Node};
 use node_cluster::ClusterState;
 use node_env::files::Crash;
 use node_env::{Clock as _, Deadline, Pause, Rng as _, SeededRng, SimClock, SimFiles, TaskGroup};
-use node_rpc::simulation::{SimNetwork, Way};
+use node_rpc::simulation::{SimLink, SimNetwork};
 use system_tables::system::group0_history;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -298,11 +298,11 @@ impl World {
     }
 
     /// Gives each way between two nodes what `way` says of their numbers, if anything.
-    pub(crate) fn set_ways(&self, way: impl Fn(usize, usize) -> Option<Way>) {
+    pub(crate) fn set_ways(&self, way: impl Fn(usize, usize) -> Option<SimLink>) {
         for (from, sender) in self.hosts.iter().enumerate() {
             for (to, receiver) in self.hosts.iter().enumerate() {
                 if let Some(way) = way(from, to) {
-                    self.network.set_way(sender.address, receiver.address, way);
+                    self.network.set_link(sender.address, receiver.address, way);
                 }
             }
         }

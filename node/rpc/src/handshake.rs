@@ -1,15 +1,14 @@
-//! How a connection begins: both ends say who they are, and hang up when they do not belong together.
+//! The handshake: both nodes identify themselves, and disconnect if they are not of one cluster.
 //!
 //! ```text
-//!  dialer                                      answerer
-//!    │ "MSNA", version, class, shard ────────────► the thread that answers connections of that class
+//!  client                                      server
+//!    │ "MSNA", version, class, shard ────────────► the thread that serves connections of that class
 //!    │ ◄──────────── TLS, if the class says so ──►
-//!    │ hello ────────────────────────────────────► is it one of us?
-//!    │ ◄───────────────────── hello, or a refusal in words
+//!    │ hello ────────────────────────────────────► same cluster?
+//!    │ ◄───────────────────── hello, or a rejection with its reason
 //! ```
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -17,19 +16,20 @@ use cql_types::{HostId, Uuid};
 use serde::{Deserialize, Serialize};
 
 use crate::body;
+use crate::error::Rejection;
 use crate::membership::Claims;
 use crate::verb::Class;
 
 /// How long the beginning of a connection may take. Requests wait for it, and have other nodes to go to.
-pub(crate) const PATIENCE: Duration = Duration::from_millis(1_500);
+pub(crate) const HANDSHAKE_TIMEOUT: Duration = Duration::from_millis(1_500);
 
-/// The longest hello or refusal. What is not known yet as a peer gets no more memory.
+/// The longest hello or rejection. What is not known yet as a peer gets no more memory.
 pub(crate) const HELLO_MAX: usize = 4 << 10;
 
 /// The bytes before the first frame.
-pub(crate) const OPENING: usize = 8;
+pub(crate) const PREAMBLE_BYTES: usize = 8;
 
-/// The version of opening and frames; another one is refused, and the dialer is told which one is spoken.
+/// The version of preamble and frames; another one is rejected, and the dialer is told which one is spoken.
 const VERSION: u8 = 1;
 
 /// The bit of the class that says so.
@@ -56,16 +56,16 @@ pub struct Hello {
     pub claims: Claims,
     /// How many shards answer there.
     pub shards: u32,
-    /// Bytes that it takes from this connection at a time: of requests that it has not answered, or of one answer.
-    pub takes: usize,
-    /// Bytes of the longest answer that it takes, if that is more. Older versions neither say nor heed it.
-    pub takes_answer: Option<usize>,
+    /// Its flow control window: the most bytes of requests in flight on this connection, or of one response.
+    pub max_in_flight_bytes: usize,
+    /// Its limit for one response, if that is larger. Older versions neither send nor read it.
+    pub max_response_bytes: Option<usize>,
     /// The time that it has, in microseconds since 1970.
     pub time: i64,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Written {
+struct WireHello {
     cluster_name: String,
     host_id: u128,
     #[serde(default)]
@@ -77,15 +77,20 @@ struct Written {
     #[serde(default, skip_serializing_if = "Claims::is_empty")]
     claims: Claims,
     shards: u32,
-    takes: u64,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    takes_answer: Option<usize>,
+    #[serde(rename = "takes")]
+    max_in_flight_bytes: u64,
+    #[serde(
+        rename = "takes_answer",
+        default,
+        skip_serializing_if = "Option::is_none"
+    )]
+    max_response_bytes: Option<usize>,
     time: i64,
 }
 
 impl Hello {
     pub(crate) fn to_bytes(&self) -> Vec<u8> {
-        body::to_bytes(&Written {
+        body::to_bytes(&WireHello {
             cluster_name: self.cluster_name.clone(),
             host_id: self.host_id.0.as_u128(),
             incarnation: self.incarnation,
@@ -94,72 +99,75 @@ impl Hello {
             features: self.features.clone(),
             claims: self.claims.clone(),
             shards: self.shards,
-            takes: self.takes as u64,
-            takes_answer: self.takes_answer,
+            max_in_flight_bytes: self.max_in_flight_bytes as u64,
+            max_response_bytes: self.max_response_bytes,
             time: self.time,
         })
     }
 
     pub(crate) fn from_bytes(bytes: &[u8]) -> Result<Self, body::BadBody> {
-        let written: Written = body::from_bytes(bytes)?;
+        let wire: WireHello = body::from_bytes(bytes)?;
         let why = |why: &str| body::BadBody {
             why: why.to_owned(),
         };
-        if written.shards == 0 {
-            return Err(why("a node without shards"));
+        if wire.shards == 0 {
+            return Err(why("the shard count is zero"));
         }
         Ok(Self {
-            cluster_name: written.cluster_name,
-            host_id: HostId(Uuid::from_u128(written.host_id)),
-            incarnation: written.incarnation,
-            data_center: written.data_center,
-            address: written.address,
-            features: written.features,
-            claims: written.claims,
-            shards: written.shards,
-            takes: usize::try_from(written.takes)
-                .map_err(|_| why("it takes more than there is"))?,
-            takes_answer: written.takes_answer,
-            time: written.time,
+            cluster_name: wire.cluster_name,
+            host_id: HostId(Uuid::from_u128(wire.host_id)),
+            incarnation: wire.incarnation,
+            data_center: wire.data_center,
+            address: wire.address,
+            features: wire.features,
+            claims: wire.claims,
+            shards: wire.shards,
+            max_in_flight_bytes: usize::try_from(wire.max_in_flight_bytes)
+                .map_err(|_| why("the flow control window is out of range"))?,
+            max_response_bytes: wire.max_response_bytes,
+            time: wire.time,
         })
     }
 
-    /// The longest answer that it takes.
-    pub(crate) fn answer_max(&self) -> usize {
-        self.takes.max(self.takes_answer.unwrap_or(0))
+    /// The longest response that it takes.
+    pub(crate) fn response_max(&self) -> usize {
+        self.max_in_flight_bytes
+            .max(self.max_response_bytes.unwrap_or(0))
     }
 
-    /// What the operators are told if this node also runs at another address.
-    pub(crate) fn is_copy_of(&self, other: SocketAddr) -> String {
-        format!(
-            "the nodes at {other} and {} have the same host id {}, so one runs on a copy of the other's data; \
-             start it with an empty workdir",
-            self.address, self.host_id
-        )
+    /// The rejection of this node if its host ID is also in use at `first`.
+    pub(crate) fn duplicate_of(&self, first: SocketAddr) -> Rejection {
+        Rejection::DuplicateHostId {
+            first,
+            second: self.address,
+            host_id: self.host_id,
+        }
     }
 
-    /// Why this node does not talk to that one, in words for the operators of both.
-    pub(crate) fn objection_to(&self, peer: &Self) -> Option<String> {
+    /// Why this node must not talk to `peer`, if so.
+    pub(crate) fn check_peer(&self, peer: &Self) -> Option<Rejection> {
         if peer.host_id == self.host_id {
             return Some(if peer.incarnation == self.incarnation {
-                format!("{} is this node itself", peer.address)
+                Rejection::SelfConnection(peer.address)
             } else {
-                peer.is_copy_of(self.address)
+                peer.duplicate_of(self.address)
             });
         }
         if peer.cluster_name != self.cluster_name {
-            return Some(format!(
-                "the node at {} belongs to the cluster {:?}, the one at {} to {:?}; look at cluster_name and seeds of both",
-                self.address, self.cluster_name, peer.address, peer.cluster_name
-            ));
+            return Some(Rejection::ClusterNameMismatch {
+                local: self.address,
+                local_name: self.cluster_name.clone(),
+                remote: peer.address,
+                remote_name: peer.cluster_name.clone(),
+            });
         }
-        self.membership_objection(peer)
+        self.check_membership(peer)
     }
 }
 
-/// A dialer's first message, which says who should answer.
+/// The first bytes of a connection, which select the thread that serves it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Opening {
+pub(crate) struct Preamble {
     pub(crate) class: Class,
     pub(crate) shard: u16,
     /// Whether TLS follows.
@@ -167,33 +175,21 @@ pub(crate) struct Opening {
 }
 
 /// A connection that is not from a node of this version.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NoPeer {
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum BadPreamble {
     /// Something else, such as a driver with the wrong port.
-    Foreign,
+    #[error("not a Messina node; drivers must connect to native_transport_port")]
+    BadMagic,
     /// A node that speaks another version.
+    #[error("unsupported internode protocol version {0}; this node supports version {VERSION}")]
     Version(u8),
     /// A class that does not exist.
+    #[error("unknown connection class {0}")]
     Class(u8),
 }
 
-impl fmt::Display for NoPeer {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Foreign => {
-                f.write_str("it is no node of Messina; drivers connect to native_transport_port")
-            }
-            Self::Version(version) => write!(
-                f,
-                "it speaks version {version} of the protocol between nodes, and this one speaks {VERSION}"
-            ),
-            Self::Class(class) => write!(f, "it wants a connection of the unknown class {class}"),
-        }
-    }
-}
-
-impl Opening {
-    pub(crate) fn to_bytes(self) -> [u8; OPENING] {
+impl Preamble {
+    pub(crate) fn to_bytes(self) -> [u8; PREAMBLE_BYTES] {
         let [m, s, n, a] = MAGIC;
         let [low, high] = self.shard.to_le_bytes();
         [
@@ -208,17 +204,17 @@ impl Opening {
         ]
     }
 
-    pub(crate) fn from_bytes(bytes: [u8; OPENING]) -> Result<Self, NoPeer> {
+    pub(crate) fn from_bytes(bytes: [u8; PREAMBLE_BYTES]) -> Result<Self, BadPreamble> {
         let [m, s, n, a, version, class, low, high] = bytes;
         if [m, s, n, a] != MAGIC {
-            return Err(NoPeer::Foreign);
+            return Err(BadPreamble::BadMagic);
         }
         if version != VERSION {
-            return Err(NoPeer::Version(version));
+            return Err(BadPreamble::Version(version));
         }
         Ok(Self {
             is_encrypted: class & ENCRYPTED != 0,
-            class: Class::from_number(class & !ENCRYPTED).ok_or(NoPeer::Class(class))?,
+            class: Class::from_number(class & !ENCRYPTED).ok_or(BadPreamble::Class(class))?,
             shard: u16::from_le_bytes([low, high]),
         })
     }
@@ -241,8 +237,8 @@ pub(crate) mod tests {
             features: BTreeSet::new(),
             claims: Claims::default(),
             shards: 2,
-            takes: 1 << 20,
-            takes_answer: None,
+            max_in_flight_bytes: 1 << 20,
+            max_response_bytes: None,
             time: 0,
         }
     }
@@ -251,7 +247,7 @@ pub(crate) mod tests {
     fn a_hello_comes_as_it_was_said() {
         let mut said = hello(7);
         said.features.insert("hints".to_owned());
-        said.takes_answer = Some(3 << 20);
+        said.max_response_bytes = Some(3 << 20);
         assert_eq!(Hello::from_bytes(&said.to_bytes()), Ok(said));
         assert!(Hello::from_bytes(b"hello").is_err());
         assert!(Hello::from_bytes(&[0x9f; HELLO_MAX]).is_err());
@@ -260,42 +256,45 @@ pub(crate) mod tests {
     #[test]
     fn nodes_that_do_not_belong_together_say_why() {
         let own = hello(1);
-        assert_eq!(own.objection_to(&hello(2)), None);
+        assert_eq!(own.check_peer(&hello(2)), None);
         let other_cluster = Hello {
             cluster_name: "prod".to_owned(),
             ..hello(2)
         };
         assert_eq!(
-            own.objection_to(&other_cluster).unwrap(),
-            "the node at 127.0.0.1:7000 belongs to the cluster \"test\", the one at 127.0.0.2:7000 to \"prod\"; look at \
-             cluster_name and seeds of both"
+            own.check_peer(&other_cluster).unwrap().to_string(),
+            "cluster name mismatch: the node at 127.0.0.1:7000 belongs to the cluster \"test\", the node at \
+             127.0.0.2:7000 to \"prod\"; check cluster_name and seeds on both"
         );
         let copy = Hello {
             incarnation: 2,
             ..hello(1)
         };
-        assert!(own.objection_to(&copy).unwrap().contains("copy"));
-        assert!(own.objection_to(&own).unwrap().contains("itself"));
+        assert!(own.check_peer(&copy).unwrap().to_string().contains("copy"));
+        assert!(own.check_peer(&own).unwrap().to_string().contains("itself"));
     }
 
     #[test]
     fn the_opening_names_what_is_wrong() {
-        let opening = Opening {
+        let preamble = Preamble {
             class: Class::Data,
             shard: 0x0102,
             is_encrypted: false,
         };
-        let bytes = opening.to_bytes();
+        let bytes = preamble.to_bytes();
         assert_eq!(&bytes, b"MSNA\x01\x01\x02\x01");
-        assert_eq!(Opening::from_bytes(bytes), Ok(opening));
-        assert_eq!(Opening::from_bytes(*b"GET / HT"), Err(NoPeer::Foreign));
+        assert_eq!(Preamble::from_bytes(bytes), Ok(preamble));
         assert_eq!(
-            Opening::from_bytes(*b"MSNA\x02\0\0\0"),
-            Err(NoPeer::Version(2))
+            Preamble::from_bytes(*b"GET / HT"),
+            Err(BadPreamble::BadMagic)
         );
         assert_eq!(
-            Opening::from_bytes(*b"MSNA\x01\x09\0\0"),
-            Err(NoPeer::Class(9))
+            Preamble::from_bytes(*b"MSNA\x02\0\0\0"),
+            Err(BadPreamble::Version(2))
+        );
+        assert_eq!(
+            Preamble::from_bytes(*b"MSNA\x01\x09\0\0"),
+            Err(BadPreamble::Class(9))
         );
     }
 

@@ -1,4 +1,4 @@
-//! Deadlines by the hundredth of a second: many calls share one timer.
+//! Deadlines in slots of 10 ms, so that many calls share one timer.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -24,11 +24,11 @@ impl Tick {
 
 /// Which calls are due when. One that has ended stays listed until then; code that looks it up must see that.
 #[derive(Debug, Default)]
-pub(crate) struct Timetable {
+pub(crate) struct TimerQueue {
     due: BTreeMap<Tick, Vec<u32>>,
 }
 
-impl Timetable {
+impl TimerQueue {
     pub(crate) fn add(&mut self, tick: Tick, call: u32) {
         self.due.entry(tick).or_default().push(call);
     }
@@ -51,7 +51,7 @@ mod tests {
 
     #[test]
     fn calls_are_due_soon_after_their_time_and_never_before() {
-        let mut table = Timetable::default();
+        let mut table = TimerQueue::default();
         let at = Duration::from_millis;
         for (call, time) in [(1, 25), (2, 20), (3, 29), (4, 30)] {
             table.add(Tick::after(at(time)), call);

@@ -1,4 +1,4 @@
-//! One end of an open connection: bytes in and out, a little at a time.
+//! The socket of an open connection with its input buffer, and the timer of its task.
 
 use std::io;
 use std::pin::{Pin, pin};
@@ -11,31 +11,31 @@ use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::time::Sleep;
 use tokio_util::io::{poll_read_buf, poll_write_buf};
 
-use crate::broken::Broken;
-use crate::frame::{self, Frame, Header, Kind};
-use crate::hello::HELLO_MAX;
+use crate::connection_error::ConnectionError;
+use crate::frame::{self, Frame, FrameKind, Header};
+use crate::handshake::HELLO_MAX;
 
-/// Room for one read.
-const READ: usize = 32 << 10;
+/// Buffer space for one read.
+const READ_BYTES: usize = 32 << 10;
 
 /// An empty buffer that has been longer than this is given back.
-const KEPT: usize = 256 << 10;
+const OUTPUT_RETAINED_MAX: usize = 256 << 10;
 
 /// The same for what comes in: more than parts of pages need, less than a large row.
-const INPUT_KEPT: usize = 4 << 20;
+const INPUT_RETAINED_MAX: usize = 4 << 20;
 
 /// A socket, or encryption on top of one.
 pub(crate) trait Stream: AsyncRead + AsyncWrite + Unpin {}
 
 impl<T: AsyncRead + AsyncWrite + Unpin> Stream for T {}
 
-pub(crate) struct Line {
+pub(crate) struct FramedSocket {
     socket: Box<dyn Stream>,
     /// Bytes received and not yet consumed.
     pub(crate) input: BytesMut,
 }
 
-impl Line {
+impl FramedSocket {
     pub(crate) fn new(socket: impl Stream + 'static) -> Self {
         Self {
             socket: Box::new(socket),
@@ -44,16 +44,19 @@ impl Line {
     }
 
     /// Reads once; ready when something has come.
-    pub(crate) fn poll_read(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Broken>> {
+    pub(crate) fn poll_read(
+        &mut self,
+        context: &mut Context<'_>,
+    ) -> Poll<Result<(), ConnectionError>> {
         // The buffer grows with what has come, not with what was announced.
-        self.input.reserve(READ);
-        if self.input.is_empty() && self.input.capacity() > INPUT_KEPT {
-            self.input = BytesMut::with_capacity(READ);
+        self.input.reserve(READ_BYTES);
+        if self.input.is_empty() && self.input.capacity() > INPUT_RETAINED_MAX {
+            self.input = BytesMut::with_capacity(READ_BYTES);
         }
         let socket = Pin::new(&mut self.socket);
         let read = ready!(poll_read_buf(socket, context, &mut self.input))?;
         Poll::Ready(if read == 0 {
-            Err(Broken::Closed)
+            Err(ConnectionError::Closed)
         } else {
             Ok(())
         })
@@ -74,14 +77,18 @@ impl Line {
         }
         // Encryption keeps some back until then. What is not flushed now is when the socket wakes the task.
         let _ = Pin::new(&mut self.socket).poll_flush(context)?;
-        if out.capacity() > KEPT {
+        if out.capacity() > OUTPUT_RETAINED_MAX {
             *out = BytesMut::new();
         }
         Ok(())
     }
 
     /// Sends one frame of the beginning of a connection.
-    pub(crate) async fn greet(&mut self, kind: Kind, body: &[u8]) -> Result<(), Broken> {
+    pub(crate) async fn send_handshake(
+        &mut self,
+        kind: FrameKind,
+        body: &[u8],
+    ) -> Result<(), ConnectionError> {
         let mut out = BytesMut::new();
         frame::write(&mut out, Header::bare(kind), body);
         self.socket.write_all(&out).await?;
@@ -89,7 +96,7 @@ impl Line {
     }
 
     /// Waits for the frame with which the other end begins.
-    pub(crate) async fn greeting(&mut self) -> Result<Frame, Broken> {
+    pub(crate) async fn read_handshake(&mut self) -> Result<Frame, ConnectionError> {
         loop {
             if let Some(frame) = frame::take(&mut self.input, HELLO_MAX)? {
                 return Ok(frame);
@@ -99,13 +106,13 @@ impl Line {
     }
 }
 
-/// A timer that is reset only when it has to ring at another time.
-pub(crate) struct Alarm {
+/// A timer that is reset only when its deadline changes.
+pub(crate) struct Timer {
     timer: Pin<Box<Sleep>>,
     at: Option<Duration>,
 }
 
-impl Alarm {
+impl Timer {
     pub(crate) fn new() -> Self {
         Self {
             timer: Box::pin(tokio::time::sleep(Duration::ZERO)),
@@ -114,7 +121,12 @@ impl Alarm {
     }
 
     /// Whether `at` has come; if not, the task is woken then.
-    pub(crate) fn rings(&mut self, at: Duration, now: Duration, context: &mut Context<'_>) -> bool {
+    pub(crate) fn poll_expired(
+        &mut self,
+        at: Duration,
+        now: Duration,
+        context: &mut Context<'_>,
+    ) -> bool {
         if now >= at {
             return true;
         }

@@ -1,0 +1,256 @@
+//! The client side of a connection, without I/O: encodes requests, matches responses, sends keepalives.
+//!
+//! # Invariants
+//! * A call is answered once: by the peer, by its deadline, or by the end of the connection.
+//! * Its number is free again when the peer has answered, not when nobody waits any more: no response reaches another call.
+//! * What the peer has not answered yet takes no more of its memory than it has offered.
+
+use std::time::Duration;
+
+use bytes::{Bytes, BytesMut};
+use slab::Slab;
+
+use crate::connection_error::ConnectionError;
+use crate::error::{CallError, RemoteError, RequestTooLarge, SendError};
+use crate::frame::{self, FrameKind, Header};
+use crate::timer_queue::{Tick, TimerQueue};
+use crate::verb::Verb;
+
+/// What a request costs the peer beyond its body.
+pub(crate) const CALL_OVERHEAD: usize = 512;
+
+/// The longest that a call can wait.
+pub(crate) const TIMEOUT_MAX: Duration = Duration::from_secs(600);
+
+/// While something is awaited, the peer is pinged after this silence.
+const PING_INTERVAL: Duration = Duration::from_millis(500);
+
+/// While nothing is awaited, after this one, so that both ends notice when the other has gone without a word.
+const IDLE_PING_INTERVAL: Duration = Duration::from_secs(30);
+
+/// How long the response to a ping may take.
+const PING_TIMEOUT: Duration = Duration::from_millis(1_500);
+
+/// A peer answers every call by its deadline. One that is so late does not work, though it responds to pings.
+const OVERDUE_MAX: Duration = Duration::from_secs(30);
+
+/// Calls on one connection. `W` is the waiter for a response.
+pub(crate) struct ClientState<W> {
+    calls: Slab<Call<W>>,
+    due: TimerQueue,
+    /// Bytes of the peer that calls without a response take, and how many there may be.
+    in_flight_bytes: usize,
+    window: usize,
+    /// The longest response.
+    response_max: usize,
+    /// The bytes waiting to be sent.
+    pub(crate) out: BytesMut,
+    pub(crate) compress: bool,
+    /// When something last came, or began to be awaited.
+    quiet_since: Duration,
+    /// When the unanswered ping was sent.
+    ping_sent_at: Option<Duration>,
+}
+
+struct Call<W> {
+    /// `None` once told.
+    waiter: Option<W>,
+    cost: usize,
+    due: Tick,
+    /// Its deadline has passed; `due` is when the peer is given up.
+    is_overdue: bool,
+}
+
+/// The outcome of a call.
+pub(crate) type CallResult = Result<Bytes, CallError>;
+
+impl<W> ClientState<W> {
+    /// Of a connection that begins `now`, to a peer that takes so many bytes at a time.
+    pub(crate) fn new(window: usize, response_max: usize, now: Duration) -> Self {
+        Self {
+            calls: Slab::new(),
+            due: TimerQueue::default(),
+            in_flight_bytes: 0,
+            window,
+            response_max,
+            out: BytesMut::new(),
+            compress: false,
+            quiet_since: now,
+            ping_sent_at: None,
+        }
+    }
+
+    /// Begins a call.
+    ///
+    /// # Errors
+    /// Nothing is sent, and the reason why.
+    pub(crate) fn send_request(
+        &mut self,
+        verb: &Verb,
+        body: &[u8],
+        now: Duration,
+        timeout: Duration,
+        waiter: W,
+    ) -> Result<u32, CallError> {
+        let cost = body.len() + CALL_OVERHEAD;
+        if cost > self.window {
+            return Err(CallError::TooLarge(RequestTooLarge {
+                bytes: body.len(),
+                max: self.window.saturating_sub(CALL_OVERHEAD),
+            }));
+        }
+        if self.in_flight_bytes + cost > self.window {
+            return Err(CallError::NotSent(SendError::Backpressure));
+        }
+        if self.calls.is_empty() {
+            self.quiet_since = now;
+        }
+        let timeout = timeout.min(TIMEOUT_MAX);
+        let due = Tick::after(now + timeout);
+        let call = call_id(self.calls.insert(Call {
+            waiter: Some(waiter),
+            cost,
+            due,
+            is_overdue: false,
+        }));
+        self.in_flight_bytes += cost;
+        self.due.add(due, call);
+        let header = Header {
+            kind: FrameKind::Request,
+            detail: verb.number,
+            call,
+            timeout: millis(timeout),
+        };
+        frame::pack(&mut self.out, header, body, self.compress);
+        Ok(call)
+    }
+
+    /// Sends a one-way message; returns whether it fit into the window.
+    pub(crate) fn notify(&mut self, verb: &Verb, body: &[u8]) -> bool {
+        if self.out.len() + body.len() + CALL_OVERHEAD > self.window {
+            return false;
+        }
+        let header = Header {
+            detail: verb.number,
+            ..Header::bare(FrameKind::OneWay)
+        };
+        frame::pack(&mut self.out, header, body, self.compress);
+        true
+    }
+
+    /// Nobody waits for the response any more.
+    pub(crate) fn cancel(&mut self, call: u32) {
+        let cancelled = self.calls.get_mut(call as usize);
+        if cancelled.is_some_and(|cancelled| cancelled.waiter.take().is_some()) {
+            let header = Header {
+                call,
+                ..Header::bare(FrameKind::Cancel)
+            };
+            frame::write(&mut self.out, header, &[]);
+        }
+    }
+
+    /// Takes the next response that somebody waits for from what has arrived.
+    ///
+    /// # Errors
+    /// The connection cannot go on.
+    pub(crate) fn take_response(
+        &mut self,
+        input: &mut BytesMut,
+        now: Duration,
+    ) -> Result<Option<(W, CallResult)>, ConnectionError> {
+        self.quiet_since = now;
+        self.ping_sent_at = None;
+        while let Some(frame) = frame::take(input, self.response_max)? {
+            let response = match frame.header.kind {
+                FrameKind::Response => Ok(frame.body),
+                FrameKind::Error => Err(CallError::Remote(RemoteError::from_parts(
+                    frame.header.detail,
+                    &frame.body,
+                ))),
+                FrameKind::Ping => continue,
+                other => return Err(ConnectionError::Unexpected(other)),
+            };
+            let call = frame.header.call;
+            let finished = self.calls.try_remove(call as usize);
+            let finished = finished.ok_or(ConnectionError::BadCallId(call))?;
+            self.in_flight_bytes -= finished.cost;
+            if let Some(waiter) = finished.waiter {
+                return Ok(Some((waiter, response)));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Returns the waiters whose deadline has passed, and pings a silent peer.
+    ///
+    /// # Errors
+    /// The peer is as good as gone.
+    pub(crate) fn expire(&mut self, now: Duration) -> Result<Vec<W>, ConnectionError> {
+        let mut expired = Vec::new();
+        while let Some((tick, calls)) = self.due.next_due(now) {
+            for call_id in calls {
+                // Another call can have the number by now; it is due at another time, or due as well.
+                let call = self.calls.get_mut(call_id as usize);
+                let Some(call) = call.filter(|call| call.due == tick) else {
+                    continue;
+                };
+                if call.is_overdue {
+                    return Err(ConnectionError::Timeout);
+                }
+                expired.extend(call.waiter.take());
+                call.is_overdue = true;
+                call.due = Tick::after(now + OVERDUE_MAX);
+                self.due.add(call.due, call_id);
+            }
+        }
+        match self.ping_sent_at {
+            Some(since) if now >= since + PING_TIMEOUT => return Err(ConnectionError::Timeout),
+            None if now >= self.quiet_since + self.ping_interval() => {
+                frame::write(&mut self.out, Header::bare(FrameKind::Ping), &[]);
+                self.ping_sent_at = Some(now);
+            }
+            Some(_) | None => {}
+        }
+        Ok(expired)
+    }
+
+    /// When `expire` is due next.
+    pub(crate) fn next_deadline(&self) -> Duration {
+        let ping = match self.ping_sent_at {
+            Some(since) => since + PING_TIMEOUT,
+            None => self.quiet_since + self.ping_interval(),
+        };
+        self.due.next().map_or(ping, |due| due.min(ping))
+    }
+
+    fn ping_interval(&self) -> Duration {
+        if self.calls.is_empty() {
+            IDLE_PING_INTERVAL
+        } else {
+            PING_INTERVAL
+        }
+    }
+
+    /// Whether every call has its response, also those that nobody waits for.
+    #[cfg(test)]
+    pub(crate) fn is_idle(&self) -> bool {
+        self.calls.is_empty() && self.in_flight_bytes == 0
+    }
+
+    /// Ends the connection; gives those who still wait.
+    pub(crate) fn end(self) -> impl Iterator<Item = W> {
+        self.calls.into_iter().filter_map(|(_, call)| call.waiter)
+    }
+}
+
+fn call_id(key: usize) -> u32 {
+    match u32::try_from(key) {
+        Ok(call_id) => call_id,
+        Err(_) => unreachable!("{key} calls in flight on one connection despite flow control"),
+    }
+}
+
+fn millis(timeout: Duration) -> u32 {
+    u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX)
+}

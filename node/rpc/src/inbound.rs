@@ -1,0 +1,359 @@
+//! An inbound connection: the handshake, then concurrent requests from a peer to the handlers.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::io;
+use std::net::SocketAddr;
+use std::rc::Rc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::future::{AbortHandle, Abortable, LocalBoxFuture};
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use node_env::{Deadline, Published};
+
+use crate::connection_error::ConnectionError;
+use crate::endpoint::Endpoint;
+use crate::error::{Rejection, RemoteError};
+use crate::frame::FrameKind;
+use crate::framed_socket::{FramedSocket, Timer};
+use crate::handlers::{HandlerResult, Handlers, Reply, Request};
+use crate::handshake::{HANDSHAKE_TIMEOUT, Hello};
+use crate::listener::IncomingConnection;
+use crate::server::{RequestId, ServerEvent, ServerState};
+use crate::verb::{Class, Verb};
+
+/// Requests that are read, and responses that are collected, in one poll.
+const REQUESTS_PER_POLL: usize = 64;
+
+/// Why the handshake of an inbound connection failed.
+#[derive(Debug, thiserror::Error)]
+enum AcceptError {
+    #[error(transparent)]
+    Connection(#[from] ConnectionError),
+    #[error("handshake timed out")]
+    Timeout,
+    #[error(
+        "the peer requested TLS, but this node has no certificate in server_encryption_options"
+    )]
+    NoCertificate,
+    #[error("TLS handshake failed: {0}")]
+    Tls(io::Error),
+    #[error(transparent)]
+    Rejected(Box<Rejection>),
+}
+
+impl Endpoint {
+    /// Serves a connection until it ends, on the thread that it was dispatched to.
+    ///
+    /// # Cancel safety
+    /// Requests in flight are cancelled; mutations may have been applied.
+    pub async fn serve(&self, incoming: IncomingConnection, handlers: Rc<Handlers>) {
+        let (from, class) = (incoming.from, incoming.preamble.class);
+        let handshake = Deadline::after(HANDSHAKE_TIMEOUT).run(self.handshake(incoming));
+        let (framed, peer) = match handshake.await {
+            Ok(Ok(handshake)) => handshake,
+            Ok(Err(error)) => return self.report_rejected(from, &error),
+            Err(_) => return self.report_rejected(from, &AcceptError::Timeout),
+        };
+        let mut server = ServerState::new(
+            self.hello().max_in_flight_bytes,
+            peer.response_max(),
+            self.now(),
+        );
+        server.compress = self.should_compress(&peer);
+        let mut connection = InboundConnection {
+            endpoint: self,
+            handlers,
+            peer: Rc::new(peer),
+            framed,
+            server,
+            running: FuturesUnordered::new(),
+            cancellable: BTreeMap::new(),
+            awaiting_sync: VecDeque::new(),
+            class,
+            has_input: true,
+        };
+        let error = tokio::select! {
+            biased;
+            () = self.disconnected(connection.peer.address.ip()) => ConnectionError::Disconnected,
+            error = connection.drive() => error,
+        };
+        error.report(connection.peer.address, self.counters());
+        connection.finish_mutations().await;
+    }
+
+    fn report_rejected(&self, from: SocketAddr, error: &AcceptError) {
+        self.counters().connections_rejected.add(1);
+        let why = error.to_string();
+        if self.should_log(&why) {
+            tracing::warn!(%from, why, "rejected internode connection");
+        }
+    }
+
+    /// Reads the peer's hello and sends this node's.
+    async fn handshake(
+        &self,
+        incoming: IncomingConnection,
+    ) -> Result<(FramedSocket, Hello), AcceptError> {
+        let socket = (incoming.socket)().map_err(ConnectionError::Io)?;
+        let (tls, is_encrypted) = (
+            self.inner.options.tls.as_ref().map(Published::load),
+            incoming.preamble.is_encrypted,
+        );
+        let mut framed = if is_encrypted {
+            let tls = tls.as_ref().ok_or(AcceptError::NoCertificate)?;
+            tls.handshake(None, socket, &self.inner.handshakes)
+                .await
+                .map(FramedSocket::new)
+                .map_err(AcceptError::Tls)?
+        } else {
+            FramedSocket::new(socket)
+        };
+        let frame = framed.read_handshake().await?;
+        if frame.header.kind != FrameKind::Hello {
+            return Err(ConnectionError::Unexpected(frame.header.kind).into());
+        }
+        let peer = Hello::from_bytes(&frame.body).map_err(ConnectionError::BadHello)?;
+        let local = self.hello_to(Some(peer.host_id));
+        let is_encryption_ok = is_encrypted || tls.is_none_or(|tls| !tls.is_required);
+        let rejection = if !is_encryption_ok {
+            Some(Box::new(Rejection::EncryptionRequired))
+        } else {
+            self.membership().observe(&local, &peer);
+            local
+                .check_peer(&peer)
+                .map(Box::new)
+                .or_else(|| self.mark_seen(&peer, self.now()).err())
+        };
+        if let Some(rejection) = rejection {
+            // So that the operator of the other node reads it, too. It may have hung up already.
+            let _ = if is_encryption_ok && peer.generation_lost_to(&local).is_some() {
+                // Words would not end it: it needs the generation that it lacks.
+                framed
+                    .send_handshake(FrameKind::Hello, &local.to_bytes())
+                    .await
+            } else {
+                framed
+                    .send_handshake(FrameKind::Reject, rejection.to_string().as_bytes())
+                    .await
+            };
+            return Err(AcceptError::Rejected(rejection));
+        }
+        framed
+            .send_handshake(FrameKind::Hello, &local.to_bytes())
+            .await?;
+        Ok((framed, peer))
+    }
+}
+
+/// A request in flight: its ID if it wants a response, and the response unless it was cancelled.
+type PendingResponse = LocalBoxFuture<'static, (Option<RequestId>, Option<HandlerResult>)>;
+
+struct InboundConnection<'e> {
+    endpoint: &'e Endpoint,
+    handlers: Rc<Handlers>,
+    peer: Rc<Hello>,
+    framed: FramedSocket,
+    server: ServerState,
+    running: FuturesUnordered<PendingResponse>,
+    /// Abort handles of the read-only requests.
+    cancellable: BTreeMap<RequestId, AbortHandle>,
+    /// Responses, each behind the position of the log that it waits for.
+    awaiting_sync: VecDeque<(u64, RequestId, Bytes)>,
+    class: Class,
+    /// Whether requests may wait, in the buffer or in the socket.
+    has_input: bool,
+}
+
+impl InboundConnection<'_> {
+    /// Reads, answers and writes until the connection breaks.
+    async fn drive(&mut self) -> ConnectionError {
+        let mut timer = Timer::new();
+        std::future::poll_fn(|context| match self.poll_once(&mut timer, context) {
+            Ok(has_more) => {
+                // Yield to the other tasks of the thread, then poll again.
+                if has_more {
+                    context.waker().wake_by_ref();
+                }
+                Poll::Pending
+            }
+            Err(error) => Poll::Ready(error),
+        })
+        .await
+    }
+
+    fn poll_once(
+        &mut self,
+        timer: &mut Timer,
+        context: &mut Context<'_>,
+    ) -> Result<bool, ConnectionError> {
+        let now = self.endpoint.now();
+        self.read_requests(now, context)?;
+        let has_more = self.collect_responses(context);
+        while let Some((_, request_id, response)) =
+            self.awaiting_sync.pop_front_if(|(position, ..)| {
+                self.handlers.poll_durable(*position, context).is_ready()
+            })
+        {
+            self.respond(Some(request_id), Ok(&response));
+        }
+        while timer.poll_expired(self.server.next_deadline(), now, context) {
+            for expired in self.server.expire(now)? {
+                self.cancel(expired);
+            }
+        }
+        self.framed.write_some(&mut self.server.out, context)?;
+        // With a full output buffer, the socket wakes the task when the peer has read.
+        Ok(has_more || self.has_input && self.server.can_accept())
+    }
+
+    /// Takes some requests. Unless `has_input` holds afterwards, the socket wakes the task for more.
+    fn read_requests(
+        &mut self,
+        now: Duration,
+        context: &mut Context<'_>,
+    ) -> Result<(), ConnectionError> {
+        for _ in 0..REQUESTS_PER_POLL {
+            // A peer that does not read its responses is not read from either.
+            if !self.server.can_accept() {
+                break;
+            }
+            if self.has_input
+                && let Some(event) = self.server.take_request(&mut self.framed.input, now)?
+            {
+                self.dispatch(event);
+                continue;
+            }
+            self.has_input = self.framed.poll_read(context)?.is_ready();
+            if !self.has_input {
+                return Ok(());
+            }
+            if self.class == Class::Control {
+                // Another process has taken the place of this one; it is told so when it dials again.
+                self.endpoint
+                    .mark_seen(&self.peer, now)
+                    .map_err(|_| ConnectionError::Disconnected)?;
+            }
+        }
+        self.has_input = true;
+        Ok(())
+    }
+
+    fn dispatch(&mut self, event: ServerEvent) {
+        match event {
+            ServerEvent::Request {
+                verb,
+                body,
+                timeout,
+                request_id,
+            } => {
+                self.endpoint.counters().requests.add(1);
+                let request = Request {
+                    from: Rc::clone(&self.peer),
+                    body,
+                    deadline: Deadline::after(timeout),
+                };
+                match self.reply(verb, request) {
+                    Some(Reply::Now(response)) => self.complete(request_id, Some(response)),
+                    Some(Reply::WhenDurable(position, response)) => self
+                        .awaiting_sync
+                        .extend(request_id.map(|request_id| (position, request_id, response))),
+                    Some(Reply::Later(response)) => self.start_handler(verb, request_id, response),
+                    None => self.respond(request_id, Err(&RemoteError::UnknownVerb)),
+                }
+            }
+            ServerEvent::Cancelled(request_id) => {
+                if self.cancel(request_id) {
+                    self.server.respond(request_id, Err(&RemoteError::Timeout));
+                }
+            }
+        }
+    }
+
+    fn reply(&self, verb: &'static Verb, request: Request) -> Option<Reply> {
+        let injections = &self.endpoint.inner.injections;
+        if !injections.is_enabled(verb.receive_point) {
+            return self.handlers.handle(verb, request);
+        }
+        let (injections, handlers) = (injections.clone(), Rc::clone(&self.handlers));
+        Some(Reply::later(async move {
+            let passed = injections.pass(verb.receive_point).await;
+            passed.map_err(|injected| injected.to_string())?;
+            match handlers.handle(verb, request) {
+                Some(Reply::Now(response)) => response,
+                Some(Reply::WhenDurable(position, response)) => {
+                    std::future::poll_fn(|context| handlers.poll_durable(position, context)).await;
+                    Ok(response)
+                }
+                Some(Reply::Later(response)) => response.await,
+                None => Err(format!("no handler is registered for verb `{}`", verb.name)),
+            }
+        }))
+    }
+
+    fn start_handler(
+        &mut self,
+        verb: &Verb,
+        request_id: Option<RequestId>,
+        response: LocalBoxFuture<'static, HandlerResult>,
+    ) {
+        let (abort, registration) = AbortHandle::new_pair();
+        if let Some(request_id) = request_id
+            && !verb.mutates
+        {
+            self.cancellable.insert(request_id, abort);
+        }
+        let response = Abortable::new(response, registration);
+        self.running
+            .push(Box::pin(async move { (request_id, response.await.ok()) }));
+    }
+
+    /// Takes the responses that are ready, some of them; gives whether there may be more.
+    fn collect_responses(&mut self, context: &mut Context<'_>) -> bool {
+        for _ in 0..REQUESTS_PER_POLL {
+            match self.running.poll_next_unpin(context) {
+                Poll::Ready(Some((request_id, response))) => self.complete(request_id, response),
+                Poll::Ready(None) | Poll::Pending => return false,
+            }
+        }
+        true
+    }
+
+    fn complete(&mut self, request_id: Option<RequestId>, response: Option<HandlerResult>) {
+        match response {
+            Some(Ok(body)) => self.respond(request_id, Ok(&body)),
+            Some(Err(why)) => self.respond(request_id, Err(&RemoteError::Rejected(why))),
+            // It was cancelled, and the peer has been told.
+            None => {}
+        }
+    }
+
+    fn respond(&mut self, request_id: Option<RequestId>, response: Result<&[u8], &RemoteError>) {
+        if let Some(request_id) = request_id {
+            self.cancellable.remove(&request_id);
+            self.server.respond(request_id, response);
+        }
+    }
+
+    /// Ends a request that nobody waits for, unless it may be in the middle of a change; gives whether it did.
+    fn cancel(&mut self, request_id: RequestId) -> bool {
+        // Or they would pile up behind a disk that hangs.
+        if let Ok(position) = self
+            .awaiting_sync
+            .binary_search_by_key(&request_id, |(_, awaiting_sync, _)| *awaiting_sync)
+        {
+            return self.awaiting_sync.remove(position).is_some();
+        }
+        let abort = self.cancellable.remove(&request_id);
+        abort.inspect(AbortHandle::abort).is_some()
+    }
+
+    /// After the connection: what changes something goes on to its end.
+    async fn finish_mutations(mut self) {
+        for abort in self.cancellable.values() {
+            abort.abort();
+        }
+        while self.running.next().await.is_some() {}
+    }
+}
