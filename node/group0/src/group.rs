@@ -336,7 +336,7 @@ impl Group0 {
 
     /// Says that an operation has timed out, and which voters are dead if that is why.
     pub(crate) fn late(&self, operation: &str) -> String {
-        self.driver.late(self.group, operation)
+        self.driver.timeout_message(self.group, operation)
     }
 
     /// The node that leads; nil while none is known.
@@ -445,7 +445,7 @@ impl Group0 {
     /// Lets the driver say everything, and does it.
     fn turn(&mut self, now: WriteTime) -> Result<(), Broken> {
         loop {
-            let output = self.driver.turn();
+            let output = self.driver.poll();
             if output.is_empty() {
                 return Ok(());
             }
@@ -474,11 +474,11 @@ impl Group0 {
             let entries = output.committed.into_iter().flat_map(|all| all.entries);
             self.committed
                 .extend(entries.filter(|entry| entry.index > self.applied));
-            self.snapshot_wanted |= !output.snapshots_wanted.is_empty();
-            for offer in output.snapshots_offered {
+            self.snapshot_wanted |= !output.snapshots_requested.is_empty();
+            for offer in output.incoming_snapshots {
                 self.offered(&offer);
             }
-            for (ticket, answer) in output.answers {
+            for (ticket, answer) in output.responses {
                 self.barrier_ended(ticket, answer, now);
             }
         }
@@ -506,7 +506,7 @@ impl Group0 {
     ) -> Result<(), Broken> {
         let entries = std::mem::take(&mut self.entries);
         // Otherwise they are handed out once they are agreed on.
-        if self.driver.decides_alone(self.group) {
+        if self.driver.is_sole_leader(self.group) {
             for entry in entries {
                 let is_done = match &entry.payload {
                     Payload::Empty => true,

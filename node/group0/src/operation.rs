@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cql_types::{TableId, Uuid};
 use node_local::LocalFrame;
-use node_raft::Ticket;
+use node_raft::RequestId;
 
 use crate::change::{Asked, ChangeOutcome};
 use crate::machine::Applied;
@@ -34,7 +34,7 @@ pub(crate) enum Stage {
     /// The next tick: nobody could say what is agreed on now.
     Again,
     /// That this node has applied all that was agreed on when it was asked.
-    Barrier(Ticket),
+    Barrier(RequestId),
     /// The number of a space.
     Space,
     /// Room in the local log.

@@ -236,7 +236,7 @@ impl Start<'_> {
                 let member = member(self.local.host_id)?;
                 OldGroup {
                     id: GroupId(id.as_u128()),
-                    state: GroupState::first(Members::of_voters([member])),
+                    state: GroupState::initial(Members::of_voters([member])),
                     hosts: Hosts::from([(member, self.local.host_id)]),
                 }
             }

@@ -6,7 +6,7 @@
 mod primitive;
 
 pub use primitive::DecodeError;
-pub(crate) use primitive::{Reader, damaged, write_bytes, write_varint};
+pub(crate) use primitive::{Reader, corrupt, write_bytes, write_varint};
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use bytes::Bytes;
 
 use crate::entry::{LogEntry, Payload, Snapshot};
 use crate::id::MemberId;
-use crate::members::{MOST_MEMBERS, MemberStep, Members, MembersChange};
+use crate::members::{MEMBERS_MAX, MemberStep, Members, MembersChange};
 
 fn write_set(out: &mut Vec<u8>, set: &BTreeSet<MemberId>) {
     write_varint(out, set.len() as u64);
@@ -24,8 +24,8 @@ fn write_set(out: &mut Vec<u8>, set: &BTreeSet<MemberId>) {
 }
 
 fn read_set(reader: &mut Reader) -> Result<BTreeSet<MemberId>, DecodeError> {
-    let count = reader.count(MOST_MEMBERS, "members")?;
-    (0..count).map(|_| reader.member("a member")).collect()
+    let count = reader.count(MEMBERS_MAX, "members")?;
+    (0..count).map(|_| reader.member("member")).collect()
 }
 
 pub(crate) fn write_members(out: &mut Vec<u8>, members: &Members) {
@@ -63,21 +63,21 @@ pub(crate) fn write_change(out: &mut Vec<u8>, change: &MembersChange) {
 }
 
 pub(crate) fn read_change(reader: &mut Reader) -> Result<MembersChange, DecodeError> {
-    let count = reader.count(MOST_MEMBERS, "steps of a change")?;
+    let count = reader.count(MEMBERS_MAX, "change step count")?;
     let mut steps = Vec::with_capacity(count);
     for _ in 0..count {
-        let kind = reader.byte("a step of a change")?;
-        let member = reader.member("a step of a change")?;
+        let kind = reader.byte("change step")?;
+        let member = reader.member("change step")?;
         steps.push(match kind {
             0 => MemberStep::AddVoter(member),
             1 => MemberStep::AddLearner(member),
             2 => MemberStep::Remove(member),
-            _ => return damaged("a step of a change"),
+            _ => return corrupt("change step"),
         });
     }
     Ok(MembersChange {
         steps,
-        context: reader.bytes("the context of a change")?,
+        context: reader.bytes("change context")?,
     })
 }
 
@@ -97,7 +97,7 @@ impl Payload {
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
         let payload = Self::read(&mut reader)?;
-        reader.end("an entry")?;
+        reader.end("entry")?;
         Ok(payload)
     }
 
@@ -116,11 +116,11 @@ impl Payload {
     }
 
     fn read(reader: &mut Reader) -> Result<Self, DecodeError> {
-        match reader.byte("the kind of an entry")? {
+        match reader.byte("entry kind")? {
             EMPTY => Ok(Self::Empty),
-            COMMAND => Ok(Self::Command(reader.bytes("a command")?)),
+            COMMAND => Ok(Self::Command(reader.bytes("command")?)),
             MEMBERS => Ok(Self::Members(read_change(reader)?)),
-            _ => damaged("the kind of an entry"),
+            _ => corrupt("entry kind"),
         }
     }
 }
@@ -133,8 +133,8 @@ pub(crate) fn write_entry(out: &mut Vec<u8>, entry: &LogEntry) {
 
 pub(crate) fn read_entry(reader: &mut Reader) -> Result<LogEntry, DecodeError> {
     Ok(LogEntry {
-        index: reader.varint("an index")?,
-        term: reader.varint("a term")?,
+        index: reader.varint("index")?,
+        term: reader.varint("term")?,
         payload: Payload::read(reader)?,
     })
 }
@@ -148,10 +148,10 @@ pub(crate) fn write_snapshot(out: &mut Vec<u8>, snapshot: &Snapshot) {
 
 pub(crate) fn read_snapshot(reader: &mut Reader) -> Result<Snapshot, DecodeError> {
     Ok(Snapshot {
-        index: reader.varint("a snapshot's index")?,
-        term: reader.varint("a snapshot's term")?,
+        index: reader.varint("snapshot index")?,
+        term: reader.varint("snapshot term")?,
         members: read_members(reader)?,
-        data: reader.bytes("a snapshot's data")?,
+        data: reader.bytes("snapshot data")?,
     })
 }
 

@@ -1,7 +1,7 @@
 //! All groups of a shard, and the one place where they are touched.
 //!
-//! The owner calls inputs (`receive`, `add_entry`, `persisted`, `tick`, ...) as things happen, then [`Driver::turn`],
-//! and does what the output says; as long as `turn` says something, again. Nothing here waits, reads a clock, or
+//! The owner calls inputs (`receive`, `add_entry`, `persisted`, `tick`, ...) as things happen, then [`Driver::poll`],
+//! and does what the output says; as long as `poll` has output, again. Nothing here waits, reads a clock, or
 //! touches a file or a socket.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,15 +10,15 @@ use std::time::Duration;
 use bytes::Bytes;
 use node_env::SeededRng;
 
-use crate::entry::{BrokenState, GroupState, Payload, Snapshot};
+use crate::entry::{GroupState, InvalidState, Payload, Snapshot};
 use crate::error::RaftError;
 use crate::group::{Group, timeout_text};
 use crate::id::{GroupId, MemberId};
 use crate::members::{Members, MembersChange};
 use crate::message::PeerMessage;
-use crate::output::{GroupStatus, Output, Ticket, Wait};
+use crate::output::{GroupStatus, Output, RequestId, Wait};
 use crate::settings::Settings;
-use crate::waiting::{Waiter, Waiting};
+use crate::waiters::{WaitFor, Waiter};
 
 /// The driver of a shard's groups.
 pub struct Driver {
@@ -29,10 +29,10 @@ pub struct Driver {
     dirty: BTreeSet<GroupId>,
     /// Members whose nodes are believed to be dead, with the names that operators know.
     dead: BTreeMap<MemberId, String>,
-    tickets: u64,
-    /// Answers of groups that are gone.
-    orphans: Vec<(Ticket, RaftError)>,
-    /// Groups started so far: each gets its own stream of chance.
+    last_request_id: u64,
+    /// Responses of groups that are gone.
+    stopped_responses: Vec<(RequestId, RaftError)>,
+    /// Groups started so far: each gets its own random stream.
     started: u64,
     /// Monotonic time at the last tick.
     now: Duration,
@@ -47,7 +47,7 @@ impl std::fmt::Debug for Driver {
 }
 
 impl Driver {
-    /// A driver without groups. `rng` gives the elections their chance.
+    /// A driver without groups. `rng` randomizes the election timeouts.
     #[must_use]
     pub fn new(settings: Settings, rng: SeededRng) -> Self {
         Self {
@@ -56,27 +56,27 @@ impl Driver {
             groups: BTreeMap::new(),
             dirty: BTreeSet::new(),
             dead: BTreeMap::new(),
-            tickets: 0,
-            orphans: Vec::new(),
+            last_request_id: 0,
+            stopped_responses: Vec::new(),
             started: 0,
             now: Duration::ZERO,
         }
     }
 
-    /// Starts a group from what was kept of it, or from [`GroupState::first`] once that is kept, or from
-    /// [`GroupState::joining`]. A group of one leads at once, without a tick.
+    /// Starts a group from what was kept of it, or from [`GroupState::initial`] once that is kept, or from
+    /// [`GroupState::joining`]. A group of one leads immediately, without a tick.
     ///
     /// # Errors
-    /// [`BrokenState`] if no group can start from it, or the group runs already.
+    /// [`InvalidState`] if no group can start from it, or the group runs already.
     pub fn start(
         &mut self,
         group: GroupId,
         member: MemberId,
         state: GroupState,
-    ) -> Result<(), BrokenState> {
+    ) -> Result<(), InvalidState> {
         if self.groups.contains_key(&group) {
-            return Err(BrokenState {
-                why: format!("group [{group}] runs already"),
+            return Err(InvalidState {
+                why: format!("group [{group}] is already running"),
             });
         }
         self.started += 1;
@@ -91,12 +91,11 @@ impl Driver {
     pub fn stop(&mut self, group: GroupId) {
         if let Some(mut stopped) = self.groups.remove(&group) {
             stopped.waiters.fail_all(&RaftError::Stopped);
-            let answers = std::mem::take(&mut stopped.waiters.answers);
-            self.orphans.extend(
-                answers
-                    .into_iter()
-                    .map(|(ticket, answer)| (ticket, answer.err().unwrap_or(RaftError::Stopped))),
-            );
+            let responses = std::mem::take(&mut stopped.waiters.responses);
+            self.stopped_responses
+                .extend(responses.into_iter().map(|(request_id, response)| {
+                    (request_id, response.err().unwrap_or(RaftError::Stopped))
+                }));
         }
     }
 
@@ -114,39 +113,39 @@ impl Driver {
     fn request(
         &mut self,
         group: GroupId,
-        wait: Duration,
-        what: Waiting,
-    ) -> Result<Ticket, RaftError> {
-        let deadline = self.now.saturating_add(wait);
-        self.tickets += 1;
-        let ticket = Ticket(self.tickets);
+        timeout: Duration,
+        what: WaitFor,
+    ) -> Result<RequestId, RaftError> {
+        let deadline = self.now.saturating_add(timeout);
+        self.last_request_id += 1;
+        let request_id = RequestId(self.last_request_id);
         self.group(group)?.add(Waiter {
-            ticket,
+            request_id,
             deadline,
             what,
         })?;
-        Ok(ticket)
+        Ok(request_id)
     }
 
     // ---- requests ----
 
     /// Puts a command into the log, if this member leads. While nobody leads the request waits.
-    /// `patience` is how long it may take at most.
+    /// It fails after `timeout`.
     ///
     /// # Errors
-    /// At once: [`RaftError::NoSuchGroup`], [`RaftError::BadSize`], [`RaftError::Overloaded`], [`RaftError::Failed`].
-    /// All others come as the ticket's answer, [`RaftError::NotLeader`] among them.
+    /// Immediately: [`RaftError::NoSuchGroup`], [`RaftError::BadSize`], [`RaftError::Overloaded`], [`RaftError::Failed`].
+    /// All others come as the response to the request ID, [`RaftError::NotLeader`] among them.
     pub fn add_entry(
         &mut self,
         group: GroupId,
         command: Bytes,
         wait: Wait,
-        patience: Duration,
-    ) -> Result<Ticket, RaftError> {
+        timeout: Duration,
+    ) -> Result<RequestId, RaftError> {
         self.request(
             group,
-            patience,
-            Waiting::Propose {
+            timeout,
+            WaitFor::Propose {
                 payload: Payload::Command(command),
                 wait,
             },
@@ -163,18 +162,18 @@ impl Driver {
         index: u64,
         term: u64,
         wait: Wait,
-        patience: Duration,
-    ) -> Result<Ticket, RaftError> {
-        let deadline = self.now.saturating_add(patience);
-        self.tickets += 1;
-        let ticket = Ticket(self.tickets);
+        timeout: Duration,
+    ) -> Result<RequestId, RaftError> {
+        let deadline = self.now.saturating_add(timeout);
+        self.last_request_id += 1;
+        let request_id = RequestId(self.last_request_id);
         let waiter = Waiter {
-            ticket,
+            request_id,
             deadline,
-            what: Waiting::Entry { index, term, wait },
+            what: WaitFor::Entry { index, term, wait },
         };
         self.group(group)?.add_entry_waiter(waiter, index, term)?;
-        Ok(ticket)
+        Ok(request_id)
     }
 
     /// Waits until everything that was committed anywhere before this call is applied here. On any member.
@@ -184,39 +183,39 @@ impl Driver {
     pub fn read_barrier(
         &mut self,
         group: GroupId,
-        patience: Duration,
-    ) -> Result<Ticket, RaftError> {
+        timeout: Duration,
+    ) -> Result<RequestId, RaftError> {
         let round = self.group(group)?.next_round();
-        self.request(group, patience, Waiting::Read { round })
+        self.request(group, timeout, WaitFor::Read { round })
     }
 
     /// Changes the members, if this member leads; answered when the change is applied here and its joint phase over.
     ///
     /// # Errors
-    /// At once, as [`Driver::add_entry`], and [`RaftError::ChangeRefused`], [`RaftError::NotLeader`].
+    /// Immediately, as [`Driver::add_entry`], and [`RaftError::ChangeRejected`], [`RaftError::NotLeader`].
     pub fn change_members(
         &mut self,
         group: GroupId,
         change: MembersChange,
-        patience: Duration,
-    ) -> Result<Ticket, RaftError> {
+        timeout: Duration,
+    ) -> Result<RequestId, RaftError> {
         self.group(group)?.check_change(&change)?;
-        let what = Waiting::Propose {
+        let what = WaitFor::Propose {
             payload: Payload::Members(change),
             wait: Wait::Applied,
         };
-        self.request(group, patience, what)
+        self.request(group, timeout, what)
     }
 
     /// Asks another member to lead.
     ///
     /// # Errors
     /// [`RaftError::NotLeader`], [`RaftError::NoSuchGroup`].
-    pub fn transfer(&mut self, group: GroupId, to: MemberId) -> Result<(), RaftError> {
-        self.group(group)?.transfer(to)
+    pub fn transfer_leadership(&mut self, group: GroupId, to: MemberId) -> Result<(), RaftError> {
+        self.group(group)?.transfer_leadership(to)
     }
 
-    /// Stands for election now.
+    /// Starts an election.
     ///
     /// # Errors
     /// [`RaftError::NoSuchGroup`] if this driver does not run the group.
@@ -225,7 +224,7 @@ impl Driver {
         Ok(())
     }
 
-    // ---- what happens ----
+    // ---- events ----
 
     /// A message from another member came. For a group that is not here it is dropped.
     pub fn receive(&mut self, group: GroupId, message: PeerMessage) {
@@ -263,7 +262,7 @@ impl Driver {
         let group = self.group(group).ok()?;
         group
             .snapshot_taken(index, data)
-            .then(|| group.kept_snapshot().clone())
+            .then(|| group.stored_snapshot().clone())
     }
 
     /// Entries up to `index` are not needed any more; never more than the snapshot covers and is applied.
@@ -310,7 +309,7 @@ impl Driver {
 
     /// The message for an operation that took too long here; it names the dead if they are the reason.
     #[must_use]
-    pub fn late(&self, group: GroupId, operation: &str) -> String {
+    pub fn timeout_message(&self, group: GroupId, operation: &str) -> String {
         let voters = self.members(group).map(Members::all_voters);
         timeout_text(group, operation, &voters.unwrap_or_default(), &self.dead)
     }
@@ -322,19 +321,19 @@ impl Driver {
         }
     }
 
-    // ---- the turn ----
+    // ---- output ----
 
-    /// Collects what all touched groups want done.
-    pub fn turn(&mut self) -> Output {
+    /// Collects the pending output of all groups that had input.
+    pub fn poll(&mut self) -> Output {
         let mut out = Output::default();
-        out.answers.extend(
-            self.orphans
+        out.responses.extend(
+            self.stopped_responses
                 .drain(..)
-                .map(|(ticket, error)| (ticket, Err(error))),
+                .map(|(request_id, error)| (request_id, Err(error))),
         );
         for id in std::mem::take(&mut self.dirty) {
             if let Some(group) = self.groups.get_mut(&id)
-                && group.turn(&mut out)
+                && group.poll(&mut out)
             {
                 self.dirty.insert(id);
             }
@@ -342,13 +341,13 @@ impl Driver {
         out
     }
 
-    /// Whether a turn may have something to say.
+    /// Whether `poll` may have output.
     #[must_use]
     pub fn is_dirty(&self) -> bool {
-        !self.dirty.is_empty() || !self.orphans.is_empty()
+        !self.dirty.is_empty() || !self.stopped_responses.is_empty()
     }
 
-    // ---- looking ----
+    // ---- status ----
 
     /// A look at a group.
     #[must_use]
@@ -356,23 +355,23 @@ impl Driver {
         self.groups.get(&group).map(Group::status)
     }
 
-    /// The members of a group, as of the entries handed out.
+    /// The members of a group, as of the entries delivered.
     #[must_use]
     pub fn members(&self, group: GroupId) -> Option<&Members> {
         self.groups.get(&group).map(Group::members)
     }
 
-    /// The members of a group as of an entry that was handed out and is not applied yet, or as of the last applied one.
+    /// The members of a group as of an entry that was delivered and is not applied yet, or as of the last applied one.
     #[must_use]
     pub fn members_at(&self, group: GroupId, index: u64) -> Option<&Members> {
         Some(self.groups.get(&group)?.members_at(index))
     }
 
-    /// Whether this member alone decides: what it writes now is committed, so its owner may write the effects of its
-    /// entries together with the entries. Not while a change of members is under way.
+    /// Whether this member is the leader and the only voter: what it writes now is committed, so its owner may write the effects of its
+    /// entries together with the entries. Not while a change of members is in flight.
     #[must_use]
-    pub fn decides_alone(&self, group: GroupId) -> bool {
-        self.groups.get(&group).is_some_and(Group::decides_alone)
+    pub fn is_sole_leader(&self, group: GroupId) -> bool {
+        self.groups.get(&group).is_some_and(Group::is_sole_leader)
     }
 
     /// The groups here.

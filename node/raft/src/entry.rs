@@ -1,7 +1,5 @@
 //! A group's stored state: entries, votes, snapshots.
 
-use std::fmt;
-
 use bytes::Bytes;
 use raft::eraftpb::{self, EntryType};
 
@@ -12,11 +10,11 @@ use crate::members::{Members, MembersChange};
 /// The content of an entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Payload {
-    /// Nothing: a new leader's first entry, or a change of members that was refused.
+    /// Nothing: a new leader's first entry, or a change of members that was rejected.
     Empty,
     /// For the state machine.
     Command(Bytes),
-    /// A change of members; already done by the driver when it is handed out.
+    /// A change of members; already done by the driver when it is delivered.
     Members(MembersChange),
 }
 
@@ -70,27 +68,20 @@ pub struct GroupState {
     pub members: Members,
 }
 
-/// A kept state that no group can start from.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct BrokenState {
+/// A persisted state that no group can start from.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("invalid persisted Raft state: {why}")]
+pub struct InvalidState {
     /// The rule that the state breaks, with its numbers.
     pub why: String,
 }
-
-impl fmt::Display for BrokenState {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "the kept state of a Raft group is broken: {}", self.why)
-    }
-}
-
-impl std::error::Error for BrokenState {}
 
 impl GroupState {
     /// The state that all first members of a new group start from; to be kept before the group is started.
     ///
     /// It begins with a snapshot, so that a member that joins later gets the members by one too.
     #[must_use]
-    pub fn first(members: Members) -> Self {
+    pub fn initial(members: Members) -> Self {
         let snapshot = Snapshot {
             index: 1,
             term: 1,
@@ -118,8 +109,8 @@ impl GroupState {
     }
 
     /// Checks what was kept, drops entries that the snapshot covers, and fills in a commit index that was not kept.
-    pub(crate) fn checked(mut self) -> Result<Self, BrokenState> {
-        let broken = |why: String| Err(BrokenState { why });
+    pub(crate) fn checked(mut self) -> Result<Self, InvalidState> {
+        let invalid = |why: String| Err(InvalidState { why });
         let base = self.snapshot.index;
         // A log that has another entry where the snapshot ends went another way: none of it counts.
         let at_base = self.entries.iter().find(|entry| entry.index == base);
@@ -135,16 +126,16 @@ impl GroupState {
         let (mut last, mut term) = (base, self.snapshot.term);
         for entry in &self.entries {
             if entry.index != last + 1 || entry.term < term {
-                return broken(format!(
-                    "entry {} of term {} follows {last} of {term}",
+                return invalid(format!(
+                    "entry {} of term {} follows entry {last} of term {term}",
                     entry.index, entry.term
                 ));
             }
             (last, term) = (entry.index, entry.term);
         }
         if self.applied < base || self.applied > last {
-            return broken(format!(
-                "applied up to {}, the log is from {base} to {last}",
+            return invalid(format!(
+                "applied index {} is outside the log [{base}, {last}]",
                 self.applied
             ));
         }
@@ -154,16 +145,16 @@ impl GroupState {
             self.hard_state.vote = None;
         }
         if self.hard_state.term < term {
-            return broken(format!(
-                "term {} is before the log's {term}",
+            return invalid(format!(
+                "current term {} is less than the last log term {term}",
                 self.hard_state.term
             ));
         }
         // What is applied was committed, whether or not that was kept.
         self.hard_state.commit = self.hard_state.commit.max(self.applied);
         if self.hard_state.commit > last {
-            return broken(format!(
-                "{} is committed, the log ends at {last}",
+            return invalid(format!(
+                "commit index {} is beyond last index {last}",
                 self.hard_state.commit
             ));
         }
@@ -176,14 +167,14 @@ const IS_COMMAND: u8 = 1;
 const IS_MEMBERS: u8 = 2;
 
 impl LogEntry {
-    pub(crate) fn to_library(&self) -> eraftpb::Entry {
-        let mut entry = library_entry(&self.payload);
+    pub(crate) fn to_proto(&self) -> eraftpb::Entry {
+        let mut entry = proto_entry(&self.payload);
         entry.index = self.index;
         entry.term = self.term;
         entry
     }
 
-    pub(crate) fn of_library(entry: &eraftpb::Entry) -> Self {
+    pub(crate) fn from_proto(entry: &eraftpb::Entry) -> Self {
         let payload = match (entry.get_entry_type(), entry.context.first()) {
             (EntryType::EntryNormal, Some(&IS_COMMAND)) => Payload::Command(entry.data.clone()),
             (EntryType::EntryConfChangeV2, Some(&IS_MEMBERS)) => {
@@ -205,7 +196,7 @@ impl LogEntry {
 }
 
 /// An entry of the library, without place and term.
-pub(crate) fn library_entry(payload: &Payload) -> eraftpb::Entry {
+pub(crate) fn proto_entry(payload: &Payload) -> eraftpb::Entry {
     let mut entry = eraftpb::Entry::default();
     match payload {
         Payload::Empty => {}
@@ -215,7 +206,7 @@ pub(crate) fn library_entry(payload: &Payload) -> eraftpb::Entry {
         }
         Payload::Members(change) => {
             entry.set_entry_type(EntryType::EntryConfChangeV2);
-            entry.data = change.library_bytes().into();
+            entry.data = change.proto_bytes().into();
             let mut context = vec![IS_MEMBERS];
             write_change(&mut context, change);
             entry.context = context.into();
@@ -225,7 +216,7 @@ pub(crate) fn library_entry(payload: &Payload) -> eraftpb::Entry {
 }
 
 impl HardState {
-    pub(crate) fn to_library(self) -> eraftpb::HardState {
+    pub(crate) fn to_proto(self) -> eraftpb::HardState {
         eraftpb::HardState {
             term: self.term,
             vote: self.vote.map_or(0, MemberId::get),
@@ -234,7 +225,7 @@ impl HardState {
         }
     }
 
-    pub(crate) fn of_library(state: &eraftpb::HardState) -> Self {
+    pub(crate) fn from_proto(state: &eraftpb::HardState) -> Self {
         Self {
             term: state.term,
             vote: MemberId::new(state.vote),
@@ -244,7 +235,7 @@ impl HardState {
 }
 
 impl Snapshot {
-    pub(crate) fn to_library(&self) -> eraftpb::Snapshot {
+    pub(crate) fn to_proto(&self) -> eraftpb::Snapshot {
         let mut snapshot = eraftpb::Snapshot {
             data: self.data.clone(),
             ..eraftpb::Snapshot::default()
@@ -256,12 +247,12 @@ impl Snapshot {
         snapshot
     }
 
-    pub(crate) fn of_library(snapshot: &eraftpb::Snapshot) -> Self {
+    pub(crate) fn from_proto(snapshot: &eraftpb::Snapshot) -> Self {
         let metadata = snapshot.get_metadata();
         Self {
             index: metadata.index,
             term: metadata.term,
-            members: Members::of_conf_state(metadata.get_conf_state()),
+            members: Members::from_conf_state(metadata.get_conf_state()),
             data: snapshot.data.clone(),
         }
     }

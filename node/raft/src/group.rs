@@ -2,7 +2,7 @@
 //!
 //! What is added, and why:
 //! - a panic of the library fences the group off, it does not take the shard with it;
-//! - the election timeout comes from our own chance, because the library's cannot be seeded;
+//! - the election timeout comes from our own RNG, because the library's cannot be seeded;
 //! - messages that must wait for a write wait here, also those of a leader whose term is not durable;
 //! - every write that must be synced has the newest commit index;
 //! - reads are asked for again until they are answered, because the library drops them silently;
@@ -10,38 +10,37 @@
 //! - a follower's progress that the library let fall behind what is known to match is repaired;
 //! - a member that is being sent a snapshot on which nobody reports is tried again.
 
-mod changes;
+mod ready;
 mod requests;
-mod snapshots;
-mod turn;
+mod snapshot_install;
+mod snapshot_send;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::time::Duration;
 
 use node_env::spawn::panic_text;
 use node_env::{Rng, SeededRng};
-use raft::eraftpb::{Message, MessageType};
+use raft::eraftpb::Message;
 use raft::{Config, ProgressState, RawNode, ReadOnlyOption, StateRole};
 
-use crate::entry::{BrokenState, GroupState, Snapshot};
+use crate::entry::{GroupState, InvalidState, Snapshot};
 use crate::error::RaftError;
 use crate::id::{GroupId, MemberId};
+use crate::invariants::Watermarks;
 use crate::log::Log;
 use crate::logger::logger;
 use crate::members::Members;
-use crate::message::PeerMessage;
 use crate::output::{GroupStatus, PeerStatus, Role};
 use crate::settings::Settings;
-use crate::waiting::Waiters;
+use crate::waiters::Waiters;
 
-/// Rounds of taking from the library in one turn: enough for a message to have all its consequences.
-const ROUNDS: usize = 8;
+/// The most `Ready`s that are processed in one poll: enough for a message to have all its consequences.
+const READIES_PER_POLL: usize = 8;
 /// Ticks after which a read round is repeated.
 const READ_TICKS: u64 = 2;
 
 /// Role, term and leader: a change means that an election began, ended or was heard of.
-type Seen = (StateRole, u64, u64);
+type ElectionState = (StateRole, u64, u64);
 
 /// The newest term that was given to the owner, and the number of the write that has it.
 struct TermWrite {
@@ -55,25 +54,25 @@ pub(crate) struct Group {
     settings: Settings,
     raw: RawNode<Log>,
     rng: SeededRng,
-    /// Tells our reads from those of an earlier life of this member.
-    life: u64,
+    /// Tells our reads from those of an earlier process of this member.
+    incarnation: u64,
     pub(crate) waiters: Waiters,
-    seen: Seen,
+    election_state: ElectionState,
     election_timeout: usize,
     ticks: u64,
     /// Numbers of writes that are not durable yet, in order.
-    unwritten: VecDeque<u64>,
-    /// Number of the last thing taken from the library.
-    taken: u64,
+    unsynced: VecDeque<u64>,
+    /// The number of the last `Ready`.
+    last_ready: u64,
     term_write: TermWrite,
     /// Messages that wait until everything up to a number is durable.
-    held: VecDeque<(u64, Vec<Message>)>,
-    /// The last entry handed out.
-    handed_out: u64,
+    awaiting_sync: VecDeque<(u64, Vec<Message>)>,
+    /// The last entry delivered.
+    delivered: u64,
     applied: u64,
-    /// The members as of `handed_out`.
+    /// The members as of `delivered`.
     members: Members,
-    /// The members after each change that is handed out and not applied.
+    /// The members after each change that is delivered and not applied.
     changes: VecDeque<(u64, Members)>,
     /// The members as of `applied`.
     applied_members: Members,
@@ -83,9 +82,9 @@ pub(crate) struct Group {
     /// meanwhile, or the entries did.
     covered: Snapshot,
     /// A snapshot that the owner was offered and works on.
-    offered: Option<Message>,
-    announce_offer: bool,
-    snapshot_announced: bool,
+    pending_snapshot: Option<Message>,
+    announce_snapshot_offer: bool,
+    snapshot_requested: bool,
     reads: Reads,
     /// Since which tick a member is being sent a snapshot.
     in_snapshot: BTreeMap<u64, u64>,
@@ -113,7 +112,7 @@ impl Group {
         state: GroupState,
         settings: Settings,
         mut rng: SeededRng,
-    ) -> Result<Self, BrokenState> {
+    ) -> Result<Self, InvalidState> {
         let state = state.checked()?;
         let config = Config {
             id: member.get(),
@@ -136,45 +135,45 @@ impl Group {
         let raw = match made {
             Ok(Ok(raw)) => raw,
             Ok(Err(error)) => {
-                return Err(BrokenState {
+                return Err(InvalidState {
                     why: error.to_string(),
                 });
             }
             Err(panic) => {
-                return Err(BrokenState {
+                return Err(InvalidState {
                     why: panic_text(&*panic),
                 });
             }
         };
-        let seen = (raw.raft.state, raw.raft.term, raw.raft.leader_id);
+        let election_state = (raw.raft.state, raw.raft.term, raw.raft.leader_id);
         let mut group = Self {
             id,
             member,
             settings,
             raw,
-            life: rng.next_u64(),
+            incarnation: rng.next_u64(),
             rng,
             waiters: Waiters::default(),
-            seen,
+            election_state,
             election_timeout: 0,
             ticks: 0,
-            unwritten: VecDeque::new(),
-            taken: 0,
+            unsynced: VecDeque::new(),
+            last_ready: 0,
             term_write: TermWrite {
                 term: state.hard_state.term,
                 number: 0,
             },
-            held: VecDeque::new(),
-            handed_out: state.applied,
+            awaiting_sync: VecDeque::new(),
+            delivered: state.applied,
             applied: state.applied,
             members: state.members.clone(),
             changes: VecDeque::new(),
             applied_members: state.members,
             restoring: None,
             covered: Snapshot::default(),
-            offered: None,
-            announce_offer: false,
-            snapshot_announced: false,
+            pending_snapshot: None,
+            announce_snapshot_offer: false,
+            snapshot_requested: false,
             reads: Reads::default(),
             in_snapshot: BTreeMap::new(),
             failed: None,
@@ -183,19 +182,25 @@ impl Group {
         };
         group.draw_election_timeout();
         if group.members.is_sole_voter(member) {
-            // There is no other voter to ask: lead at once.
-            group.act(|raw| raw.campaign().is_ok());
+            // There is no other voter to ask: lead immediately.
+            group.call_and_observe(|raw| raw.campaign().is_ok());
         }
         Ok(group)
     }
 
-    /// Calls the library; a panic fences the group off. `None` if it is, or was, fenced.
+    /// Calls the library and checks the invariants; a panic of either fences the group off. `None` if it is, or was, fenced.
     fn call<T>(&mut self, work: impl FnOnce(&mut RawNode<Log>) -> T) -> Option<T> {
         if self.failed.is_some() {
             return None;
         }
         let raw = &mut self.raw;
-        match catch_unwind(AssertUnwindSafe(|| work(raw))) {
+        let checked = || {
+            let before = Watermarks::of(raw);
+            let result = work(raw);
+            Watermarks::of(raw).assert_follows(&before);
+            result
+        };
+        match catch_unwind(AssertUnwindSafe(checked)) {
             Ok(result) => Some(result),
             Err(panic) => {
                 self.fail(panic_text(&*panic));
@@ -205,7 +210,7 @@ impl Group {
     }
 
     /// Calls the library for something that may change role or term, and looks at what came of it.
-    fn act<T>(&mut self, work: impl FnOnce(&mut RawNode<Log>) -> T) -> Option<T> {
+    fn call_and_observe<T>(&mut self, work: impl FnOnce(&mut RawNode<Log>) -> T) -> Option<T> {
         let result = self.call(work)?;
         self.observe();
         Some(result)
@@ -213,7 +218,7 @@ impl Group {
 
     pub(crate) fn fail(&mut self, why: String) {
         if self.failed.is_none() {
-            tracing::error!(group = %self.id, member = %self.member, why, "a Raft group failed and is fenced off");
+            tracing::error!(group = %self.id, member = %self.member, why, "Raft group failed and was fenced off");
             self.waiters
                 .fail_all(&RaftError::Failed { why: why.clone() });
             self.failed = Some(why);
@@ -233,17 +238,18 @@ impl Group {
     }
 
     fn observe(&mut self) {
-        let now: Seen = (
+        let now: ElectionState = (
             self.raw.raft.state,
             self.raw.raft.term,
             self.raw.raft.leader_id,
         );
-        if now != self.seen {
-            let stepped_down = self.seen.0 == StateRole::Leader && now.0 == StateRole::Follower;
-            if stepped_down && now.1 == self.seen.1 {
+        if now != self.election_state {
+            let stepped_down =
+                self.election_state.0 == StateRole::Leader && now.0 == StateRole::Follower;
+            if stepped_down && now.1 == self.election_state.1 {
                 self.waiters.quorum_lost();
             }
-            self.seen = now;
+            self.election_state = now;
             self.in_snapshot.clear();
             self.reads.again = true;
             self.draw_election_timeout();
@@ -293,76 +299,38 @@ impl Group {
         last.map_or(&self.applied_members, |(_, members)| members)
     }
 
-    pub(crate) fn decides_alone(&self) -> bool {
+    pub(crate) fn is_sole_leader(&self) -> bool {
         self.failed.is_none()
             && self.is_leader()
             && self.members.is_sole_voter(self.member)
             && !self.raw.raft.has_pending_conf()
     }
 
-    pub(crate) fn receive(&mut self, mut message: PeerMessage) {
-        if message.to() != Some(self.member) || message.from() == Some(self.member) {
-            return;
-        }
-        if message.0.get_msg_type() == MessageType::MsgTimeoutNow && self.must_not_stand() {
-            return;
-        }
-        if let Some(snapshot) = message.snapshot()
-            && snapshot.index > self.raw.raft.raft_log.committed
-            && !self
-                .raw
-                .raft
-                .raft_log
-                .match_term(snapshot.index, snapshot.term)
-        {
-            if snapshot.index > self.covered.index {
-                self.offer(message.0);
-                return;
-            }
-            // The owner has that much already, and has kept it: the library gets what was kept.
-            message.0.set_snapshot(self.covered.to_library());
-        }
-        self.act(|raw| drop(raw.step(message.0)));
-        self.propose_waiting();
-    }
-
     pub(crate) fn report_unreachable(&mut self, to: MemberId) {
-        self.act(|raw| raw.report_unreachable(to.get()));
+        self.call_and_observe(|raw| raw.report_unreachable(to.get()));
     }
 
-    pub(crate) fn transfer(&mut self, to: MemberId) -> Result<(), RaftError> {
+    pub(crate) fn transfer_leadership(&mut self, to: MemberId) -> Result<(), RaftError> {
         if !self.is_leader() {
             return Err(RaftError::NotLeader {
                 leader: self.leader(),
             });
         }
-        self.act(|raw| raw.transfer_leader(to.get()));
+        self.call_and_observe(|raw| raw.transfer_leader(to.get()));
         Ok(())
     }
 
     pub(crate) fn campaign(&mut self) {
-        if !self.must_not_stand() {
-            self.act(|raw| drop(raw.campaign()));
+        if !self.must_not_campaign() {
+            self.call_and_observe(|raw| drop(raw.campaign()));
         }
     }
 
-    /// One that decides alone leads the moment it stands, and a leader's log must be durable.
-    fn must_not_stand(&self) -> bool {
+    /// A sole voter becomes leader the moment it campaigns, and a leader's log must be durable.
+    fn must_not_campaign(&self) -> bool {
         let log = &self.raw.raft.raft_log;
-        let is_durable = self.unwritten.is_empty() && log.persisted == log.last_index();
+        let is_durable = self.unsynced.is_empty() && log.persisted == log.last_index();
         !is_durable && !self.is_leader() && self.members.is_sole_voter(self.member)
-    }
-
-    pub(crate) fn tick(&mut self, now: Duration, dead: &BTreeMap<MemberId, String>) {
-        self.ticks += 1;
-        if !self.must_not_stand() {
-            self.act(|raw| raw.tick());
-        }
-        self.retry_snapshots();
-        self.propose_waiting();
-        let (id, voters) = (self.id, self.members.all_voters());
-        self.waiters
-            .expire(now, |operation| timeout_text(id, operation, &voters, dead));
     }
 
     pub(crate) fn status(&self) -> GroupStatus {

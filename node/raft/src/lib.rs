@@ -1,18 +1,18 @@
 //! A sans-IO driver of Raft groups over the `raft` library.
 //!
 //! ```text
-//!   messages ─┐                       ┌─► writes     the owner keeps them; one sync for all groups of a turn
+//!   messages ─┐                       ┌─► writes     the owner keeps them; one sync for all groups of a poll
 //!   requests ─┤   ┌────────────────┐  ├─► messages   now, or after the write that they depend on
 //!   persisted ┼──►│ Driver         │──┼─► committed  the owner applies them
-//!   applied ──┤   │  Group, Group, │  ├─► snapshots  wanted, offered
-//!   ticks ────┘   └────────────────┘  └─► answers    to requests, by ticket
+//!   applied ──┤   │  Group, Group, │  ├─► snapshots  requested, incoming
+//!   ticks ────┘   └────────────────┘  └─► responses  to requests, by request ID
 //! ```
 //!
 //! One driver a shard; its owner is the only one who touches it. Nothing here waits, reads a clock, touches a file or a
-//! socket, or throws dice that are not from the seed: the same inputs give the same outputs.
+//! socket, or uses randomness that is not from the seed: the same inputs give the same outputs.
 //!
-//! Invariants that the tests check under loss, delay, reordering and crashes: one leader a term; an entry handed out
-//! anywhere is the same everywhere; an answer `Ok` means committed, a definite error means never committed; a read
+//! Invariants that the tests check under loss, delay, reordering and crashes: one leader a term; an entry delivered
+//! anywhere is the same everywhere; a response `Ok` means committed, a definite error means never committed; a read
 //! barrier never ends below what was acknowledged before it began.
 //!
 //! What the owner must do: keep [`Write`]s in order, each whole, with term, vote and commit index; call
@@ -26,26 +26,27 @@ mod entry;
 mod error;
 mod group;
 mod id;
+mod invariants;
 mod log;
 mod logger;
 mod members;
 mod message;
 mod output;
 mod settings;
-mod waiting;
+mod waiters;
 
 #[cfg(test)]
 mod tests;
 
 pub use codec::DecodeError;
 pub use driver::Driver;
-pub use entry::{BrokenState, GroupState, HardState, LogEntry, Payload, Snapshot};
+pub use entry::{GroupState, HardState, InvalidState, LogEntry, Payload, Snapshot};
 pub use error::RaftError;
 pub use id::{GroupId, MemberId};
 pub use members::{MemberStep, Members, MembersChange};
 pub use message::PeerMessage;
 pub use output::{
-    Committed, Done, GroupStatus, IncomingSnapshot, Outgoing, Output, PeerStatus, Role, Ticket,
-    Wait, Write,
+    Committed, GroupStatus, IncomingSnapshot, LogPosition, Outgoing, Output, PeerStatus, RequestId,
+    Role, Wait, Write,
 };
 pub use settings::Settings;

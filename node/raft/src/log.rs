@@ -18,6 +18,8 @@ pub(crate) struct Log {
     /// Index and term of what comes before the first entry.
     base: (u64, u64),
     entries: VecDeque<Entry>,
+    /// Entries up to this index are committed, and never replaced.
+    committed: u64,
     /// The snapshot for members that are too far behind.
     snapshot: Snapshot,
     /// Set when somebody needs a newer snapshot than there is.
@@ -27,10 +29,11 @@ pub(crate) struct Log {
 impl Log {
     pub(crate) fn new(state: &GroupState) -> Self {
         Self {
-            hard_state: state.hard_state.to_library(),
+            hard_state: state.hard_state.to_proto(),
             members: state.members.to_conf_state(),
             base: (state.snapshot.index, state.snapshot.term),
-            entries: state.entries.iter().map(LogEntry::to_library).collect(),
+            entries: state.entries.iter().map(LogEntry::to_proto).collect(),
+            committed: state.hard_state.commit,
             snapshot: state.snapshot.clone(),
             wanted: Cell::new(false),
         }
@@ -55,17 +58,55 @@ impl Log {
         Some(self.entries.get(self.position(index)?)?.term)
     }
 
-    /// Appends, replacing what was there from the first new entry on.
+    /// Appends entries, replacing the uncommitted suffix from the first of them on.
     pub(crate) fn append(&mut self, entries: &[Entry]) {
-        let Some(keep) = entries.first().and_then(|first| self.position(first.index)) else {
+        let Some(first) = entries.first().map(|entry| entry.index) else {
             return;
         };
+        assert!(
+            first > self.committed,
+            "append at index {first} truncates entries committed up to {}",
+            self.committed
+        );
+        assert!(
+            first - 1 <= self.last(),
+            "append at index {first} leaves a gap after {}",
+            self.last()
+        );
+        let Some(keep) = self.position(first) else {
+            unreachable!("uncommitted entry {first} was compacted")
+        };
         self.entries.truncate(keep);
-        self.entries.extend(entries.iter().cloned());
+        for entry in entries {
+            assert_eq!(
+                entry.index,
+                self.last() + 1,
+                "appended entries are not contiguous"
+            );
+            self.entries.push_back(entry.clone());
+        }
+    }
+
+    /// Advances the commit index, once the entries that it covers are appended.
+    pub(crate) fn commit_to(&mut self, index: u64) {
+        assert!(
+            (self.committed..=self.last()).contains(&index),
+            "commit index {index} is outside {}..={}",
+            self.committed,
+            self.last()
+        );
+        self.committed = index;
     }
 
     /// Forgets the log: a snapshot takes its place.
     pub(crate) fn restore(&mut self, snapshot: &Snapshot) {
+        assert!(
+            snapshot.index >= self.committed,
+            "snapshot at index {} moves the log back behind commit index {}",
+            snapshot.index,
+            self.committed
+        );
+        self.committed = snapshot.index;
         self.entries.clear();
         self.base = (snapshot.index, snapshot.term);
         self.members = snapshot.members.to_conf_state();
@@ -73,7 +114,13 @@ impl Log {
     }
 
     /// A newer snapshot to send.
-    pub(crate) fn offer(&mut self, snapshot: Snapshot) {
+    pub(crate) fn set_snapshot(&mut self, snapshot: Snapshot) {
+        assert!(
+            snapshot.index <= self.committed,
+            "snapshot at index {} is ahead of commit index {}",
+            snapshot.index,
+            self.committed
+        );
         if snapshot.index >= self.snapshot.index {
             self.snapshot = snapshot;
             self.wanted.set(false);
@@ -95,6 +142,11 @@ impl Log {
         let Some(term) = self.term_at(index).filter(|_| index > self.base.0) else {
             return;
         };
+        assert!(
+            index <= self.committed,
+            "compaction up to {index} passes commit index {}",
+            self.committed
+        );
         if let Some(last_gone) = self.position(index) {
             self.entries.drain(..=last_gone);
         }
@@ -125,7 +177,7 @@ impl Storage for Log {
         }
         let (Some(from), Some(to)) = (self.position(low), self.position(high)) else {
             unreachable!(
-                "entries {low} to {high} were asked of a log that begins at {}",
+                "entries {low}..{high} requested from a log with first index {}",
                 self.first()
             )
         };
@@ -166,6 +218,6 @@ impl Storage for Log {
             self.wanted.set(true);
             return Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable));
         }
-        Ok(self.snapshot.to_library())
+        Ok(self.snapshot.to_proto())
     }
 }

@@ -19,7 +19,7 @@ impl Drain for ToTracing {
             Level::Critical | Level::Error => {
                 tracing::warn!(target: "raft", %group, %member, "{text}")
             }
-            // The library warns and informs about daily life.
+            // The library warns and informs about routine events.
             Level::Warning | Level::Info => {
                 tracing::debug!(target: "raft", %group, %member, "{text}")
             }

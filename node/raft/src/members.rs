@@ -15,7 +15,7 @@ use crate::codec::write_varint;
 use crate::id::MemberId;
 
 /// Members in one document, at most: a bound for decoding.
-pub(crate) const MOST_MEMBERS: usize = 1_024;
+pub(crate) const MEMBERS_MAX: usize = 1_024;
 
 /// The members of a group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -82,7 +82,7 @@ impl Members {
         state
     }
 
-    pub(crate) fn of_conf_state(state: &ConfState) -> Self {
+    pub(crate) fn from_conf_state(state: &ConfState) -> Self {
         let set = |ids: &[u64]| ids.iter().filter_map(|id| MemberId::new(*id)).collect();
         Self {
             voters: set(state.get_voters()),
@@ -140,7 +140,7 @@ impl MembersChange {
         self.steps.is_empty()
     }
 
-    pub(crate) fn to_library(&self) -> ConfChangeV2 {
+    pub(crate) fn to_proto(&self) -> ConfChangeV2 {
         let mut change = ConfChangeV2::default();
         if !self.is_leave() {
             // We leave the joint phase by an entry of our own: the library's way may never happen.
@@ -163,7 +163,7 @@ impl MembersChange {
 
     /// The change in protobuf's encoding, which the library's leader wants to find in the entry's data.
     /// Only ever written here and read there, in the same process.
-    pub(crate) fn library_bytes(&self) -> Vec<u8> {
+    pub(crate) fn proto_bytes(&self) -> Vec<u8> {
         let mut out = Vec::new();
         if self.is_leave() {
             return out;

@@ -1,13 +1,13 @@
 //! Messages between members, in our own bytes.
 //!
-//! Decoding refuses whatever a member of the library could trip over: messages that are not for the network,
+//! Decoding rejects whatever a member of the library could trip over: messages that are not for the network,
 //! entries that do not follow each other, counts beyond the bytes.
 
 use bytes::Bytes;
 use raft::eraftpb::{Message, MessageType};
 
 use crate::codec::{
-    DecodeError, Reader, damaged, read_entry, read_snapshot, write_bytes, write_entry,
+    DecodeError, Reader, corrupt, read_entry, read_snapshot, write_bytes, write_entry,
     write_snapshot, write_varint,
 };
 use crate::entry::{LogEntry, Snapshot};
@@ -16,10 +16,10 @@ use crate::id::MemberId;
 /// The first byte of a message.
 const FORMAT: u8 = 1;
 /// Entries in one message, at most.
-const MOST_ENTRIES: usize = 1 << 20;
+const ENTRIES_MAX: usize = 1 << 20;
 
 /// No term or index comes near this.
-const LARGEST: u64 = 1 << 62;
+const INDEX_LIMIT: u64 = 1 << 62;
 
 /// A message from one member of a group to another.
 #[derive(Clone, Debug, PartialEq)]
@@ -66,21 +66,10 @@ impl PeerMessage {
         MemberId::new(self.0.from)
     }
 
-    /// Bytes of entries in it, about; for budgets of queues.
-    #[must_use]
-    pub fn weight(&self) -> usize {
-        let entries = self
-            .0
-            .entries
-            .iter()
-            .map(|entry| entry.data.len() + entry.context.len() + 32);
-        64 + entries.sum::<usize>() + self.0.get_snapshot().data.len()
-    }
-
     /// The snapshot that it carries.
     pub(crate) fn snapshot(&self) -> Option<Snapshot> {
         (self.0.get_msg_type() == MessageType::MsgSnapshot)
-            .then(|| Snapshot::of_library(self.0.get_snapshot()))
+            .then(|| Snapshot::from_proto(self.0.get_snapshot()))
     }
 
     /// The message as it travels, behind a format byte.
@@ -106,7 +95,7 @@ impl PeerMessage {
         write_bytes(&mut out, &message.context);
         match message.get_msg_type() {
             MessageType::MsgSnapshot => {
-                write_snapshot(&mut out, &Snapshot::of_library(message.get_snapshot()));
+                write_snapshot(&mut out, &Snapshot::from_proto(message.get_snapshot()));
             }
             MessageType::MsgReadIndex | MessageType::MsgReadIndexResp => {
                 let context = message.entries.first().map(|entry| entry.data.clone());
@@ -115,7 +104,7 @@ impl PeerMessage {
             _ => {
                 write_varint(&mut out, message.entries.len() as u64);
                 for entry in &message.entries {
-                    write_entry(&mut out, &LogEntry::of_library(entry));
+                    write_entry(&mut out, &LogEntry::from_proto(entry));
                 }
             }
         }
@@ -128,23 +117,23 @@ impl PeerMessage {
     /// [`DecodeError`] if the bytes are anything else.
     pub fn decode(bytes: Bytes) -> Result<Self, DecodeError> {
         let mut reader = Reader::new(bytes);
-        if reader.byte("the format of a message")? != FORMAT {
-            return damaged("the format of a message");
+        if reader.byte("message format")? != FORMAT {
+            return corrupt("message format");
         }
-        let kind = reader.byte("the kind of a message")?;
+        let kind = reader.byte("message kind")?;
         let Some((kind, _)) = KINDS.iter().find(|(_, byte)| *byte == kind) else {
-            return damaged("the kind of a message");
+            return corrupt("message kind");
         };
         let mut message = Message::default();
         message.set_msg_type(*kind);
-        message.to = reader.member("to whom a message goes")?.get();
-        message.from = reader.member("from whom a message comes")?.get();
-        message.term = reader.varint("a term")?;
-        message.log_term = reader.varint("a term")?;
-        message.index = reader.varint("an index")?;
-        message.commit = reader.varint("an index")?;
-        message.commit_term = reader.varint("a term")?;
-        message.request_snapshot = reader.varint("an index")?;
+        message.to = reader.member("message recipient")?.get();
+        message.from = reader.member("message sender")?.get();
+        message.term = reader.varint("term")?;
+        message.log_term = reader.varint("term")?;
+        message.index = reader.varint("index")?;
+        message.commit = reader.varint("index")?;
+        message.commit_term = reader.varint("term")?;
+        message.request_snapshot = reader.varint("index")?;
         let numbers = [
             message.term,
             message.log_term,
@@ -152,34 +141,34 @@ impl PeerMessage {
             message.commit,
             message.commit_term,
         ];
-        if numbers.into_iter().any(|number| number >= LARGEST) {
-            return damaged("a number of a message");
+        if numbers.into_iter().any(|number| number >= INDEX_LIMIT) {
+            return corrupt("term or index");
         }
-        message.reject = match reader.byte("a truth value")? {
+        message.reject = match reader.byte("boolean")? {
             0 => false,
             1 => true,
-            _ => return damaged("a truth value"),
+            _ => return corrupt("boolean"),
         };
-        message.reject_hint = reader.varint("an index")?;
-        message.context = reader.bytes("a context")?;
+        message.reject_hint = reader.varint("index")?;
+        message.context = reader.bytes("context")?;
         match kind {
             MessageType::MsgSnapshot => {
                 let snapshot = read_snapshot(&mut reader)?;
                 if snapshot.index == 0 || snapshot.members.voters.is_empty() {
-                    return damaged("a snapshot of nothing");
+                    return corrupt("snapshot (no index or no voters)");
                 }
-                message.set_snapshot(snapshot.to_library());
+                message.set_snapshot(snapshot.to_proto());
             }
             MessageType::MsgReadIndex | MessageType::MsgReadIndexResp => {
                 let entry = raft::eraftpb::Entry {
-                    data: reader.bytes("the context of a read")?,
+                    data: reader.bytes("read context")?,
                     ..Default::default()
                 };
                 message.set_entries(vec![entry].into());
             }
             _ => read_entries(&mut reader, &mut message)?,
         }
-        reader.end("a message")?;
+        reader.end("message")?;
         check_term(&message)?;
         Ok(Self(message))
     }
@@ -187,9 +176,9 @@ impl PeerMessage {
 
 /// Entries must follow what the message says comes before them.
 fn read_entries(reader: &mut Reader, message: &mut Message) -> Result<(), DecodeError> {
-    let count = reader.count(MOST_ENTRIES, "entries")?;
+    let count = reader.count(ENTRIES_MAX, "entries")?;
     if count > 0 && message.get_msg_type() != MessageType::MsgAppend {
-        return damaged("entries where none belong");
+        return corrupt("message (entries outside an append)");
     }
     let (mut index, mut term) = (message.index, message.log_term);
     let mut entries = Vec::new();
@@ -199,10 +188,10 @@ fn read_entries(reader: &mut Reader, message: &mut Message) -> Result<(), Decode
             || entry.term < term
             || entry.term > message.term
         {
-            return damaged("entries that do not follow each other");
+            return corrupt("entry sequence");
         }
         (index, term) = (entry.index, entry.term);
-        entries.push(entry.to_library());
+        entries.push(entry.to_proto());
     }
     message.set_entries(entries.into());
     Ok(())
@@ -212,7 +201,7 @@ fn read_entries(reader: &mut Reader, message: &mut Message) -> Result<(), Decode
 fn check_term(message: &Message) -> Result<(), DecodeError> {
     let may_be_local = message.get_msg_type() == MessageType::MsgReadIndex;
     if message.term == 0 && !may_be_local {
-        damaged("a message without a term")
+        corrupt("message (no term)")
     } else {
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! The output of one turn of the driver: work for its owner.
+//! The output of one poll of the driver: work for its owner.
 
 use crate::entry::{HardState, LogEntry, Snapshot};
 use crate::error::RaftError;
@@ -6,13 +6,13 @@ use crate::id::{GroupId, MemberId};
 use crate::members::Members;
 use crate::message::PeerMessage;
 
-/// A request's name, given by the driver when it was accepted.
+/// Identifies a request that the driver has accepted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Ticket(pub u64);
+pub struct RequestId(pub u64);
 
-/// A request that succeeded.
+/// The log position at which a request succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Done {
+pub struct LogPosition {
     /// The entry's place; for a read barrier the index that is applied at least.
     pub index: u64,
     /// The entry's term; for a read barrier the current one.
@@ -75,7 +75,7 @@ pub struct Outgoing {
 /// A snapshot that a leader offers. The owner fetches its state and then, in one step, replaces the state machine,
 /// keeps the snapshot itself, and sets the applied index and the members to the snapshot's; then it says
 /// `snapshot_applied`. If it cannot, `snapshot_failed`. It may take a later snapshot of the same group instead. It may take
-/// its time: entries go on being handed out, and if more is applied by then than the snapshot holds, `snapshot_applied`
+/// its time: entries go on being delivered, and if more is applied by then than the snapshot holds, `snapshot_applied`
 /// alone is right.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IncomingSnapshot {
@@ -87,7 +87,7 @@ pub struct IncomingSnapshot {
     pub snapshot: Snapshot,
 }
 
-/// All that a turn asks for. Order of doing: write, then (without waiting) send; apply; answer.
+/// The work that one poll yields. Order of doing: write, then (without waiting) send; apply; answer.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Output {
     /// To be written with one sync for all of them.
@@ -97,12 +97,12 @@ pub struct Output {
     /// To be applied now.
     pub committed: Vec<Committed>,
     /// Groups whose leader needs a newer snapshot to send: `snapshot_taken`.
-    pub snapshots_wanted: Vec<GroupId>,
+    pub snapshots_requested: Vec<GroupId>,
     /// Offered by leaders.
-    pub snapshots_offered: Vec<IncomingSnapshot>,
+    pub incoming_snapshots: Vec<IncomingSnapshot>,
     /// Requests that are over.
-    pub answers: Vec<(Ticket, Result<Done, RaftError>)>,
-    /// Groups that failed in this turn, with the reason: alarm.
+    pub responses: Vec<(RequestId, Result<LogPosition, RaftError>)>,
+    /// Groups that failed in this poll, with the reason: alarm.
     pub failed: Vec<(GroupId, String)>,
 }
 
@@ -151,7 +151,7 @@ pub struct GroupStatus {
     pub term: u64,
     /// The leader, if known.
     pub leader: Option<MemberId>,
-    /// The members, as of the entries handed out.
+    /// The members, as of the entries delivered.
     pub members: Members,
     /// The first entry that is still in the log.
     pub first_index: u64,

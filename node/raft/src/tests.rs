@@ -1,10 +1,11 @@
-//! What one member does, and what three do under fire.
+//! What one member does, and what three do under injected faults.
 
 mod cluster;
 mod codec;
-mod fire;
+mod edge_cases;
+mod faults;
+mod invariants;
 mod single;
-mod traps;
 
 use crate::*;
 

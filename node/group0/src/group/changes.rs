@@ -8,7 +8,7 @@ use cql_mutation::Mutation;
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_cluster::TabletMap;
 use node_env::BrokenRule;
-use node_raft::{Done, MemberId, RaftError, Role, Ticket, Wait};
+use node_raft::{LogPosition, MemberId, RaftError, RequestId, Role, Wait};
 use system_tables::AgreedRows;
 
 use super::{Effect, Group0, Next};
@@ -71,7 +71,7 @@ impl Group0 {
     /// Whether a command of this node would be the next one to be applied, and committed by its own frame. A sole voter may
     /// still have to apply a command of a learner.
     fn decides_alone(&self) -> bool {
-        self.driver.decides_alone(self.group) && self.log.last() <= self.applied
+        self.driver.is_sole_leader(self.group) && self.log.last() <= self.applied
     }
 
     fn wait(&mut self, asked: Asked, until: u64, stage: Stage) {
@@ -108,8 +108,8 @@ impl Group0 {
     /// The driver answers a request of this node. Only barriers wait for theirs.
     pub(super) fn barrier_ended(
         &mut self,
-        ticket: Ticket,
-        answer: Result<Done, RaftError>,
+        ticket: RequestId,
+        answer: Result<LogPosition, RaftError>,
         now: WriteTime,
     ) {
         let is_it = |operation: &mut Operation| matches!(operation.stage, Stage::Barrier(asked) if asked == ticket);
@@ -583,7 +583,7 @@ impl Group0 {
         });
         if let Some(successor) = successor {
             // It leads at this moment, so it is not refused.
-            drop(self.driver.transfer(self.group, successor));
+            drop(self.driver.transfer_leadership(self.group, successor));
         } else if let Some(operation) = self.operation.take() {
             self.answer(operation.asked.asker, Ok(ChangeOutcome::default()));
         }

@@ -1,31 +1,18 @@
 //! Numbers and byte strings, as all documents of this crate write them.
 
-use std::fmt;
-
 use bytes::{Buf, Bytes};
 
 use crate::id::MemberId;
 
 /// Bytes that are not what they should be.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("Raft data is corrupt or of a newer version: invalid {what}")]
 pub struct DecodeError {
     /// The item that could not be read.
     pub what: &'static str,
 }
 
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "bytes of a Raft group are damaged or of a newer version: {}",
-            self.what
-        )
-    }
-}
-
-impl std::error::Error for DecodeError {}
-
-pub(crate) fn damaged<T>(what: &'static str) -> Result<T, DecodeError> {
+pub(crate) fn corrupt<T>(what: &'static str) -> Result<T, DecodeError> {
     Err(DecodeError { what })
 }
 
@@ -67,20 +54,20 @@ impl Reader {
             let byte = self.byte(what)?;
             let bits = u64::from(byte & 0x7f);
             if shift == 63 && bits > 1 {
-                return damaged(what);
+                return corrupt(what);
             }
             number |= bits << shift;
             if byte & 0x80 == 0 {
                 return Ok(number);
             }
         }
-        damaged(what)
+        corrupt(what)
     }
 
     pub(crate) fn bytes(&mut self, what: &'static str) -> Result<Bytes, DecodeError> {
         let len = usize::try_from(self.varint(what)?).map_err(|_| DecodeError { what })?;
         if len > self.bytes.len() {
-            return damaged(what);
+            return corrupt(what);
         }
         Ok(self.bytes.split_to(len))
     }
@@ -89,7 +76,7 @@ impl Reader {
     pub(crate) fn count(&mut self, most: usize, what: &'static str) -> Result<usize, DecodeError> {
         let count = usize::try_from(self.varint(what)?).map_err(|_| DecodeError { what })?;
         if count > most || count > self.bytes.len() {
-            return damaged(what);
+            return corrupt(what);
         }
         Ok(count)
     }
@@ -102,7 +89,7 @@ impl Reader {
         if self.bytes.is_empty() {
             Ok(())
         } else {
-            damaged(what)
+            corrupt(what)
         }
     }
 }

@@ -1,26 +1,28 @@
-//! Requests: proposals that wait for a leader, reads that are asked for until they are answered.
+//! Requests: proposals that wait for a leader, read barriers that are retried, and configuration changes.
 
 use raft::eraftpb::{Message, MessageType};
 
 use super::{Group, READ_TICKS};
-use crate::entry::{Payload, library_entry};
+use crate::entry::{Payload, proto_entry};
 use crate::error::RaftError;
 use crate::members::{Members, MembersChange};
-use crate::output::{Done, Wait};
-use crate::waiting::{Waiter, Waiting};
+use crate::output::{LogPosition, Wait};
+use crate::waiters::{WaitFor, Waiter};
 
 impl Group {
     pub(super) fn accepts(&self) -> Result<(), RaftError> {
         match &self.failed {
             Some(why) => Err(RaftError::Failed { why: why.clone() }),
-            None if self.waiters.len() >= self.settings.waiting => Err(RaftError::Overloaded),
+            None if self.waiters.len() >= self.settings.max_pending_requests => {
+                Err(RaftError::Overloaded)
+            }
             None => Ok(()),
         }
     }
 
     pub(crate) fn add(&mut self, waiter: Waiter) -> Result<(), RaftError> {
         self.accepts()?;
-        if let Waiting::Propose {
+        if let WaitFor::Propose {
             payload: Payload::Command(data),
             ..
         } = &waiter.what
@@ -32,7 +34,7 @@ impl Group {
             });
         }
         self.waiters.add(waiter);
-        self.propose_waiting();
+        self.propose_pending();
         Ok(())
     }
 
@@ -48,38 +50,38 @@ impl Group {
         term: u64,
     ) -> Result<(), RaftError> {
         self.accepts()?;
-        let ticket = waiter.ticket;
-        let Waiting::Entry { wait, .. } = waiter.what else {
+        let request_id = waiter.request_id;
+        let WaitFor::Entry { wait, .. } = waiter.what else {
             return Err(RaftError::CommitStatusUnknown);
         };
-        if index > self.handed_out {
+        if index > self.delivered {
             self.waiters.add(waiter);
             return Ok(());
         }
-        let answer = match self.raw.store().term_at(index) {
+        let response = match self.raw.store().term_at(index) {
             Some(found) if found == term => {
                 if wait == Wait::Applied && index > self.applied {
                     self.waiters.add(waiter);
                     return Ok(());
                 }
-                Ok(Done { index, term })
+                Ok(LogPosition { index, term })
             }
             Some(_) => Err(RaftError::DroppedEntry),
             None => Err(RaftError::CommitStatusUnknown),
         };
-        self.waiters.answer(ticket, answer);
+        self.waiters.respond(request_id, response);
         Ok(())
     }
 
     /// Whether the library would take this change now.
     pub(crate) fn check_change(&self, change: &MembersChange) -> Result<(), RaftError> {
-        let refused = |why: &str| {
-            Err(RaftError::ChangeRefused {
+        let rejected = |why: &str| {
+            Err(RaftError::ChangeRejected {
                 why: why.to_owned(),
             })
         };
         if change.steps.is_empty() {
-            return refused("there is nothing to change");
+            return rejected("the change is empty");
         }
         if !self.is_leader() {
             return Err(RaftError::NotLeader {
@@ -87,20 +89,20 @@ impl Group {
             });
         }
         if self.members.is_joint() || self.raw.raft.has_pending_conf() {
-            return refused("another change is under way");
+            return rejected("another configuration change is in progress");
         }
-        let changes = change.to_library();
+        let changes = change.to_proto();
         let checked =
             raft::Changer::new(self.raw.raft.prs()).enter_joint(false, changes.get_changes());
         checked
             .map(|_| ())
-            .map_err(|error| RaftError::ChangeRefused {
+            .map_err(|error| RaftError::ChangeRejected {
                 why: error.to_string(),
             })
     }
 
     /// Proposes what waits for that, if this member leads; tells the others who does.
-    pub(super) fn propose_waiting(&mut self) {
+    pub(super) fn propose_pending(&mut self) {
         if !self.waiters.has_proposals() || self.failed.is_some() {
             return;
         }
@@ -108,11 +110,12 @@ impl Group {
             if let leader @ Some(_) = self.leader() {
                 for waiter in self.waiters.take_proposals() {
                     self.waiters
-                        .answer(waiter.ticket, Err(RaftError::NotLeader { leader }));
+                        .respond(waiter.request_id, Err(RaftError::NotLeader { leader }));
                 }
             } else if self.members != Members::default() && !self.members.contains(self.member) {
                 for waiter in self.waiters.take_proposals() {
-                    self.waiters.answer(waiter.ticket, Err(RaftError::Removed));
+                    self.waiters
+                        .respond(waiter.request_id, Err(RaftError::Removed));
                 }
             }
             return;
@@ -123,16 +126,16 @@ impl Group {
     }
 
     pub(super) fn propose(&mut self, mut waiter: Waiter) {
-        let Waiting::Propose { payload, wait } = &waiter.what else {
+        let WaitFor::Propose { payload, wait } = &waiter.what else {
             return;
         };
         let (is_change, wait) = (matches!(payload, Payload::Members(_)), *wait);
         let mut message = Message::default();
         message.set_msg_type(MessageType::MsgPropose);
         message.from = self.member.get();
-        message.set_entries(vec![library_entry(payload)].into());
-        // The library does not say where it put the entry: look at once.
-        let proposed = self.act(|raw| {
+        message.set_entries(vec![proto_entry(payload)].into());
+        // The library does not say where it put the entry: look immediately.
+        let proposed = self.call_and_observe(|raw| {
             raw.raft.step(message)?;
             Ok::<_, raft::Error>((raw.raft.raft_log.last_index(), raw.raft.term))
         });
@@ -140,12 +143,12 @@ impl Group {
             None => {
                 let why = self.failed.clone().unwrap_or_default();
                 self.waiters
-                    .answer(waiter.ticket, Err(RaftError::Failed { why }));
+                    .respond(waiter.request_id, Err(RaftError::Failed { why }));
             }
             // A transfer of leadership, or too much that is not committed: again at the next tick.
             Some(Err(_)) => self.waiters.add(waiter),
             Some(Ok((index, term))) if is_change => {
-                waiter.what = Waiting::Change {
+                waiter.what = WaitFor::Change {
                     index,
                     term,
                     entered: false,
@@ -153,9 +156,11 @@ impl Group {
                 self.waiters.add(waiter);
             }
             Some(Ok((index, term))) => match wait {
-                Wait::Proposed => self.waiters.answer(waiter.ticket, Ok(Done { index, term })),
+                Wait::Proposed => self
+                    .waiters
+                    .respond(waiter.request_id, Ok(LogPosition { index, term })),
                 Wait::Committed | Wait::Applied => {
-                    waiter.what = Waiting::Entry { index, term, wait };
+                    waiter.what = WaitFor::Entry { index, term, wait };
                     self.waiters.add(waiter);
                 }
             },
@@ -175,23 +180,64 @@ impl Group {
         self.reads.round += 1;
         self.reads.at_tick = self.ticks;
         let mut context = Vec::with_capacity(24);
-        for word in [self.member.get(), self.life, self.reads.round] {
+        for word in [self.member.get(), self.incarnation, self.reads.round] {
             context.extend(word.to_be_bytes());
         }
-        self.act(|raw| raw.read_index(context));
+        self.call_and_observe(|raw| raw.read_index(context));
     }
 
-    pub(super) fn read_answered(&mut self, context: &[u8], index: u64) {
+    pub(super) fn on_read_state(&mut self, context: &[u8], index: u64) {
         let words: Vec<u64> = context
             .chunks_exact(8)
             .filter_map(|word| Some(u64::from_be_bytes(word.try_into().ok()?)))
             .collect();
-        // An answer to an earlier life of this member says nothing about now.
-        if let [member, life, round] = *words
+        // A response to an earlier process of this member says nothing about now.
+        if let [member, incarnation, round] = *words
             && member == self.member.get()
-            && life == self.life
+            && incarnation == self.incarnation
         {
-            self.waiters.round_answered(round, index);
+            self.waiters.on_read_index(round, index);
+        }
+    }
+
+    /// Leaves a joint phase, whoever entered it.
+    pub(super) fn leave_joint(&mut self) {
+        if self.is_leader() && self.members.is_joint() && !self.raw.raft.has_pending_conf() {
+            let mut message = Message::default();
+            message.set_msg_type(MessageType::MsgPropose);
+            message.from = self.member.get();
+            let leave = Payload::Members(MembersChange::leave());
+            message.set_entries(vec![proto_entry(&leave)].into());
+            // Refused: tried again after the next entry or tick.
+            self.call_and_observe(|raw| drop(raw.raft.step(message)));
+        }
+    }
+
+    pub(super) fn apply_conf_change(&mut self, index: u64, change: &MembersChange) {
+        let change = change.to_proto();
+        match self.call_and_observe(|raw| raw.apply_conf_change(&change)) {
+            Some(Ok(state)) => {
+                self.members = Members::from_conf_state(&state);
+                self.changes.push_back((index, self.members.clone()));
+                self.step_down_if_not_voting();
+            }
+            // All members reject it in the same way: nothing changes.
+            Some(Err(error)) => {
+                tracing::warn!(group = %self.id, index, %error, "ignoring invalid configuration change");
+            }
+            None => {}
+        }
+    }
+
+    /// The library lets a leader that votes no more go on, and stumbles over it later.
+    pub(super) fn step_down_if_not_voting(&mut self) {
+        if self.is_leader() && !self.raw.raft.promotable() {
+            self.call_and_observe(|raw| {
+                // The others learn that the change is committed.
+                raw.raft.bcast_append();
+                let term = raw.raft.term;
+                raw.raft.become_follower(term, 0);
+            });
         }
     }
 }

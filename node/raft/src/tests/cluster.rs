@@ -11,7 +11,7 @@ use super::*;
 
 /// A tick, in steps of the simulation.
 const STEPS_A_TICK: u64 = 10;
-pub(super) const PATIENCE: Duration = Duration::from_secs(60);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// What a member's disk holds: a log of records, of which a crash keeps a prefix.
 #[derive(Clone)]
@@ -88,7 +88,7 @@ impl Disk {
 pub(super) struct Node {
     driver: Driver,
     disk: Disk,
-    /// Writes whose sync is under way: when it ends, and up to which number.
+    /// Writes whose sync is in flight: when it ends, and up to which number.
     syncs: Vec<(u64, u64)>,
     /// The state machine as the running process sees it.
     machine: Vec<Bytes>,
@@ -100,7 +100,7 @@ pub(super) struct Node {
 
 /// What is known of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Fate {
+enum Outcome {
     Unknown,
     Acknowledged(u64),
     DefinitelyNot,
@@ -123,10 +123,10 @@ pub(super) struct World {
     leaders: BTreeMap<u64, u64>,
     chosen: BTreeMap<u64, LogEntry>,
     commands: u64,
-    fates: BTreeMap<Bytes, Fate>,
-    requests: BTreeMap<(u64, Ticket), Bytes>,
-    barriers: BTreeMap<(u64, Ticket), u64>,
-    changes: BTreeSet<(u64, Ticket)>,
+    outcomes: BTreeMap<Bytes, Outcome>,
+    requests: BTreeMap<(u64, RequestId), Bytes>,
+    barriers: BTreeMap<(u64, RequestId), u64>,
+    changes: BTreeSet<(u64, RequestId)>,
     pub(super) changes_done: u64,
     pub(super) reads_done: u64,
     seed: u64,
@@ -149,7 +149,7 @@ impl World {
             leaders: BTreeMap::new(),
             chosen: BTreeMap::new(),
             commands: 0,
-            fates: BTreeMap::new(),
+            outcomes: BTreeMap::new(),
             requests: BTreeMap::new(),
             barriers: BTreeMap::new(),
             changes: BTreeSet::new(),
@@ -158,7 +158,7 @@ impl World {
             seed,
         };
         for id in first {
-            world.add(*id, GroupState::first(voters(first.iter().copied())));
+            world.add(*id, GroupState::initial(voters(first.iter().copied())));
         }
         world
     }
@@ -243,28 +243,28 @@ impl World {
     pub(super) fn propose(&mut self, at: u64) {
         self.commands += 1;
         let command = Bytes::from(format!("{}", self.commands));
-        self.fates.insert(command.clone(), Fate::Unknown);
+        self.outcomes.insert(command.clone(), Outcome::Unknown);
         let wait = if self.rng.one_in(2) {
             Wait::Applied
         } else {
             Wait::Committed
         };
         let driver = &mut self.nodes.get_mut(&at).unwrap().driver;
-        if let Ok(ticket) = driver.add_entry(GROUP, command.clone(), wait, PATIENCE) {
-            self.requests.insert((at, ticket), command);
+        if let Ok(request_id) = driver.add_entry(GROUP, command.clone(), wait, TIMEOUT) {
+            self.requests.insert((at, request_id), command);
         }
         self.settle(at);
     }
 
     pub(super) fn read(&mut self, at: u64) {
-        let acknowledged = self.fates.values().map(|fate| match fate {
-            Fate::Acknowledged(index) => *index,
-            Fate::Unknown | Fate::DefinitelyNot => 0,
+        let acknowledged = self.outcomes.values().map(|outcome| match outcome {
+            Outcome::Acknowledged(index) => *index,
+            Outcome::Unknown | Outcome::DefinitelyNot => 0,
         });
         let floor = acknowledged.max().unwrap_or(0);
         let driver = &mut self.nodes.get_mut(&at).unwrap().driver;
-        if let Ok(ticket) = driver.read_barrier(GROUP, PATIENCE) {
-            self.barriers.insert((at, ticket), floor);
+        if let Ok(request_id) = driver.read_barrier(GROUP, TIMEOUT) {
+            self.barriers.insert((at, request_id), floor);
         }
         self.settle(at);
     }
@@ -275,8 +275,8 @@ impl World {
             steps,
             context: Bytes::new(),
         };
-        let ticket = driver.change_members(GROUP, change, PATIENCE)?;
-        self.changes.insert((at, ticket));
+        let request_id = driver.change_members(GROUP, change, TIMEOUT)?;
+        self.changes.insert((at, request_id));
         self.settle(at);
         Ok(())
     }
@@ -375,7 +375,7 @@ impl World {
             if node.down_until.is_some() || !node.driver.is_dirty() {
                 return;
             }
-            let out = node.driver.turn();
+            let out = node.driver.poll();
             assert_eq!(
                 out.failed,
                 [],
@@ -428,8 +428,8 @@ impl World {
                     let seed = self.seed;
                     if let Payload::Command(data) = &entry.payload {
                         assert_ne!(
-                            self.fates[data],
-                            Fate::DefinitelyNot,
+                            self.outcomes[data],
+                            Outcome::DefinitelyNot,
                             "seed {seed}: applied after all"
                         );
                     }
@@ -440,13 +440,13 @@ impl World {
                     assert_eq!(*chosen, entry, "seed {seed}: two entries in one place");
                 }
             }
-            let wanted = !out.snapshots_wanted.is_empty();
-            for offer in out.snapshots_offered {
+            let wanted = !out.snapshots_requested.is_empty();
+            for offer in out.incoming_snapshots {
                 let takes = 1 + self.rng.below(self.fetch_time);
                 node.fetching.push((self.now + takes, offer));
             }
             self.send(id, out.messages);
-            self.answered(id, out.answers);
+            self.on_responses(id, out.responses);
             self.check_leader(id);
             if wanted {
                 self.snapshot(id);
@@ -504,24 +504,28 @@ impl World {
         }
     }
 
-    fn answered(&mut self, at: u64, answers: Vec<(Ticket, Result<Done, RaftError>)>) {
-        for (ticket, answer) in answers {
-            if let Some(command) = self.requests.remove(&(at, ticket)) {
-                let fate = match answer {
-                    Ok(Done { index, term }) => {
+    fn on_responses(
+        &mut self,
+        at: u64,
+        responses: Vec<(RequestId, Result<LogPosition, RaftError>)>,
+    ) {
+        for (request_id, response) in responses {
+            if let Some(command) = self.requests.remove(&(at, request_id)) {
+                let outcome = match response {
+                    Ok(LogPosition { index, term }) => {
                         let chosen = &self.chosen[&index];
                         assert_eq!(
                             (chosen.term, &chosen.payload),
                             (term, &Payload::Command(command.clone()))
                         );
-                        Fate::Acknowledged(index)
+                        Outcome::Acknowledged(index)
                     }
                     Err(
                         RaftError::Timeout { unknown: true, .. } | RaftError::CommitStatusUnknown,
-                    ) => Fate::Unknown,
-                    Err(_) => Fate::DefinitelyNot,
+                    ) => Outcome::Unknown,
+                    Err(_) => Outcome::DefinitelyNot,
                 };
-                if fate == Fate::DefinitelyNot {
+                if outcome == Outcome::DefinitelyNot {
                     let applied = self
                         .chosen
                         .values()
@@ -532,9 +536,9 @@ impl World {
                         self.seed
                     );
                 }
-                self.fates.insert(command, fate);
-            } else if let Some(floor) = self.barriers.remove(&(at, ticket)) {
-                if let Ok(Done { index, .. }) = answer {
+                self.outcomes.insert(command, outcome);
+            } else if let Some(floor) = self.barriers.remove(&(at, request_id)) {
+                if let Ok(LogPosition { index, .. }) = response {
                     assert!(
                         index >= floor,
                         "seed {}: a stale read: {index} < {floor}",
@@ -547,7 +551,7 @@ impl World {
                     );
                     self.reads_done += 1;
                 }
-            } else if self.changes.remove(&(at, ticket)) && answer.is_ok() {
+            } else if self.changes.remove(&(at, request_id)) && response.is_ok() {
                 self.changes_done += 1;
             }
         }
@@ -608,8 +612,8 @@ impl World {
                 Payload::Empty | Payload::Members(_) => None,
             })
             .collect();
-        for (command, fate) in &self.fates {
-            if let Fate::Acknowledged(_) = fate {
+        for (command, outcome) in &self.outcomes {
+            if let Outcome::Acknowledged(_) = outcome {
                 assert!(
                     expected.contains(command),
                     "seed {}: {command:?} is lost",
@@ -632,9 +636,9 @@ impl World {
     }
 
     pub(super) fn acknowledged(&self) -> usize {
-        self.fates
+        self.outcomes
             .values()
-            .filter(|fate| matches!(fate, Fate::Acknowledged(_)))
+            .filter(|outcome| matches!(outcome, Outcome::Acknowledged(_)))
             .count()
     }
 

@@ -1,4 +1,4 @@
-//! Bytes: what is written is read, what is damaged is refused.
+//! Bytes: what is written is read, what is damaged is rejected.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -37,7 +37,7 @@ fn append(payloads: &[Payload], index: u64, term: u64) -> PeerMessage {
             term: term + 1,
             payload: payload.clone(),
         }
-        .to_library()
+        .to_proto()
     });
     message.set_entries(entries.collect::<Vec<_>>().into());
     PeerMessage(message)
@@ -50,7 +50,7 @@ proptest! {
     fn payloads_round_trip(payload in payload()) {
         prop_assert_eq!(&Payload::decode(payload.encode().into()).unwrap(), &payload);
         let entry = LogEntry { index: 5, term: 3, payload };
-        prop_assert_eq!(LogEntry::of_library(&entry.to_library()), entry);
+        prop_assert_eq!(LogEntry::from_proto(&entry.to_proto()), entry);
     }
 
     #[test]
@@ -80,7 +80,7 @@ fn members_round_trip() {
         next_learners: [member(5)].into(),
     };
     assert_eq!(Members::decode(members.encode().into()).unwrap(), members);
-    assert_eq!(Members::of_conf_state(&members.to_conf_state()), members);
+    assert_eq!(Members::from_conf_state(&members.to_conf_state()), members);
     assert_eq!(
         members.to_string(),
         "voters [1, 900], outgoing [4], learners [3]"
@@ -139,12 +139,12 @@ fn what_the_library_reads_of_a_change_is_what_was_meant() {
         context: Bytes::from_static(b"who"),
     };
     assert_eq!(
-        change.library_bytes(),
+        change.proto_bytes(),
         [
             8, 2, 18, 5, 8, 0, 16, 172, 2, 18, 4, 8, 1, 16, 1, 18, 4, 8, 2, 16, 2
         ]
     );
-    assert!(change.to_library().get_changes().len() == 3);
+    assert!(change.to_proto().get_changes().len() == 3);
 }
 
 #[test]

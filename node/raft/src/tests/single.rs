@@ -7,13 +7,13 @@ use node_env::SeededRng;
 
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A driver with a group of one that leads and has applied its first entry, and what it wrote.
 fn leader() -> (Driver, Vec<Write>) {
     let mut driver = Driver::new(Settings::default(), SeededRng::new(1));
     driver
-        .start(GROUP, member(1), GroupState::first(voters([1])))
+        .start(GROUP, member(1), GroupState::initial(voters([1])))
         .unwrap();
     let writes = settle(&mut driver);
     assert_eq!(driver.status(GROUP).unwrap().role, Role::Leader);
@@ -24,7 +24,7 @@ fn leader() -> (Driver, Vec<Write>) {
 fn settle(driver: &mut Driver) -> Vec<Write> {
     let mut writes = Vec::new();
     while driver.is_dirty() {
-        let out = driver.turn();
+        let out = driver.poll();
         for write in out.writes {
             driver.persisted(write.group, write.number);
             writes.push(write);
@@ -39,14 +39,14 @@ fn settle(driver: &mut Driver) -> Vec<Write> {
 #[test]
 fn it_leads_and_commits_without_a_tick() {
     let (mut driver, _) = leader();
-    assert!(driver.decides_alone(GROUP));
-    let ticket = driver
-        .add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, PATIENCE)
+    assert!(driver.is_sole_leader(GROUP));
+    let request_id = driver
+        .add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, TIMEOUT)
         .unwrap();
-    let barrier = driver.read_barrier(GROUP, PATIENCE).unwrap();
+    let barrier = driver.read_barrier(GROUP, TIMEOUT).unwrap();
 
-    // Proposed: one write, nothing else, and no answer before it is durable.
-    let out = driver.turn();
+    // Proposed: one write, nothing else, and no response before it is durable.
+    let out = driver.poll();
     let [write] = out.writes.as_slice() else {
         panic!("{out:?}")
     };
@@ -66,11 +66,14 @@ fn it_leads_and_commits_without_a_tick() {
         (&[][..], &[][..])
     );
     // The barrier does not depend on what is not committed.
-    assert_eq!(out.answers, [(barrier, Ok(Done { index: 2, term: 2 }))]);
+    assert_eq!(
+        out.responses,
+        [(barrier, Ok(LogPosition { index: 2, term: 2 }))]
+    );
 
     // Persisted: committed.
     driver.persisted(GROUP, write.number);
-    let out = driver.turn();
+    let out = driver.poll();
     let [committed] = out.committed.as_slice() else {
         panic!("{out:?}")
     };
@@ -80,13 +83,13 @@ fn it_leads_and_commits_without_a_tick() {
         0,
         "a commit index need not be synced"
     );
-    assert_eq!(out.answers, []);
+    assert_eq!(out.responses, []);
 
     // Applied: answered.
     driver.applied(GROUP, 3);
     assert_eq!(
-        driver.turn().answers,
-        [(ticket, Ok(Done { index: 3, term: 2 }))]
+        driver.poll().responses,
+        [(request_id, Ok(LogPosition { index: 3, term: 2 }))]
     );
     assert!(!driver.is_dirty());
 }
@@ -100,23 +103,23 @@ fn it_starts_again_from_what_was_kept() {
                 GROUP,
                 Bytes::from_static(text.as_bytes()),
                 Wait::Applied,
-                PATIENCE,
+                TIMEOUT,
             )
             .unwrap();
         writes.extend(settle(&mut driver));
     }
-    let mut state = GroupState::first(voters([1]));
+    let mut state = GroupState::initial(voters([1]));
     for write in writes {
         state.hard_state = write.hard_state.unwrap_or(state.hard_state);
         state.entries.extend(write.entries);
     }
-    // What was applied last was not kept: it is handed out again.
+    // What was applied last was not kept: it is delivered again.
     state.applied = 3;
     let mut driver = Driver::new(Settings::default(), SeededRng::new(2));
     driver.start(GROUP, member(1), state).unwrap();
     let mut applied = Vec::new();
     while driver.is_dirty() {
-        let out = driver.turn();
+        let out = driver.poll();
         for write in &out.writes {
             driver.persisted(GROUP, write.number);
         }
@@ -141,7 +144,7 @@ fn it_starts_again_from_what_was_kept() {
 fn sizes_are_checked() {
     let (mut driver, _) = leader();
     let mut add =
-        |command: Vec<u8>| driver.add_entry(GROUP, command.into(), Wait::Applied, PATIENCE);
+        |command: Vec<u8>| driver.add_entry(GROUP, command.into(), Wait::Applied, TIMEOUT);
     assert!(matches!(
         add(Vec::new()),
         Err(RaftError::BadSize { bytes: 0, .. })
@@ -150,22 +153,22 @@ fn sizes_are_checked() {
         add(vec![0; (16 << 20) + 1]),
         Err(RaftError::BadSize { .. })
     ));
-    let other = driver.read_barrier(GroupId(9), PATIENCE);
+    let other = driver.read_barrier(GroupId(9), TIMEOUT);
     assert_eq!(other, Err(RaftError::NoSuchGroup(GroupId(9))));
 }
 
 #[test]
 fn too_many_requests_are_refused() {
     let settings = Settings {
-        waiting: 2,
+        max_pending_requests: 2,
         ..Settings::default()
     };
     let mut driver = Driver::new(settings, SeededRng::new(1));
     driver
-        .start(GROUP, member(1), GroupState::first(voters([1])))
+        .start(GROUP, member(1), GroupState::initial(voters([1])))
         .unwrap();
     settle(&mut driver);
-    let mut add = || driver.add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, PATIENCE);
+    let mut add = || driver.add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, TIMEOUT);
     assert!(add().is_ok() && add().is_ok());
     assert_eq!(add(), Err(RaftError::Overloaded));
 }
@@ -173,7 +176,7 @@ fn too_many_requests_are_refused() {
 #[test]
 fn requests_end_with_their_deadline_or_their_group() {
     let (mut driver, _) = leader();
-    let late = driver
+    let timeout_message = driver
         .add_entry(
             GROUP,
             Bytes::from_static(b"x"),
@@ -181,13 +184,13 @@ fn requests_end_with_their_deadline_or_their_group() {
             Duration::from_secs(1),
         )
         .unwrap();
-    driver.turn();
+    driver.poll();
     driver.tick(Duration::from_secs(2));
     let text = format!("group [{GROUP}] raft operation [add_entry] timed out");
     assert_eq!(
-        driver.turn().answers,
+        driver.poll().responses,
         [(
-            late,
+            timeout_message,
             Err(RaftError::Timeout {
                 unknown: true,
                 text
@@ -195,10 +198,13 @@ fn requests_end_with_their_deadline_or_their_group() {
         )]
     );
     let stopped = driver
-        .add_entry(GROUP, Bytes::from_static(b"y"), Wait::Applied, PATIENCE)
+        .add_entry(GROUP, Bytes::from_static(b"y"), Wait::Applied, TIMEOUT)
         .unwrap();
     driver.stop(GROUP);
-    assert_eq!(driver.turn().answers, [(stopped, Err(RaftError::Stopped))]);
+    assert_eq!(
+        driver.poll().responses,
+        [(stopped, Err(RaftError::Stopped))]
+    );
     assert!(driver.status(GROUP).is_none());
 }
 
@@ -210,7 +216,7 @@ fn a_broken_state_is_refused() {
         payload: Payload::Empty,
     };
     let start = |change: &dyn Fn(&mut GroupState)| {
-        let mut state = GroupState::first(voters([1]));
+        let mut state = GroupState::initial(voters([1]));
         state.hard_state.term = 5;
         change(&mut state);
         Driver::new(Settings::default(), SeededRng::new(1)).start(GROUP, member(1), state)
@@ -253,7 +259,7 @@ fn a_snapshot_shortens_the_log() {
     let (mut driver, _) = leader();
     for _ in 0..10 {
         driver
-            .add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, PATIENCE)
+            .add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, TIMEOUT)
             .unwrap();
         settle(&mut driver);
     }
@@ -273,15 +279,15 @@ fn a_snapshot_shortens_the_log() {
     assert_eq!(driver.status(GROUP).unwrap().first_index, 11);
     driver.compact(GROUP, 100);
     assert_eq!(driver.status(GROUP).unwrap().first_index, 13);
-    let ticket = driver
-        .wait_for(GROUP, 5, 2, Wait::Applied, PATIENCE)
+    let request_id = driver
+        .wait_for(GROUP, 5, 2, Wait::Applied, TIMEOUT)
         .unwrap();
     assert_eq!(
-        driver.turn().answers,
-        [(ticket, Err(RaftError::CommitStatusUnknown))]
+        driver.poll().responses,
+        [(request_id, Err(RaftError::CommitStatusUnknown))]
     );
     driver
-        .add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, PATIENCE)
+        .add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, TIMEOUT)
         .unwrap();
     settle(&mut driver);
     assert_eq!(driver.status(GROUP).unwrap().applied, 13);
@@ -293,20 +299,20 @@ fn learners_get_no_entry_before_the_term_of_their_leader_is_durable() {
     members.learners.insert(member(2));
     let mut driver = Driver::new(Settings::default(), SeededRng::new(1));
     driver
-        .start(GROUP, member(1), GroupState::first(members))
+        .start(GROUP, member(1), GroupState::initial(members))
         .unwrap();
     driver
-        .add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, PATIENCE)
+        .add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, TIMEOUT)
         .unwrap();
-    let out = driver.turn();
+    let out = driver.poll();
     assert_eq!(out.messages, []);
     driver.persisted(GROUP, out.writes.last().unwrap().number);
-    assert_ne!(driver.turn().messages, []);
+    assert_ne!(driver.poll().messages, []);
 }
 
 #[test]
 fn a_member_that_crashed_with_a_snapshot_of_a_later_term_starts_in_that_term() {
-    let mut state = GroupState::first(voters([1, 2, 3]));
+    let mut state = GroupState::initial(voters([1, 2, 3]));
     state.hard_state.vote = Some(member(2));
     (state.snapshot.index, state.snapshot.term, state.applied) = (9, 4, 9);
     let mut driver = Driver::new(Settings::default(), SeededRng::new(1));
@@ -325,14 +331,14 @@ fn a_sole_voter_does_not_decide_before_it_has_applied_its_changes_of_members() {
         steps: vec![MemberStep::AddLearner(member(2))],
         context: Bytes::new(),
     };
-    let mut state = GroupState::first(voters([1]));
+    let mut state = GroupState::initial(voters([1]));
     state.entries = vec![change(2, enter), change(3, MembersChange::leave())];
     state.hard_state.commit = 3;
     let mut driver = Driver::new(Settings::default(), SeededRng::new(1));
     driver.start(GROUP, member(1), state).unwrap();
-    driver.turn();
-    assert!(!driver.decides_alone(GROUP));
+    driver.poll();
+    assert!(!driver.is_sole_leader(GROUP));
     driver.applied(GROUP, 3);
     settle(&mut driver);
-    assert!(driver.decides_alone(GROUP));
+    assert!(driver.is_sole_leader(GROUP));
 }

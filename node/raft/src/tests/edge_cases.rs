@@ -6,7 +6,7 @@ use bytes::Bytes;
 use node_env::SeededRng;
 use raft::eraftpb::{Message, MessageType};
 
-use super::cluster::{PATIENCE, World};
+use super::cluster::{TIMEOUT, World};
 use super::*;
 
 fn settled(ids: &[u64]) -> (World, u64) {
@@ -63,16 +63,16 @@ fn a_second_change_is_refused_not_swallowed() {
         .unwrap();
     let second = world.change(leader, vec![MemberStep::AddLearner(member(5))]);
     assert!(
-        matches!(second, Err(RaftError::ChangeRefused { .. })),
+        matches!(second, Err(RaftError::ChangeRejected { .. })),
         "{second:?}"
     );
     let nothing = world.change(leader, Vec::new());
-    assert!(matches!(nothing, Err(RaftError::ChangeRefused { .. })));
+    assert!(matches!(nothing, Err(RaftError::ChangeRejected { .. })));
     world.run(300);
     let nobody = (1..=3).map(|id| MemberStep::Remove(member(id))).collect();
     assert!(matches!(
         world.change(leader, nobody),
-        Err(RaftError::ChangeRefused { .. })
+        Err(RaftError::ChangeRejected { .. })
     ));
     let not_leader = world.change(
         follower(&world, leader),
@@ -131,10 +131,10 @@ fn a_leader_alone_steps_down_and_fails_reads_fast() {
         world.blocked.insert((id, leader));
         world.blocked.insert((leader, id));
     }
-    let ticket = world
-        .with_driver(leader, |driver| driver.read_barrier(GROUP, PATIENCE))
+    let request_id = world
+        .with_driver(leader, |driver| driver.read_barrier(GROUP, TIMEOUT))
         .unwrap();
-    assert!(ticket.0 > 0);
+    assert!(request_id.0 > 0);
     // Two election timeouts of the shortest kind.
     world.run(10 * 10 * 2 + 20);
     assert_ne!(world.status(leader).role, Role::Leader);
@@ -148,18 +148,18 @@ fn one_who_does_not_lead_says_who_does() {
     let at = follower(&world, leader);
     let mut driver_answer = None;
     world.with_driver(at, |driver| {
-        let ticket = driver
-            .add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, PATIENCE)
+        let request_id = driver
+            .add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, TIMEOUT)
             .unwrap();
         driver_answer = driver
-            .turn()
-            .answers
+            .poll()
+            .responses
             .into_iter()
-            .find(|(answered, _)| *answered == ticket);
+            .find(|(on_responses, _)| *on_responses == request_id);
     });
-    let (_, answer) = driver_answer.unwrap();
+    let (_, response) = driver_answer.unwrap();
     assert_eq!(
-        answer,
+        response,
         Err(RaftError::NotLeader {
             leader: MemberId::new(leader)
         })
@@ -169,12 +169,12 @@ fn one_who_does_not_lead_says_who_does() {
         world.status(leader).last_index + 1,
         world.status(leader).term,
     );
-    let ticket = world
+    let request_id = world
         .with_driver(at, |driver| {
-            driver.wait_for(GROUP, index, term, Wait::Applied, PATIENCE)
+            driver.wait_for(GROUP, index, term, Wait::Applied, TIMEOUT)
         })
         .unwrap();
-    assert!(ticket.0 > 0);
+    assert!(request_id.0 > 0);
     world.propose(leader);
     world.run(60);
     assert_eq!(world.status(at).waiting, 0);
@@ -204,7 +204,9 @@ fn the_leader_can_be_moved() {
     let (mut world, leader) = settled(&[1, 2, 3]);
     let next = follower(&world, leader);
     world
-        .with_driver(leader, |driver| driver.transfer(GROUP, member(next)))
+        .with_driver(leader, |driver| {
+            driver.transfer_leadership(GROUP, member(next))
+        })
         .unwrap();
     world.run(60);
     assert_eq!(world.leader(), Some(next));
@@ -215,33 +217,33 @@ fn a_group_that_panics_is_fenced_off_and_the_others_go_on() {
     let mut driver = Driver::new(Settings::default(), SeededRng::new(1));
     let other = GroupId(8);
     driver
-        .start(GROUP, member(1), GroupState::first(voters([1, 2, 3])))
+        .start(GROUP, member(1), GroupState::initial(voters([1, 2, 3])))
         .unwrap();
     driver
-        .start(other, member(1), GroupState::first(voters([1])))
+        .start(other, member(1), GroupState::initial(voters([1])))
         .unwrap();
     let waiting = driver
-        .add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, PATIENCE)
+        .add_entry(GROUP, Bytes::from_static(b"x"), Wait::Applied, TIMEOUT)
         .unwrap();
-    driver.turn();
+    driver.poll();
     // A heartbeat that says more is committed than there is: the library's storage would be inconsistent.
     let mut message = Message::default();
     message.set_msg_type(MessageType::MsgHeartbeat);
     (message.to, message.from, message.term, message.commit) = (1, 2, 5, 100);
     driver.receive(GROUP, PeerMessage(message));
-    let out = driver.turn();
+    let out = driver.poll();
     let [(failed, why)] = out.failed.as_slice() else {
         panic!("{out:?}")
     };
     assert_eq!(*failed, GROUP);
     assert!(why.contains("out of range"), "{why}");
     assert!(
-        matches!(out.answers.as_slice(), [(ticket, Err(RaftError::Failed { .. }))] if *ticket == waiting)
+        matches!(out.responses.as_slice(), [(request_id, Err(RaftError::Failed { .. }))] if *request_id == waiting)
     );
-    let refused = driver.read_barrier(GROUP, PATIENCE);
+    let rejected = driver.read_barrier(GROUP, TIMEOUT);
     assert!(
-        matches!(refused, Err(RaftError::Failed { .. })),
-        "{refused:?}"
+        matches!(rejected, Err(RaftError::Failed { .. })),
+        "{rejected:?}"
     );
     assert!(driver.status(GROUP).unwrap().failed.is_some());
     driver.tick(Duration::from_secs(1));
@@ -252,12 +254,12 @@ fn a_group_that_panics_is_fenced_off_and_the_others_go_on() {
 fn a_timeout_without_a_quorum_names_the_dead() {
     let mut driver = Driver::new(Settings::default(), SeededRng::new(1));
     driver
-        .start(GROUP, member(1), GroupState::first(voters([1, 2, 3])))
+        .start(GROUP, member(1), GroupState::initial(voters([1, 2, 3])))
         .unwrap();
     let barrier = |driver: &mut Driver, until: u64| {
         driver.read_barrier(GROUP, Duration::from_secs(1)).unwrap();
         driver.tick(Duration::from_secs(until));
-        match driver.turn().answers.remove(0).1 {
+        match driver.poll().responses.remove(0).1 {
             Err(RaftError::Timeout {
                 unknown: false,
                 text,
@@ -283,12 +285,12 @@ fn election_timeouts_come_from_the_seed() {
     let ticks = |seed: u64| {
         let mut driver = Driver::new(Settings::default(), SeededRng::new(seed));
         driver
-            .start(GROUP, member(1), GroupState::first(voters([1, 2, 3])))
+            .start(GROUP, member(1), GroupState::initial(voters([1, 2, 3])))
             .unwrap();
         (1..100)
             .filter(|tick| {
                 driver.tick(Duration::from_millis(100 * tick));
-                !driver.turn().messages.is_empty()
+                !driver.poll().messages.is_empty()
             })
             .collect::<Vec<u64>>()
     };
@@ -326,21 +328,21 @@ fn progress_never_falls_behind_what_is_known() {
 fn nothing_that_depends_on_a_write_leaves_before_it() {
     let mut driver = Driver::new(Settings::default(), SeededRng::new(1));
     driver
-        .start(GROUP, member(1), GroupState::first(voters([1, 2, 3])))
+        .start(GROUP, member(1), GroupState::initial(voters([1, 2, 3])))
         .unwrap();
-    driver.turn();
+    driver.poll();
     let mut message = Message::default();
     message.set_msg_type(MessageType::MsgRequestVote);
     (message.to, message.from, message.term) = (1, 2, 9);
     (message.index, message.log_term) = (1, 1);
     driver.receive(GROUP, PeerMessage(message));
-    let out = driver.turn();
+    let out = driver.poll();
     let [write] = out.writes.as_slice() else {
         panic!("{out:?}")
     };
     assert_eq!(write.hard_state.unwrap().vote, Some(member(2)));
     assert!(write.must_sync && out.messages.is_empty());
     driver.persisted(GROUP, write.number);
-    let out = driver.turn();
+    let out = driver.poll();
     assert_eq!(out.messages.len(), 1, "{out:?}");
 }

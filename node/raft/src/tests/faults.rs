@@ -6,17 +6,17 @@ use super::cluster::World;
 use super::*;
 
 /// How many seeds: the given number, or what `MESSINA_RAFT_SEEDS` says.
-fn seeds(usual: u64) -> u64 {
+pub(super) fn seeds(usual: u64) -> u64 {
     let asked = std::env::var("MESSINA_RAFT_SEEDS")
         .ok()
         .and_then(|text| text.parse().ok());
     asked.unwrap_or(usual)
 }
 
-/// Steps of trouble for one seed.
+/// Steps with faults for one seed.
 const STEPS: u64 = 1_200;
 
-fn trouble(world: &mut World) {
+fn inject_fault(world: &mut World) {
     let up = world.up();
     let Some(at) = up.get(world.rng.index(up.len())).copied() else {
         return;
@@ -42,7 +42,7 @@ fn trouble(world: &mut World) {
         46..48 => {
             let all: Vec<u64> = world.nodes.keys().copied().collect();
             let to = member(all[world.rng.index(all.len())]);
-            drop(world.with_driver(at, |driver| driver.transfer(GROUP, to)));
+            drop(world.with_driver(at, |driver| driver.transfer_leadership(GROUP, to)));
         }
         48..50 => (world.loss, world.delay) = (world.rng.between(2, 20), world.rng.between(1, 60)),
         50..52 => world.sync_time = world.rng.between(1, 40),
@@ -55,7 +55,7 @@ fn survive(seed: u64) -> World {
     (world.refused_snapshots, world.fetch_time) = (4, 60);
     for _ in 0..STEPS {
         if world.rng.one_in(4) {
-            trouble(&mut world);
+            inject_fault(&mut world);
         }
         world.step();
     }
@@ -96,7 +96,7 @@ fn changing_members_survive() {
         }
         for _ in 0..STEPS {
             if world.rng.one_in(4) {
-                trouble(&mut world);
+                inject_fault(&mut world);
             }
             if world.rng.one_in(40)
                 && let Some(leader) = world.leader()

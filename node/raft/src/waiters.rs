@@ -1,14 +1,14 @@
-//! Requests that wait for something of a group.
+//! The pending requests of a group, and the events that complete them.
 
 use std::time::Duration;
 
 use crate::entry::Payload;
 use crate::error::RaftError;
-use crate::output::{Done, Ticket, Wait};
+use crate::output::{LogPosition, RequestId, Wait};
 
-/// A request that waits, with the moment of its answer.
+/// A request that waits, with the moment of its response.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Waiting {
+pub(crate) enum WaitFor {
     /// To be proposed, when this member leads.
     Propose { payload: Payload, wait: Wait },
     /// For an entry of a place and term.
@@ -19,13 +19,13 @@ pub(crate) enum Waiting {
         term: u64,
         entered: bool,
     },
-    /// For the answer to a read round of this number or a later one.
+    /// For the response to a read round of this number or a later one.
     Read { round: u64 },
     /// For an index to be applied.
     ReadAt { index: u64 },
 }
 
-impl Waiting {
+impl WaitFor {
     /// For messages.
     fn operation(&self) -> &'static str {
         match self {
@@ -40,25 +40,25 @@ impl Waiting {
     }
 
     /// Whether something may come of it after it was given up.
-    fn may_still_happen(&self) -> bool {
+    fn may_still_commit(&self) -> bool {
         matches!(self, Self::Entry { .. } | Self::Change { .. })
     }
 }
 
 #[derive(Clone, Debug)]
 pub(crate) struct Waiter {
-    pub(crate) ticket: Ticket,
+    pub(crate) request_id: RequestId,
     pub(crate) deadline: Duration,
-    pub(crate) what: Waiting,
+    pub(crate) what: WaitFor,
 }
 
-pub(crate) type Answer = (Ticket, Result<Done, RaftError>);
+pub(crate) type Response = (RequestId, Result<LogPosition, RaftError>);
 
 /// The requests of one group.
 #[derive(Debug, Default)]
 pub(crate) struct Waiters {
     list: Vec<Waiter>,
-    pub(crate) answers: Vec<Answer>,
+    pub(crate) responses: Vec<Response>,
 }
 
 impl Waiters {
@@ -70,19 +70,23 @@ impl Waiters {
         self.list.push(waiter);
     }
 
-    pub(crate) fn answer(&mut self, ticket: Ticket, answer: Result<Done, RaftError>) {
-        self.answers.push((ticket, answer));
+    pub(crate) fn respond(
+        &mut self,
+        request_id: RequestId,
+        response: Result<LogPosition, RaftError>,
+    ) {
+        self.responses.push((request_id, response));
     }
 
     /// Asks of each whether it is over, and answers those that are.
-    pub(crate) fn settle(
+    pub(crate) fn resolve(
         &mut self,
-        mut over: impl FnMut(&mut Waiting) -> Option<Result<Done, RaftError>>,
+        mut over: impl FnMut(&mut WaitFor) -> Option<Result<LogPosition, RaftError>>,
     ) {
-        let answers = &mut self.answers;
+        let responses = &mut self.responses;
         self.list.retain_mut(|waiter| match over(&mut waiter.what) {
-            Some(answer) => {
-                answers.push((waiter.ticket, answer));
+            Some(response) => {
+                responses.push((waiter.request_id, response));
                 false
             }
             None => true,
@@ -91,19 +95,19 @@ impl Waiters {
 
     /// Answers all with an error.
     pub(crate) fn fail_all(&mut self, error: &RaftError) {
-        self.settle(|_| Some(Err(error.clone())));
+        self.resolve(|_| Some(Err(error.clone())));
     }
 
     /// Answers those whose deadline has passed. `explain` makes the text from the operation's name.
     pub(crate) fn expire(&mut self, now: Duration, explain: impl Fn(&'static str) -> String) {
-        let answers = &mut self.answers;
+        let responses = &mut self.responses;
         self.list.retain(|waiter| {
             if waiter.deadline > now {
                 return true;
             }
-            let unknown = waiter.what.may_still_happen();
+            let unknown = waiter.what.may_still_commit();
             let text = explain(waiter.what.operation());
-            answers.push((waiter.ticket, Err(RaftError::Timeout { unknown, text })));
+            responses.push((waiter.request_id, Err(RaftError::Timeout { unknown, text })));
             false
         });
     }
@@ -111,50 +115,50 @@ impl Waiters {
     /// Takes those that are to be proposed.
     pub(crate) fn take_proposals(&mut self) -> Vec<Waiter> {
         self.list
-            .extract_if(.., |waiter| matches!(waiter.what, Waiting::Propose { .. }))
+            .extract_if(.., |waiter| matches!(waiter.what, WaitFor::Propose { .. }))
             .collect()
     }
 
     pub(crate) fn has_proposals(&self) -> bool {
         self.list
             .iter()
-            .any(|waiter| matches!(waiter.what, Waiting::Propose { .. }))
+            .any(|waiter| matches!(waiter.what, WaitFor::Propose { .. }))
     }
 
     /// The newest read round that somebody waits for.
     pub(crate) fn newest_round(&self) -> Option<u64> {
         let rounds = self.list.iter().filter_map(|waiter| match waiter.what {
-            Waiting::Read { round } => Some(round),
-            Waiting::Propose { .. }
-            | Waiting::Entry { .. }
-            | Waiting::Change { .. }
-            | Waiting::ReadAt { .. } => None,
+            WaitFor::Read { round } => Some(round),
+            WaitFor::Propose { .. }
+            | WaitFor::Entry { .. }
+            | WaitFor::Change { .. }
+            | WaitFor::ReadAt { .. } => None,
         });
         rounds.max()
     }
 
     /// An entry was committed: those that waited for it, or for what it shows to be lost, are over.
     pub(crate) fn committed(&mut self, index: u64, term: u64, payload: &Payload) {
-        self.settle(|waiting| match waiting {
-            Waiting::Entry {
+        self.resolve(|waiting| match waiting {
+            WaitFor::Entry {
                 index: at,
                 term: of,
                 wait: Wait::Committed | Wait::Proposed,
-            } if *at == index && *of == term => Some(Ok(Done { index, term })),
+            } if *at == index && *of == term => Some(Ok(LogPosition { index, term })),
             // Another entry in its place, or one of a later term before it: it is gone.
-            Waiting::Entry {
+            WaitFor::Entry {
                 index: at,
                 term: of,
                 ..
             }
-            | Waiting::Change {
+            | WaitFor::Change {
                 index: at,
                 term: of,
                 ..
             } if (index == *at && *of != term) || (index < *at && *of < term) => {
                 Some(Err(RaftError::DroppedEntry))
             }
-            Waiting::Change {
+            WaitFor::Change {
                 index: at,
                 term: of,
                 entered,
@@ -164,78 +168,78 @@ impl Waiters {
                     None
                 }
                 // The library makes an empty entry of a change that comes at the wrong time.
-                Payload::Empty | Payload::Command(_) => Some(Err(RaftError::ChangeRefused {
-                    why: "another change is under way".to_owned(),
+                Payload::Empty | Payload::Command(_) => Some(Err(RaftError::ChangeRejected {
+                    why: "another configuration change is in progress".to_owned(),
                 })),
             },
-            Waiting::Entry { .. }
-            | Waiting::Change { .. }
-            | Waiting::Propose { .. }
-            | Waiting::Read { .. }
-            | Waiting::ReadAt { .. } => None,
+            WaitFor::Entry { .. }
+            | WaitFor::Change { .. }
+            | WaitFor::Propose { .. }
+            | WaitFor::Read { .. }
+            | WaitFor::ReadAt { .. } => None,
         });
     }
 
     /// Everything up to `index` is applied.
     pub(crate) fn applied(&mut self, index: u64, current_term: u64, joint: bool) {
-        self.settle(|waiting| match waiting {
-            Waiting::Entry {
+        self.resolve(|waiting| match waiting {
+            WaitFor::Entry {
                 index: at,
                 term,
                 wait: Wait::Applied,
-            } if *at <= index => Some(Ok(Done {
+            } if *at <= index => Some(Ok(LogPosition {
                 index: *at,
                 term: *term,
             })),
-            Waiting::ReadAt { index: at } if *at <= index => Some(Ok(Done {
+            WaitFor::ReadAt { index: at } if *at <= index => Some(Ok(LogPosition {
                 index: *at,
                 term: current_term,
             })),
-            Waiting::Change {
+            WaitFor::Change {
                 index: at,
                 term,
                 entered: true,
-            } if *at <= index && !joint => Some(Ok(Done {
+            } if *at <= index && !joint => Some(Ok(LogPosition {
                 index: *at,
                 term: *term,
             })),
-            Waiting::Entry { .. }
-            | Waiting::Change { .. }
-            | Waiting::Propose { .. }
-            | Waiting::Read { .. }
-            | Waiting::ReadAt { .. } => None,
+            WaitFor::Entry { .. }
+            | WaitFor::Change { .. }
+            | WaitFor::Propose { .. }
+            | WaitFor::Read { .. }
+            | WaitFor::ReadAt { .. } => None,
         });
     }
 
     /// A snapshot up to `index` took the place of the log.
-    pub(crate) fn jumped(&mut self, index: u64) {
-        self.settle(|waiting| match waiting {
-            Waiting::Entry { index: at, .. } | Waiting::Change { index: at, .. }
+    pub(crate) fn skipped_by_snapshot(&mut self, index: u64) {
+        self.resolve(|waiting| match waiting {
+            WaitFor::Entry { index: at, .. } | WaitFor::Change { index: at, .. }
                 if *at <= index =>
             {
                 Some(Err(RaftError::CommitStatusUnknown))
             }
-            Waiting::Entry { .. }
-            | Waiting::Change { .. }
-            | Waiting::Propose { .. }
-            | Waiting::Read { .. }
-            | Waiting::ReadAt { .. } => None,
+            WaitFor::Entry { .. }
+            | WaitFor::Change { .. }
+            | WaitFor::Propose { .. }
+            | WaitFor::Read { .. }
+            | WaitFor::ReadAt { .. } => None,
         });
     }
 
     /// A read round was answered.
-    pub(crate) fn round_answered(&mut self, round: u64, index: u64) {
+    pub(crate) fn on_read_index(&mut self, round: u64, index: u64) {
         for waiter in &mut self.list {
-            if matches!(waiter.what, Waiting::Read { round: wanted } if wanted <= round) {
-                waiter.what = Waiting::ReadAt { index };
+            if matches!(waiter.what, WaitFor::Read { round: wanted } if wanted <= round) {
+                waiter.what = WaitFor::ReadAt { index };
             }
         }
     }
 
     /// The leader stepped down because it heard from too few.
     pub(crate) fn quorum_lost(&mut self) {
-        self.settle(|waiting| {
-            matches!(waiting, Waiting::Read { .. }).then_some(Err(RaftError::NoQuorum))
+        self.resolve(|waiting| {
+            matches!(waiting, WaitFor::Read { .. }).then_some(Err(RaftError::NoQuorum))
         });
     }
 }
