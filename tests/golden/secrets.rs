@@ -91,7 +91,7 @@ pub(crate) async fn search(mut node: Node, script: &Script) {
     }
     node.terminate().await;
     assert!(node.log().contains("has its default password"));
-    assert!(node.log().contains("lacks LOGIN = true"));
+    assert!(node.log().contains("does not have LOGIN = true"));
     places.push(("log".to_owned(), node.log()));
     for (place, text) in places {
         assert!(!text.contains(PASSWORD), "a password in {place}");

@@ -108,7 +108,7 @@ fn large_requests_share_their_memory() {
         assert_eq!(begun.elapsed(), pause / 2, "small ones do not wait");
         assert_eq!(clients.answers().await, [None; CLIENTS]);
         assert_eq!(service.taken_bytes(), 0);
-        assert_eq!(service.counters.given_up.get(), 0);
+        assert_eq!(service.counters.dropped.get(), 0);
 
         // Nobody keeps its room for ever, or waits for ever.
         let pause = Duration::from_secs(60);
@@ -123,7 +123,7 @@ fn large_requests_share_their_memory() {
         assert_eq!(another.answers().await, [None]);
         let refused = [Some(ErrorCode::Overloaded); CLIENTS];
         assert_eq!(clients.answers().await, refused);
-        assert_eq!(service.counters.given_up.get(), CLIENTS as u64);
+        assert_eq!(service.counters.dropped.get(), CLIENTS as u64);
         drop(modest);
         node.stop().await;
     });

@@ -1,17 +1,18 @@
 //! The audit trail of one request.
 //!
-//! Statements are noted where they are authorized, on whichever thread; the records leave with the outcome, before the answer.
+//! Statements are recorded where they are authorized, on whichever thread; the records leave with the outcome, before the response.
 //! If the client goes away first they leave without it, so hanging up hides nothing.
 
 use std::net::IpAddr;
 use std::rc::Rc;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use cql_types::Consistency;
 use node_coordinator::{AuditRecord, Coordinator};
+use parking_lot::Mutex;
 
 use crate::policy::Audit;
-use crate::statement::{Statement, shown};
+use crate::statement::{Statement, redacted};
 
 /// The name of a client that has not logged in.
 pub const ANONYMOUS: &str = "anonymous";
@@ -21,24 +22,20 @@ const RECORDS_MAX: usize = 256;
 
 /// The records of a request so far.
 #[derive(Debug)]
-pub(crate) struct Trail {
+pub(crate) struct AuditTrail {
     audit: Arc<Audit>,
     username: String,
     source: IpAddr,
     records: Mutex<Vec<AuditRecord>>,
 }
 
-impl Trail {
-    fn records(&self) -> MutexGuard<'_, Vec<AuditRecord>> {
-        self.records.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
+impl AuditTrail {
     fn wants(&self, category: &str) -> bool {
         self.audit.categories.has(|name| name == category)
     }
 
     /// A statement that is executed at a level, or without one prepared. One that is denied is of interest to `AUTH`, too.
-    pub(crate) fn note_statement(
+    pub(crate) fn record_statement(
         &self,
         statement: &Statement,
         level: Option<Consistency>,
@@ -46,27 +43,26 @@ impl Trail {
     ) {
         let category = match statement.kind.category() {
             _ if level.is_none() => "PREPARE",
-            own if is_denied && !self.wants(own) => "AUTH",
-            own => own,
+            category if is_denied && !self.wants(category) => "AUTH",
+            category => category,
         };
         if self.wants(category) {
             // An attempt is of interest wherever it aims.
             let subjects = statement.kind.subjects().into_iter();
-            for (keyspace, table) in subjects.filter(|subject| is_denied || self.watches(*subject))
-            {
-                self.note(category, statement.shown(), level, keyspace, table);
+            for (keyspace, table) in subjects.filter(|subject| is_denied || self.covers(*subject)) {
+                self.record(category, statement.redacted(), level, keyspace, table);
             }
         }
     }
 
-    fn watches(&self, subject: (Option<&str>, Option<&str>)) -> bool {
+    fn covers(&self, subject: (Option<&str>, Option<&str>)) -> bool {
         let objects = &self.audit.objects;
         let (Some(keyspace), table) = subject else {
             return true;
         };
         let table_in = |name: &str, is_it: &dyn Fn(&str) -> bool| {
             name.split_once('.')
-                .is_some_and(|(home, table)| home == keyspace && is_it(table))
+                .is_some_and(|(name_keyspace, table)| name_keyspace == keyspace && is_it(table))
         };
         // DROP KEYSPACE takes the tables along.
         table.is_none()
@@ -78,13 +74,13 @@ impl Trail {
     }
 
     /// Something that is no statement.
-    pub(crate) fn note_event(&self, category: &'static str, operation: &str) {
+    pub(crate) fn record_event(&self, category: &'static str, operation: &str) {
         if self.wants(category) {
-            self.note(category, &shown(operation), None, None, None);
+            self.record(category, &redacted(operation), None, None, None);
         }
     }
 
-    fn note(
+    fn record(
         &self,
         category: &'static str,
         text: &str,
@@ -92,13 +88,13 @@ impl Trail {
         keyspace: Option<&str>,
         table: Option<&str>,
     ) {
-        let mut records = self.records();
-        let is_noted = records.len() >= RECORDS_MAX
+        let mut records = self.records.lock();
+        let is_recorded = records.len() >= RECORDS_MAX
             && records
                 .iter()
                 .any(|one| one.keyspace.as_deref() == keyspace && one.table.as_deref() == table);
-        if !is_noted {
-            // The names in a definition are not checked yet, and may have any length.
+        if !is_recorded {
+            // The names in DDL are not checked yet, and may have any length.
             let short = |name: &str| name.chars().take(256).collect();
             records.push(AuditRecord {
                 username: self.username.clone(),
@@ -115,12 +111,12 @@ impl Trail {
 }
 
 /// A request that is audited.
-pub(crate) struct Audited {
-    pub(crate) trail: Arc<Trail>,
+pub(crate) struct AuditedRequest {
+    pub(crate) trail: Arc<AuditTrail>,
     coordinator: Rc<Coordinator>,
 }
 
-impl Audited {
+impl AuditedRequest {
     /// `None` if nothing of this user is.
     pub(crate) fn begin(
         audit: Option<&Arc<Audit>>,
@@ -130,7 +126,7 @@ impl Audited {
     ) -> Option<Self> {
         let audit = Arc::clone(audit.filter(|audit| audit.users.has(|name| name == username))?);
         Some(Self {
-            trail: Arc::new(Trail {
+            trail: Arc::new(AuditTrail {
                 audit,
                 username: username.to_owned(),
                 source,
@@ -143,7 +139,7 @@ impl Audited {
     /// Whether there is no record, and none can come.
     pub(crate) fn is_idle(&self) -> bool {
         Arc::strong_count(&self.trail) == 1
-            && self.trail.records().is_empty()
+            && self.trail.records.lock().is_empty()
             && !self.trail.wants("ERROR")
     }
 
@@ -152,17 +148,17 @@ impl Audited {
     /// # Cancel safety
     /// They are kept all the same.
     pub(crate) async fn finish(self, has_failed: bool) {
-        if has_failed && self.trail.records().is_empty() {
+        if has_failed && self.trail.records.lock().is_empty() {
             // Without its text: nobody can tell where the password is in what does not parse.
-            self.trail.note_event("ERROR", "REQUEST_FAILURE");
+            self.trail.record_event("ERROR", "REQUEST_FAILURE");
         }
-        if let Some(stored) = self.keep(Some(has_failed)) {
+        if let Some(stored) = self.persist(Some(has_failed)) {
             stored.await;
         }
     }
 
-    fn keep(&self, error: Option<bool>) -> Option<impl Future<Output = ()> + use<>> {
-        let mut records = std::mem::take(&mut *self.trail.records());
+    fn persist(&self, error: Option<bool>) -> Option<impl Future<Output = ()> + use<>> {
+        let mut records = std::mem::take(&mut *self.trail.records.lock());
         for record in &mut records {
             record.error = error;
             if self.trail.audit.to_log {
@@ -174,8 +170,8 @@ impl Audited {
     }
 }
 
-impl Drop for Audited {
+impl Drop for AuditedRequest {
     fn drop(&mut self) {
-        drop(self.keep(None));
+        drop(self.persist(None));
     }
 }

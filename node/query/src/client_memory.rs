@@ -1,4 +1,4 @@
-//! Memory held for clients: requests in flight, and answers not yet taken. The total for all connections of a shard
+//! Memory held for clients: requests in flight, and responses not yet taken. The total for all connections of a shard
 //! decides how much each may hold.
 //!
 //! A few clients that ask for much and take little are served all the same. When they are many, each gets on with little
@@ -7,28 +7,28 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-/// Bytes for one connection; half of them for answers.
-const MOST: usize = 4 << 20;
+/// Bytes for one connection; half of them for responses.
+const LIMIT_NORMAL: usize = 4 << 20;
 
 /// The same when more is kept for all connections than should be.
-const LEAST: usize = 128 << 10;
+const LIMIT_UNDER_PRESSURE: usize = 128 << 10;
 
-/// About what a request under way takes.
-const REQUEST: usize = 8 << 10;
+/// About what a request in flight takes.
+const REQUEST_BYTES: usize = 8 << 10;
 
 /// The memory held for all clients of one shard. Clones share it.
 #[derive(Debug, Clone)]
 pub(crate) struct ClientMemory {
     bytes: Rc<Cell<usize>>,
-    unanswered: Rc<Cell<usize>>,
+    in_flight: Rc<Cell<usize>>,
     limit: usize,
 }
 
 /// The memory held for one client; given back when it is dropped.
 #[derive(Debug)]
 pub(crate) struct ClientReservation {
-    all: ClientMemory,
-    unanswered: usize,
+    shard: ClientMemory,
+    in_flight: usize,
     bytes: usize,
 }
 
@@ -38,59 +38,63 @@ impl ClientMemory {
         let bytes = Rc::default();
         Self {
             bytes,
-            unanswered: Rc::default(),
+            in_flight: Rc::default(),
             limit,
         }
     }
 
-    pub(crate) fn join(&self) -> ClientReservation {
-        let all = self.clone();
+    pub(crate) fn reserve(&self) -> ClientReservation {
+        let shard = self.clone();
         ClientReservation {
-            all,
-            unanswered: 0,
+            shard,
+            in_flight: 0,
             bytes: 0,
         }
     }
 }
 
 impl ClientReservation {
-    /// Notes how many requests are under way, and how many bytes of answers wait.
-    pub(crate) fn note(&mut self, requests: usize, answers: usize) {
-        let bytes = requests * REQUEST + answers;
+    /// Notes how many requests are in flight, and how many bytes of responses wait.
+    pub(crate) fn update(&mut self, requests: usize, responses: usize) {
+        let bytes = requests * REQUEST_BYTES + responses;
         let before = std::mem::replace(&mut self.bytes, bytes);
-        self.all.bytes.set(self.all.bytes.get() + bytes - before);
+        self.shard
+            .bytes
+            .set(self.shard.bytes.get() + bytes - before);
     }
 
-    /// Notes how many requests have no answer that may leave; gives that number of the whole shard.
-    pub(crate) fn count(&mut self, unanswered: usize) -> usize {
-        let before = std::mem::replace(&mut self.unanswered, unanswered);
-        self.all.unanswered.update(|all| all + unanswered - before);
-        self.all.unanswered.get()
+    /// Notes how many requests have no response that may leave; gives that number of the whole shard.
+    pub(crate) fn update_in_flight(&mut self, in_flight: usize) -> usize {
+        let before = std::mem::replace(&mut self.in_flight, in_flight);
+        self.shard
+            .in_flight
+            .update(|shard| shard + in_flight - before);
+        self.shard.in_flight.get()
     }
 
     fn limit(&self) -> usize {
-        if self.all.bytes.get() > self.all.limit {
-            LEAST
+        if self.shard.bytes.get() > self.shard.limit {
+            LIMIT_UNDER_PRESSURE
         } else {
-            MOST
+            LIMIT_NORMAL
         }
     }
 
     /// Whether another request may begin.
-    pub(crate) fn takes_requests(&self, requests: usize, answers: usize) -> bool {
-        requests * REQUEST + answers < self.limit() && self.takes_answers(answers)
+    pub(crate) fn accepts_requests(&self, requests: usize, responses: usize) -> bool {
+        requests * REQUEST_BYTES + responses < self.limit() && self.accepts_responses(responses)
     }
 
-    /// Whether requests under way may go on to their answers.
-    pub(crate) fn takes_answers(&self, answers: usize) -> bool {
-        answers < self.limit() / 2
+    /// Whether requests in flight may go on to their responses.
+    pub(crate) fn accepts_responses(&self, responses: usize) -> bool {
+        responses < self.limit() / 2
     }
 }
 
 impl Drop for ClientReservation {
     fn drop(&mut self) {
-        self.note(0, 0);
-        self.count(0);
+        self.update(0, 0);
+        self.update_in_flight(0);
     }
 }
 
@@ -99,20 +103,26 @@ mod tests {
     use super::*;
 
     #[test]
-    fn little_is_kept_for_each_of_many_that_fall_behind() {
-        let all = ClientMemory::new(3 * MOST);
-        let mut kept: Vec<ClientReservation> = (0..3).map(|_| all.join()).collect();
-        for one in &mut kept {
-            assert!(one.takes_requests(511, 0) && !one.takes_requests(512, 0));
-            assert!(one.takes_answers(MOST / 2 - 1) && !one.takes_answers(MOST / 2));
-            one.note(512, 1);
+    fn each_of_many_slow_clients_gets_little_memory() {
+        let shard = ClientMemory::new(3 * LIMIT_NORMAL);
+        let mut client_memory: Vec<ClientReservation> = (0..3).map(|_| shard.reserve()).collect();
+        for one in &mut client_memory {
+            assert!(one.accepts_requests(511, 0) && !one.accepts_requests(512, 0));
+            assert!(
+                one.accepts_responses(LIMIT_NORMAL / 2 - 1)
+                    && !one.accepts_responses(LIMIT_NORMAL / 2)
+            );
+            one.update(512, 1);
         }
-        let another = all.join();
-        assert!(another.takes_requests(15, 0) && !another.takes_requests(16, 0));
-        assert!(another.takes_answers(LEAST / 2 - 1) && !another.takes_answers(LEAST / 2));
-        kept.pop();
-        assert!(another.takes_requests(511, 0));
-        kept.clear();
-        assert_eq!(all.bytes.get(), 0);
+        let another = shard.reserve();
+        assert!(another.accepts_requests(15, 0) && !another.accepts_requests(16, 0));
+        assert!(
+            another.accepts_responses(LIMIT_UNDER_PRESSURE / 2 - 1)
+                && !another.accepts_responses(LIMIT_UNDER_PRESSURE / 2)
+        );
+        client_memory.pop();
+        assert!(another.accepts_requests(511, 0));
+        client_memory.clear();
+        assert_eq!(shard.bytes.get(), 0);
     }
 }

@@ -1,20 +1,21 @@
 //! State that the connections of all shards share.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use cql_protocol::{Compression, ErrorCode, Version};
 use cql_types::length_usize;
 use node_auth::{Access, GuardrailCounters};
 use node_env::shares::Share;
 use node_env::{Env, Lane, Published, Sampling};
+use parking_lot::Mutex;
 
-use crate::connected::ConnectedClients;
+use crate::client_registry::ConnectedClients;
 use crate::counters::AccessCounters;
 use crate::inbound::RequestMemory;
 use crate::limits::{QueryLimits, QueryOptions};
 use crate::policy::Policy;
-use crate::rates::Rates;
+use crate::rate_limit::RateLimiter;
 use crate::routing::ShardAwareness;
 use crate::session::{METADATA_ID, RATE_LIMIT_ERROR};
 use crate::statement_cache::StatementCache;
@@ -28,14 +29,14 @@ pub struct Clients {
     pub sampling: Published<Sampling>,
     /// The rules for clients; new ones count for the next request.
     pub policy: Published<Policy>,
-    /// Logins and refusals.
+    /// Logins and rejections.
     pub counters: Arc<AccessCounters>,
     /// How often guardrails were met.
     pub guardrail_counters: Arc<GuardrailCounters>,
     levels: Arc<Mutex<BTreeMap<Arc<str>, Arc<Share>>>>,
     /// Where the passwords of logins are checked.
     pub passwords: Lane,
-    pub(crate) rates: Rates,
+    pub(crate) rate_limiter: RateLimiter,
     /// Prepared statements.
     pub statements: StatementCache,
     /// Those who are connected, by shard.
@@ -43,8 +44,8 @@ pub struct Clients {
     /// The memory of large requests.
     pub(crate) requests: RequestMemory,
     pub(crate) frame_bytes: usize,
-    /// For requests under way and answers that wait, on one shard.
-    pub(crate) kept_bytes: usize,
+    /// For requests in flight and responses that wait, on one shard.
+    pub(crate) client_memory_bytes: usize,
     /// The version of CQL that the node says it speaks.
     cql_version: &'static str,
     pub(crate) snitch: String,
@@ -56,7 +57,7 @@ impl Clients {
     #[must_use]
     pub fn new(options: &QueryOptions, shards: u32, cql_version: &'static str, env: &Env) -> Self {
         // Many small requests may take as much as a few large ones.
-        let kept_bytes = options.request_bytes / u64::from(shards);
+        let client_memory_bytes = options.request_bytes / u64::from(shards);
         Self {
             limits: Published::new(options.limits),
             sampling: Published::new(Sampling::default()),
@@ -65,12 +66,12 @@ impl Clients {
             guardrail_counters: Arc::default(),
             levels: Arc::default(),
             passwords: Lane::new("check a password", &env.spawn),
-            rates: Rates::default(),
+            rate_limiter: RateLimiter::default(),
             statements: StatementCache::new(options.statement_bytes),
             connected: (0..shards).map(|_| Arc::default()).collect(),
             requests: RequestMemory::new(options.request_bytes),
             frame_bytes: options.frame_bytes,
-            kept_bytes: length_usize(kept_bytes),
+            client_memory_bytes: length_usize(client_memory_bytes),
             cql_version,
             snitch: options.snitch.clone(),
             shard_awareness: options.shard_awareness,
@@ -79,14 +80,14 @@ impl Clients {
 
     /// The share of one of the service levels in `access`.
     pub fn share(&self, access: &Access, name: &Arc<str>) -> Arc<Share> {
-        let mut levels = self.levels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut levels = self.levels.lock();
         if !levels.contains_key(name) {
             levels.retain(|known, _| access.levels().any(|level| level.name == *known));
         }
         Arc::clone(levels.entry(Arc::clone(name)).or_default())
     }
 
-    /// The part of the answer to OPTIONS that is the same on all shards.
+    /// The part of the response to OPTIONS that is the same on all shards.
     pub(crate) fn supported(&self) -> Vec<(String, Vec<String>)> {
         let versions = Version::ALL.iter().map(ToString::to_string);
         let compressions = Compression::ALL.iter().map(|one| one.name().to_owned());

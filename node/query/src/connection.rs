@@ -1,20 +1,21 @@
-//! One client's connection: frames in, answers out.
+//! One client's connection: frames in, responses out.
 //!
 //! ```text
 //!  read ─► inbound ─► every whole frame ─► execute ─► outbound ─────────► one write
-//!                                             ├─► held (until durable) ─┘
+//!                                             ├─► unsynced responses ───┘
 //!                                             ├─► sent to a shard ──────┤
 //!                                             └─► pending futures ──────┘
 //! ```
 //!
-//! All requests of a turn share one read and one write.
+//! All requests of a time slice share one read and one write.
 //!
 //! # Bounds
-//! Reading stops while many requests run or much of their answers waits (`client_memory`).
+//! Reading stops while many requests run or much of their responses waits (`client_memory`).
 //! So a client that sends without reading slows down itself only.
 
 mod handshake;
-mod watched;
+mod slow_path;
+mod state;
 
 use std::collections::VecDeque;
 use std::future::poll_fn;
@@ -26,113 +27,46 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use cql_protocol::{Encoder, ErrorBody, ErrorKind, Frame, FrameError, ProtocolError, Request};
+use cql_protocol::Frame;
 use futures_util::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use node_coordinator::{Letter, Mailbox};
+use node_coordinator::Letter;
 use node_env::Deadline;
-use node_tls::{CertificateNames, Encrypted};
+use node_tls::Encrypted;
 use slab::Slab;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
 use tokio::task::yield_now;
 use tokio_util::sync::CancellationToken;
 
-use crate::answer::{Answer, is_error};
-use crate::client_memory::ClientReservation;
-use crate::connected::Connected;
 use crate::events::Events;
-use crate::exec::{Outcome, Reply, takes_long};
-use crate::held::HeldAnswers;
-use crate::inbound::{Inbound, Room};
-use crate::login::Proof;
-use crate::outbound::{Outbound, Taken};
-use crate::responder::Responder;
+use crate::inbound::{Inbound, MemoryPermit};
+use crate::outbound::{Outbound, RequestMeta};
+use crate::response::Response;
 use crate::service::Service;
 use crate::session::{Session, Stage};
-use crate::turn::Turn;
+use crate::time_slice::TimeSlice;
+use crate::unsynced::UnsyncedResponses;
+use state::{Connection, ShardRequest};
 
-/// Why a connection ended by itself.
-#[derive(Debug)]
-pub enum Ended {
-    /// The client closed it.
-    ByClient,
-    /// The node stops.
-    ByNode,
-    /// The node cannot keep its promises: what it still had to say may be wrong.
-    ByFailStop,
-    /// The client broke the protocol and was told so.
-    Protocol(String),
-    /// The client speaks a version that the node does not, and was told which to use. Drivers then connect again.
-    Version(String),
-    /// The client did not take its events in time.
-    EventsOverflow,
-    /// The client began with TLS, which this port does not speak.
-    Tls,
-    /// The client did not log in in time.
-    NoLogin,
-    /// The socket failed.
-    Io(io::Error),
-}
-
-/// The message for a client that sends a password unasked.
-const NO_LOGINS: &str = "the authenticator is AllowAllAuthenticator: nobody looked at the password";
+pub use state::CloseReason;
 
 /// How long a client may take to log in.
-const LOGIN_PATIENCE: Duration = Duration::from_secs(30);
-
-/// A request under way, and its answer.
-type Pending = std::pin::Pin<Box<dyn Future<Output = (Taken, Answer)>>>;
-
-/// A request that another shard was asked for.
-struct Sent {
-    request: Taken,
-    reply: Reply,
-    _room: Option<Room>,
-}
-
-struct Connection<'s, S> {
-    service: &'s Service,
-    socket: S,
-    session: Session,
-    inbound: Inbound,
-    outbound: Outbound,
-    held: HeldAnswers,
-    /// Requests that another shard has, by the number on its answer.
-    sent: Slab<Sent>,
-    mailbox: Rc<Mailbox>,
-    letters: VecDeque<Letter>,
-    pending: FuturesUnordered<Pending>,
-    events: Option<mpsc::Receiver<Events>>,
-    closing: Option<Ended>,
-    turn: Rc<Turn>,
-    kept: ClientReservation,
-    client: Connected,
-    /// Those that the client has proved by TLS.
-    names: Option<CertificateNames>,
-    /// An attempt to log in. No other frame is looked at until it is answered.
-    login: Option<(Responder, Proof)>,
-    /// Until when it may try.
-    login_deadline: Option<Deadline>,
-    /// The version of the state that its rights and level are of, and whether it was a driver's control connection then.
-    followed: Option<(u64, bool)>,
-    /// From when on the requests of an interactive client are shed, if there is still no room for them.
-    sheds_from: Option<Deadline>,
-}
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Serves the connection of a client, which comes from that address, until it ends.
 ///
 /// # Cancel safety
-/// Dropping it closes the socket; requests under way may have been applied.
+/// Dropping it closes the socket; requests in flight may have been applied.
 pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     socket: S,
     client: SocketAddr,
     encrypted: Option<Encrypted>,
     service: Rc<Service>,
     stop: CancellationToken,
-) -> Ended {
+) -> CloseReason {
     let clock = service.executor.coordinator().clock();
-    let turn = Rc::new(Turn::new(Arc::clone(clock)));
+    let slice = Rc::new(TimeSlice::new(Arc::clone(clock)));
     let mut connection = Connection {
         service: &service,
         socket,
@@ -146,16 +80,16 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
             Arc::clone(&service.counters),
         ),
         outbound: Outbound::new(),
-        held: HeldAnswers::default(),
+        unsynced: UnsyncedResponses::default(),
         sent: Slab::new(),
         mailbox: Rc::default(),
-        letters: VecDeque::new(),
+        shard_responses: VecDeque::new(),
         pending: FuturesUnordered::new(),
         events: None,
         closing: None,
-        turn: Rc::clone(&turn),
-        kept: service.kept.join(),
-        client: service.connected.join(client),
+        slice: Rc::clone(&slice),
+        client_memory: service.client_memory.reserve(),
+        client: service.connected.register(client),
         names: encrypted
             .as_ref()
             .and_then(|encrypted| encrypted.names.clone()),
@@ -166,25 +100,26 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
             .load()
             .authentication
             .is_on()
-            .then(|| Deadline::after(LOGIN_PATIENCE)),
-        followed: None,
-        sheds_from: None,
+            .then(|| Deadline::after(LOGIN_TIMEOUT)),
+        permissions_version: None,
+        shed_after: None,
     };
     connection
         .client
-        .note(|client| client.encrypted = encrypted);
-    turn.each_poll(
-        service.executor.coordinator().scheduler(),
-        connection.run(&stop),
-    )
-    .await
+        .update(|client| client.encrypted = encrypted);
+    slice
+        .each_poll(
+            service.executor.coordinator().scheduler(),
+            connection.run(&stop),
+        )
+        .await
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
-    async fn run(&mut self, stop: &CancellationToken) -> Ended {
+    async fn run(&mut self, stop: &CancellationToken) -> CloseReason {
         loop {
-            self.take_letters();
-            self.take_answers().await;
+            self.collect_shard_responses();
+            self.poll_pending().await;
             let leaves_frames = self.execute_frames();
             if self.login.is_some()
                 && stop
@@ -192,41 +127,41 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                     .await
                     .is_none()
             {
-                return Ended::ByNode;
+                return CloseReason::ByNode;
             }
-            self.session.recent.forget();
+            self.session.last_statement.forget();
             let coordinator = self.service.executor.coordinator();
-            self.held.release(
+            self.unsynced.release(
                 |position| coordinator.is_durable(position),
                 &mut self.outbound,
             );
-            if let Err(ended) = self.write(stop).await {
-                return ended;
+            if let Err(reason) = self.write(stop).await {
+                return reason;
             }
-            let idle = self.requests() == 0 && self.held.is_empty();
-            if idle && let Some(ended) = self.closing.take() {
+            let idle = self.requests() == 0 && self.unsynced.is_empty();
+            if idle && let Some(reason) = self.closing.take() {
                 // TLS says goodbye, for which a client that takes nothing is not waited for.
                 let _ = self.socket.shutdown().now_or_never();
-                return ended;
+                return reason;
             }
-            let has_more =
-                !self.letters.is_empty() || (leaves_frames && (!self.is_full() || self.sheds()));
-            let went_on = if has_more || self.turn.is_over() {
+            let has_more = !self.shard_responses.is_empty()
+                || (leaves_frames && (!self.is_full() || self.is_shedding()));
+            let result = if has_more || self.slice.is_over() {
                 yield_now().await;
-                self.look_around(stop).await
+                self.poll_events(stop).await
             } else {
                 self.wait(stop).await
             };
-            if let Err(ended) = went_on {
-                return ended;
+            if let Err(reason) = result {
+                return reason;
             }
         }
     }
 
-    /// Executes the whole frames that have arrived, as many as the turn takes; gives whether it may leave some.
+    /// Executes the whole frames that have arrived, as many as the time slice takes; gives whether it may leave some.
     fn execute_frames(&mut self) -> bool {
         let sampling = self.service.sampling.get();
-        let is_watched = {
+        let needs_slow_path = {
             let mut policy = self.service.policy.borrow_mut();
             let policy = policy.load();
             sampling.logs_slow
@@ -239,285 +174,131 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         }
         // The frames at hand were sent before this moment, so nothing that is revoked later concerns them.
         if self.session.caller.user.is_some() {
-            self.follow_state();
+            self.refresh_permissions();
         }
-        let is_watched = is_watched || self.sheds_from.is_some();
+        let needs_slow_path = needs_slow_path || self.shed_after.is_some();
         while self.closing.is_none() {
-            if self.is_full() && self.waits_for_room() || !self.turn.takes_frames() {
+            if self.is_full() && self.waits_for_memory() || !self.slice.accepts_frames() {
                 return true;
             }
             match self.inbound.next() {
-                Ok(Some((frame, room))) => {
-                    self.turn.count_frame();
-                    self.handle(&frame, room, is_watched);
+                Ok(Some((frame, permit))) => {
+                    self.slice.count_frame();
+                    self.handle(&frame, permit, needs_slow_path);
                 }
                 Ok(None) => return false,
-                Err(error) => self.refuse(&error),
+                Err(error) => self.reject(&error),
             }
         }
         false
     }
 
-    /// Answers a frame that is no request.
-    fn refuse(&mut self, error: &FrameError) {
-        self.service.counters.requests.add(1);
-        let out = &mut self.outbound.bytes;
-        let start = out.len();
-        Encoder::refuse(out, error);
-        self.count_answer(self.outbound.bytes.get(start..));
-        if !error.ends_connection {
-            tracing::info!(%error, "a client's request is refused");
-            return;
-        }
-        let why = error.to_string();
-        self.closing = Some(if error.version.is_none() {
-            Ended::Version(why)
-        } else {
-            Ended::Protocol(why)
-        });
-    }
-
-    /// Answers a damaged segment and ends the connection. Its requests are unknown, so the answer has stream 0, as in Cassandra.
-    fn refuse_segment(&mut self, error: &ProtocolError) {
-        self.service.counters.requests.add(1);
-        let out = &mut self.outbound.bytes;
-        let start = out.len();
-        let body = ErrorBody::new(ErrorKind::ProtocolError, error.to_string());
-        self.session.encoder.error(out, 0, &body);
-        self.count_answer(self.outbound.bytes.get(start..));
-        self.closing = Some(Ended::Protocol(error.to_string()));
-    }
-
-    /// How many requests are under way.
-    fn requests(&self) -> usize {
-        self.sent.len() + self.pending.len()
-    }
-
-    /// Answers what other shards have done, as much as the turn takes.
-    fn take_letters(&mut self) {
-        self.mailbox.empty(&mut self.letters);
-        while !self.turn.is_over()
-            && let Some(Letter { tag, answer }) = self.letters.pop_front()
+    /// Answers what other shards have done, as much as the time slice takes.
+    fn collect_shard_responses(&mut self) {
+        self.mailbox.empty(&mut self.shard_responses);
+        while !self.slice.is_over()
+            && let Some(Letter {
+                tag,
+                answer: response,
+            }) = self.shard_responses.pop_front()
         {
-            let Sent {
+            let ShardRequest {
                 request,
                 reply,
-                _room: room,
+                _permit: permit,
             } = self.sent.remove(tag);
             let responder = reply.responder();
             let out = &mut self.outbound.bytes;
             let start = out.len();
-            let outcome = self.service.executor.answered(reply, answer, out);
-            self.settle(request, responder, start, outcome, room);
+            let outcome = self
+                .service
+                .executor
+                .completer
+                .on_shard_response(reply, response, out);
+            self.handle_outcome(request, responder, start, outcome, permit);
         }
     }
 
-    /// Lets the requests under way go on, and takes the answers of those that are done, for their part of the turn.
-    async fn take_answers(&mut self) {
-        let turn = Rc::clone(&self.turn);
+    /// Lets the requests in flight go on, and takes the responses of those that are done, for their part of the time slice.
+    async fn poll_pending(&mut self) {
+        let slice = Rc::clone(&self.slice);
         let frames_wait = !self.inbound.is_empty();
         let is_over = || {
             if frames_wait {
-                turn.is_half_over()
+                slice.is_half_over()
             } else {
-                turn.is_over()
+                slice.is_over()
             }
         };
-        while !self.pending.is_empty() && !self.holds_much() && !is_over() {
+        while !self.pending.is_empty() && !self.is_output_full() && !is_over() {
             // The set lets a few of them take a step, in the order in which they became ready to.
-            let steps = turn.steps();
+            let steps = slice.steps();
             let next = poll_fn(|context| Poll::Ready(self.pending.poll_next_unpin(context))).await;
             match next {
-                Poll::Ready(Some((request, answer))) => self.take_answer(request, answer),
-                Poll::Ready(None) | Poll::Pending if turn.steps() == steps => return,
+                Poll::Ready(Some((request, response))) => self.push_response(request, response),
+                Poll::Ready(None) | Poll::Pending if slice.steps() == steps => return,
                 Poll::Ready(None) | Poll::Pending => {}
             }
         }
     }
 
-    fn take_answer(&mut self, request: Taken, answer: Answer) {
+    fn push_response(&mut self, request: RequestMeta, response: Response) {
         if let Some(keyspace) = self.session.used_by_retry.take() {
             self.session.keyspace = Some(keyspace);
         }
-        self.count_answer(Some(&answer.bytes));
+        self.count_response(Some(&response.bytes));
         let coordinator = self.service.executor.coordinator();
-        if coordinator.is_durable(answer.hold.until) {
-            self.outbound.append(answer.bytes);
-            self.outbound.count(request, answer.room);
+        if coordinator.is_durable(response.sync.until) {
+            self.outbound.append(response.bytes);
+            self.outbound.count(request, response.permit);
         } else {
-            self.held.push_answer(request, answer);
+            self.unsynced.push_response(request, response);
         }
     }
 
-    fn is_full(&self) -> bool {
-        !self
-            .kept
-            .takes_requests(self.requests(), self.answer_bytes())
-    }
-
-    /// Whether answers wait for the log or the client in such numbers that no more are taken.
-    fn holds_much(&self) -> bool {
-        !self.kept.takes_answers(self.answer_bytes())
-    }
-
-    fn answer_bytes(&self) -> usize {
-        self.held.byte_count() + self.outbound.bytes.len()
-    }
-
-    fn handle(&mut self, frame: &Frame, mut room: Option<Room>, is_watched: bool) {
+    fn handle(&mut self, frame: &Frame, mut permit: Option<MemoryPermit>, needs_slow_path: bool) {
         self.service.counters.requests.add(1);
         let responder = self.session.responder(frame);
-        let taken = Taken {
+        let meta = RequestMeta {
             stream: frame.stream,
-            at: self.turn.start(),
+            at: self.slice.start(),
         };
         let start = self.outbound.bytes.len();
-        let outcome = if is_watched || frame.wants_tracing() {
-            self.execute_watched(frame, responder, &mut room)
+        let outcome = if needs_slow_path || frame.wants_tracing() {
+            self.execute_slow_path(frame, responder, &mut permit)
         } else {
-            self.execute(frame, responder, &mut room)
+            self.execute(frame, responder, &mut permit)
         };
-        self.settle(taken, responder, start, outcome, room);
+        self.handle_outcome(meta, responder, start, outcome, permit);
     }
 
-    #[inline]
-    fn execute(
-        &mut self,
-        frame: &Frame,
-        responder: Responder,
-        room: &mut Option<Room>,
-    ) -> Result<Outcome, ErrorBody> {
-        match room.take_if(|_| takes_long(frame)) {
-            Some(room) => {
-                let executor = &self.service.executor;
-                Ok(executor.large(&self.session, responder, frame, room))
-            }
-            None => match &Request::decode(frame) {
-                Ok(request) => self.dispatch(responder, request).or_else(|error| {
-                    let executor = &self.service.executor;
-                    executor.retry_if_behind(&self.session, responder, frame, error)
-                }),
-                Err(error) => Err(ErrorBody::from(error)),
-            },
-        }
-    }
-
-    /// Does what the outcome of a request asks for; what was answered begins at `start` of the output.
-    fn settle(
-        &mut self,
-        taken: Taken,
-        responder: Responder,
-        start: usize,
-        outcome: Result<Outcome, ErrorBody>,
-        room: Option<Room>,
-    ) {
-        let outcome = outcome.unwrap_or_else(|error| {
-            self.service.executor.clients.counters.count(&error);
-            responder.error(&error, &mut self.outbound.bytes);
-            Outcome::READY
-        });
-        match outcome {
-            Outcome::Answered(hold) => {
-                let (_, answer) = self.outbound.bytes.split_at(start);
-                self.count_answer(Some(answer));
-                let coordinator = self.service.executor.coordinator();
-                if coordinator.is_durable(hold.until) {
-                    self.outbound.count(taken, None);
-                } else {
-                    self.held.push(taken, hold, answer);
-                    self.outbound.bytes.truncate(start);
-                }
-            }
-            Outcome::Sent(ticket, reply) => {
-                let tag = self.sent.insert(Sent {
-                    request: taken,
-                    reply,
-                    _room: room,
-                });
-                let coordinator = self.service.executor.coordinator();
-                coordinator.deliver(ticket, Rc::clone(&self.mailbox), tag);
-            }
-            Outcome::Later(request) => {
-                let answer = Rc::clone(&self.turn).counted(request);
-                self.pending.push(Box::pin(async move {
-                    let _room = room;
-                    (taken, answer.await)
-                }));
-            }
-        }
-    }
-
-    fn count_answer(&self, frame: Option<&[u8]>) {
-        let counters = &self.service.counters;
-        counters.answered.add(1);
-        if frame.is_some_and(is_error) {
-            counters.errors.add(1);
-        }
-    }
-
-    fn dispatch(
-        &mut self,
-        responder: Responder,
-        request: &Request<'_>,
-    ) -> Result<Outcome, ErrorBody> {
-        let Responder {
-            encoder, stream, ..
-        } = responder;
-        let (session, out) = (&mut self.session, &mut self.outbound.bytes);
-        let executor = &self.service.executor;
-
-        match request {
-            Request::Execute(execute) => {
-                return executor.execute(session, responder, execute, out);
-            }
-            Request::Query(query) => {
-                return executor.query(session, responder, query, out);
-            }
-            Request::Batch(batch) => {
-                return executor.batch(session, responder, batch, out);
-            }
-            Request::Prepare(prepare) => {
-                return executor.prepare(session, responder, *prepare, out);
-            }
-            Request::Register(types) => {
-                session.events = session.events.union(*types);
-                self.events = Some(self.service.events.listen(session.events));
-                encoder.ready(out, stream);
-            }
-            Request::Options => encoder.supported(out, stream, &self.service.supported),
-            Request::AuthResponse(_) if session.caller.user.is_none() => {
-                encoder.auth_success(out, responder.head(&[NO_LOGINS.to_owned()]), None)
-            }
-            other => return Err(unexpected(other, "a request")),
-        }
-        Ok(Outcome::READY)
-    }
-
-    async fn write(&mut self, stop: &CancellationToken) -> Result<(), Ended> {
-        self.kept.note(self.requests(), self.answer_bytes());
-        self.count_unanswered();
+    async fn write(&mut self, stop: &CancellationToken) -> Result<(), CloseReason> {
+        self.client_memory
+            .update(self.requests(), self.response_bytes());
+        self.count_in_flight();
         if self.outbound.bytes.is_empty() {
             return Ok(());
         }
         if self.service.fail_stop.is_ended() {
-            return Err(Ended::ByFailStop);
+            return Err(CloseReason::ByFailStop);
         }
         let written = tokio::select! {
             biased;
             // A stopping node still answers what it has done, but waits for no slow client.
             written = self.outbound.write(&mut self.socket) => written,
-            () = stop.cancelled() => return Err(Ended::ByNode),
+            () = stop.cancelled() => return Err(CloseReason::ByNode),
         };
         let latencies = &self.service.counters.latencies;
-        self.outbound.clear(self.turn.now(), latencies);
-        // The answer to STARTUP is the last one outside of a segment.
+        self.outbound.clear(self.slice.now(), latencies);
+        // The response to STARTUP is the last one outside of a segment.
         self.outbound.segments = self.session.segments;
-        self.kept.note(self.requests(), self.answer_bytes());
-        written.map_err(Ended::Io)
+        self.client_memory
+            .update(self.requests(), self.response_bytes());
+        written.map_err(CloseReason::Io)
     }
 
     /// Takes one of the things that are there already; none of them can be kept out by a client that never pauses.
-    async fn look_around(&mut self, stop: &CancellationToken) -> Result<(), Ended> {
+    async fn poll_events(&mut self, stop: &CancellationToken) -> Result<(), CloseReason> {
         let mut wait = pin!(self.wait(stop));
         poll_fn(|context| match wait.as_mut().poll(context) {
             Poll::Pending => Poll::Ready(Ok(())),
@@ -527,21 +308,21 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     }
 
     /// Waits until there is something to do.
-    async fn wait(&mut self, stop: &CancellationToken) -> Result<(), Ended> {
+    async fn wait(&mut self, stop: &CancellationToken) -> Result<(), CloseReason> {
         let coordinator = self.service.executor.coordinator();
-        let first = self.held.first();
+        let first = self.unsynced.first();
         let can_read = self.closing.is_none()
-            && (!self.is_full() || self.sheds())
+            && (!self.is_full() || self.is_shedding())
             && self.inbound.wants_more();
-        let holds_much = self.holds_much();
-        let alarm = self
-            .login_deadline
-            .or(self.sheds_from.filter(|_| !holds_much && !self.sheds()));
+        let is_output_full = self.is_output_full();
+        let wake_at = self.login_deadline.or(self
+            .shed_after
+            .filter(|_| !is_output_full && !self.is_shedding()));
         tokio::select! {
             biased;
             () = stop.cancelled(), if self.closing.is_none() => {
                 // What runs is answered; nothing more is read.
-                self.closing = Some(Ended::ByNode);
+                self.closing = Some(CloseReason::ByNode);
             }
             events = next_events(&mut self.events) => match events {
                 Some(events) => {
@@ -550,26 +331,26 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                         self.session.encoder.event(&mut self.outbound.bytes, event);
                     }
                 }
-                None => return Err(Ended::EventsOverflow),
+                None => return Err(CloseReason::EventsOverflow),
             },
             durable = async { coordinator.durable_at(first.unwrap_or_default()).await }, if first.is_some() => {
                 if let Err(error) = durable {
                     let out = &mut self.outbound.bytes;
-                    self.held.give_up(&error.to_string(), self.session.encoder, out);
+                    self.unsynced.fail_all(&error, self.session.encoder, out);
                 }
             }
             read = self.inbound.read(&mut self.socket), if can_read => match read {
                 Ok(true) => {}
-                Ok(false) => return Err(Ended::ByClient),
+                Ok(false) => return Err(CloseReason::ByClient),
                 // Few clients end TLS before they close their socket.
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Err(Ended::ByClient),
-                Err(error) => self.refuse_segment(&error.downcast().map_err(Ended::Io)?),
+                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return Err(CloseReason::ByClient),
+                Err(error) => self.reject_segment(&error.downcast().map_err(CloseReason::Io)?),
             },
-            () = ring(alarm), if alarm.is_some() => {}
+            () = sleep_until(wake_at), if wake_at.is_some() => {}
             () = self.mailbox.has_mail(), if !self.sent.is_empty() => {}
-            // Last: they have their part of every turn.
-            Some((request, answer)) = self.pending.next(), if !self.pending.is_empty() && !holds_much => {
-                self.take_answer(request, answer);
+            // Last: they have their part of every time slice.
+            Some((request, response)) = self.pending.next(), if !self.pending.is_empty() && !is_output_full => {
+                self.push_response(request, response);
             }
         }
         Ok(())
@@ -584,18 +365,8 @@ async fn next_events(events: &mut Option<mpsc::Receiver<Events>>) -> Option<Even
     }
 }
 
-async fn ring(alarm: Option<Deadline>) {
-    if let Some(alarm) = alarm {
-        tokio::time::sleep_until(alarm.instant()).await;
+async fn sleep_until(wake_at: Option<Deadline>) {
+    if let Some(wake_at) = wake_at {
+        tokio::time::sleep_until(wake_at.instant()).await;
     }
-}
-
-fn unexpected(request: &Request<'_>, expecting: &str) -> ErrorBody {
-    ErrorBody::new(
-        ErrorKind::ProtocolError,
-        format!(
-            "Unexpected message {}, expecting {expecting}",
-            request.opcode()
-        ),
-    )
 }

@@ -8,23 +8,23 @@ use crate::latency::Latencies;
 counters! {
     /// Counts of one shard's connections.
     pub struct RequestCounters {
-        /// Connections of drivers accepted.
+        /// Client connections accepted.
         accepted: Counter = "messina_connections_accepted_total",
-        /// Connections of drivers closed, by either side.
+        /// Client connections closed, by either side.
         closed: Counter = "messina_connections_closed_total",
-        /// Connections of drivers closed by a panic; the log says where it was.
+        /// Client connections closed by a panic; see the log for its location.
         panicked: Counter = "messina_connections_panicked_total",
-        /// Requests of drivers received, of every kind.
+        /// Client requests received, of all types.
         requests: Counter = "messina_requests_total",
-        /// Requests of drivers answered.
-        answered: Counter = "messina_requests_answered_total",
-        /// Answers to drivers that were errors.
+        /// Client requests completed.
+        completed: Counter = "messina_requests_answered_total",
+        /// Error responses sent to clients.
         errors: Counter = "messina_request_errors_total",
-        /// Large requests of drivers thrown away because there was no memory for them, or they did not arrive in time.
-        given_up: Counter = "messina_requests_given_up_total",
-        /// Requests of drivers answered with OVERLOADED before they began.
+        /// Large client requests dropped for lack of memory, or because they did not arrive in time.
+        dropped: Counter = "messina_requests_given_up_total",
+        /// Client requests shed with OVERLOADED before execution.
         shed: Counter = "messina_requests_shed_total",
-        /// How long requests of drivers took, from when the shard took them up until their answers left.
+        /// Latency of client requests, from the start of execution until the response is written.
         latencies: Latencies = "messina_request_seconds",
     }
 }
@@ -32,15 +32,15 @@ counters! {
 counters! {
     /// Who got in and who did not, on all shards.
     pub struct AccessCounters {
-        /// Logins, by password or certificate.
+        /// Successful logins, by password or certificate.
         logins: Counter = "messina_logins_total",
-        /// Attempts to log in that failed.
+        /// Failed login attempts.
         failed_logins: Counter = "messina_login_failures_total",
-        /// Requests answered with UNAUTHORIZED.
+        /// Requests rejected with UNAUTHORIZED.
         denied: Counter = "messina_requests_denied_total",
-        /// Connections refused because there were too many.
+        /// Client connections rejected because of a connection limit.
         connections_shed: Counter = "messina_connections_shed_total",
-        /// Connections whose TLS handshake failed, or that came without one where it is required.
+        /// Client connections that failed the TLS handshake, or did not use TLS where it is required.
         failed_handshakes: Counter = "messina_tls_handshake_failures_total",
     }
 }
@@ -82,23 +82,23 @@ impl RequestCounters {
         let requests = self.requests.get();
         // Another thread may see the later of two counts first.
         let connections = self.accepted.get().saturating_sub(self.closed.get());
-        let serving = requests.saturating_sub(self.answered.get());
+        let serving = requests.saturating_sub(self.completed.get());
         let now = metrics! {
-            /// Connections of drivers open now.
+            /// Open client connections.
             Gauge "messina_connections" = connections,
-            /// Requests of drivers that are being worked on.
+            /// Client requests in flight.
             Gauge "messina_requests_serving" = serving,
         };
         let for_dashboards = metrics! {
-            /// Connections of drivers open now.
+            /// Open client connections.
             Gauge "scylla_transport_current_connections" = connections,
-            /// Requests that are being worked on.
+            /// Requests in flight.
             Gauge "scylla_transport_requests_serving" = serving,
-            /// Requests received, of every kind.
+            /// Requests received, of all types.
             Counter "scylla_transport_cql_requests_count" = requests,
-            /// Requests that were shed.
+            /// Requests shed.
             Counter "scylla_transport_requests_shed" = self.shed.get(),
-            /// Answers that were errors.
+            /// Error responses.
             Counter "scylla_transport_cql_errors_total" = self.errors.get(),
         };
         [now, self.counts(), for_dashboards].concat()

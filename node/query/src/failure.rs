@@ -7,7 +7,7 @@ use cql_syntax::{Problem, SyntaxError};
 use node_coordinator::{ClockOutvoted, ReadError, Unavailable, WriteError};
 use node_group0::Group0Error;
 
-use crate::answer::Work;
+use crate::response::RequestKind;
 
 pub(crate) fn invalid(message: impl Into<String>) -> ErrorBody {
     ErrorBody::new(ErrorKind::Invalid, message)
@@ -107,16 +107,19 @@ fn unknown_write(message: String, consistency: Consistency, write_type: WriteTyp
     ErrorBody::new(kind, message)
 }
 
-/// An answer was ready, and what it depends on will never be durable.
-pub(crate) fn never_durable(why: &str, work: Work) -> ErrorBody {
-    match work {
-        Work::Read(consistency) => failed_read(
-            format!("what was read may be lost: {why}"),
+/// A response was ready, and what it depends on will never be durable.
+pub(crate) fn never_durable(
+    cause: &impl std::error::Error,
+    request_kind: RequestKind,
+) -> ErrorBody {
+    match request_kind {
+        RequestKind::Read(consistency) => failed_read(
+            format!("the data that was read may not be durable: {cause}"),
             Failures::UNKNOWN,
             consistency,
         ),
-        Work::Write(consistency, kind) => {
-            let why = why.to_owned();
+        RequestKind::Write(consistency, kind) => {
+            let why = cause.to_string();
             unknown_write(WriteError::Unknown { why }.to_string(), consistency, kind)
         }
     }
@@ -184,9 +187,9 @@ pub(crate) fn read(error: &ReadError, consistency: Consistency) -> ErrorBody {
 /// As [`read`], for the read that a write begins with.
 pub(crate) fn read_first(error: &ReadError, consistency: Consistency) -> ErrorBody {
     match error {
-        ReadError::Refused { .. } => invalid(format!(
-            "the statement must read a list before it writes: {error}"
-        )),
+        ReadError::Refused { .. } => {
+            invalid(format!("read before write of a list failed: {error}"))
+        }
         ReadError::Unavailable(_)
         | ReadError::Overloaded { .. }
         | ReadError::Timeout { .. }
@@ -216,7 +219,7 @@ pub(crate) fn truncate(error: &Group0Error, text: &str) -> ErrorBody {
 
 pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
     let kind = match error {
-        Group0Error::Schema(error) => return definition(error, text),
+        Group0Error::Schema(error) => return schema(error, text),
         Group0Error::TooLarge { .. } | Group0Error::NoMove { .. } => ErrorKind::Invalid,
         Group0Error::Refused { .. } | Group0Error::Timeout { .. } => ErrorKind::Overloaded,
         Group0Error::Late { .. }
@@ -227,8 +230,8 @@ pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
     ErrorBody::new(kind, error.to_string())
 }
 
-/// A definition that makes no sense, or a statement that is not allowed.
-pub(crate) fn definition(schema: &SchemaError, text: &str) -> ErrorBody {
+/// An invalid schema or role statement.
+pub(crate) fn schema(schema: &SchemaError, text: &str) -> ErrorBody {
     let kind = match &schema.kind {
         SchemaErrorKind::Syntax => ErrorKind::SyntaxError,
         SchemaErrorKind::Invalid => ErrorKind::Invalid,
@@ -240,7 +243,7 @@ pub(crate) fn definition(schema: &SchemaError, text: &str) -> ErrorBody {
         },
     };
     let subject = schema.subject.as_deref();
-    let shown = PlanError {
+    let located = PlanError {
         span: subject.and_then(|name| cql_syntax::find_name(text, name)),
         help: schema.help.clone(),
         ..PlanError::invalid(schema.message.as_str())
@@ -248,6 +251,6 @@ pub(crate) fn definition(schema: &SchemaError, text: &str) -> ErrorBody {
     let topic = (kind != ErrorKind::Unauthorized).then_some(Topic::Definition.code());
     ErrorBody {
         topic,
-        ..ErrorBody::new(kind, shown.render(text))
+        ..ErrorBody::new(kind, located.render(text))
     }
 }

@@ -2,17 +2,17 @@
 //!
 //! ```text
 //!  socket ─► buffer ─► whole frame
-//!               └─ large? wait for room ─► buffer of its own ─► whole frame, and its room
+//!               └─ large? reserve memory ─► buffer of its own ─► whole frame, and its permit
 //! ```
 //!
 //! A frame that fits into the buffer that its connection has anyway waits for nobody.
-//! A larger one gets room for all of it before its body is read, in the order of arrival; so frames that are half there
+//! A larger one reserves memory for all of it before its body is read, in the order of arrival; so frames that are half there
 //! never wait for each other, and a connection that waits does not read its socket.
 //!
 //! # Bounds
 //! A connection holds some 64 KiB of small frames, and in version 5 two segments; large ones of all connections share one [`RequestMemory`].
-//! One that finds no room in [`ROOM_PATIENCE`], or has it and is not whole after [`FRAME_PATIENCE`], is given up: its
-//! bytes are thrown away as they come, and the client is told then.
+//! One that gets no memory in [`MEMORY_TIMEOUT`], or has it and is not whole after [`FRAME_TIMEOUT`], is dropped:
+//! its bytes are discarded as they arrive, and the client is told then.
 
 use std::io;
 use std::pin::Pin;
@@ -34,19 +34,23 @@ use crate::counters::RequestCounters;
 /// The buffer of a connection, and the most memory that a frame takes without asking.
 pub(crate) const BUFFER_BYTES: usize = 64 << 10;
 
-/// The bytes of a large frame that are read in one turn.
-const READ_PER_TURN: usize = 1 << 20;
+/// The bytes of a large frame that are read in one time slice.
+const READ_PER_SLICE: usize = 1 << 20;
 
-/// How long a large frame waits for room.
-const ROOM_PATIENCE: Duration = Duration::from_secs(10);
+/// How long a large frame waits for memory.
+const MEMORY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a large frame that has room may take to arrive.
-const FRAME_PATIENCE: Duration = Duration::from_secs(30);
+/// How long a large frame that has its memory may take to arrive.
+const FRAME_TIMEOUT: Duration = Duration::from_secs(30);
 
-const NO_ROOM: &str = "the large requests under way take all the memory that there is for them; \
-                       try again later, or send smaller ones";
-
-const NOT_WHOLE: &str = "the request did not arrive in time";
+/// Why a large request is dropped unread.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+enum DropReason {
+    #[error("the memory for large requests is exhausted; retry later, or send smaller requests")]
+    NoMemory,
+    #[error("timed out while receiving the request")]
+    Timeout,
+}
 
 /// One permit.
 const UNIT: usize = 1 << 10;
@@ -54,64 +58,66 @@ const UNIT: usize = 1 << 10;
 /// The memory of large requests, from when they arrive until they are answered; all shards share it.
 #[derive(Clone, Debug)]
 pub(crate) struct RequestMemory {
-    room: Arc<Semaphore>,
+    semaphore: Arc<Semaphore>,
     units: u32,
 }
 
-/// The room of one request; given back when it is dropped.
+/// The memory reserved for one request; released on drop.
 #[derive(Debug)]
-pub(crate) struct Room {
-    _held: OwnedSemaphorePermit,
+pub(crate) struct MemoryPermit {
+    _permit: OwnedSemaphorePermit,
 }
 
 impl RequestMemory {
-    /// Room for so many bytes.
+    /// A budget of so many bytes.
     pub(crate) fn new(bytes: u64) -> Self {
         // What is beyond 4 TB is not used.
         let units = u32::try_from(bytes / UNIT as u64).unwrap_or(u32::MAX);
         let units = units.max(1);
         Self {
-            room: Arc::new(Semaphore::new(units as usize)),
+            semaphore: Arc::new(Semaphore::new(units as usize)),
             units,
         }
     }
 
     /// Bytes that large requests take now.
     pub(crate) fn taken_bytes(&self) -> u64 {
-        let free = self.room.available_permits() as u64;
+        let free = self.semaphore.available_permits() as u64;
         (u64::from(self.units) - free) * UNIT as u64
     }
 
-    /// Waits for room. A request that takes more than there is gets all of it.
-    fn room(&self, bytes: usize, patience: Duration) -> Waiting {
+    /// Reserves memory. A request that takes more than there is gets all of it.
+    fn acquire(&self, bytes: usize, memory_timeout: Duration) -> PermitFuture {
         let units = u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX);
-        let waiting = Arc::clone(&self.room).acquire_many_owned(units.min(self.units));
-        let deadline = Deadline::after(patience);
+        let acquiring = Arc::clone(&self.semaphore).acquire_many_owned(units.min(self.units));
+        let deadline = Deadline::after(memory_timeout);
         Box::pin(async move {
-            match deadline.run(waiting).await? {
-                Ok(held) => Ok(Room { _held: held }),
-                Err(closed) => unreachable!("nobody closes the memory of requests: {closed}"),
+            match deadline.run(acquiring).await? {
+                Ok(permit) => Ok(MemoryPermit { _permit: permit }),
+                Err(closed) => {
+                    unreachable!("the request memory semaphore is never closed: {closed}")
+                }
             }
         })
     }
 }
 
-type Waiting = Pin<Box<dyn Future<Output = Result<Room, DeadlinePassed>>>>;
+type PermitFuture = Pin<Box<dyn Future<Output = Result<MemoryPermit, DeadlinePassed>>>>;
 
 /// A frame that takes more than its connection may hold by itself.
-enum Large {
+enum LargeFrameState {
     /// None of its body is read.
-    Waits(LargeFrame, Waiting),
-    /// It has room, and a time by which it must be whole.
-    Arrives(LargeFrame, Room, Deadline),
+    AwaitingMemory(LargeFrame, PermitFuture),
+    /// It has its memory, and a deadline to be complete.
+    Receiving(LargeFrame, MemoryPermit, Deadline),
 }
 
 /// Where the bytes of frames come from: the socket, or its segments.
 #[derive(Default)]
 struct Source {
     segments: Option<Segments>,
-    wrapped: BytesMut,
-    unwrapped: BytesMut,
+    segment_bytes: BytesMut,
+    frame_bytes: BytesMut,
 }
 
 impl Source {
@@ -121,28 +127,30 @@ impl Source {
         socket: &mut (impl AsyncRead + Unpin),
         out: &mut impl BufMut,
     ) -> io::Result<usize> {
-        /// The least room for one read.
+        /// The least buffer space for one read.
         const READ_BYTES: usize = 16 << 10;
         let Some(segments) = self.segments else {
             return socket.read_buf(out).await;
         };
         let wanted = out.chunk_mut().len().min(BUFFER_BYTES);
         loop {
-            while self.unwrapped.len() < wanted {
-                match segments.read(&mut self.wrapped, &mut self.unwrapped) {
+            while self.frame_bytes.len() < wanted {
+                match segments.read(&mut self.segment_bytes, &mut self.frame_bytes) {
                     Ok(true) => {}
-                    Err(error) if self.unwrapped.is_empty() => return Err(io::Error::other(error)),
+                    Err(error) if self.frame_bytes.is_empty() => {
+                        return Err(io::Error::other(error));
+                    }
                     // The requests before a damaged segment come first; the next call finds it again.
                     Ok(false) | Err(_) => break,
                 }
             }
-            if !self.unwrapped.is_empty() {
-                let bytes = wanted.min(self.unwrapped.len());
-                out.put_slice(&self.unwrapped.split_to(bytes));
+            if !self.frame_bytes.is_empty() {
+                let bytes = wanted.min(self.frame_bytes.len());
+                out.put_slice(&self.frame_bytes.split_to(bytes));
                 return Ok(bytes);
             }
-            self.wrapped.reserve(READ_BYTES);
-            if socket.read_buf(&mut self.wrapped).await? == 0 {
+            self.segment_bytes.reserve(READ_BYTES);
+            if socket.read_buf(&mut self.segment_bytes).await? == 0 {
                 return Ok(0);
             }
         }
@@ -153,10 +161,10 @@ impl Source {
 pub(crate) struct Inbound {
     decoder: FrameDecoder,
     buffer: BytesMut,
-    large: Option<Large>,
+    large: Option<LargeFrameState>,
     source: Source,
     /// How long requests of a client in a hurry wait for memory.
-    pub(crate) patience: Option<Duration>,
+    pub(crate) memory_timeout: Option<Duration>,
     memory: RequestMemory,
     counters: Arc<RequestCounters>,
 }
@@ -174,14 +182,14 @@ impl Inbound {
             buffer: BytesMut::with_capacity(BUFFER_BYTES),
             large: None,
             source: Source::default(),
-            patience: None,
+            memory_timeout: None,
             memory,
             counters,
         }
     }
 
     /// The client is let in: its frames may have their full length.
-    pub(crate) fn trust(&mut self) {
+    pub(crate) fn lift_size_limit(&mut self) {
         self.decoder.start();
     }
 
@@ -197,7 +205,9 @@ impl Inbound {
             .set_metadata_ids(encoder.extensions.metadata_id);
         self.source.segments = segments;
         if segments.is_some() {
-            self.source.wrapped.extend_from_slice(&self.buffer.split());
+            self.source
+                .segment_bytes
+                .extend_from_slice(&self.buffer.split());
         }
     }
 
@@ -206,27 +216,27 @@ impl Inbound {
         self.buffer.is_empty()
     }
 
-    /// The next whole frame, and its room if it is large.
-    pub(crate) fn next(&mut self) -> Result<Option<(Frame, Option<Room>)>, FrameError> {
+    /// The next whole frame, and its permit if it is large.
+    pub(crate) fn next(&mut self) -> Result<Option<(Frame, Option<MemoryPermit>)>, FrameError> {
         let decoded = self.decoder.decode(&mut self.buffer);
         if let Ok(None) = decoded {
             if self.large.is_none() && !self.buffer.is_empty() {
                 let large = self.decoder.large(&self.buffer);
                 self.large = large.map(|frame| {
-                    Large::Waits(
+                    LargeFrameState::AwaitingMemory(
                         frame,
                         self.memory
-                            .room(frame.memory, self.patience.unwrap_or(ROOM_PATIENCE)),
+                            .acquire(frame.memory, self.memory_timeout.unwrap_or(MEMORY_TIMEOUT)),
                     )
                 });
             }
             return Ok(None);
         }
-        let room = match self.large {
+        let permit = match self.large {
             None => None,
             Some(_) => self.end_large(),
         };
-        Ok(decoded?.map(|frame| (frame, room)))
+        Ok(decoded?.map(|frame| (frame, permit)))
     }
 
     /// Whether the next frame may need more than has come.
@@ -234,8 +244,8 @@ impl Inbound {
         match &self.large {
             // The first of so many bytes of small frames is whole.
             None => self.buffer.len() < BUFFER_BYTES,
-            Some(Large::Waits(..)) => true,
-            Some(Large::Arrives(frame, ..)) => self.buffer.len() < frame.length,
+            Some(LargeFrameState::AwaitingMemory(..)) => true,
+            Some(LargeFrameState::Receiving(frame, ..)) => self.buffer.len() < frame.length,
         }
     }
 
@@ -254,25 +264,25 @@ impl Inbound {
                 }
                 return Ok(self.source.read(socket, &mut self.buffer).await? > 0);
             }
-            Some(Large::Waits(frame, room)) => {
-                let (room, frame) = (room.await, *frame);
-                match room {
-                    Ok(room) => self.begin_large(frame, room),
-                    Err(_) => self.give_up(frame, NO_ROOM),
+            Some(LargeFrameState::AwaitingMemory(frame, permit)) => {
+                let (permit, frame) = (permit.await, *frame);
+                match permit {
+                    Ok(permit) => self.begin_large(frame, permit),
+                    Err(_) => self.drop_request(frame, DropReason::NoMemory),
                 }
             }
-            Some(Large::Arrives(frame, _, whole_by)) => {
+            Some(LargeFrameState::Receiving(frame, _, deadline)) => {
                 let missing = frame.length - self.buffer.len();
-                let mut rest = (&mut self.buffer).limit(missing.min(READ_PER_TURN));
-                match whole_by.run(self.source.read(socket, &mut rest)).await {
+                let mut rest = (&mut self.buffer).limit(missing.min(READ_PER_SLICE));
+                match deadline.run(self.source.read(socket, &mut rest)).await {
                     Ok(read) => {
-                        let goes_on = read? > 0;
+                        let is_open = read? > 0;
                         yield_now().await;
-                        return Ok(goes_on);
+                        return Ok(is_open);
                     }
                     Err(_) => {
                         let frame = *frame;
-                        self.give_up(frame, NOT_WHOLE);
+                        self.drop_request(frame, DropReason::Timeout);
                     }
                 }
             }
@@ -280,37 +290,37 @@ impl Inbound {
         Ok(true)
     }
 
-    fn begin_large(&mut self, frame: LargeFrame, room: Room) {
+    fn begin_large(&mut self, frame: LargeFrame, permit: MemoryPermit) {
         self.decoder.set_room(frame.memory);
         if self.buffer.capacity() < frame.length {
             let mut larger = BytesMut::with_capacity(frame.length);
             larger.extend_from_slice(&self.buffer);
             self.buffer = larger;
         }
-        let whole_by = Deadline::after(FRAME_PATIENCE);
-        self.large = Some(Large::Arrives(frame, room, whole_by));
+        let deadline = Deadline::after(FRAME_TIMEOUT);
+        self.large = Some(LargeFrameState::Receiving(frame, permit, deadline));
     }
 
-    /// The large frame is out of the buffer; gives its room.
-    fn end_large(&mut self) -> Option<Room> {
+    /// The large frame is out of the buffer; returns its permit.
+    fn end_large(&mut self) -> Option<MemoryPermit> {
         self.decoder.set_room(BUFFER_BYTES);
         // Nothing was read behind a frame with a buffer of its own, which goes with it.
         if self.buffer.is_empty() {
             self.buffer = BytesMut::with_capacity(BUFFER_BYTES);
         }
         match self.large.take()? {
-            Large::Waits(..) => None,
-            Large::Arrives(_, room, _) => Some(room),
+            LargeFrameState::AwaitingMemory(..) => None,
+            LargeFrameState::Receiving(_, permit, _) => Some(permit),
         }
     }
 
-    fn give_up(&mut self, frame: LargeFrame, why: &'static str) {
+    fn drop_request(&mut self, frame: LargeFrame, why: DropReason) {
         tracing::warn!(
             bytes = frame.memory,
-            "a client's request is given up: {why}"
+            "dropped a large client request: {why}"
         );
-        self.counters.given_up.add(1);
-        let error = ProtocolError::Overloaded(why.into());
+        self.counters.dropped.add(1);
+        let error = ProtocolError::Overloaded(why.to_string().into());
         self.decoder.give_up(frame, &mut self.buffer, error);
         self.end_large();
     }
@@ -331,7 +341,7 @@ mod tests {
         let mut taken = 0;
         let receiving = async {
             while inbound.read(&mut ours).await.unwrap() {
-                while let Some((frame, _room)) = inbound.next().unwrap() {
+                while let Some((frame, _permit)) = inbound.next().unwrap() {
                     taken = taken.max(inbound.memory.taken_bytes());
                     lengths.push(frame.body.len());
                 }
@@ -346,11 +356,11 @@ mod tests {
     }
 
     #[test]
-    fn large_frames_take_room_and_leave_nothing_behind() {
+    fn large_frames_reserve_memory_and_release_it() {
         run(async {
             let memory = RequestMemory::new(2 << 20);
             let mut inbound = Inbound::new(Limits::default(), memory, Arc::default());
-            inbound.trust();
+            inbound.lift_size_limit();
             inbound.start(
                 &Encoder {
                     compression: Some(Compression::Lz4),

@@ -4,7 +4,7 @@
 //! socket ─► inbound ──► connection ─► exec ─► cql-plan ─► coordinator
 //!    ▲                     ▲                                 │
 //!    │                     └─ events                         │
-//!    └───── outbound ◄─ held until durable ◄─ answer ◄───────┘
+//!    └───── outbound ◄─ unsynced ◄─ response ◄───────────────┘
 //! ```
 //!
 //! Everything here belongs to one shard, but for the [`StatementCache`] and the `RequestMemory`, which the shards share.
@@ -14,47 +14,47 @@
 //! One cache look-up, one allocation for the key and one for the row (or the copied rows), no task, no queue; a share of
 //! one read and one write of the socket.
 
-mod answer;
 mod audit;
-mod caller;
+mod authorization;
 mod client_memory;
+mod client_registry;
 mod clients;
-mod connected;
 mod connection;
 mod counters;
 mod events;
 mod exec;
 mod failure;
-mod held;
 mod inbound;
 mod latency;
 mod limits;
 mod login;
 mod outbound;
 mod policy;
-mod rates;
+mod rate_limit;
 mod responder;
+mod response;
 mod routing;
 mod service;
 mod session;
 mod statement;
 mod statement_cache;
 mod statement_id;
-mod turn;
+mod time_slice;
+mod unsynced;
 mod values;
 
 pub use audit::ANONYMOUS;
+pub use client_registry::{ConnectedClient, ConnectedClients};
 pub use clients::Clients;
-pub use connected::{ConnectedClient, ConnectedClients};
-pub use connection::{Ended, serve};
+pub use connection::{CloseReason, serve};
 pub use counters::{AccessCounters, OpenConnection, RequestCounters};
 pub use cql_plan::KeyLimits;
 pub use events::{EventHub, Events};
 pub use exec::Executor;
 pub use latency::Latencies;
 pub use limits::{QueryLimits, QueryOptions};
-pub use login::turn_away;
-pub use policy::{Audit, Authentication, Policy, RoleBy, Selection};
+pub use login::reject_connection;
+pub use policy::{Audit, Authentication, CertificateMapping, Policy, Selection};
 pub use routing::ShardAwareness;
 pub use service::Service;
 pub use statement_cache::StatementCache;

@@ -18,7 +18,7 @@ pub struct QueryOptions {
     pub statement_bytes: u64,
     /// The longest frame of a client.
     pub frame_bytes: usize,
-    /// Bytes of large requests under way, over all shards.
+    /// Bytes of large requests in flight, over all shards.
     pub request_bytes: u64,
     /// `None` if drivers are told nothing of shards and tablets.
     pub shard_awareness: Option<ShardAwareness>,
@@ -29,7 +29,7 @@ pub struct QueryOptions {
 pub struct QueryLimits {
     /// The most bytes that a page may hold.
     pub page_bytes: u64,
-    /// The most bytes that the answer of a read without paging may hold.
+    /// The most bytes that the response of a read without paging may hold.
     pub unpaged_bytes: u64,
     /// Above this many tombstones a read draws a warning.
     pub tombstone_warn: u64,
@@ -37,7 +37,7 @@ pub struct QueryLimits {
     pub tombstone_fail: u64,
     /// Above this a batch draws a warning.
     pub batch_warn_bytes: usize,
-    /// Above this a batch is refused.
+    /// Above this a batch is rejected.
     pub batch_fail_bytes: usize,
     /// An unlogged batch over more partitions draws a warning.
     pub batch_warn_partitions: u16,

@@ -1,105 +1,137 @@
-//! Logins, by password or certificate; and the last word to a client that does not get that far.
+//! Authentication by password or certificate, and the rejection of a connection before it.
 
 use std::net::IpAddr;
+use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use cql_protocol::{Encoder, ErrorBody, ErrorKind, FrameDecoder, Limits, Peer};
 use node_auth::{Login, password};
+use node_coordinator::Coordinator;
 use node_env::Deadline;
+use node_env::spawn::OffloadError;
+use node_group0::Group0Handle;
 use node_tls::{CertificateNames, TLS_HANDSHAKE, TLS_REFUSAL};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
-use crate::audit::{ANONYMOUS, Audited};
-use crate::exec::Executor;
-use crate::policy::RoleBy;
+use crate::audit::{ANONYMOUS, AuditedRequest};
+use crate::clients::Clients;
+use crate::policy::CertificateMapping;
 use crate::responder::with_code;
 
-/// All that a client is told of its name and password.
-const INCORRECT: &str = "Username and/or password are incorrect";
-
-/// What a client proves its role with.
-pub(crate) enum Proof {
+/// What a client authenticates with.
+pub(crate) enum Credentials {
     /// A token of SASL PLAIN.
     Password(Vec<u8>),
-    Certificate(RoleBy, Option<CertificateNames>),
+    Certificate(CertificateMapping, Option<CertificateNames>),
 }
 
-fn refused(why: &str) -> ErrorBody {
-    ErrorBody::new(ErrorKind::BadCredentials, why)
+/// Why a login failed.
+#[derive(Debug, thiserror::Error)]
+enum LoginError {
+    #[error("{0}")]
+    MalformedToken(&'static str),
+    /// Clients are not told which of the two is wrong.
+    #[error("Username and/or password are incorrect")]
+    Incorrect,
+    #[error("this node needs a certificate from its clients")]
+    NoCertificate,
+    #[error("the certificate of '{0:.256}' names no role that may log in")]
+    NoRole(String),
+    #[error("too many concurrent logins: {0}")]
+    Overloaded(OffloadError),
 }
 
-impl Executor {
-    /// Checks a proof against the roles that this node knows; counts and audits the attempt.
-    pub(crate) async fn log_in(&self, proof: &Proof, client: IpAddr) -> Result<Login, ErrorBody> {
+impl From<LoginError> for ErrorBody {
+    fn from(error: LoginError) -> Self {
+        let kind = match error {
+            LoginError::MalformedToken(_)
+            | LoginError::Incorrect
+            | LoginError::NoCertificate
+            | LoginError::NoRole(_) => ErrorKind::BadCredentials,
+            LoginError::Overloaded(_) => ErrorKind::Overloaded,
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
+/// Checks the credentials of clients.
+pub(crate) struct Authenticator<'a> {
+    pub(crate) coordinator: &'a Rc<Coordinator>,
+    pub(crate) clients: &'a Clients,
+    pub(crate) group0: &'a Group0Handle,
+}
+
+impl Authenticator<'_> {
+    /// Checks credentials against the roles that this node knows; counts and audits the attempt.
+    pub(crate) async fn log_in(
+        &self,
+        credentials: &Credentials,
+        client: IpAddr,
+    ) -> Result<Login, ErrorBody> {
         /// For the first superuser, whom a new node has asked for before it took clients.
-        const PATIENCE: Duration = Duration::from_secs(3);
-        if !self.coordinator().state().access.has_roles() {
-            drop(self.group0.read_barrier(PATIENCE).await);
+        const BARRIER_TIMEOUT: Duration = Duration::from_secs(3);
+        if !self.coordinator.state().access.has_roles() {
+            drop(self.group0.read_barrier(BARRIER_TIMEOUT).await);
         }
-        let access = self.coordinator().state().access.clone();
-        let (role, verdict) = match proof {
-            Proof::Password(token) => match password::plain(token) {
+        let access = self.coordinator.state().access.clone();
+        let (role, result) = match credentials {
+            Credentials::Password(token) => match password::plain(token) {
                 Ok((role, password)) => {
                     (role, self.check_password(role, password.to_owned()).await)
                 }
-                Err(why) => (ANONYMOUS, Err(refused(why))),
+                Err(why) => (ANONYMOUS, Err(LoginError::MalformedToken(why))),
             },
-            Proof::Certificate(_, None) => (
-                ANONYMOUS,
-                Err(refused("this node needs a certificate of its clients")),
-            ),
-            Proof::Certificate(by, Some(names)) => {
+            Credentials::Certificate(_, None) => (ANONYMOUS, Err(LoginError::NoCertificate)),
+            Credentials::Certificate(by, Some(names)) => {
                 let role = match by {
-                    RoleBy::CommonName => names.common_name.as_deref(),
-                    RoleBy::Identity => names
+                    CertificateMapping::CommonName => names.common_name.as_deref(),
+                    CertificateMapping::Identity => names
                         .identities
                         .iter()
                         .find_map(|identity| access.role_of_identity(identity)),
                 };
-                let verdict = role
+                let result = role
                     .filter(|role| access.can_login(role))
                     .map(drop)
                     .ok_or_else(|| {
-                        let shown = match by {
-                            RoleBy::CommonName => names.common_name.as_ref(),
-                            RoleBy::Identity => names.identities.first(),
+                        let name = match by {
+                            CertificateMapping::CommonName => names.common_name.as_ref(),
+                            CertificateMapping::Identity => names.identities.first(),
                         };
-                        refused(&format!(
-                            "the certificate of '{:.256}' names no role that may log in",
-                            shown.map_or("", String::as_str)
-                        ))
+                        LoginError::NoRole(name.cloned().unwrap_or_default())
                     });
-                (role.unwrap_or(ANONYMOUS), verdict)
+                (role.unwrap_or(ANONYMOUS), result)
             }
         };
         let (policy, counters) = (self.clients.policy.load(), &self.clients.counters);
-        match &verdict {
+        match &result {
             Ok(()) => counters.logins.add(1),
             Err(error) => {
                 counters.failed_logins.add(1);
-                let why = if error.message == INCORRECT {
-                    &access.why_refused(role)
+                let why = if let LoginError::Incorrect = error {
+                    access.why_refused(role)
                 } else {
-                    &error.message
+                    error.to_string()
                 };
-                tracing::info!(%client, why, "a login has failed");
+                tracing::info!(%client, why, "authentication failed");
             }
         }
         if let Some(audited) =
-            Audited::begin(policy.audit.as_ref(), role, client, self.coordinator())
+            AuditedRequest::begin(policy.audit.as_ref(), role, client, self.coordinator)
         {
-            audited.trail.note_event("AUTH", "LOGIN");
-            audited.finish(verdict.is_err()).await;
+            audited.trail.record_event("AUTH", "LOGIN");
+            audited.finish(result.is_err()).await;
         }
-        verdict.map(|()| Login {
+        result?;
+        Ok(Login {
             role: role.into(),
             needs_permissions: policy.authentication.needs_permissions,
         })
     }
 
-    async fn check_password(&self, role: &str, password: Vec<u8>) -> Result<(), ErrorBody> {
-        let (access, name) = (self.coordinator().state().access.clone(), role.to_owned());
+    async fn check_password(&self, role: &str, password: Vec<u8>) -> Result<(), LoginError> {
+        let (access, name) = (self.coordinator.state().access.clone(), role.to_owned());
         match self
             .clients
             .passwords
@@ -107,20 +139,9 @@ impl Executor {
             .await
         {
             // It may have waited for seconds.
-            Ok(Some(then))
-                if self
-                    .coordinator()
-                    .state()
-                    .access
-                    .keeps_password(role, &then) =>
-            {
-                Ok(())
-            }
-            Ok(_) => Err(refused(INCORRECT)),
-            Err(error) => Err(ErrorBody::new(
-                ErrorKind::Overloaded,
-                format!("too many logins at once: {error}"),
-            )),
+            Ok(Some(then)) if self.coordinator.state().access.keeps_password(role, &then) => Ok(()),
+            Ok(_) => Err(LoginError::Incorrect),
+            Err(error) => Err(LoginError::Overloaded(error)),
         }
     }
 }
@@ -129,13 +150,13 @@ impl Executor {
 ///
 /// # Cancel safety
 /// Cancelling closes the socket.
-pub async fn turn_away(mut socket: impl AsyncRead + AsyncWrite + Unpin, error: &ErrorBody) {
+pub async fn reject_connection(mut socket: impl AsyncRead + AsyncWrite + Unpin, error: &ErrorBody) {
     let (mut decoder, mut input, mut out) = (
         FrameDecoder::new(Peer::Client, Limits::default()),
         BytesMut::new(),
         BytesMut::new(),
     );
-    let answering = async {
+    let responding = async {
         while out.is_empty() && socket.read_buf(&mut input).await? > 0 {
             if input.first() == Some(&TLS_HANDSHAKE) {
                 out.extend_from_slice(&TLS_REFUSAL);
@@ -154,5 +175,9 @@ pub async fn turn_away(mut socket: impl AsyncRead + AsyncWrite + Unpin, error: &
         socket.shutdown().await
     };
     // A client that does not listen is not told.
-    drop(Deadline::after(Duration::from_secs(1)).run(answering).await);
+    drop(
+        Deadline::after(Duration::from_secs(1))
+            .run(responding)
+            .await,
+    );
 }

@@ -1,7 +1,7 @@
-//! Output to a client: the answers of a turn, in one write.
+//! Output to a client: the responses of a time slice, in one write.
 //!
 //! # Bounds
-//! A client that takes none of its answers for [`CLIENT_PATIENCE`] is given up.
+//! A client that takes none of its responses for [`WRITE_TIMEOUT`] is given up.
 
 use std::future::poll_fn;
 use std::io;
@@ -20,20 +20,20 @@ use crate::inbound::BUFFER_BYTES;
 use crate::latency::Latencies;
 
 /// How long a client may take nothing of what it is sent.
-const CLIENT_PATIENCE: Duration = Duration::from_secs(30);
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The most memory that an empty buffer keeps, and the most of an answer that is copied.
-pub(crate) const KEPT_BYTES: usize = 256 << 10;
+/// The most memory that an empty buffer keeps, and the most of a response that is copied.
+pub(crate) const RETAINED_BYTES_MAX: usize = 256 << 10;
 
-/// The bytes written to a client in one turn.
-const WRITTEN_PER_TURN: usize = 1 << 20;
+/// The bytes written to a client in one time slice.
+const WRITTEN_PER_SLICE: usize = 1 << 20;
 
-/// A request that was taken up.
+/// What is kept of a request until its response is written.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Taken {
-    /// The stream of its answer.
+pub(crate) struct RequestMeta {
+    /// The stream of its response.
     pub(crate) stream: i16,
-    /// When its turn began.
+    /// When its time slice began.
     pub(crate) at: Duration,
 }
 
@@ -41,10 +41,10 @@ pub(crate) struct Taken {
 pub(crate) struct Outbound {
     /// Encoded; answers are appended to it.
     pub(crate) bytes: BytesMut,
-    /// How many answers are among them, by when their requests were taken up.
-    answers: Vec<(Duration, u64)>,
+    /// How many responses are among them, by when their requests were taken up.
+    responses: Vec<(Duration, u64)>,
     /// Their share of the memory for reads.
-    rooms: Vec<ReadRoom>,
+    read_permits: Vec<ReadRoom>,
     /// What they are put into, in version 5.
     pub(crate) segments: Option<Segments>,
 }
@@ -53,26 +53,26 @@ impl Outbound {
     pub(crate) fn new() -> Self {
         Self {
             bytes: BytesMut::with_capacity(BUFFER_BYTES),
-            answers: Vec::new(),
-            rooms: Vec::new(),
+            responses: Vec::new(),
+            read_permits: Vec::new(),
             segments: None,
         }
     }
 
     /// Takes an encoded answer. They may leave in any order, so a large one need not be copied.
-    pub(crate) fn append(&mut self, mut answer: BytesMut) {
-        if answer.len() > self.bytes.len().max(KEPT_BYTES) {
-            std::mem::swap(&mut self.bytes, &mut answer);
+    pub(crate) fn append(&mut self, mut response: BytesMut) {
+        if response.len() > self.bytes.len().max(RETAINED_BYTES_MAX) {
+            std::mem::swap(&mut self.bytes, &mut response);
         }
-        self.bytes.extend_from_slice(&answer);
+        self.bytes.extend_from_slice(&response);
     }
 
-    /// The answer to a request is among the frames.
-    pub(crate) fn count(&mut self, request: Taken, room: Option<Box<ReadRoom>>) {
-        self.rooms.extend(room.map(|room| *room));
-        match self.answers.last_mut() {
-            Some((at, answers)) if *at == request.at => *answers += 1,
-            _ => self.answers.push((request.at, 1)),
+    /// The response to a request is among the frames.
+    pub(crate) fn count(&mut self, request: RequestMeta, permit: Option<Box<ReadRoom>>) {
+        self.read_permits.extend(permit.map(|permit| *permit));
+        match self.responses.last_mut() {
+            Some((at, responses)) if *at == request.at => *responses += 1,
+            _ => self.responses.push((request.at, 1)),
         }
     }
 
@@ -99,59 +99,59 @@ impl Outbound {
     /// All of it was written: gives its memory back, and notes how long the requests have taken.
     pub(crate) fn clear(&mut self, now: Duration, latencies: &Latencies) {
         empty(&mut self.bytes);
-        self.rooms.clear();
-        for (at, answers) in self.answers.drain(..) {
-            latencies.add(now.saturating_sub(at), answers);
+        self.read_permits.clear();
+        for (at, responses) in self.responses.drain(..) {
+            latencies.add(now.saturating_sub(at), responses);
         }
     }
 }
 
 /// Empties a buffer, which gives its memory back if that is much.
 pub(crate) fn empty(buffer: &mut BytesMut) {
-    if buffer.capacity() > KEPT_BYTES {
+    if buffer.capacity() > RETAINED_BYTES_MAX {
         *buffer = BytesMut::with_capacity(BUFFER_BYTES)
     } else {
         buffer.clear()
     }
 }
 
-/// Writes everything to a client that takes it, over several turns if it is much.
+/// Writes everything to a client that takes it, over several time slices if it is much.
 ///
-/// One that takes nothing for a while is given up: its reads under way hold memory that others wait for.
+/// One that takes nothing for a while is given up: its reads in flight hold memory that others wait for.
 async fn write_out(socket: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<()> {
     let mut rest = bytes;
-    let mut turn = WRITTEN_PER_TURN;
+    let mut budget = WRITTEN_PER_SLICE;
     while !rest.is_empty() {
-        if turn == 0 {
+        if budget == 0 {
             yield_now().await;
-            turn = WRITTEN_PER_TURN;
+            budget = WRITTEN_PER_SLICE;
         }
-        let next = rest.get(..turn).unwrap_or(rest);
-        let written = patiently(socket.write(next)).await?;
+        let next = rest.get(..budget).unwrap_or(rest);
+        let written = with_timeout(socket.write(next)).await?;
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
         (_, rest) = rest.split_at(written);
-        turn -= written;
+        budget -= written;
     }
     // TLS may have kept some of it.
-    patiently(socket.flush()).await
+    with_timeout(socket.flush()).await
 }
 
-async fn patiently<T>(write: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+async fn with_timeout<T>(write: impl Future<Output = io::Result<T>>) -> io::Result<T> {
     let mut write = pin!(write);
-    // Almost always the client takes all at once, and no timer is needed.
+    // Almost always the client takes all immediately, and no timer is needed.
     if let Poll::Ready(written) = poll_fn(|context| Poll::Ready(write.as_mut().poll(context))).await
     {
         return written;
     }
-    Deadline::after(CLIENT_PATIENCE)
+    Deadline::after(WRITE_TIMEOUT)
         .run(write)
         .await
         .map_err(|_| {
             io::Error::new(
                 io::ErrorKind::TimedOut,
-                format!("it took none of its answers for {CLIENT_PATIENCE:?}"),
+                format!("the client read no response for {WRITE_TIMEOUT:?}"),
             )
         })?
 }
@@ -171,7 +171,7 @@ mod tests {
             let reads = async {
                 let mut part = vec![0; 128];
                 for _ in 0..6 {
-                    tokio::time::sleep(CLIENT_PATIENCE * 9 / 10).await;
+                    tokio::time::sleep(WRITE_TIMEOUT * 9 / 10).await;
                     theirs.read_exact(&mut part).await.unwrap();
                 }
             };
@@ -180,7 +180,7 @@ mod tests {
             let begun = tokio::time::Instant::now();
             let error = write_out(&mut ours, &bytes).await.unwrap_err();
             assert_eq!(error.kind(), io::ErrorKind::TimedOut);
-            assert!(begun.elapsed() < CLIENT_PATIENCE * 2);
+            assert!(begun.elapsed() < WRITE_TIMEOUT * 2);
         });
     }
 }

@@ -8,9 +8,9 @@ use node_auth::Guardrails;
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Authentication {
     /// Whether a client without a certificate is asked for a password.
-    pub takes_passwords: bool,
+    pub accepts_passwords: bool,
     /// How a certificate names a role.
-    pub certificates: Option<RoleBy>,
+    pub certificates: Option<CertificateMapping>,
     /// Whether roles need permissions.
     pub needs_permissions: bool,
 }
@@ -19,13 +19,13 @@ impl Authentication {
     /// Whether clients must log in.
     #[must_use]
     pub fn is_on(&self) -> bool {
-        self.takes_passwords || self.certificates.is_some()
+        self.accepts_passwords || self.certificates.is_some()
     }
 }
 
 /// The part of a certificate that names a role.
 #[derive(Debug, Clone, Copy)]
-pub enum RoleBy {
+pub enum CertificateMapping {
     /// It is the role's name.
     CommonName,
     /// `ADD IDENTITY` has given it to the role.
@@ -41,7 +41,7 @@ pub struct Policy {
     pub guardrails: Arc<Guardrails>,
     /// What is written down.
     pub audit: Option<Arc<Audit>>,
-    /// Requests under way on one shard; more are shed.
+    /// Requests in flight on one shard; more are shed.
     pub requests_max: Option<u32>,
 }
 

@@ -1,4 +1,4 @@
-//! Where the answer to a request goes, and in which form.
+//! Where the response to a request goes, and in which form.
 
 use bytes::BytesMut;
 use cql_plan::Topic;
@@ -16,7 +16,7 @@ pub(crate) struct Responder {
 }
 
 impl Responder {
-    /// An answer without content.
+    /// A response without content.
     pub(crate) fn void(&self, warnings: &[String], out: &mut BytesMut) {
         self.encoder.void(out, self.head(warnings));
     }
@@ -26,7 +26,7 @@ impl Responder {
         self.encoder.error(out, self.stream, &with_code(error));
     }
 
-    /// The head that comes before the answer.
+    /// The head that comes before the response.
     pub(crate) fn head<'w>(&self, warnings: &'w [String]) -> Head<'w> {
         Head {
             warnings,
@@ -55,9 +55,10 @@ pub(crate) fn with_code(error: &ErrorBody) -> ErrorBody {
         ErrorCode::TruncateError => "truncate",
         ErrorCode::ServerError => "server",
     });
+    // A symbolic link to that page, which `cargo package` replaces with a copy.
     debug_assert!(
-        include_str!("../../../docs/reference/errors.md").contains(&format!("\n## {code}\n")),
-        "{code} is not explained"
+        include_str!("../errors.md").contains(&format!("\n## {code}\n")),
+        "error code {code} has no section in errors.md"
     );
     ErrorBody::new(
         error.kind.clone(),

@@ -1,6 +1,6 @@
 //! Drivers that know shards and tablets: what they are offered, and what they are told when they ask the wrong shard.
 //!
-//! Such a driver opens a connection to each shard. It learns the replicas of a tablet from the answer to its first request
+//! Such a driver opens a connection to each shard. It learns the replicas of a tablet from the response to its first request
 //! that went elsewhere, and from then on saves the hop.
 
 use cql_schema::KeyspaceKind;
@@ -11,7 +11,7 @@ use node_coordinator::ShardView;
 /// The key in SUPPORTED and STARTUP.
 pub(crate) const TABLETS_ROUTING: &str = "TABLETS_ROUTING_V1";
 
-const SHORT: &str = "the replicas of a tablet fit into a command of the agreed log";
+const REPLICAS_FIT: &str = "the replicas of a tablet fit into a group 0 command";
 
 /// How drivers are told of shards.
 #[derive(Debug, Clone, Copy)]
@@ -79,7 +79,7 @@ impl Routing {
         if state.route(table)?.owner(token) == Some(shard) {
             return None;
         }
-        // Each node has its own tables, and must not draw the reads of the others.
+        // Each node has its own system tables, and must not draw the reads of the others.
         if state
             .schema
             .keyspace(&state.schema.table_by_id(table)?.keyspace)?
@@ -92,14 +92,14 @@ impl Routing {
         let (before, from) = map.tablets().split_at(map.index(token));
         let tablet = from.first()?;
         let mut replicas = Vec::new();
-        push_count(tablet.replicas.len(), &mut replicas).expect(SHORT);
+        push_count(tablet.replicas.len(), &mut replicas).expect(REPLICAS_FIT);
         for replica in &tablet.replicas {
             let shard = replica.shard_of(state.topology.nodes.get(&replica.host)?.shards);
             push_element(
                 Some(&tuple(&[replica.host.0.as_bytes(), &shard.0.to_be_bytes()])),
                 &mut replicas,
             )
-            .expect(SHORT);
+            .expect(REPLICAS_FIT);
         }
         let start = before.last().map_or(i64::MIN, |tablet| tablet.last_token.0);
         Some(Self(
@@ -112,7 +112,7 @@ impl Routing {
         ))
     }
 
-    /// The entry in the custom payload of an answer.
+    /// The entry in the custom payload of a response.
     pub(crate) fn payload(&self) -> (&str, &[u8]) {
         ("tablets-routing-v1", &self.0)
     }
@@ -121,7 +121,7 @@ impl Routing {
 fn tuple(fields: &[&[u8]]) -> Vec<u8> {
     let mut out = Vec::new();
     for field in fields {
-        push_element(Some(field), &mut out).expect(SHORT);
+        push_element(Some(field), &mut out).expect(REPLICAS_FIT);
     }
     out
 }

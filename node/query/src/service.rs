@@ -10,8 +10,8 @@ use node_env::{BrokenRule, Env, FailStop, Reader, Sampling, Setting};
 use node_group0::Group0Handle;
 
 use crate::client_memory::ClientMemory;
+use crate::client_registry::ConnectedClients;
 use crate::clients::Clients;
-use crate::connected::ConnectedClients;
 use crate::counters::RequestCounters;
 use crate::events::EventHub;
 use crate::exec::Executor;
@@ -24,19 +24,19 @@ pub struct Service {
     pub executor: Executor,
     /// Where events come from.
     pub(crate) events: EventHub,
-    /// The answer to OPTIONS.
+    /// The response to OPTIONS.
     pub(crate) supported: Supported,
     /// Limits of frames.
     pub(crate) limits: Limits,
     /// The memory of large requests, of all shards.
     pub(crate) requests: RequestMemory,
-    /// The memory of requests under way and of answers that wait.
-    pub(crate) kept: ClientMemory,
+    /// The memory of requests in flight and of responses that wait.
+    pub(crate) client_memory: ClientMemory,
     /// The connections' request counters.
     pub counters: Arc<RequestCounters>,
     /// Whose they are.
     pub(crate) connected: Arc<ConnectedClients>,
-    /// Once the node has ended, no answer leaves.
+    /// Once the node has ended, no response leaves.
     pub(crate) fail_stop: FailStop,
     pub(crate) sampling: Setting<Sampling>,
     pub(crate) policy: RefCell<Reader<Policy>>,
@@ -56,7 +56,7 @@ impl Service {
         env: &Env,
     ) -> Self {
         let Some(connected) = clients.connected.get(coordinator.shard().index()) else {
-            unreachable!("there are clients for each shard");
+            unreachable!("each shard has a client registry");
         };
         let mut supported = clients.supported();
         supported.push((
@@ -76,7 +76,7 @@ impl Service {
                 ..Limits::default()
             },
             requests: clients.requests.clone(),
-            kept: ClientMemory::new(clients.kept_bytes),
+            client_memory: ClientMemory::new(clients.client_memory_bytes),
             counters,
             connected: Arc::clone(connected),
             fail_stop: env.fail_stop.clone(),

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use cql_protocol::{Encoder, EventTypes, Frame, Opcode, ProtocolError, Segments, Startup, Version};
 
-use crate::caller::Caller;
+use crate::authorization::Caller;
 use crate::responder::Responder;
 use crate::routing::TABLETS_ROUTING;
-use crate::statement_cache::{KnownColumns, Recent};
+use crate::statement_cache::{KnownColumns, LastStatement};
 
 /// Keys of extensions, in SUPPORTED and STARTUP.
 pub(crate) const METADATA_ID: &str = "SCYLLA_USE_METADATA_ID";
@@ -31,8 +31,8 @@ pub(crate) struct Session {
     pub(crate) used_by_retry: Rc<RefCell<Option<Arc<str>>>>,
     /// Events that the client registered for.
     pub(crate) events: EventTypes,
-    /// The statement that this turn has executed last.
-    pub(crate) recent: Recent,
+    /// The statement that this time slice has executed last.
+    pub(crate) last_statement: LastStatement,
     /// Those that frames travel in, in version 5.
     pub(crate) segments: Option<Segments>,
     /// Where the client is.
@@ -67,7 +67,7 @@ impl Session {
             keyspace: None,
             used_by_retry: Rc::default(),
             events: EventTypes::default(),
-            recent: Recent::default(),
+            last_statement: LastStatement::default(),
             segments: None,
             client,
             caller: Caller::default(),
@@ -80,7 +80,7 @@ impl Session {
         Self {
             keyspace: self.keyspace.clone(),
             used_by_retry: Rc::clone(&self.used_by_retry),
-            recent: Recent::default(),
+            last_statement: LastStatement::default(),
             caller: self.caller.clone(),
             known_columns: KnownColumns::default(),
             ..*self

@@ -40,8 +40,8 @@ pub(crate) struct Statement {
     tables: Vec<(TableId, Uuid)>,
     /// The schema it was planned against.
     schema: Uuid,
-    /// See [`Statement::shown`].
-    shown: OnceLock<String>,
+    /// See [`Statement::redacted`].
+    redacted: OnceLock<String>,
 }
 
 /// The kind of a statement, by the component that executes it.
@@ -111,8 +111,8 @@ pub(crate) struct Utility {
 /// The action of a [`Utility`].
 #[derive(Debug)]
 pub(crate) enum UtilityKind {
-    /// Changes what the cluster agrees on.
-    Agree(Agreement),
+    /// Goes through group 0.
+    Group0(Group0Statement),
     /// DROP IF EXISTS of what does not exist.
     Nothing,
     /// DESCRIBE: rows made of the schema.
@@ -121,9 +121,9 @@ pub(crate) enum UtilityKind {
     List(AccessList),
 }
 
-/// A change that the cluster must agree on.
+/// A change that is committed through group 0.
 #[derive(Debug, Clone)]
-pub(crate) enum Agreement {
+pub(crate) enum Group0Statement {
     /// CREATE, ALTER or DROP.
     Schema(Change),
     /// TRUNCATE.
@@ -155,11 +155,11 @@ impl Statement {
             .then(|| node_auth::plan(&parsed.kind, keyspace));
         let access = access
             .transpose()
-            .map_err(|error| failure::definition(&error, text))?;
+            .map_err(|error| failure::schema(&error, text))?;
         if access.is_some() && without_passwords(text).len() > SHOWN_BYTES {
             // Nothing but its text tells the audit what it has done.
             return Err(failure::invalid(format!(
-                "a statement about roles or service levels has {SHOWN_BYTES} bytes at most"
+                "a role or service level statement must not exceed {SHOWN_BYTES} bytes"
             ))
             .about(Topic::Limit.code()));
         }
@@ -202,13 +202,13 @@ impl Statement {
             partition_key: pk_indexes,
             tables,
             schema,
-            shown: OnceLock::new(),
+            redacted: OnceLock::new(),
         }
     }
 
     /// Its text for the audit; the first call costs a look at all of it.
-    pub(crate) fn shown(&self) -> &str {
-        self.shown.get_or_init(|| described(&self.text))
+    pub(crate) fn redacted(&self) -> &str {
+        self.redacted.get_or_init(|| described(&self.text))
     }
 
     /// What a client learns when it prepares the statement.
@@ -253,14 +253,14 @@ impl StatementKind {
             PreparedKind::Write(plan) => return Self::Write(WriteStatement::One(plan)),
             PreparedKind::Batch(plan) => return Self::Write(WriteStatement::Batch(plan)),
             PreparedKind::Use(keyspace) => return Self::Use(keyspace),
-            PreparedKind::Schema(change) => UtilityKind::Agree(Agreement::Schema(change)),
-            PreparedKind::Truncate(table) => UtilityKind::Agree(Agreement::Truncate(table)),
+            PreparedKind::Schema(change) => UtilityKind::Group0(Group0Statement::Schema(change)),
+            PreparedKind::Truncate(table) => UtilityKind::Group0(Group0Statement::Truncate(table)),
             PreparedKind::Access => match access {
                 Some(AccessStatement::Change(change)) => {
-                    UtilityKind::Agree(Agreement::Access(change))
+                    UtilityKind::Group0(Group0Statement::Access(change))
                 }
                 Some(AccessStatement::List(list)) => UtilityKind::List(list),
-                None => unreachable!("statements about access are not explained"),
+                None => unreachable!("EXPLAIN does not accept role statements"),
             },
             PreparedKind::Nothing => UtilityKind::Nothing,
             PreparedKind::Describe(plan) => UtilityKind::Describe(columns, plan),
@@ -296,7 +296,7 @@ impl StatementKind {
     pub(crate) fn category(&self) -> &'static str {
         match self {
             Self::Read(_) => "QUERY",
-            // Of the node's own tables only its options can be written.
+            // Of the system tables only its options can be written.
             Self::Write(write)
                 if !write.plans().is_empty()
                     && write
@@ -310,12 +310,14 @@ impl StatementKind {
             Self::Explain(explain) if explain.analyzes => explain.explained.category(),
             Self::Use(_) | Self::Explain(_) => "OTHER",
             Self::Utility(utility) => match &utility.kind {
-                UtilityKind::Agree(Agreement::Access(change)) if change.is_about_levels() => {
+                UtilityKind::Group0(Group0Statement::Access(change))
+                    if change.is_about_levels() =>
+                {
                     "ADMIN"
                 }
                 UtilityKind::List(list) if list.is_about_levels() => "ADMIN",
-                UtilityKind::Agree(Agreement::Access(_)) | UtilityKind::List(_) => "DCL",
-                UtilityKind::Agree(_) | UtilityKind::Nothing => "DDL",
+                UtilityKind::Group0(Group0Statement::Access(_)) | UtilityKind::List(_) => "DCL",
+                UtilityKind::Group0(_) | UtilityKind::Nothing => "DDL",
                 UtilityKind::Describe(..) => "OTHER",
             },
         }
@@ -335,10 +337,10 @@ impl StatementKind {
             Self::Explain(explain) => return explain.explained.subjects(),
             Self::Use(keyspace) => (Some(&**keyspace), None),
             Self::Utility(utility) => match &utility.kind {
-                UtilityKind::Agree(Agreement::Schema(change)) => {
+                UtilityKind::Group0(Group0Statement::Schema(change)) => {
                     (Some(change.subject().0), change.subject().1)
                 }
-                UtilityKind::Agree(Agreement::Truncate(table)) => of(table),
+                UtilityKind::Group0(Group0Statement::Truncate(table)) => of(table),
                 _ => (None, None),
             },
         }])
@@ -352,13 +354,13 @@ impl StatementKind {
             Self::Write(_) | Self::Use(_) => None,
             Self::Utility(utility) => match &utility.kind {
                 UtilityKind::Describe(columns, _) => Some(columns),
-                UtilityKind::Agree(_) | UtilityKind::Nothing | UtilityKind::List(_) => None,
+                UtilityKind::Group0(_) | UtilityKind::Nothing | UtilityKind::List(_) => None,
             },
         }
     }
 }
 
-/// Refuses the keyspace that a request names for itself if there is none, whether or not its statement needs one.
+/// Rejects the keyspace that a request names for itself if there is none, whether or not its statement needs one.
 #[inline]
 pub(crate) fn check_keyspace(state: &ClusterState, named: Option<&str>) -> Result<(), ErrorBody> {
     match named {
@@ -384,13 +386,13 @@ fn result_metadata(columns: &[ResultColumn]) -> ColumnsMetadata {
     })
 }
 
-/// As [`shown`], but made of the whole text, so that no padding pushes its words out.
+/// As [`redacted`], but made of the whole text, so that no padding pushes its words out.
 fn described(text: &str) -> String {
     beginning(&without_passwords(text)).to_owned()
 }
 
 /// The beginning of a statement without its passwords.
-pub(crate) fn shown(text: &str) -> String {
+pub(crate) fn redacted(text: &str) -> String {
     without_passwords(beginning(text))
 }
 

@@ -13,15 +13,15 @@ use crate::failure;
 use crate::statement::{Statement, check_keyspace};
 use crate::statement_id::{IdOwners, StatementId, fingerprint, statement_id};
 
-/// The prepared statement that was executed last. The next request of a turn, or statement of a batch, mostly asks for
+/// The prepared statement that was executed last. The next request of a time slice, or statement of a batch, mostly asks for
 /// the same, and a look-up in the cache costs as much as a small write.
 ///
-/// It is forgotten with the turn or batch.
+/// It is forgotten with the time slice or batch.
 /// So the cache sees what is used, and no connection keeps a statement alive.
 #[derive(Debug, Default)]
-pub(crate) struct Recent(Option<(StatementId, Arc<Statement>)>);
+pub(crate) struct LastStatement(Option<(StatementId, Arc<Statement>)>);
 
-impl Recent {
+impl LastStatement {
     /// The statement with this id, if it is known and its tables did not change.
     pub(crate) fn current(
         &mut self,
@@ -145,10 +145,10 @@ impl StatementCache {
         let mut statement = Statement::plan(state, keyspace, text)?;
         if !(old.as_ref().is_none_or(is_same) && self.owners.claim(id, fingerprint)) {
             tracing::warn!(
-                "a statement is not prepared: another one has the same MD5, which is no accident"
+                "rejected PREPARE: another statement has the same MD5, which indicates a crafted collision"
             );
             return Err(failure::invalid(
-                "another prepared statement has the same id, the MD5 of keyspace and text; change the text, if only by a blank",
+                "another prepared statement has the same id, the MD5 of keyspace and text; change the text, for example by adding a space",
             )
             .about(Topic::Limit.code()));
         }

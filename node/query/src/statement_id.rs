@@ -3,9 +3,9 @@
 //! An id is an MD5, as drivers expect across upgrades, and two texts can be made to have the same. The first one keeps it.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use md5::{Digest as _, Md5};
+use parking_lot::Mutex;
 use sha2::Sha256;
 
 /// The id by which a client names a prepared statement.
@@ -58,7 +58,7 @@ struct Generations {
 impl IdOwners {
     /// Gives an id to a statement; false if another one has it.
     pub(crate) fn claim(&self, id: StatementId, fingerprint: Fingerprint) -> bool {
-        let mut owners = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut owners = self.0.lock();
         let owner = owners.new.get(&id).or_else(|| owners.old.get(&id));
         if owner.is_some_and(|owner| *owner != fingerprint) {
             return false;

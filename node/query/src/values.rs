@@ -72,8 +72,7 @@ fn by_name<'a>(
     let used: usize = bound.iter().map(length).sum();
     if used > REPEATED_BYTES_MAX.max(sent) {
         return Err(PlanError::invalid(format!(
-            "the values have {used} bytes, repeated ones included, and at most {REPEATED_BYTES_MAX} may be repeated; \
-             use large ones once"
+            "bound values total {used} bytes including repeated ones, which exceeds the limit of {REPEATED_BYTES_MAX}; bind large values only once"
         )));
     }
     Ok(bound)

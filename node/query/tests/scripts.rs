@@ -33,15 +33,15 @@ use tokio::runtime::LocalRuntime;
 #[case::prepared("prepared")]
 #[case::events("events")]
 #[case::clients("clients")]
-#[case::in_vain("in_vain")]
+#[case::ignored_flags("ignored_flags")]
 #[case::tombstones("tombstones")]
 #[case::batches("batches")]
-#[case::lost("lost")]
-#[case::full("full")]
+#[case::commit_log_failure("commit_log_failure")]
+#[case::disk_full("disk_full")]
 #[case::large("large")]
 fn script(#[case] name: &str, #[values(1, 3)] shards: u32) {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/testscripts");
-    goldenscript::run(&mut Wire::new(shards), format!("{folder}/{name}")).unwrap();
+    goldenscript::run(&mut ScriptRunner::new(shards), format!("{folder}/{name}")).unwrap();
 }
 
 /// The byte that is damaged lies in the header, its checksum, the payload, or that one's checksum.
@@ -50,7 +50,7 @@ fn a_damaged_segment_is_answered_after_the_requests_before_it(
     #[values(None, Some(Compression::Lz4))] compression: Option<Compression>,
     #[values(0, 5, 10, 18)] damaged: usize,
 ) {
-    let mut wire = Wire::new(1);
+    let mut wire = ScriptRunner::new(1);
     wire.open("", 5);
     let client = wire.clients.get_mut("").unwrap();
     let (encoder, mut frame) = (client.encoder, BytesMut::new());
@@ -129,7 +129,7 @@ enum Command {
     Free,
 }
 
-struct Wire {
+struct ScriptRunner {
     clients: BTreeMap<String, Client>,
     node: Node,
     machine: Machine,
@@ -158,7 +158,7 @@ const STREAM: i16 = 1;
 /// After this long without a word the server has nothing more to say.
 const SILENCE: Duration = Duration::from_secs(1);
 
-impl Wire {
+impl ScriptRunner {
     fn new(shards: u32) -> Self {
         let runtime = runtime(1);
         let (machine, node) = runtime.block_on(async {
@@ -205,7 +205,7 @@ impl Client {
 
     /// Sends bytes and tells everything that comes back.
     async fn exchange(&mut self, sent: &[u8]) -> String {
-        let mut told = Vec::new();
+        let mut output = Vec::new();
         if self.pipe.write_all(sent).await.is_err() {
             return "(closed)".to_owned();
         }
@@ -213,7 +213,7 @@ impl Client {
             tokio::time::timeout(SILENCE, self.pipe.read_buf(&mut self.input)).await
         {
             if read.unwrap() == 0 {
-                told.push("(closed)".to_owned());
+                output.push("(closed)".to_owned());
                 break;
             }
             // A refusal may be of another version than the connection.
@@ -227,12 +227,12 @@ impl Client {
                 }
                 let is_expected = matches!(answer, Response::Event(_)) || frame.stream == STREAM;
                 if !is_expected {
-                    told.push(format!("stream {}:", frame.stream));
+                    output.push(format!("stream {}:", frame.stream));
                 }
-                told.extend(response(&prelude, answer));
+                output.extend(response(&prelude, answer));
             }
         }
-        told.join("\n")
+        output.join("\n")
     }
 }
 
@@ -296,7 +296,7 @@ fn with_parameters(named: &[(String, String)], send: impl FnOnce(&OutgoingParame
     });
 }
 
-impl Runner for Wire {
+impl Runner for ScriptRunner {
     type Command = Command;
 
     fn run(&mut self, command: &Command, context: &Context) -> Result<String, Box<dyn Error>> {
@@ -316,7 +316,7 @@ impl Runner for Wire {
     }
 }
 
-impl Wire {
+impl ScriptRunner {
     /// Sends a request, and tells what comes back.
     fn ask(&mut self, command: &Command, context: &Context, name: &str) -> String {
         if !self.clients.contains_key(name) {
@@ -339,10 +339,10 @@ impl Wire {
             client.waiting = out;
             return String::new();
         }
-        let told = self.runtime.block_on(client.exchange(&out));
+        let output = self.runtime.block_on(client.exchange(&out));
         match command {
-            Command::Each(..) => told.lines().last().unwrap_or_default().to_owned(),
-            _ => told,
+            Command::Each(..) => output.lines().last().unwrap_or_default().to_owned(),
+            _ => output,
         }
     }
 }

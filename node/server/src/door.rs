@@ -12,7 +12,7 @@ use std::time::Duration;
 use cql_protocol::{ErrorBody, ErrorKind};
 use node_config::{Config, Limit};
 use node_env::{Deadline, Lane, Published};
-use node_query::{AccessCounters, Ended, Service, serve, turn_away};
+use node_query::{AccessCounters, CloseReason, Service, reject_connection, serve};
 use node_tls::{ClientTls, TLS_HANDSHAKE};
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -126,13 +126,13 @@ impl Door {
         peer: SocketAddr,
         service: Rc<Service>,
         stop: CancellationToken,
-    ) -> Option<Ended> {
+    ) -> Option<CloseReason> {
         let _seat = match self.seat(peer.ip()) {
             Ok(seat) => seat,
             Err(option) => {
                 self.counters.connections_shed.add(1);
                 tracing::warn!(%peer, option, "a client is refused: there are too many connections");
-                turn_away(
+                reject_connection(
                     socket,
                     &ErrorBody::new(
                         ErrorKind::Overloaded,
@@ -156,7 +156,7 @@ impl Door {
             .as_ref()
             .is_some_and(|tls| tls.optional);
         let why = match in_time(deadline, &stop, socket.peek(&mut first)).await? {
-            Ok(0) => return Some(Ended::ByClient),
+            Ok(0) => return Some(CloseReason::ByClient),
             Ok(_) if first == [TLS_HANDSHAKE] => match Box::pin(in_time(
                 deadline,
                 &stop,
@@ -174,7 +174,7 @@ impl Door {
             Ok(_) if is_optional => return Some(serve(socket, peer, None, service, stop).await),
             Ok(_) => {
                 let why = "this port takes only TLS (client_encryption_options): turn it on in the driver, or say --ssl to cqlsh";
-                turn_away(socket, &ErrorBody::new(ErrorKind::ProtocolError, why)).await;
+                reject_connection(socket, &ErrorBody::new(ErrorKind::ProtocolError, why)).await;
                 why.to_owned()
             }
             Err(error) => error.to_string(),

@@ -5,21 +5,21 @@ use std::sync::Arc;
 use cql_types::Consistency;
 use node_auth::{Guardrails, Strictness, Thresholds};
 use node_config::{AuditLogging, Authenticator, Authorizer, Levels, Options, Restriction};
-use node_query::{Audit, Authentication, Policy, RoleBy, Selection};
+use node_query::{Audit, Authentication, CertificateMapping, Policy, Selection};
 
 /// What these options say about clients.
 #[must_use]
 pub fn policy(options: &Options) -> Policy {
-    let (takes_passwords, certificates) = match options.authenticator {
+    let (accepts_passwords, certificates) = match options.authenticator {
         Authenticator::AllowAll => (false, None),
         Authenticator::Password => (true, None),
-        Authenticator::Certificate => (false, Some(RoleBy::CommonName)),
-        Authenticator::MutualTls => (false, Some(RoleBy::Identity)),
-        Authenticator::MutualTlsOrPassword => (true, Some(RoleBy::Identity)),
+        Authenticator::Certificate => (false, Some(CertificateMapping::CommonName)),
+        Authenticator::MutualTls => (false, Some(CertificateMapping::Identity)),
+        Authenticator::MutualTlsOrPassword => (true, Some(CertificateMapping::Identity)),
     };
     Policy {
         authentication: Authentication {
-            takes_passwords,
+            accepts_passwords,
             certificates,
             needs_permissions: options.authorizer == Authorizer::Cassandra,
         },

@@ -90,11 +90,11 @@ impl RestGuard {
         let token =
             format!("the token in {TOKEN_FILE} of the data directory, as `Authorization: Bearer`");
         // Roles have passwords under any authenticator, the first superuser even a well-known one.
-        let takes_passwords = self.policy().authentication.takes_passwords;
+        let accepts_passwords = self.policy().authentication.accepts_passwords;
         let why = match credentials {
             Some(Credentials::Token(given)) if self.token.matches(&given) => return Ok(()),
             Some(Credentials::Token(_)) => format!("wrong token; send {token}"),
-            _ if !takes_passwords => {
+            _ if !accepts_passwords => {
                 format!(
                     "this endpoint is protected, and the authenticator takes no passwords; send {token}"
                 )

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_env::{Deadline, Injections, LoopHandle, Point, TaskGroup};
-use node_query::{Ended, Service};
+use node_query::{CloseReason, Service};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -175,37 +175,37 @@ async fn take_connections(
 }
 
 /// A connection that ends other than by the will of its client is told at the usual level: the client may have no log.
-fn log_end(peer: SocketAddr, ended: Ended) {
+fn log_end(peer: SocketAddr, ended: CloseReason) {
     match ended {
-        Ended::ByClient | Ended::ByNode | Ended::ByFailStop => {
+        CloseReason::ByClient | CloseReason::ByNode | CloseReason::ByFailStop => {
             tracing::debug!(%peer, ?ended, "a connection ended");
         }
-        Ended::Protocol(why) => {
+        CloseReason::Protocol(why) => {
             tracing::info!(
                 %peer,
-                why,
+                why = why.to_string(),
                 "a client broke the protocol; its connection is closed"
             );
         }
-        Ended::Version(why) => {
+        CloseReason::Version(why) => {
             tracing::debug!(
                 %peer,
-                why,
+                why = why.to_string(),
                 "a client begins with another version of the protocol; drivers step down by themselves"
             );
         }
-        Ended::EventsOverflow => {
+        CloseReason::EventsOverflow => {
             tracing::warn!(
                 %peer,
                 "a client took none of its events; its connection is closed"
             );
         }
-        Ended::Tls => {
+        CloseReason::Tls => {
             tracing::info!(%peer, "a client begins with TLS, which client_encryption_options has not enabled; its connection is closed")
         }
-        Ended::NoLogin => {
+        CloseReason::NoLogin => {
             tracing::info!(%peer, "a client has not logged in; its connection is closed")
         }
-        Ended::Io(error) => tracing::info!(%peer, %error, "a connection broke off"),
+        CloseReason::Io(error) => tracing::info!(%peer, %error, "a connection broke off"),
     }
 }

@@ -54,9 +54,9 @@ SELECT description FROM system.group0_history LIMIT 2;
 -- 'ALTER SERVICE LEVEL reports WITH shares = 100;'
 -- 'CREATE SERVICE_LEVEL reports WITH timeout = 2m AND workload_type = ''batch'';'
 ALTER SERVICE LEVEL shop WITH shares = 0;
--- error SYNTAX_ERROR: shares are a number from 1 to 1000 (line 1:30 'shares') [errors#definition]
+-- error SYNTAX_ERROR: shares must be an integer from 1 to 1000 (line 1:30 'shares') [errors#definition]
 ALTER SERVICE LEVEL shop WITH shares = 1001;
--- error SYNTAX_ERROR: shares are a number from 1 to 1000 (line 1:30 'shares') [errors#definition]
+-- error SYNTAX_ERROR: shares must be an integer from 1 to 1000 (line 1:30 'shares') [errors#definition]
 ALTER SERVICE LEVEL shop WITH share = 1;
 -- error SYNTAX_ERROR: Unknown property 'share' (line 1:30 'share'); did you mean 'shares'? [errors#definition]
 ALTER SERVICE LEVEL shop WITH timeout = 1d;
@@ -83,7 +83,7 @@ CREATE ROLE analysts;
 GRANT analysts TO ann;
 -- ok
 LIST EFFECTIVE SERVICE LEVEL OF ann;
--- error INVALID: Role ann doesn't have assigned any service level (line 1:32 'ann'); it is served by the level default [errors#definition]
+-- error INVALID: Role ann doesn't have assigned any service level (line 1:32 'ann'); it uses the service level default [errors#definition]
 ATTACH SERVICE LEVEL shop TO ann;
 -- ok
 ATTACH SERVICE LEVEL reports TO analysts;

@@ -70,7 +70,7 @@ GRANT SELECT ON a TO nobody;
 -- error INVALID: Role nobody doesn't exist (line 1:21 'nobody') [errors#definition]
 GRANT EXECUTE ON a TO ann;
 -- differs from Cassandra: A permission that its resource does not have is INVALID, not a SYNTAX_ERROR.
--- error INVALID: Resource <table $KS.a> does not support any of the requested permissions; it has ALTER, DROP, SELECT, MODIFY, AUTHORIZE, UNMASK, SELECT_MASKED [errors#definition]
+-- error INVALID: Resource <table $KS.a> does not support any of the requested permissions; it supports ALTER, DROP, SELECT, MODIFY, AUTHORIZE, UNMASK, SELECT_MASKED [errors#definition]
 
 # What was prepared, by whomever, is checked whenever it runs; a batch as a whole.
 PREPARE to_a AS INSERT INTO $KS.a (p) VALUES (?);
@@ -180,27 +180,27 @@ LIST ALL OF ann;
 CREATE ROLE watcher;
 -- ok
 GRANT MODIFY ON KEYSPACE system_auth TO watcher;
--- error UNAUTHORIZED: MODIFY cannot be granted on <keyspace system_auth>; system keyspaces take only SELECT and ALTER [errors#unauthorized]
+-- error UNAUTHORIZED: MODIFY cannot be granted on <keyspace system_auth>; system keyspaces support only SELECT and ALTER [errors#unauthorized]
 GRANT ALL PERMISSIONS ON KEYSPACE system TO watcher;
--- error UNAUTHORIZED: CREATE, DROP, MODIFY, AUTHORIZE, UNMASK, SELECT_MASKED cannot be granted on <keyspace system>; system keyspaces take only SELECT and ALTER [errors#unauthorized]
+-- error UNAUTHORIZED: CREATE, DROP, MODIFY, AUTHORIZE, UNMASK, SELECT_MASKED cannot be granted on <keyspace system>; system keyspaces support only SELECT and ALTER [errors#unauthorized]
 GRANT CREATE ON ALL TABLES IN KEYSPACE system_traces TO watcher;
--- error UNAUTHORIZED: CREATE cannot be granted on <all tables in system_traces>; system keyspaces take only SELECT and ALTER [errors#unauthorized]
+-- error UNAUTHORIZED: CREATE cannot be granted on <all tables in system_traces>; system keyspaces support only SELECT and ALTER [errors#unauthorized]
 GRANT DROP ON system_schema.tables TO watcher;
--- error UNAUTHORIZED: DROP cannot be granted on <table system_schema.tables>; system keyspaces take only SELECT and ALTER [errors#unauthorized]
+-- error UNAUTHORIZED: DROP cannot be granted on <table system_schema.tables>; system keyspaces support only SELECT and ALTER [errors#unauthorized]
 GRANT AUTHORIZE ON system_auth.roles TO watcher;
--- error UNAUTHORIZED: AUTHORIZE cannot be granted on <table system_auth.roles>; system keyspaces take only SELECT and ALTER [errors#unauthorized]
+-- error UNAUTHORIZED: AUTHORIZE cannot be granted on <table system_auth.roles>; system keyspaces support only SELECT and ALTER [errors#unauthorized]
 GRANT UNMASK ON KEYSPACE system_schema TO watcher;
--- error UNAUTHORIZED: UNMASK cannot be granted on <keyspace system_schema>; system keyspaces take only SELECT and ALTER [errors#unauthorized]
+-- error UNAUTHORIZED: UNMASK cannot be granted on <keyspace system_schema>; system keyspaces support only SELECT and ALTER [errors#unauthorized]
 GRANT SELECT_MASKED ON system_traces.events TO watcher;
--- error UNAUTHORIZED: SELECT_MASKED cannot be granted on <table system_traces.events>; system keyspaces take only SELECT and ALTER [errors#unauthorized]
+-- error UNAUTHORIZED: SELECT_MASKED cannot be granted on <table system_traces.events>; system keyspaces support only SELECT and ALTER [errors#unauthorized]
 GRANT SELECT, MODIFY ON system.local TO watcher;
--- error UNAUTHORIZED: MODIFY cannot be granted on <table system.local>; system keyspaces take only SELECT and ALTER [errors#unauthorized]
+-- error UNAUTHORIZED: MODIFY cannot be granted on <table system.local>; system keyspaces support only SELECT and ALTER [errors#unauthorized]
 GRANT MODIFY ON KEYSPACE system TO nobody;
 -- error INVALID: Role nobody doesn't exist (line 1:35 'nobody') [errors#definition]
 GRANT EXECUTE ON ALL FUNCTIONS IN KEYSPACE system TO watcher;
--- error INVALID: Altering permissions on builtin functions is not supported (line 1:43 'system'); they need none [errors#definition]
+-- error INVALID: Altering permissions on builtin functions is not supported (line 1:43 'system'); they require no permissions [errors#definition]
 REVOKE EXECUTE ON ALL FUNCTIONS IN KEYSPACE system FROM watcher;
--- error INVALID: Altering permissions on builtin functions is not supported (line 1:44 'system'); they need none [errors#definition]
+-- error INVALID: Altering permissions on builtin functions is not supported (line 1:44 'system'); they require no permissions [errors#definition]
 GRANT SELECT, ALTER ON KEYSPACE system_auth TO watcher;
 -- ok
 GRANT MODIFY ON KEYSPACE system_virtual_schema TO watcher;

@@ -387,9 +387,9 @@ SELECT l FROM t WHERE id = 7;
 @consistency ALL UPDATE t SET l[0] = 93 WHERE id = 7;
 -- ok
 @consistency ANY UPDATE t SET l[0] = 94 WHERE id = 7;
--- error INVALID: the statement must read a list before it writes: ANY ConsistencyLevel is only supported for writes [errors#invalid]
+-- error INVALID: read before write of a list failed: ANY ConsistencyLevel is only supported for writes [errors#invalid]
 @consistency ANY UPDATE t SET l = l - [93] WHERE id = 7;
--- error INVALID: the statement must read a list before it writes: ANY ConsistencyLevel is only supported for writes [errors#invalid]
+-- error INVALID: read before write of a list failed: ANY ConsistencyLevel is only supported for writes [errors#invalid]
 @consistency ANY UPDATE t SET l = l + [95] WHERE id = 7;
 -- ok
 @consistency SERIAL UPDATE t SET l[0] = 96 WHERE id = 7;

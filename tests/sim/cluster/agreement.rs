@@ -190,7 +190,7 @@ fn a_revocation_warns_of_a_node_that_has_not_confirmed_it() {
         for statement in ["REVOKE SELECT ON ALL KEYSPACES FROM ann", "DROP ROLE ann"] {
             let warning = members[0].warnings(statement).await;
             assert!(
-                warning.contains("(127.0.0.3); they use the former roles"),
+                warning.contains("(127.0.0.3); they use the previous roles"),
                 "{warning}"
             );
         }

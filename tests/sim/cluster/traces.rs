@@ -127,7 +127,7 @@ fn explain_runs_a_statement_only_to_analyze_it() {
         let plan = texts(member, "EXPLAIN INSERT INTO k.t (p) VALUES (99)")
             .await
             .concat();
-        assert_eq!(plan.matches("kept by").count(), 3, "{plan}");
+        assert_eq!(plan.matches("replica 127.").count(), 3, "{plan}");
         for key in 0..20 {
             texts(
                 member,

@@ -11,10 +11,10 @@ use node_auth::User;
 use node_tls::TLS_REFUSAL;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-use super::{Connection, Ended, unexpected};
+use super::state::{CloseReason, Connection, unexpected};
 use crate::exec::Outcome;
-use crate::login::Proof;
-use crate::outbound::Taken;
+use crate::login::{Authenticator, Credentials};
+use crate::outbound::RequestMeta;
 use crate::responder::Responder;
 use crate::session::Stage;
 
@@ -32,10 +32,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             .login_deadline
             .is_some_and(|deadline| deadline.has_passed())
         {
-            self.closing = Some(Ended::NoLogin);
+            self.closing = Some(CloseReason::NoLogin);
         } else if self.inbound.is_tls() {
             self.outbound.bytes.extend_from_slice(&TLS_REFUSAL);
-            self.closing = Some(Ended::Tls);
+            self.closing = Some(CloseReason::Tls);
         } else {
             match self.inbound.next() {
                 Ok(Some((frame, _))) => {
@@ -43,24 +43,24 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                     let (responder, start) =
                         (self.session.responder(&frame), self.outbound.bytes.len());
                     let request = Request::decode(&frame).map_err(|error| ErrorBody::from(&error));
-                    match request.and_then(|request| self.shake_hands(responder, &request)) {
-                        Ok(Some(proof)) => self.login = Some((responder, proof)),
-                        answered => self.conclude(responder, start, answered.map(drop)),
+                    match request.and_then(|request| self.handshake(responder, &request)) {
+                        Ok(Some(credentials)) => self.login = Some((responder, credentials)),
+                        result => self.finish_handshake_request(responder, start, result.map(drop)),
                     }
                 }
                 Ok(None) => return false,
-                Err(error) => self.refuse(&error),
+                Err(error) => self.reject(&error),
             }
         }
         true
     }
 
     /// Answers a request, or gives what must be checked for that.
-    fn shake_hands(
+    fn handshake(
         &mut self,
         responder: Responder,
         request: &Request<'_>,
-    ) -> Result<Option<Proof>, ErrorBody> {
+    ) -> Result<Option<Credentials>, ErrorBody> {
         let (
             Responder {
                 encoder, stream, ..
@@ -77,7 +77,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 self.session.stage = Stage::Challenged;
             }
             (_, Request::AuthResponse(token)) => {
-                return Ok(Some(Proof::Password(token.unwrap_or_default().to_vec())));
+                return Ok(Some(Credentials::Password(
+                    token.unwrap_or_default().to_vec(),
+                )));
             }
             (_, other) => return Err(unexpected(other, "AUTH_RESPONSE")),
         }
@@ -88,12 +90,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         &mut self,
         responder: Responder,
         startup: &Startup<'_>,
-    ) -> Result<Option<Proof>, ErrorBody> {
+    ) -> Result<Option<Credentials>, ErrorBody> {
         self.session
             .start(startup)
             .map_err(|error| ErrorBody::from(&error))?;
         self.client
-            .introduce(responder.encoder.version, startup.options.iter());
+            .set_startup_options(responder.encoder.version, startup.options.iter());
         self.inbound
             .start(&self.session.encoder, self.session.segments);
         let (
@@ -104,16 +106,16 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         ) = (responder, &mut self.outbound.bytes);
         let authentication = self.service.policy.borrow_mut().load().authentication;
         match authentication.certificates {
-            Some(by) if self.names.is_some() || !authentication.takes_passwords => {
-                return Ok(Some(Proof::Certificate(by, self.names.take())));
+            Some(by) if self.names.is_some() || !authentication.accepts_passwords => {
+                return Ok(Some(Credentials::Certificate(by, self.names.take())));
             }
-            _ if authentication.takes_passwords => {
+            _ if authentication.accepts_passwords => {
                 encoder.authenticate(out, stream, PASSWORD_AUTHENTICATOR);
                 self.session.stage = Stage::Authenticating;
             }
             _ => {
                 encoder.ready(out, stream);
-                self.let_in();
+                self.mark_ready();
             }
         }
         Ok(None)
@@ -121,49 +123,61 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
 
     /// Checks and answers the attempt to log in.
     pub(super) async fn log_in(&mut self) {
-        let Some((responder, proof)) = self.login.take() else {
+        let Some((responder, credentials)) = self.login.take() else {
             return;
         };
         let (executor, start) = (&self.service.executor, self.outbound.bytes.len());
-        let verdict = executor.log_in(&proof, self.session.client).await;
+        let authenticator = Authenticator {
+            coordinator: executor.coordinator(),
+            clients: &executor.clients,
+            group0: &executor.group0,
+        };
+        let result = authenticator
+            .log_in(&credentials, self.session.client)
+            .await;
         let (
             Responder {
                 encoder, stream, ..
             },
             out,
         ) = (responder, &mut self.outbound.bytes);
-        match (&proof, &verdict) {
-            (Proof::Password(_), Ok(_)) => encoder.auth_success(out, stream, None),
-            (Proof::Password(_), Err(_)) => {}
-            (Proof::Certificate(..), Ok(_)) => encoder.ready(out, stream),
+        match (&credentials, &result) {
+            (Credentials::Password(_), Ok(_)) => encoder.auth_success(out, stream, None),
+            (Credentials::Password(_), Err(_)) => {}
+            (Credentials::Certificate(..), Ok(_)) => encoder.ready(out, stream),
             // It has no other.
-            (Proof::Certificate(..), Err(_)) => self.closing = Some(Ended::NoLogin),
+            (Credentials::Certificate(..), Err(_)) => self.closing = Some(CloseReason::NoLogin),
         }
-        let verdict = verdict.map(|login| {
+        let result = result.map(|login| {
             self.client
-                .note(|client| client.role = Some(login.role.clone()));
+                .update(|client| client.role = Some(login.role.clone()));
             self.session.caller.user =
                 Some(User::new(login, &executor.coordinator().state().access));
-            self.let_in();
+            self.mark_ready();
         });
-        self.conclude(responder, start, verdict);
+        self.finish_handshake_request(responder, start, result);
     }
 
-    fn let_in(&mut self) {
+    fn mark_ready(&mut self) {
         (self.session.stage, self.login_deadline) = (Stage::Ready, None);
-        self.inbound.trust();
+        self.inbound.lift_size_limit();
     }
 
-    fn conclude(&mut self, responder: Responder, start: usize, answered: Result<(), ErrorBody>) {
-        let taken = Taken {
+    fn finish_handshake_request(
+        &mut self,
+        responder: Responder,
+        start: usize,
+        result: Result<(), ErrorBody>,
+    ) {
+        let meta = RequestMeta {
             stream: responder.stream,
-            at: self.turn.start(),
+            at: self.slice.start(),
         };
-        self.settle(
-            taken,
+        self.handle_outcome(
+            meta,
             responder,
             start,
-            answered.map(|()| Outcome::READY),
+            result.map(|()| Outcome::READY),
             None,
         );
     }

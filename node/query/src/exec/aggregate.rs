@@ -10,12 +10,12 @@ use cql_protocol::ErrorBody;
 use node_coordinator::{Coordinator, LogPosition, ShardView};
 use tokio::task::yield_now;
 
-use crate::answer::{Answer, Hold};
 use crate::exec::offload::OffloadQueue;
-use crate::exec::rows::{RowsReply, Summary};
+use crate::exec::read_reply::{RowsReply, Summary};
 use crate::failure;
+use crate::response::{Response, SyncWait};
 
-/// The pages of an aggregate, and the answer that they become.
+/// The pages of an aggregate, and the response that they become.
 pub(super) struct Aggregation {
     coordinator: Rc<Coordinator>,
     offload: Rc<OffloadQueue>,
@@ -45,27 +45,27 @@ impl Aggregation {
     }
 
     /// Reads all pages, the first one with the state in which the statement was planned.
-    pub(super) async fn answer(
+    pub(super) async fn respond(
         mut self,
         state: Rc<ShardView>,
         groups: Box<Groups>,
-    ) -> Result<Answer, ErrorBody> {
+    ) -> Result<Response, ErrorBody> {
         let mut bytes = BytesMut::new();
-        let written = match self.add_up(state, groups).await? {
+        let written = match self.aggregate_pages(state, groups).await? {
             Ok(mut groups) => self
                 .reply
                 .write_groups(&mut groups, &self.summary, &mut bytes),
             Err(error) => Err(self.reply.failure(&error)),
         };
         self.reply.check_written(written, &mut bytes);
-        let hold = Hold::read(self.position, self.reply.terms.level);
-        Ok(Answer::new(bytes, hold))
+        let sync = SyncWait::read(self.position, self.reply.terms.level);
+        Ok(Response::new(bytes, sync))
     }
 
     /// Adds up all pages; the inner error is that of a row, the outer one that of a page that could not be read.
     ///
-    /// Between two pages others have their turn, and memory and cluster state are given back.
-    async fn add_up(
+    /// Between two pages other tasks run, and memory and cluster state are given back.
+    async fn aggregate_pages(
         &mut self,
         mut state: Rc<ShardView>,
         mut groups: Box<Groups>,
@@ -111,7 +111,7 @@ impl Aggregation {
         let RowsReply {
             select, context, ..
         } = &self.reply;
-        if !self.reply.takes_long(&part) {
+        if !self.reply.needs_offload(&part) {
             let added = groups.add(&select.plan, &part, context);
             return Ok(added.map(|()| groups));
         }

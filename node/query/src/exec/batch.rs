@@ -1,7 +1,8 @@
-//! BATCH. A large one is bound and written over several turns, so that the others of its shard go on.
+//! BATCH. A large one is bound and written over several time slices, so that the others of its shard go on.
 //!
-//! What it does to one partition is gathered first and becomes visible in one turn, and so does all of a logged batch.
+//! What it does to one partition is gathered first and becomes visible in one time slice, and so does all of a logged batch.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -13,35 +14,86 @@ use cql_protocol::{
 use cql_types::{Seconds, WriteTime};
 use tokio::task::yield_now;
 
-use crate::answer::Answer;
-use crate::caller::Caller;
+use crate::authorization::Caller;
 use crate::clients::Clients;
 use crate::exec::batch_limits::{PARTITION_BYTES_MAX, check_bytes};
-use crate::exec::executor::Executor;
 use crate::exec::outcome::Outcome;
+use crate::exec::schema_sync::SchemaSync;
 use crate::exec::write::{StatementDraft, WriteExecution};
-use crate::exec::written::WriteReply;
 use crate::failure;
-use crate::responder::Responder;
+use crate::response::Response;
 use crate::session::Session;
-use crate::statement::{Statement, StatementKind, WriteStatement, check_keyspace};
-use crate::statement_cache::{Recent, StatementCache};
+use crate::statement::{Statement, StatementKind, WriteStatement};
+use crate::statement_cache::{LastStatement, StatementCache};
 use crate::values::MarkerValues;
 
-/// Statements that are bound in one turn; some tenths of a millisecond.
-const STATEMENTS_PER_TURN: usize = 128;
+/// Statements that are bound in one time slice; some tenths of a millisecond.
+const STATEMENTS_PER_SLICE: usize = 128;
+
+/// The write type that errors report for a batch.
+pub(super) fn write_type(batch: &Batch<'_>) -> Result<WriteType, ErrorBody> {
+    match batch.kind {
+        BatchKind::Logged => Ok(WriteType::Batch),
+        BatchKind::Unlogged => Ok(WriteType::UnloggedBatch),
+        BatchKind::Counter => Err(failure::invalid("counter batches are not supported yet")),
+    }
+}
 
 /// The statements of one batch, as far as they are bound.
-struct Binding {
+pub(super) struct BatchBinder {
     writing: WriteExecution,
     keyspace: Option<Arc<str>>,
     context: BindContext,
     writes: Writes,
     drafts: Vec<StatementDraft>,
-    recent: Recent,
+    last_statement: LastStatement,
 }
 
-impl Binding {
+impl BatchBinder {
+    #[inline]
+    pub(super) fn new(
+        writing: WriteExecution,
+        session: &Session,
+        batch: &Batch<'_>,
+        context: BindContext,
+    ) -> Self {
+        Self {
+            writing,
+            keyspace: batch.keyspace.map(Arc::from).or(session.keyspace.clone()),
+            context: BindContext {
+                timestamp: batch.timestamp.map_or(context.timestamp, WriteTime),
+                now: batch.now.map_or(context.now, |now| Seconds(now.into())),
+                ..context
+            },
+            writes: Writes::default(),
+            drafts: Vec::new(),
+            last_statement: LastStatement::default(),
+        }
+    }
+
+    /// Binds and writes the batch, inline if it is small.
+    #[inline]
+    pub(super) fn run(
+        mut self,
+        cache: &StatementCache,
+        schema_sync: &Rc<SchemaSync>,
+        caller: &Caller,
+        batch: &Batch<'_>,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        if batch.len() > STATEMENTS_PER_SLICE {
+            let responder = self.writing.reply.responder;
+            let binder =
+                self.run_sliced(Rc::clone(schema_sync), caller.to_detached(), batch.keep());
+            return Ok(Outcome::later(responder, binder));
+        }
+        self.writes.mutations.reserve(batch.len());
+        for (index, one) in batch.statements().enumerate() {
+            self.add(cache, caller, index, one)?;
+        }
+        self.writing.run(self.writes.mutations, self.drafts, out)
+    }
+
     fn add(
         &mut self,
         cache: &StatementCache,
@@ -54,10 +106,10 @@ impl Binding {
         let statement = match one.source {
             StatementSource::Text(text) => {
                 planned = Statement::plan(state, self.keyspace.as_deref(), text)
-                    .inspect_err(|error| caller.note_refusal(text, error))?;
+                    .inspect_err(|error| caller.audit_denial(text, error))?;
                 &planned
             }
-            StatementSource::Prepared(id) => self.recent.current(cache, state, id)?,
+            StatementSource::Prepared(id) => self.last_statement.current(cache, state, id)?,
         };
         let StatementKind::Write(WriteStatement::One(plan)) = &statement.kind else {
             return Err(failure::invalid(
@@ -79,20 +131,21 @@ impl Binding {
     }
 
     /// Binds and writes many statements.
-    async fn in_turns(
+    async fn run_sliced(
         mut self,
-        executor: Executor,
+        schema_sync: Rc<SchemaSync>,
         mut caller: Caller,
         statements: KeptStatements,
-    ) -> Result<Answer, ErrorBody> {
-        let gathered = match self.gather(&executor.clients, &caller, &statements).await {
+    ) -> Result<Response, ErrorBody> {
+        let clients = Rc::clone(&self.writing.clients);
+        let gathered = match self.gather(&clients, &caller, &statements).await {
             Ok(gathered) => gathered,
             Err(error) => {
                 let version = self.writing.state.schema.version();
-                self.writing.state = executor.catch_up(version, error).await?;
-                caller.follow(&self.writing.state.access);
+                self.writing.state = schema_sync.catch_up(version, error).await?;
+                caller.refresh(&self.writing.state.access);
                 (self.writes, self.drafts) = Default::default();
-                self.gather(&executor.clients, &caller, &statements).await?
+                self.gather(&clients, &caller, &statements).await?
             }
         };
         drop(statements);
@@ -101,7 +154,7 @@ impl Binding {
         self.writing.run_large(mutations, self.drafts).await
     }
 
-    /// Binds many statements, so many in each turn.
+    /// Binds many statements, so many in each time slice.
     async fn gather(
         &mut self,
         clients: &Clients,
@@ -117,7 +170,7 @@ impl Binding {
                 bytes += mutation.encoded_len();
                 gathered.add(mutation);
             }
-            if index % STATEMENTS_PER_TURN == STATEMENTS_PER_TURN - 1 {
+            if index % STATEMENTS_PER_SLICE == STATEMENTS_PER_SLICE - 1 {
                 check_bytes(
                     bytes,
                     self.writing
@@ -129,50 +182,5 @@ impl Binding {
             }
         }
         Ok(gathered)
-    }
-}
-
-impl Executor {
-    /// BATCH.
-    pub(crate) fn batch(
-        &self,
-        session: &Session,
-        responder: Responder,
-        batch: &Batch<'_>,
-        out: &mut BytesMut,
-    ) -> Result<Outcome, ErrorBody> {
-        let kind = match batch.kind {
-            BatchKind::Logged => WriteType::Batch,
-            BatchKind::Unlogged => WriteType::UnloggedBatch,
-            BatchKind::Counter => {
-                return Err(failure::invalid("counter batches are not supported yet"));
-            }
-        };
-        let reply = WriteReply::new(responder, batch.consistency, kind);
-        let context = self.context();
-        let state = self.coordinator.state();
-        check_keyspace(&state, batch.keyspace)?;
-        let mut binding = Binding {
-            writing: self.writing(state, reply),
-            keyspace: batch.keyspace.map(Arc::from).or(session.keyspace.clone()),
-            context: BindContext {
-                timestamp: batch.timestamp.map_or(context.timestamp, WriteTime),
-                now: batch.now.map_or(context.now, |now| Seconds(now.into())),
-                ..context
-            },
-            writes: Writes::default(),
-            drafts: Vec::new(),
-            recent: Recent::default(),
-        };
-        if batch.len() > STATEMENTS_PER_TURN {
-            let binding = binding.in_turns(self.clone(), session.caller.for_later(), batch.keep());
-            return Ok(Outcome::later(responder, binding));
-        }
-        binding.writes.mutations.reserve(batch.len());
-        for (index, one) in batch.statements().enumerate() {
-            binding.add(&self.clients.statements, &session.caller, index, one)?;
-        }
-        let (mutations, drafts) = (binding.writes.mutations, binding.drafts);
-        binding.writing.run(mutations, drafts, out)
     }
 }

@@ -1,4 +1,4 @@
-//! Which batches are refused for their size, and which draw a warning.
+//! Which batches are rejected for their size, and which draw a warning.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +18,7 @@ pub(super) fn check_bytes(bytes: usize, most: usize) -> Result<(), ErrorBody> {
         return Ok(());
     }
     Err(failure::invalid(format!(
-        "Batch too large: {bytes} bytes, at most {most} are allowed; write it in parts"
+        "Batch too large: {bytes} bytes, at most {most} are allowed; split the batch"
     ))
     .about(Topic::Limit.code()))
 }
@@ -61,13 +61,13 @@ pub(super) fn check_batch(
         let partitions = BTreeSet::from_iter(mutations.iter().map(|one| one.token)).len();
         if partitions > limits.batch_warn_partitions.into() {
             warnings.push(format!(
-                "Unlogged batch covering {partitions} partitions detected against [{}]; single writes spread better",
+                "Unlogged batch covering {partitions} partitions detected against [{}]; separate writes balance the load better",
                 names()
             ));
         }
     } else if let Some(table) = tables().find(|table| table.options.gc_grace_seconds == 0) {
         warnings.push(format!(
-            "Executing a LOGGED BATCH on table {}.{}, whose gc_grace_seconds is 0: no other node can finish it",
+            "Executing a LOGGED BATCH on table {}.{}, whose gc_grace_seconds is 0: no other node can replay it",
             table.keyspace, table.name
         ));
     }

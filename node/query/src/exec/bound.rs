@@ -1,32 +1,25 @@
 //! A statement with its values, as a value: for those who bind it on another thread, or look at it before it runs.
 
-use std::rc::Rc;
 use std::sync::Arc;
 
-use bytes::BytesMut;
 use cql_mutation::ReadCommand;
 use cql_plan::Writes;
 use cql_protocol::ErrorBody;
-use node_coordinator::ShardView;
 
 use super::describe::Page;
 use super::execution::Execution;
-use super::executor::Executor;
-use super::outcome::Outcome;
-use super::rows::RowsReply;
-use super::write::StatementDraft;
-use super::written::WriteReply;
-use crate::caller::Asker;
+use super::read_reply::RowsReply;
+use super::write_reply::WriteReply;
+use crate::authorization::Requester;
 use crate::failure;
 use crate::limits::QueryLimits;
-use crate::responder::Responder;
 use crate::statement::{Explain, StatementKind, Utility};
 
 pub(super) enum Bound {
     Read(Box<(ReadCommand, RowsReply)>),
     /// With the text of the statement.
     Write(Arc<str>, WriteReply, Writes),
-    Utility(Arc<Utility>, Asker, Page),
+    Utility(Arc<Utility>, Requester, Page),
     Explain(Arc<Explain>, Option<Box<Bound>>),
 }
 
@@ -54,38 +47,10 @@ impl Execution<'_> {
             ),
             StatementKind::Utility(utility) => Bound::Utility(
                 Arc::clone(utility),
-                self.caller.asker(),
+                self.caller.requester(),
                 self.parameters.into(),
             ),
             StatementKind::Use(_) => return Ok(None),
         }))
-    }
-}
-
-impl Executor {
-    pub(super) fn carry_out(
-        &self,
-        responder: Responder,
-        state: Rc<ShardView>,
-        bound: Bound,
-        out: &mut BytesMut,
-    ) -> Result<Outcome, ErrorBody> {
-        match bound {
-            Bound::Read(read) => {
-                let (command, reply) = *read;
-                self.fetch(state, &command, reply, out)
-            }
-            Bound::Write(text, reply, writes) => {
-                let drafts = StatementDraft::all_of(&text, writes.drafts).collect();
-                self.writing(state, reply)
-                    .run(writes.mutations, drafts, out)
-            }
-            Bound::Utility(utility, asker, page) => {
-                self.utility(responder, asker, &page, &utility, out)
-            }
-            Bound::Explain(explain, bound) => {
-                self.explain(responder, state, explain, bound.map(|bound| *bound), out)
-            }
-        }
     }
 }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 use node_auth::Login;
 use node_group0::{ChangeOutcome, Group0Error};
 
-use crate::statement::Agreement;
+use crate::statement::Group0Statement;
 
-/// Logs when it is dropped, so a client that hangs up before the answer leaves a line too.
+/// Logs when it is dropped, so a client that hangs up before the response leaves a line too.
 pub(super) struct DdlLog<'s> {
     /// Without its passwords.
     statement: &'s str,
@@ -19,18 +19,22 @@ pub(super) struct DdlLog<'s> {
 }
 
 impl<'s> DdlLog<'s> {
-    pub(super) fn begin(wanted: &Agreement, login: Option<&Login>, statement: &'s str) -> Self {
-        let keyspace = match wanted {
-            Agreement::Schema(change) => Some(change.subject().0),
-            Agreement::Truncate(table) => Some(&*table.keyspace),
-            Agreement::Access(_) => None,
+    pub(super) fn begin(
+        change: &Group0Statement,
+        login: Option<&Login>,
+        statement: &'s str,
+    ) -> Self {
+        let keyspace = match change {
+            Group0Statement::Schema(change) => Some(change.subject().0),
+            Group0Statement::Truncate(table) => Some(&*table.keyspace),
+            Group0Statement::Access(_) => None,
         };
         Self {
             statement,
             // The name is not checked yet, and may have any length.
             keyspace: keyspace.map(|name| name.chars().take(256).collect()),
             role: login.map(|login| Arc::clone(&login.role)),
-            is_schema_change: matches!(wanted, Agreement::Schema(_)),
+            is_schema_change: matches!(change, Group0Statement::Schema(_)),
             outcome: None,
         }
     }

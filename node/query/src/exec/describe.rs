@@ -5,12 +5,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::BytesMut;
 use cql_plan::{DescribePlan, DescribedObject};
 use cql_protocol::{ColumnsMetadata, ErrorBody, QueryParameters};
-use cql_syntax::DescribeTarget;
 use cql_types::{ValueError, length_u32, push_count, push_element};
 use node_cluster::ClusterState;
 
-use super::executor::Executor;
-use super::rows::write_cells;
+use super::read_reply::write_cells;
 use crate::failure;
 use crate::responder::Responder;
 
@@ -32,63 +30,66 @@ impl From<&QueryParameters<'_>> for Page {
     }
 }
 
-impl Executor {
-    pub(super) fn describe(
-        &self,
-        responder: Responder,
-        text: &str,
-        columns: &ColumnsMetadata,
-        plan: &DescribePlan,
-        page: &Page,
-        out: &mut BytesMut,
-    ) -> Result<(), ErrorBody> {
-        let state = self.coordinator.state();
-        if plan.target == DescribeTarget::Cluster {
-            let mut row = Vec::from(
-                [
-                    &*state.local.cluster_name,
-                    "Murmur3Partitioner",
-                    &self.clients.snitch,
-                ]
-                .map(|cell| Some(Vec::from(cell))),
-            );
-            if let Some(keyspace) = plan.keyspace.as_deref().filter(|_| plan.has_ranges) {
-                row.push(Some(
-                    range_ownership(&state, keyspace)
-                        .map_err(|error| failure::invalid(error.to_string()))?,
-                ));
-            }
-            return write_cells(responder, columns, [row], None, out);
-        }
-        let version = state.schema.version().into_bytes();
-        let first = match page.state.as_deref().map(<[u8]>::split_first_chunk) {
-            None => 0,
-            Some(Some((first, of))) if of == version => u32::from_be_bytes(*first) as usize,
-            Some(_) => {
-                return Err(failure::invalid(
-                    "The schema has changed since the previous page; begin the DESCRIBE anew",
-                ));
-            }
-        };
-        let objects = plan
-            .objects(&state.schema)
-            .map_err(|error| failure::plan(&error, text))?;
-        let end = first.saturating_add(page.rows);
-        let next =
-            (end < objects.len()).then(|| [&length_u32(end).to_be_bytes()[..], &version].concat());
-        let rows = objects
-            .iter()
-            .take(end)
-            .skip(first)
-            .map(DescribedObject::row);
-        write_cells(
-            responder,
-            columns,
-            rows.map(|row| row.into_iter().map(Some)),
-            next.as_deref(),
-            out,
-        )
+/// Responds to DESCRIBE CLUSTER.
+pub(super) fn cluster(
+    state: &ClusterState,
+    snitch: &str,
+    responder: Responder,
+    columns: &ColumnsMetadata,
+    plan: &DescribePlan,
+    out: &mut BytesMut,
+) -> Result<(), ErrorBody> {
+    let mut row = Vec::from(
+        [&*state.local.cluster_name, "Murmur3Partitioner", snitch]
+            .map(|cell| Some(Vec::from(cell))),
+    );
+    if let Some(keyspace) = plan.keyspace.as_deref().filter(|_| plan.has_ranges) {
+        let ranges = range_ownership(state, keyspace);
+        row.push(Some(
+            ranges.map_err(|error| failure::invalid(error.to_string()))?,
+        ));
     }
+    write_cells(responder, columns, [row], None, out)
+}
+
+/// Responds with one page of schema objects.
+pub(super) fn schema(
+    state: &ClusterState,
+    responder: Responder,
+    text: &str,
+    columns: &ColumnsMetadata,
+    plan: &DescribePlan,
+    page: &Page,
+    out: &mut BytesMut,
+) -> Result<(), ErrorBody> {
+    let version = state.schema.version().into_bytes();
+    let first = match page.state.as_deref().map(<[u8]>::split_first_chunk) {
+        None => 0,
+        Some(Some((first, of))) if of == version => u32::from_be_bytes(*first) as usize,
+        Some(_) => {
+            return Err(failure::invalid(
+                "The schema has changed since the previous page; restart the DESCRIBE",
+            ));
+        }
+    };
+    let objects = plan
+        .objects(&state.schema)
+        .map_err(|error| failure::plan(&error, text))?;
+    let end = first.saturating_add(page.rows);
+    let next =
+        (end < objects.len()).then(|| [&length_u32(end).to_be_bytes()[..], &version].concat());
+    let rows = objects
+        .iter()
+        .take(end)
+        .skip(first)
+        .map(DescribedObject::row);
+    write_cells(
+        responder,
+        columns,
+        rows.map(|row| row.into_iter().map(Some)),
+        next.as_deref(),
+        out,
+    )
 }
 
 /// A serialized map from the last tokens of a keyspace's tablets to the nodes that keep them.

@@ -5,7 +5,7 @@ use cql_protocol::{ErrorBody, QueryParameters};
 use cql_types::{Seconds, WriteTime};
 use node_cluster::ClusterState;
 
-use crate::caller::Caller;
+use crate::authorization::Caller;
 use crate::failure;
 use crate::limits::QueryLimits;
 use crate::responder::Responder;
@@ -24,12 +24,12 @@ pub(super) struct Execution<'r> {
     pub(super) parameters: &'r QueryParameters<'r>,
     /// The values of its markers.
     pub(super) values: MarkerValues<'r>,
-    /// Clock and chance, with the client's write time if it sent one.
+    /// Time and random number, with the client's write time if it sent one.
     pub(super) context: BindContext,
 }
 
 impl<'r> Execution<'r> {
-    /// The page that the client asks for, within the limits of a page or of a whole answer.
+    /// The page that the client asks for, within the limits of a page or of a whole response.
     #[inline]
     pub(super) fn paging(&self, is_paged: bool, limits: &QueryLimits) -> Paging<'r> {
         // One more than allowed: who comes there fails, and too much is seen without being held.
@@ -45,7 +45,7 @@ impl<'r> Execution<'r> {
         }
     }
 
-    /// An execution with the node's clock and chance.
+    /// An execution with the node's clock and RNG.
     ///
     /// # Errors
     /// `UNAUTHORIZED`; `INVALID` if the values do not match the markers.

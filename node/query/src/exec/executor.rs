@@ -1,17 +1,39 @@
-//! The executor of one shard's requests.
+//! The executor of one shard: plans or looks up the statement of a request, and dispatches on its kind.
 
 use std::rc::Rc;
 use std::sync::Arc;
 
+use bytes::BytesMut;
 use cql_plan::BindContext;
-use node_coordinator::Coordinator;
+use cql_protocol::{Batch, ErrorBody, Execute, Prepare, Query};
+use cql_syntax::DescribeTarget;
+use node_coordinator::{Coordinator, ShardView};
 use node_env::{Setting, Spawn};
 use node_group0::Group0Handle;
 
+use super::batch::{self, BatchBinder};
+use super::bound::Bound;
+use super::completion::Completer;
+use super::ddl::DdlExecutor;
+use super::describe::{self, Page};
+use super::execution::Execution;
+use super::offload::OffloadQueue;
+use super::outcome::Outcome;
+use super::read_reply::RowsReply;
+use super::schema_sync::SchemaSync;
+use super::write::{StatementDraft, WriteExecution};
+use super::write_reply::WriteReply;
+use super::{explain, list, read};
+use crate::authorization::Requester;
 use crate::clients::Clients;
-use crate::exec::catch_up::Barriers;
-use crate::exec::offload::OffloadQueue;
+use crate::failure;
 use crate::limits::QueryLimits;
+use crate::responder::Responder;
+use crate::session::Session;
+use crate::statement::{
+    Explain, Select, Statement, StatementKind, Utility, UtilityKind, WriteStatement, check_keyspace,
+};
+use crate::statement_id::StatementId;
 
 /// Runs the requests of all connections of one shard. A clone does the same.
 #[derive(Clone)]
@@ -19,9 +41,9 @@ pub struct Executor {
     pub(super) coordinator: Rc<Coordinator>,
     pub(crate) clients: Rc<Clients>,
     pub(crate) group0: Group0Handle,
-    pub(super) barriers: Rc<Barriers>,
+    pub(crate) completer: Completer,
+    pub(super) schema_sync: Rc<SchemaSync>,
     pub(super) limits: Setting<QueryLimits>,
-
     pub(super) offload: Rc<OffloadQueue>,
 }
 
@@ -33,13 +55,18 @@ impl Executor {
         group0: Group0Handle,
         spawn: Arc<dyn Spawn>,
     ) -> Self {
+        let offload = Rc::new(OffloadQueue::new(spawn));
         Self {
+            completer: Completer {
+                coordinator: Rc::clone(&coordinator),
+                offload: Rc::clone(&offload),
+            },
+            schema_sync: Rc::new(SchemaSync::new(Rc::clone(&coordinator), group0.clone())),
             coordinator,
             clients: Rc::new(clients.clone()),
             group0,
-            barriers: Rc::default(),
             limits: Setting::from(&clients.limits),
-            offload: Rc::new(OffloadQueue::new(spawn)),
+            offload,
         }
     }
 
@@ -49,7 +76,7 @@ impl Executor {
         &self.coordinator
     }
 
-    /// The node's clock and chance for one request.
+    /// The node's clock and RNG for one request.
     pub(super) fn context(&self) -> BindContext {
         let time = self.coordinator.clock().request_time();
         BindContext {
@@ -60,5 +87,295 @@ impl Executor {
             statement: 0,
             key_limits: self.limits.get().keys,
         }
+    }
+
+    /// QUERY.
+    pub(crate) fn query(
+        &self,
+        session: &mut Session,
+        responder: Responder,
+        query: &Query<'_>,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        let state = self.coordinator.state();
+        let parameters = &query.parameters;
+        check_keyspace(&state, parameters.keyspace)?;
+        let keyspace = parameters.keyspace.or(session.keyspace.as_deref());
+        self.coordinator
+            .note(|| "Parsing and planning the statement".to_owned());
+        let statement = Statement::plan(&state, keyspace, query.text)
+            .inspect_err(|error| session.caller.audit_denial(query.text, error))?;
+        let execution = Execution::new(
+            responder,
+            &session.caller,
+            &state,
+            &statement,
+            parameters,
+            self.context(),
+        )?;
+        self.run(&mut session.keyspace, state, execution, out)
+    }
+
+    /// EXECUTE.
+    pub(crate) fn execute(
+        &self,
+        session: &mut Session,
+        responder: Responder,
+        execute: &Execute<'_>,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        let state = self.coordinator.state();
+        let parameters = &execute.parameters;
+        let last_statement = &mut session.last_statement;
+        let statement = last_statement.current(&self.clients.statements, &state, execute.id)?;
+        if parameters.skip_metadata
+            && parameters.metadata_id.is_none()
+            && session.known_columns.learn(execute.id, statement)
+        {
+            return Err(ErrorBody::unprepared(execute.id));
+        }
+        let execution = Execution::new(
+            responder,
+            &session.caller,
+            &state,
+            statement,
+            parameters,
+            self.context(),
+        )?;
+        self.run(&mut session.keyspace, state, execution, out)
+    }
+
+    /// BATCH.
+    pub(crate) fn batch(
+        &self,
+        session: &Session,
+        responder: Responder,
+        batch: &Batch<'_>,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        let reply = WriteReply::new(responder, batch.consistency, batch::write_type(batch)?);
+        let context = self.context();
+        let state = self.coordinator.state();
+        check_keyspace(&state, batch.keyspace)?;
+        let binder = BatchBinder::new(self.writing(state, reply), session, batch, context);
+        binder.run(
+            &self.clients.statements,
+            &self.schema_sync,
+            &session.caller,
+            batch,
+            out,
+        )
+    }
+
+    /// PREPARE.
+    pub(crate) fn prepare(
+        &self,
+        session: &mut Session,
+        responder: Responder,
+        prepare: Prepare<'_>,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        let state = self.coordinator.state();
+        let (id, statement) = self
+            .clients
+            .statements
+            .prepare(&state, session.keyspace.as_deref(), prepare)
+            .inspect_err(|error| session.caller.audit_denial(prepare.text, error))?;
+        session.caller.admit_prepare(&statement)?;
+        session.known_columns.learn(&id, &statement);
+        Ok(self.prepared(responder, id, statement, out))
+    }
+
+    /// Keeps a statement, and tells the client how to ask for it.
+    pub(super) fn prepared(
+        &self,
+        responder: Responder,
+        id: StatementId,
+        statement: Arc<Statement>,
+        out: &mut BytesMut,
+    ) -> Outcome {
+        let Responder {
+            encoder, stream, ..
+        } = responder;
+        encoder.prepared(out, stream, &statement.description(&id));
+        self.clients.statements.insert(id, statement);
+        Outcome::READY
+    }
+
+    /// Carries out a statement; `keyspace` is that of the session.
+    fn run(
+        &self,
+        keyspace: &mut Option<Arc<str>>,
+        state: Rc<ShardView>,
+        execution: Execution<'_>,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        self.coordinator
+            .note(|| "Executing the statement".to_owned());
+        match &execution.statement.kind {
+            StatementKind::Read(select) => self.read(state, execution, select, out),
+            StatementKind::Write(statement) => self.write(state, execution, statement, out),
+            StatementKind::Use(name) => {
+                let Responder {
+                    encoder, stream, ..
+                } = execution.responder;
+                encoder.set_keyspace(out, stream, name);
+                *keyspace = Some(Arc::clone(name));
+                Ok(Outcome::READY)
+            }
+            StatementKind::Explain(explain) => {
+                let bound = execution.bind(&explain.explained, &self.limits.get())?;
+                self.explain(execution.responder, state, Arc::clone(explain), bound, out)
+            }
+            StatementKind::Utility(utility) => self.utility(
+                execution.responder,
+                execution.caller.requester(),
+                &execution.parameters.into(),
+                utility,
+                out,
+            ),
+        }
+    }
+
+    /// Executes a statement that was bound before.
+    pub(super) fn run_bound(
+        &self,
+        responder: Responder,
+        state: Rc<ShardView>,
+        bound: Bound,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        match bound {
+            Bound::Read(read) => {
+                let (command, reply) = *read;
+                read::fetch(
+                    &self.coordinator,
+                    &self.clients.rate_limiter,
+                    &self.offload,
+                    state,
+                    &command,
+                    reply,
+                    out,
+                )
+            }
+            Bound::Write(text, reply, writes) => {
+                let drafts = StatementDraft::all_of(&text, writes.drafts).collect();
+                self.writing(state, reply)
+                    .run(writes.mutations, drafts, out)
+            }
+            Bound::Utility(utility, requester, page) => {
+                self.utility(responder, requester, &page, &utility, out)
+            }
+            Bound::Explain(explain, bound) => {
+                self.explain(responder, state, explain, bound.map(|bound| *bound), out)
+            }
+        }
+    }
+
+    /// Binds a SELECT and reads.
+    fn read(
+        &self,
+        state: Rc<ShardView>,
+        execution: Execution<'_>,
+        select: &Arc<Select>,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        let limits = self.limits.get();
+        // A command is large: it stays where it is made.
+        let command = execution.command(select, &limits);
+        let command = command.as_ref();
+        let command = command.map_err(|error| failure::plan(error, &select.text))?;
+        let reply = RowsReply::new(&execution, select, &limits)?;
+        read::fetch(
+            &self.coordinator,
+            &self.clients.rate_limiter,
+            &self.offload,
+            state,
+            command,
+            reply,
+            out,
+        )
+    }
+
+    /// Binds a statement and writes.
+    fn write(
+        &self,
+        state: Rc<ShardView>,
+        execution: Execution<'_>,
+        statement: &WriteStatement,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        let (reply, writes) = execution.writes(statement)?;
+        let drafts = StatementDraft::all_of(&execution.statement.text, writes.drafts).collect();
+        let writing = self.writing(state, reply);
+        writing.run(writes.mutations, drafts, out)
+    }
+
+    /// The writes of a request that runs in this state of the cluster.
+    fn writing(&self, state: Rc<ShardView>, reply: WriteReply) -> WriteExecution {
+        WriteExecution {
+            coordinator: Rc::clone(&self.coordinator),
+            state,
+            limits: self.limits.get(),
+            clients: Rc::clone(&self.clients),
+            reply,
+        }
+    }
+
+    fn explain(
+        &self,
+        responder: Responder,
+        state: Rc<ShardView>,
+        explain: Arc<Explain>,
+        bound: Option<Bound>,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        let run = |bound, out: &mut BytesMut| self.run_bound(responder, state, bound, out);
+        explain::explain(&self.completer, responder, explain, bound, run, out)
+    }
+
+    /// Executes a statement that uses no bound values.
+    fn utility(
+        &self,
+        responder: Responder,
+        requester: Requester,
+        page: &Page,
+        utility: &Utility,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        match &utility.kind {
+            UtilityKind::Group0(statement) => {
+                let ddl = DdlExecutor {
+                    coordinator: Rc::clone(&self.coordinator),
+                    clients: Rc::clone(&self.clients),
+                    group0: self.group0.clone(),
+                    offload: Rc::clone(&self.offload),
+                };
+                return Ok(ddl.execute(responder, utility, statement, requester));
+            }
+            UtilityKind::List(list) => {
+                let (state, offload) =
+                    (self.coordinator.state().shared(), Rc::clone(&self.offload));
+                let text = Arc::clone(&utility.text);
+                return Ok(list::list(
+                    state,
+                    offload,
+                    responder,
+                    requester,
+                    list.clone(),
+                    text,
+                ));
+            }
+            UtilityKind::Nothing => responder.void(&[], out),
+            UtilityKind::Describe(columns, plan) => {
+                let state = self.coordinator.state();
+                if plan.target == DescribeTarget::Cluster {
+                    describe::cluster(&state, &self.clients.snitch, responder, columns, plan, out)?;
+                } else {
+                    describe::schema(&state, responder, &utility.text, columns, plan, page, out)?;
+                }
+            }
+        }
+        Ok(Outcome::READY)
     }
 }

@@ -1,7 +1,6 @@
 //! EXPLAIN: to the lines of the plan come the nodes and shards that the values lead to, and with ANALYZE what happened there.
 
 use std::ops::{self, RangeInclusive};
-use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -9,76 +8,74 @@ use cql_mutation::Partitions;
 use cql_protocol::ErrorBody;
 use cql_schema::Table;
 use cql_types::{TableId, Token};
-use node_coordinator::{Counts, ShardView, Step};
+use node_coordinator::{Counts, Step};
 
 use super::bound::Bound;
-use super::executor::Executor;
+use super::completion::Completer;
 use super::outcome::Outcome;
-use super::rows::write_cells;
-use crate::answer::{Answer, is_error};
+use super::read_reply::write_cells;
 use crate::responder::Responder;
+use crate::response::{Response, is_error};
 use crate::statement::Explain;
 
 /// A read gets advice when it passes so many rows or tombstones for each row that it keeps.
 const WASTE: u64 = 10;
 
-impl Executor {
-    pub(super) fn explain(
-        &self,
-        responder: Responder,
-        state: Rc<ShardView>,
-        explain: Arc<Explain>,
-        bound: Option<Bound>,
-        out: &mut BytesMut,
-    ) -> Result<Outcome, ErrorBody> {
-        let mut lines = explain.lines.clone();
-        for (node, shards) in self.coordinator.places(bound.iter().flat_map(tokens)) {
-            let shards = Vec::from_iter(shards.iter().map(ToString::to_string));
-            lines.push(format!("kept by {node}: shard {}", shards.join(", ")));
-        }
-        let bound = bound.filter(|_| explain.analyzes);
-        let write = move |lines: &[String], out: &mut BytesMut| {
-            write_cells(
-                responder,
-                &explain.columns,
-                lines.iter().map(|line| [Some(line)]),
-                None,
-                out,
-            )
-        };
-        let Some(bound) = bound else {
-            return write(&lines, out).map(|()| Outcome::READY);
-        };
-        if let Bound::Read(read) = &bound
-            && read.0.page.rows != u64::MAX
-            && !read.1.select.plan.is_aggregate()
-        {
-            lines.push(format!(
-                "run for one page of at most {} rows",
-                read.0.page.rows
-            ));
-        }
-        let (executor, (trace, recording), mut bytes) = (
-            self.clone(),
-            self.coordinator.begin_trace(),
-            BytesMut::new(),
-        );
-        let outcome =
-            self.for_later(trace.during(|| self.carry_out(responder, state, bound, &mut bytes))?);
-        Ok(Outcome::later(responder, async move {
-            let answer = trace
-                .follow(executor.durable_answer(responder, outcome, bytes))
-                .await;
-            if is_error(&answer.bytes) {
-                return Ok(answer);
-            }
-            drop(trace);
-            lines.extend(analysis(&recording.steps().await));
-            let mut bytes = BytesMut::new();
-            write(&lines, &mut bytes)?;
-            Ok(Answer::new(bytes, answer.hold))
-        }))
+/// Responds with the plan and its replicas. With ANALYZE, `run` executes the statement under a trace.
+pub(super) fn explain(
+    completer: &Completer,
+    responder: Responder,
+    explain: Arc<Explain>,
+    bound: Option<Bound>,
+    run: impl FnOnce(Bound, &mut BytesMut) -> Result<Outcome, ErrorBody>,
+    out: &mut BytesMut,
+) -> Result<Outcome, ErrorBody> {
+    let mut lines = explain.lines.clone();
+    for (node, shards) in completer.coordinator.places(bound.iter().flat_map(tokens)) {
+        let shards = Vec::from_iter(shards.iter().map(ToString::to_string));
+        lines.push(format!("replica {node}: shard {}", shards.join(", ")));
     }
+    let bound = bound.filter(|_| explain.analyzes);
+    let write = move |lines: &[String], out: &mut BytesMut| {
+        write_cells(
+            responder,
+            &explain.columns,
+            lines.iter().map(|line| [Some(line)]),
+            None,
+            out,
+        )
+    };
+    let Some(bound) = bound else {
+        return write(&lines, out).map(|()| Outcome::READY);
+    };
+    if let Bound::Read(read) = &bound
+        && read.0.page.rows != u64::MAX
+        && !read.1.select.plan.is_aggregate()
+    {
+        lines.push(format!(
+            "run for one page of at most {} rows",
+            read.0.page.rows
+        ));
+    }
+    let (completer, (trace, recording), mut bytes) = (
+        completer.clone(),
+        completer.coordinator.begin_trace(),
+        BytesMut::new(),
+    );
+    let outcome = completer.detach(trace.during(|| run(bound, &mut bytes))?);
+    Ok(Outcome::later(responder, async move {
+        let response = trace
+            .follow(completer.complete_durable(responder, outcome, bytes))
+            .await;
+        if is_error(&response.bytes) {
+            return Ok(response);
+        }
+        drop(trace);
+        lines.extend(analysis(&recording.steps().await));
+        let mut bytes = BytesMut::new();
+        write(&lines, &mut bytes)?;
+        Ok(Response::new(bytes, response.sync))
+    }))
 }
 
 type Tokens = Vec<(TableId, RangeInclusive<Token>)>;
@@ -137,16 +134,16 @@ fn analysis(steps: &[Step]) -> Vec<String> {
     if all.scanned > 0 || all.tombstones > 0 {
         lines.push(format!("replicas read {all}"));
     }
-    let kept = all.rows.max(1);
-    if all.tombstones / kept >= WASTE {
+    let client_memory = all.rows.max(1);
+    if all.tombstones / client_memory >= WASTE {
         lines.push(format!(
             "advice: {} tombstones for each row; delete ranges or partitions, and bind unset instead of null",
-            all.tombstones / kept
+            all.tombstones / client_memory
         ));
-    } else if all.scanned / kept >= WASTE {
+    } else if all.scanned / client_memory >= WASTE {
         lines.push(format!(
-            "advice: the filter keeps one row of {}; name more of the key",
-            all.scanned / kept
+            "advice: the filter keeps one row of {}; restrict more key columns",
+            all.scanned / client_memory
         ));
     }
     lines

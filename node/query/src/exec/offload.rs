@@ -2,14 +2,15 @@
 //!
 //! One piece is done at a time, whoever waits for it.
 //! So it never fills the queue of those threads, in which the node's own work waits, too, and no client that does not go
-//! on keeps others from their turn.
+//! on blocks the others.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use cql_protocol::{ErrorBody, ErrorKind};
 use node_env::Spawn;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 type Job = Box<dyn FnOnce() + Send>;
@@ -59,41 +60,37 @@ impl OffloadQueue {
         match result.await {
             Ok(done) => Ok(done.unwrap_or_else(|panic| resume_unwind(panic))),
             Err(_) => {
-                let why = "too much waits to be done in the background; try again later";
+                let why = "the offload queue is full; retry later";
                 Err(ErrorBody::new(ErrorKind::Overloaded, why))
             }
         }
     }
 
     fn push(&self, job: Job) {
-        let mut queue = self.lock();
+        let mut queue = self.queue.lock();
         queue.waiting.push_back(job);
         if !queue.is_busy {
             self.start_next(queue);
         }
     }
 
-    /// Begins what has waited longest, when nothing is under way.
+    /// Begins what has waited longest, when nothing is in flight.
     fn start_next(&self, mut queue: MutexGuard<'_, Queue>) {
         queue.is_busy = false;
         while let Some(job) = queue.waiting.pop_front() {
             let offload = self.clone();
             let started = self.spawn.offload_job(
-                "long work of a shard",
+                "offloaded request work",
                 Box::new(move || {
                     job();
-                    offload.start_next(offload.lock());
+                    offload.start_next(offload.queue.lock());
                 }),
             );
-            // A job that is refused is dropped, which tells its requester.
+            // A job that is rejected is dropped, which tells its requester.
             if started.is_ok() {
                 queue.is_busy = true;
                 return;
             }
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

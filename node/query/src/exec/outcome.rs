@@ -7,23 +7,23 @@ use cql_protocol::ErrorBody;
 use futures_util::FutureExt as _;
 use node_coordinator::Ticket;
 
-use crate::answer::{Answer, Hold};
-use crate::exec::rows::RowsReply;
-use crate::exec::written::WriteReply;
+use crate::exec::read_reply::RowsReply;
+use crate::exec::write_reply::WriteReply;
 use crate::responder::Responder;
+use crate::response::{Response, SyncWait};
 
-/// The outcome of a request in the turn in which it was decoded.
+/// The outcome of a request in the time slice in which it was decoded.
 #[expect(
     clippy::large_enum_variant,
     reason = "a box would be an allocation for each request to another shard"
 )]
 pub(crate) enum Outcome {
-    /// The answer is in the output buffer.
-    Answered(Hold),
-    /// Another shard was asked; what it says is for [`Executor::answered`](super::Executor::answered).
+    /// The response is in the output buffer.
+    Ready(SyncWait),
+    /// Another shard was asked; what it says is for `Completer::on_shard_response`.
     Sent(Ticket, Reply),
-    /// The answer comes later.
-    Later(Pin<Box<dyn Future<Output = Answer>>>),
+    /// The response comes later.
+    Later(Pin<Box<dyn Future<Output = Response>>>),
 }
 
 /// All that it takes to answer a request when another shard has done it.
@@ -42,16 +42,16 @@ impl Reply {
 }
 
 impl Outcome {
-    /// The answer is in the output buffer and may leave at once.
-    pub(crate) const READY: Self = Self::Answered(Hold::NONE);
+    /// The response is in the output buffer and may leave immediately.
+    pub(crate) const READY: Self = Self::Ready(SyncWait::NONE);
 
-    /// The answer comes later; `responder` answers if it is an error.
+    /// The response comes later; `responder` answers if it is an error.
     pub(crate) fn later(
         responder: Responder,
-        answer: impl Future<Output = Result<Answer, ErrorBody>> + 'static,
+        response: impl Future<Output = Result<Response, ErrorBody>> + 'static,
     ) -> Self {
-        Self::Later(Box::pin(answer.map(move |answer| {
-            answer.unwrap_or_else(|error| Answer::error(&responder, &error, Hold::NONE))
+        Self::Later(Box::pin(response.map(move |response| {
+            response.unwrap_or_else(|error| Response::error(&responder, &error, SyncWait::NONE))
         })))
     }
 }

@@ -1,10 +1,10 @@
-//! The writes of one request: what must be read for them, then the coordinator, then the answer.
+//! The writes of one request: what must be read for them, then the coordinator, then the response.
 //!
-//! What needs no read goes to the coordinator in the turn of the request.
+//! What needs no read goes to the coordinator in the time slice of the request.
 //! Otherwise one draft after the other is read for and finished, and only then anything is written.
 //! So all of them see what was there before the request.
-//! Between the last read and the write no turn ends if this shard owns both.
-//! What is large is bound in one turn and written in the next.
+//! Between the last read and the write no time slice ends if this shard owns both.
+//! What is large is bound in one time slice and written in the next.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -20,29 +20,28 @@ use node_coordinator::{
 };
 use tokio::task::yield_now;
 
-use crate::answer::{Answer, Hold, Work};
 use crate::clients::Clients;
 use crate::exec::batch_limits::check_batch;
 use crate::exec::execution::Execution;
-use crate::exec::executor::Executor;
 use crate::exec::outcome::Outcome;
-use crate::exec::written::WriteReply;
+use crate::exec::write_reply::WriteReply;
 use crate::failure;
 use crate::limits::QueryLimits;
+use crate::response::{RequestKind, Response, SyncWait};
 use crate::routing::Routing;
 use crate::statement::WriteStatement;
 
-/// Drafts of one request that are read for before others of the shard have their turn.
-const READS_PER_TURN: usize = 64;
+/// Drafts of one request that are read for before other tasks of the shard run.
+const READS_PER_SLICE: usize = 64;
 
-/// Partitions of a large batch that are written in one turn.
-const PARTITIONS_PER_TURN: usize = 512;
+/// Partitions of a large batch that are written in one time slice.
+const PARTITIONS_PER_SLICE: usize = 512;
 
-/// With more bytes of rows than this, binding them was a turn's work.
-const BOUND_BYTES_PER_TURN: usize = 256 << 10;
+/// With more bytes of rows than this, binding them was a time slice's work.
+const BOUND_BYTES_PER_SLICE: usize = 256 << 10;
 
 /// The most that a role without SELECT may write together with a change of a list that is read for it. Near the limit of a mutation,
-/// the refusal would tell how many elements have matched.
+/// the rejection would tell how many elements have matched.
 const CONCEALED_BYTES_MAX: usize = 1 << 20;
 
 /// A write that must read first, and the text of its statement, into which errors point.
@@ -95,39 +94,12 @@ impl Execution<'_> {
     }
 }
 
-impl Executor {
-    /// Binds a statement and writes.
-    pub(super) fn write(
-        &self,
-        state: Rc<ShardView>,
-        execution: Execution<'_>,
-        statement: &WriteStatement,
-        out: &mut BytesMut,
-    ) -> Result<Outcome, ErrorBody> {
-        let (reply, writes) = execution.writes(statement)?;
-        let drafts = StatementDraft::all_of(&execution.statement.text, writes.drafts).collect();
-        let writing = self.writing(state, reply);
-        writing.run(writes.mutations, drafts, out)
-    }
-
-    /// The writes of a request that runs in this state of the cluster.
-    pub(super) fn writing(&self, state: Rc<ShardView>, reply: WriteReply) -> WriteExecution {
-        WriteExecution {
-            coordinator: Rc::clone(&self.coordinator),
-            state,
-            limits: self.limits.get(),
-            clients: Rc::clone(&self.clients),
-            reply,
-        }
-    }
-}
-
 /// Carries out the writes of one request.
 pub(super) struct WriteExecution {
-    coordinator: Rc<Coordinator>,
+    pub(super) coordinator: Rc<Coordinator>,
     pub(super) state: Rc<ShardView>,
     pub(super) limits: QueryLimits,
-    clients: Rc<Clients>,
+    pub(super) clients: Rc<Clients>,
     pub(super) reply: WriteReply,
 }
 
@@ -139,7 +111,7 @@ impl WriteExecution {
         drafts: Vec<StatementDraft>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
-        let is_large = row_bytes(&mutations) > BOUND_BYTES_PER_TURN;
+        let is_large = row_bytes(&mutations) > BOUND_BYTES_PER_SLICE;
         if drafts.is_empty() && !is_large {
             return self.write(mutations, out);
         }
@@ -156,31 +128,31 @@ impl WriteExecution {
         mut self,
         mutations: Vec<Mutation>,
         drafts: Vec<StatementDraft>,
-    ) -> Result<Answer, ErrorBody> {
+    ) -> Result<Response, ErrorBody> {
         if !drafts.is_empty() {
             return Ok(self.read_and_write(mutations, drafts).await);
         }
         self.admit(&mutations)?;
-        let written = self.write_in_turns(mutations).await;
-        self.reply.answer(written)
+        let written = self.write_sliced(mutations).await;
+        self.reply.respond(written)
     }
 
-    /// Writes so many partitions in each turn; those of a logged batch all at once.
-    async fn write_in_turns(&self, mutations: Vec<Mutation>) -> Result<LogPosition, WriteError> {
+    /// Writes so many partitions in each time slice; those of a logged batch all immediately.
+    async fn write_sliced(&self, mutations: Vec<Mutation>) -> Result<LogPosition, WriteError> {
         let logged = self.reply.kind == WriteType::Batch;
-        let at_once = if logged {
+        let chunk_size = if logged {
             mutations.len().max(1)
         } else {
-            PARTITIONS_PER_TURN
+            PARTITIONS_PER_SLICE
         };
         let terms = self.reply.terms;
         let mut position = LogPosition::NONE;
         let mut written = 0;
         let mut rest = mutations.into_iter();
         while rest.len() > 0 {
-            let some: Vec<Mutation> = rest.by_ref().take(at_once).collect();
-            let count = some.len();
-            let writing = self.coordinator.write(&self.state, some, terms, logged);
+            let chunk: Vec<Mutation> = rest.by_ref().take(chunk_size).collect();
+            let count = chunk.len();
+            let writing = self.coordinator.write(&self.state, chunk, terms, logged);
             let last = match writing {
                 Ok(writing) => self.coordinator.written(writing).await,
                 Err(error) => Err(error),
@@ -188,7 +160,7 @@ impl WriteExecution {
             let last = last.map_err(|error| match written {
                 0 => error,
                 _ => WriteError::Unknown {
-                    why: format!("{written} partitions are written; then: {error}"),
+                    why: format!("failed after writing {written} partitions: {error}"),
                 },
             })?;
             position = position.max(last);
@@ -198,7 +170,7 @@ impl WriteExecution {
         Ok(position)
     }
 
-    /// Refuses what is too large, or comes too often, and notes what the client is warned of.
+    /// Rejects what is too large, or comes too often, and notes what the client is warned of.
     #[inline]
     fn admit(&mut self, mutations: &[Mutation]) -> Result<(), ErrorBody> {
         let tables = mutations.iter().map(|mutation| mutation.table);
@@ -210,18 +182,18 @@ impl WriteExecution {
                 check_batch(mutations, self.reply.kind, &self.state.schema, &self.limits)?;
         }
         if self.reply.is_limited | self.limits.guards_write_levels {
-            self.inspect(mutations)?;
+            self.check_limits(mutations)?;
         }
         Ok(())
     }
 
-    /// Holds a write against guardrails and limits of rates.
+    /// Checks a write against guardrails and rate limits.
     #[cold]
-    fn inspect(&mut self, mutations: &[Mutation]) -> Result<(), ErrorBody> {
+    fn check_limits(&mut self, mutations: &[Mutation]) -> Result<(), ErrorBody> {
         /// A batch may draw one for each of its partitions.
         const WARNINGS_MAX: usize = 16;
         let (policy, schema) = (self.clients.policy.load(), &self.state.schema);
-        let mut inspection = Inspection {
+        let mut check = Inspection {
             guardrails: &policy.guardrails,
             counters: &self.clients.guardrail_counters,
             warnings: &mut self.reply.warnings,
@@ -231,12 +203,12 @@ impl WriteExecution {
                 .iter()
                 .filter_map(|one| Some((one, schema.table_by_id(one.table)?)))
         };
-        let refused = |why| failure::invalid(why).about(Topic::Limit.code());
+        let rejected = |why| failure::invalid(why).about(Topic::Limit.code());
         // The statement that takes a guardrail away must get past it.
         if tables().any(|(_, table)| &*table.keyspace != "system") {
-            inspection
+            check
                 .write_level(self.reply.terms.level)
-                .map_err(refused)?;
+                .map_err(rejected)?;
         }
         // Statements of a batch add up.
         let mut guarded = MutationsByPartition::default();
@@ -246,15 +218,15 @@ impl WriteExecution {
             guarded.add(mutation.clone());
         }
         for mutation in guarded.finish() {
-            inspection.sizes(&mutation).map_err(refused)?;
-            inspection.warnings.truncate(WARNINGS_MAX);
+            check.sizes(&mutation).map_err(rejected)?;
+            check.warnings.truncate(WARNINGS_MAX);
         }
         if self.reply.is_limited {
             for (table, token) in
                 BTreeSet::from_iter(mutations.iter().map(|one| (one.table, one.token)))
             {
                 if let Some(table) = self.state.schema.table_by_id(table) {
-                    self.clients.rates.admit(
+                    self.clients.rate_limiter.admit(
                         table,
                         RateLimitedOperation::Write,
                         [token].into_iter(),
@@ -270,7 +242,7 @@ impl WriteExecution {
         mut self,
         mut mutations: Vec<Mutation>,
         drafts: Vec<StatementDraft>,
-    ) -> Answer {
+    ) -> Response {
         let WriteReply {
             responder,
             terms: Terms { level, .. },
@@ -280,16 +252,17 @@ impl WriteExecution {
         let mut position = LogPosition::NONE;
         let finished = self.finish(drafts, &mut mutations, &mut position).await;
         if let Err(error) = finished {
-            // Also a refusal tells what was read.
-            return Answer::error(&responder, &error, Hold::read(position, level));
+            // Also a rejection tells what was read.
+            return Response::error(&responder, &error, SyncWait::read(position, level));
         }
-        let answer = self.write_and_wait(mutations).await;
-        let answer = answer.unwrap_or_else(|error| Answer::error(&responder, &error, Hold::NONE));
-        let hold = Hold {
-            until: answer.hold.until.max(position),
-            work: Work::Write(level, kind),
+        let response = self.write_and_wait(mutations).await;
+        let response =
+            response.unwrap_or_else(|error| Response::error(&responder, &error, SyncWait::NONE));
+        let sync = SyncWait {
+            until: response.sync.until.max(position),
+            request_kind: RequestKind::Write(level, kind),
         };
-        Answer { hold, ..answer }
+        Response { sync, ..response }
     }
 
     /// Reads what the drafts must know, makes mutations of them and admits these; `position` is what the reads depend on.
@@ -304,11 +277,11 @@ impl WriteExecution {
         let mut measured = is_concealed.then(|| mutations.clone());
         if is_concealed {
             self.coordinator.conceal_trace(
-                "Further steps are not kept: the write reads a list, and its role may not SELECT",
+                "Further steps are not recorded: the write reads a list, and its role may not SELECT",
             );
         }
         for (index, StatementDraft { text, draft }) in drafts.into_iter().enumerate() {
-            if index % READS_PER_TURN == READS_PER_TURN - 1 {
+            if index % READS_PER_SLICE == READS_PER_SLICE - 1 {
                 yield_now().await;
             }
             let (found, depends_on) = self.read(&draft).await?;
@@ -329,7 +302,7 @@ impl WriteExecution {
             return Err(ErrorBody::new(
                 ErrorKind::Unauthorized,
                 format!(
-                    "a write of more than {CONCEALED_BYTES_MAX} bytes that reads a list needs the SELECT permission; change the list by itself"
+                    "a write of more than {CONCEALED_BYTES_MAX} bytes that reads a list needs the SELECT permission; update the list in a separate request"
                 ),
             ));
         }
@@ -362,7 +335,7 @@ impl WriteExecution {
         let found = page.into_result();
         if found.more.is_some() || found.byte_count() as u64 > self.limits.unpaged_bytes {
             return Err(failure::invalid(format!(
-                "the lists to be read before the write have more than {} bytes; change fewer rows at a time",
+                "the lists to read before the write exceed {} bytes; update fewer rows per request",
                 self.limits.unpaged_bytes
             )));
         }
@@ -375,12 +348,12 @@ impl WriteExecution {
         self.reply.reply_with(writing, out)
     }
 
-    async fn write_and_wait(mut self, mutations: Vec<Mutation>) -> Result<Answer, ErrorBody> {
+    async fn write_and_wait(mut self, mutations: Vec<Mutation>) -> Result<Response, ErrorBody> {
         let written = match self.begin(mutations) {
             Ok(writing) => self.coordinator.written(writing).await,
             Err(error) => Err(error),
         };
-        self.reply.answer(written)
+        self.reply.respond(written)
     }
 
     /// Gives mutations that were admitted to the coordinator.

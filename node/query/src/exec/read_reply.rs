@@ -1,4 +1,4 @@
-//! From the rows that were read to the answer that the client gets.
+//! Encodes the rows of a read as its response.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,17 +12,17 @@ use cql_types::length_usize;
 use node_coordinator::{PART_BYTES_MAX, ReadPage, Terms};
 use tokio::task::yield_now;
 
-use crate::answer::{Answer, Hold};
 use crate::exec::execution::Execution;
 use crate::exec::offload::OffloadQueue;
 use crate::failure;
 use crate::limits::QueryLimits;
 use crate::responder::Responder;
+use crate::response::{Response, SyncWait};
 use crate::routing::Routing;
 use crate::statement::Select;
 
-/// A part of a page with more bytes than this is encoded in a turn of its own.
-const READ_BYTES_PER_TURN: usize = 256 << 10;
+/// A part of a page with more bytes than this is encoded in a time slice of its own.
+const READ_BYTES_PER_SLICE: usize = 256 << 10;
 
 /// All that it takes to answer a read once its rows are there, now or later.
 pub(crate) struct RowsReply {
@@ -39,13 +39,13 @@ pub(crate) struct RowsReply {
     pub(super) groups: Option<Box<Groups>>,
     described: Described,
     is_paged: bool,
-    /// The most bytes of rows that an answer without paging may hold.
+    /// The most bytes of rows that a response without paging may hold.
     unpaged_bytes: u64,
     /// Above this many tombstones the client is warned.
     tombstone_warn: u64,
 }
 
-/// A summary of an answer, known before its rows are written.
+/// A summary of a response, known before its rows are written.
 #[derive(Default)]
 pub(super) struct Summary<'a> {
     pub(super) rows: u64,
@@ -106,7 +106,7 @@ impl RowsReply {
         })
     }
 
-    /// Bounds the answer: what was read is bounded, but a statement can name a large value many times.
+    /// Bounds the response: what was read is bounded, but a statement can name a large value many times.
     pub(super) fn limit_body(&mut self, largest_row: u64) {
         let most = largest_row.max(self.unpaged_bytes * 2) * 2;
         let encoder = &mut self.responder.encoder;
@@ -116,7 +116,7 @@ impl RowsReply {
     /// Whether rows keep the shard for long.
     ///
     /// One has more bytes than a part of a page has without it, or the result looks at them again and again.
-    pub(super) fn takes_long(&self, rows: &ReadResult) -> bool {
+    pub(super) fn needs_offload(&self, rows: &ReadResult) -> bool {
         /// Bytes that are copied while a row is taken apart.
         const ROW: u64 = 64;
         let bytes = rows.byte_count() as u64 + rows.row_count() * ROW;
@@ -124,7 +124,7 @@ impl RowsReply {
         bytes.saturating_mul(self.select.plan.projection().repeats()) > 2 * PART_BYTES_MAX
     }
 
-    /// Writes an answer that was found at once.
+    /// Writes a response that was found immediately.
     pub(super) fn write(&self, result: &ReadResult, out: &mut BytesMut) {
         let written = self.write_result(result, out);
         self.check_written(written, out);
@@ -144,46 +144,56 @@ impl RowsReply {
         finish(writer)
     }
 
-    /// The answer that a page becomes. One that takes long to encode is written on another thread.
-    pub(super) async fn answer(
+    /// The response that a page becomes. One that takes long to encode is written on another thread.
+    pub(super) async fn respond(
         mut self,
         page: ReadPage,
         offload: Rc<OffloadQueue>,
-    ) -> Result<Answer, ErrorBody> {
-        if page.parts.iter().any(|part| self.takes_long(part)) {
-            self.answer_aside(page, &offload).await
+    ) -> Result<Response, ErrorBody> {
+        if page.parts.iter().any(|part| self.needs_offload(part)) {
+            self.respond_offloaded(page, &offload).await
         } else {
-            Ok(self.answer_in_parts(page).await)
+            Ok(self.respond_in_parts(page).await)
         }
     }
 
-    async fn answer_aside(
+    async fn respond_offloaded(
         self,
         mut page: ReadPage,
         offload: &OffloadQueue,
-    ) -> Result<Answer, ErrorBody> {
-        let hold = Hold::read(page.depends_on, self.terms.level);
+    ) -> Result<Response, ErrorBody> {
+        let sync = SyncWait::read(page.depends_on, self.terms.level);
         let writing = offload.run(move || {
-            let room = page.room.take();
+            let permit = page.room.take();
             let mut bytes = frame_for(page.byte_count());
             self.write(&page.into_result(), &mut bytes);
-            (bytes, room)
+            (bytes, permit)
         });
-        let (bytes, room) = writing.await?;
-        let room = room.map(|room| Box::new(room.of_answer(bytes.len())));
-        Ok(Answer { bytes, hold, room })
+        let (bytes, permit) = writing.await?;
+        let permit = permit.map(|permit| Box::new(permit.of_answer(bytes.len())));
+        Ok(Response {
+            bytes,
+            sync,
+            permit,
+        })
     }
 
-    async fn answer_in_parts(&mut self, mut page: ReadPage) -> Answer {
+    async fn respond_in_parts(&mut self, mut page: ReadPage) -> Response {
         let mut bytes = frame_for(page.byte_count());
         let written = self.write_parts(&mut page, &mut bytes).await;
         self.check_written(written, &mut bytes);
-        let hold = Hold::read(page.depends_on, self.terms.level);
-        let room = page.room.map(|room| Box::new(room.of_answer(bytes.len())));
-        Answer { bytes, hold, room }
+        let sync = SyncWait::read(page.depends_on, self.terms.level);
+        let permit = page
+            .room
+            .map(|permit| Box::new(permit.of_answer(bytes.len())));
+        Response {
+            bytes,
+            sync,
+            permit,
+        }
     }
 
-    /// Writes a page part by part, each of which gives its memory back; others have their turn in between.
+    /// Writes a page part by part, each of which gives its memory back; other tasks run in between.
     async fn write_parts(
         &mut self,
         page: &mut ReadPage,
@@ -201,7 +211,7 @@ impl RowsReply {
             parts = in_order(parts, self.select.plan.table(), across).await;
         }
         for (index, part) in parts.into_iter().enumerate() {
-            if index > 0 || part.byte_count() > READ_BYTES_PER_TURN {
+            if index > 0 || part.byte_count() > READ_BYTES_PER_SLICE {
                 yield_now().await;
             }
             self.write_rows(&part, &mut writer)?;
@@ -223,7 +233,7 @@ impl RowsReply {
             .map_err(|error| self.failure(&error))?;
         let mut writer = self.begin(
             &Summary {
-                // Only an answer that was cut for its size is too large: a single row has its own bound.
+                // Only a response that was cut for its size is too large: a single row has its own bound.
                 bytes: more.as_ref().map_or(0, |_| groups.byte_count()),
                 more: more.as_ref(),
                 ..*read
@@ -237,27 +247,27 @@ impl RowsReply {
     /// Writes what comes before the rows. Dropping the writer takes back all that it has written.
     fn begin<'o>(
         &self,
-        answer: &Summary<'_>,
+        response: &Summary<'_>,
         out: &'o mut BytesMut,
     ) -> Result<RowsWriter<'o>, ErrorBody> {
         let most = self.unpaged_bytes;
-        if !self.is_paged && answer.bytes > most {
+        if !self.is_paged && response.bytes > most {
             return Err(failure::invalid(format!(
-                "the answer has more than the {most} bytes that may be asked for without paging; set a page size"
+                "the result exceeds the limit of {most} bytes for unpaged queries; set a page size"
             )));
         }
         let plan = &self.select.plan;
         let mut warnings = plan.warnings().to_vec();
-        if answer.stats.tombstones > self.tombstone_warn {
+        if response.stats.tombstones > self.tombstone_warn {
             warnings.push(format!(
                 "Read {} live rows and {} tombstone cells for a query on {}.{}",
-                answer.rows,
-                answer.stats.tombstones,
+                response.rows,
+                response.stats.tombstones,
                 plan.table().keyspace,
                 plan.table().name
             ));
         }
-        let paging_state = answer.more.map(Position::encode);
+        let paging_state = response.more.map(Position::encode);
         let metadata = RowsMetadata {
             columns: &self.select.columns,
             described: self.described,
@@ -284,7 +294,7 @@ impl RowsReply {
         filled.map_err(|error| self.failure(&error))
     }
 
-    /// An answer that cannot be written to its end becomes an error.
+    /// A response that cannot be written to its end becomes an error.
     pub(super) fn check_written(&self, written: Result<(), ErrorBody>, out: &mut BytesMut) {
         if let Err(error) = written {
             self.responder.error(&error, out);
@@ -297,14 +307,14 @@ impl RowsReply {
     }
 }
 
-/// Room for an answer of rows that took so many bytes to read.
+/// A buffer for a response of rows that took so many bytes to read.
 ///
-/// Usually enough, although rows repeat their keys: to grow means to copy everything in one turn.
+/// Usually enough, although rows repeat their keys: to grow means to copy everything in one time slice.
 fn frame_for(read_bytes: u64) -> BytesMut {
     BytesMut::with_capacity(length_usize(read_bytes * 2))
 }
 
-/// Puts the rows of all parts into one order, a part a turn.
+/// Puts the rows of all parts into one order, a part a time slice.
 async fn in_order(parts: Vec<ReadResult>, table: &Table, across: Across) -> Vec<ReadResult> {
     let mut sorted = Vec::with_capacity(parts.len());
     for part in parts {
@@ -316,14 +326,14 @@ async fn in_order(parts: Vec<ReadResult>, table: &Table, across: Across) -> Vec<
     }
     let mut merging = AcrossParts::new(&sorted, table, across);
     let mut merged = Vec::with_capacity(sorted.len());
-    while let Some(part) = merging.next_part(READ_BYTES_PER_TURN / 2) {
+    while let Some(part) = merging.next_part(READ_BYTES_PER_SLICE / 2) {
         merged.push(part);
         yield_now().await;
     }
     merged
 }
 
-/// Completes an answer, unless it is too large for a frame.
+/// Completes a response, unless it is too large for a frame.
 pub(super) fn finish(writer: RowsWriter<'_>) -> Result<(), ErrorBody> {
     let finished = writer.finish();
     finished.map_err(|error| failure::invalid(error.to_string()))

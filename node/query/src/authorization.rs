@@ -1,4 +1,4 @@
-//! Who sends a request: the one gate that every statement passes before it is bound.
+//! Authorization: the one check that every statement passes before it is bound.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -12,9 +12,9 @@ use cql_types::Consistency;
 use node_auth::{Access, Login, User, check_definition, is_public};
 use tokio::sync::Mutex;
 
-use crate::audit::Trail;
+use crate::audit::AuditTrail;
 use crate::failure;
-use crate::statement::{Agreement, Statement, StatementKind, UtilityKind, WriteStatement};
+use crate::statement::{Group0Statement, Statement, StatementKind, UtilityKind, WriteStatement};
 
 /// A client with its rights and its terms, as of the newest state that its connection has seen.
 #[derive(Debug, Clone, Default)]
@@ -24,18 +24,18 @@ pub(crate) struct Caller {
     /// That of its service level.
     pub(crate) timeout: Option<Duration>,
     /// Of the request at hand, if that is audited.
-    pub(crate) trail: Option<Arc<Trail>>,
+    pub(crate) trail: Option<Arc<AuditTrail>>,
     /// Whether it has done more than a driver does to follow the cluster.
-    pub(crate) works: Cell<bool>,
-    offloading: Arc<Mutex<()>>,
+    pub(crate) is_data_connection: Cell<bool>,
+    offload_lock: Arc<Mutex<()>>,
 }
 
 /// What a statement that is carried out later keeps of its caller.
-pub(crate) struct Asker {
+pub(crate) struct Requester {
     pub(crate) login: Option<Login>,
     /// Held while a hash or a list is made. With one at a time for each connection, none gets far ahead of the others, or has
-    /// many answers made that it does not take.
-    pub(crate) offloading: Arc<Mutex<()>>,
+    /// many responses made that it does not take.
+    pub(crate) offload_lock: Arc<Mutex<()>>,
 }
 
 impl Caller {
@@ -43,35 +43,35 @@ impl Caller {
         self.user.as_ref().map(|user| &user.login)
     }
 
-    pub(crate) fn asker(&self) -> Asker {
-        self.works.set(true);
-        Asker {
+    pub(crate) fn requester(&self) -> Requester {
+        self.is_data_connection.set(true);
+        Requester {
             login: self.login().cloned(),
-            offloading: Arc::clone(&self.offloading),
+            offload_lock: Arc::clone(&self.offload_lock),
         }
     }
 
-    /// A statement was refused before it came to the gate, as writes to the node's own tables are.
-    pub(crate) fn note_refusal(&self, text: &str, error: &ErrorBody) {
+    /// A statement was rejected before it came to the gate, as writes to the system tables are.
+    pub(crate) fn audit_denial(&self, text: &str, error: &ErrorBody) {
         if let (Some(trail), ErrorKind::Unauthorized) = (&self.trail, &error.kind) {
-            trail.note_event("AUTH", text);
+            trail.record_event("AUTH", text);
         }
     }
 
-    /// For a request that is bound in later turns.
-    pub(crate) fn for_later(&self) -> Self {
-        self.works.set(true);
+    /// For a request that is bound in later time slices.
+    pub(crate) fn to_detached(&self) -> Self {
+        self.is_data_connection.set(true);
         self.clone()
     }
 
     /// Takes the rights of a newer state: a table comes with those of its creator.
-    pub(crate) fn follow(&mut self, access: &Access) {
+    pub(crate) fn refresh(&mut self, access: &Access) {
         if let Some(user) = &mut self.user {
             *user = User::new(user.login.clone(), access);
         }
     }
 
-    /// Authorizes a statement, and notes it for the audit.
+    /// Authorizes a statement, and records it for the audit.
     #[inline]
     pub(crate) fn admit(
         &self,
@@ -83,9 +83,11 @@ impl Caller {
             // Without logins there is nothing to find out but whether it works.
             self.user
                 .as_ref()
-                .map_or(self.works.get(), |user| user.was_allowed(permission, table))
+                .map_or(self.is_data_connection.get(), |user| {
+                    user.was_allowed(permission, table)
+                })
         };
-        let is_routine = match &statement.kind {
+        let is_cached = match &statement.kind {
             _ if self.trail.is_some() => false,
             StatementKind::Read(select) => was_allowed(Permission::Select, select.plan.table()),
             StatementKind::Write(WriteStatement::One(plan)) => {
@@ -93,34 +95,34 @@ impl Caller {
             }
             _ => false,
         };
-        if is_routine {
+        if is_cached {
             Ok(())
         } else {
-            self.examine(statement, level, access)
+            self.authorize_and_audit(statement, level, access)
         }
     }
 
     #[cold]
-    fn examine(
+    fn authorize_and_audit(
         &self,
         statement: &Statement,
         level: Consistency,
         access: &Access,
     ) -> Result<(), ErrorBody> {
-        let verdict = self.authorize(&statement.kind, access);
+        let result = self.authorize(&statement.kind, access);
         if let Some(trail) = &self.trail {
-            trail.note_statement(statement, Some(level), verdict.is_err());
+            trail.record_statement(statement, Some(level), result.is_err());
         }
-        verdict.map_err(|error| failure::definition(&error, &statement.text))
+        result.map_err(|error| failure::schema(&error, &statement.text))
     }
 
     /// Preparing needs no permission: it tells no more than the schema, which all may read.
-    pub(crate) fn prepares(&self, statement: &Statement) -> Result<(), ErrorBody> {
+    pub(crate) fn admit_prepare(&self, statement: &Statement) -> Result<(), ErrorBody> {
         if let Some(trail) = &self.trail {
-            trail.note_statement(statement, None, false);
+            trail.record_statement(statement, None, false);
         }
         self.check(User::check_login)
-            .map_err(|error| failure::definition(&error, &statement.text))
+            .map_err(|error| failure::schema(&error, &statement.text))
     }
 
     /// Keeps the lists that a write must read from a role that may not select them.
@@ -131,7 +133,7 @@ impl Caller {
                 draft
                     .conceal()
                     .map_err(|error| failure::plan(&error, text))
-                    .inspect_err(|error| self.note_refusal(text, error))?;
+                    .inspect_err(|error| self.audit_denial(text, error))?;
             }
         }
         Ok(())
@@ -149,13 +151,13 @@ impl Caller {
             StatementKind::Explain(explain) => self.authorize(&explain.explained, access),
             StatementKind::Use(_) => self.check(User::check_login),
             StatementKind::Utility(utility) => match &utility.kind {
-                UtilityKind::Agree(Agreement::Schema(change)) => {
+                UtilityKind::Group0(Group0Statement::Schema(change)) => {
                     self.check(|user| check_definition(user, change))
                 }
-                UtilityKind::Agree(Agreement::Truncate(table)) => {
+                UtilityKind::Group0(Group0Statement::Truncate(table)) => {
                     self.check_table(Permission::Modify, table)
                 }
-                UtilityKind::Agree(Agreement::Access(change)) => {
+                UtilityKind::Group0(Group0Statement::Access(change)) => {
                     change.authorize(self.user.as_ref(), access)
                 }
                 UtilityKind::List(list) => list.authorize(self.user.as_ref(), access),
@@ -170,7 +172,7 @@ impl Caller {
             return Ok(());
         }
         if !is_public(table) {
-            self.works.set(true);
+            self.is_data_connection.set(true);
         }
         self.check(|user| user.check_table(permission, table))
     }

@@ -1,4 +1,4 @@
-//! Answers, and until when they are held back.
+//! Encoded responses, and the commit log position that each waits for.
 
 use bytes::BytesMut;
 use cql_protocol::{Consistency, ErrorBody, ErrorCode, Opcode, WriteType};
@@ -6,58 +6,65 @@ use node_coordinator::{LogPosition, ReadRoom};
 
 use crate::responder::Responder;
 
-/// An answer that came later.
+/// A response that was not produced inline.
 #[derive(Debug)]
-pub(crate) struct Answer {
+pub(crate) struct Response {
     /// The encoded frame.
     pub(crate) bytes: BytesMut,
     /// Until when it is held back.
-    pub(crate) hold: Hold,
-    /// The memory that it takes, if it was read over several turns.
-    pub(crate) room: Option<Box<ReadRoom>>,
+    pub(crate) sync: SyncWait,
+    /// The memory that it takes, if it was read over several time slices.
+    pub(crate) permit: Option<Box<ReadRoom>>,
 }
 
-impl Answer {
+impl Response {
     /// A small answer.
-    pub(crate) fn new(bytes: BytesMut, hold: Hold) -> Self {
-        let room = None;
-        Self { bytes, hold, room }
+    pub(crate) fn new(bytes: BytesMut, sync: SyncWait) -> Self {
+        let permit = None;
+        Self {
+            bytes,
+            sync,
+            permit,
+        }
     }
 
     /// An error.
-    pub(crate) fn error(responder: &Responder, error: &ErrorBody, hold: Hold) -> Self {
+    pub(crate) fn error(responder: &Responder, error: &ErrorBody, sync: SyncWait) -> Self {
         let mut bytes = BytesMut::new();
         responder.error(error, &mut bytes);
-        Self::new(bytes, hold)
+        Self::new(bytes, sync)
     }
 }
 
-/// Until when an answer is held back.
+/// The commit log sync that a response waits for.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Hold {
+pub(crate) struct SyncWait {
     /// It may leave when this position of the shard's log is durable.
     pub(crate) until: LogPosition,
     /// What is answered, for the case that the position never becomes durable.
-    pub(crate) work: Work,
+    pub(crate) request_kind: RequestKind,
 }
 
 /// The kind of request, read or write, as errors report it.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Work {
+pub(crate) enum RequestKind {
     /// Nothing was written for it.
     Read(Consistency),
     /// It may have been applied.
     Write(Consistency, WriteType),
 }
 
-impl Hold {
-    /// The answer may leave at once.
+impl SyncWait {
+    /// The response may leave immediately.
     pub(crate) const NONE: Self = Self::read(LogPosition::NONE, Consistency::One);
 
     /// For what was read.
     pub(crate) const fn read(until: LogPosition, level: Consistency) -> Self {
-        let work = Work::Read(level);
-        Self { until, work }
+        let request_kind = RequestKind::Read(level);
+        Self {
+            until,
+            request_kind,
+        }
     }
 }
 

@@ -1,12 +1,12 @@
-//! Turns: how much a connection does before the others of its shard go on.
+//! Time slices: how much a connection does before it yields to the other tasks of its shard.
 //!
 //! ```text
-//!  one poll of the task = one turn: requests under way, new frames, one write ─► over? give way, read ─► next poll
+//!  one poll of the task = one slice: requests in flight, new frames, one write ─► over? yield, read ─► next poll
 //! ```
 //!
-//! A turn ends after so many frames or so much time, whatever they were spent on. It overruns by a few pieces of work: as
-//! many requests as are executed between two looks at the clock, or two steps of reads.
-//! Neither requests under way nor new frames can keep the other ones from their part of it.
+//! A slice ends after a number of frames or an amount of time, whatever they were spent on. It overruns by little: the
+//! requests executed between two clock checks, or two steps of reads.
+//! Neither requests in flight nor new frames can starve the others.
 
 use std::cell::{Cell, RefCell};
 use std::future::{Future, poll_fn};
@@ -18,27 +18,27 @@ use std::time::Duration;
 use node_env::NodeClock;
 use node_env::shares::{Class, Scheduler, Waiting};
 
-/// Frames that are executed in one turn.
+/// Frames that are executed in one time slice.
 const FRAMES_MAX: usize = 64;
 
-/// A turn also ends when it has taken this long. A request takes some microseconds, but one that reads many rows, or reads
+/// A time slice also ends when it has taken this long. A request takes some microseconds, but one that reads many rows, or reads
 /// from the disk, takes a thousand times as many.
 const TIME_MAX: Duration = Duration::from_micros(500);
 
-/// Frames between two looks at the clock.
-const FRAMES_PER_LOOK: usize = 4;
+/// Frames between two clock checks.
+const FRAMES_PER_CLOCK_CHECK: usize = 4;
 
-/// The turn of one connection.
-pub(crate) struct Turn {
+/// The time slice of one connection.
+pub(crate) struct TimeSlice {
     clock: Arc<NodeClock>,
     start: Cell<Duration>,
     frames: Cell<usize>,
     steps: Cell<u64>,
-    /// Whose time its turns take; `None` while all are served alike.
+    /// Whose time its time slices take; `None` while all are served alike.
     pub(crate) class: RefCell<Option<Rc<Class>>>,
 }
 
-impl Turn {
+impl TimeSlice {
     pub(crate) fn new(clock: Arc<NodeClock>) -> Self {
         Self {
             start: Cell::new(clock.monotonic()),
@@ -49,7 +49,7 @@ impl Turn {
         }
     }
 
-    /// Runs the work of a connection; each of its polls is a turn.
+    /// Runs the work of a connection; each of its polls is a time slice.
     pub(crate) async fn each_poll<T>(
         &self,
         scheduler: &Scheduler,
@@ -69,7 +69,7 @@ impl Turn {
         .await
     }
 
-    /// When it began. Requests of one turn count as taken up together.
+    /// When it began. Requests of one time slice count as taken up together.
     pub(crate) fn start(&self) -> Duration {
         self.start.get()
     }
@@ -79,11 +79,11 @@ impl Turn {
         self.clock.monotonic()
     }
 
-    /// Whether another frame may be executed; some may in every turn.
-    pub(crate) fn takes_frames(&self) -> bool {
+    /// Whether another frame may be executed; some may in every time slice.
+    pub(crate) fn accepts_frames(&self) -> bool {
         let frames = self.frames.get();
-        let looks = frames > 0 && frames.is_multiple_of(FRAMES_PER_LOOK);
-        frames < FRAMES_MAX && !(looks && self.is_late())
+        let checks_clock = frames > 0 && frames.is_multiple_of(FRAMES_PER_CLOCK_CHECK);
+        frames < FRAMES_MAX && !(checks_clock && self.is_out_of_time())
     }
 
     /// A frame was executed.
@@ -91,17 +91,17 @@ impl Turn {
         self.frames.set(self.frames.get() + 1);
     }
 
-    /// Whether requests under way have had their part, when frames wait for theirs.
+    /// Whether requests in flight have had their part, when frames wait for theirs.
     pub(crate) fn is_half_over(&self) -> bool {
         self.spent() > TIME_MAX / 2
     }
 
     /// Whether the connection should give way.
     pub(crate) fn is_over(&self) -> bool {
-        self.frames.get() >= FRAMES_MAX || self.is_late()
+        self.frames.get() >= FRAMES_MAX || self.is_out_of_time()
     }
 
-    fn is_late(&self) -> bool {
+    fn is_out_of_time(&self) -> bool {
         self.spent() > TIME_MAX
     }
 
@@ -109,7 +109,7 @@ impl Turn {
         self.now().saturating_sub(self.start.get())
     }
 
-    /// A request under way whose steps are counted.
+    /// A request in flight whose steps are counted.
     pub(crate) async fn counted<T>(
         self: Rc<Self>,
         mut request: Pin<Box<dyn Future<Output = T>>>,
@@ -121,7 +121,7 @@ impl Turn {
         .await
     }
 
-    /// How many steps requests under way have gone.
+    /// How many steps requests in flight have gone.
     pub(crate) fn steps(&self) -> u64 {
         self.steps.get()
     }

@@ -1,56 +1,70 @@
-//! Changes of schema and roles, and TRUNCATE: the control task agrees on them with the cluster.
+//! Schema changes, role changes and TRUNCATE: committed through group 0, then awaited on the other nodes.
 
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::BytesMut;
 use cql_protocol::ErrorBody;
 use cql_types::HostId;
-use node_group0::{Author, ChangeOutcome};
+use node_coordinator::Coordinator;
+use node_group0::{Author, ChangeOutcome, Group0Handle};
 
-use crate::answer::{Answer, Hold};
-use crate::caller::Asker;
+use crate::authorization::Requester;
+use crate::clients::Clients;
 use crate::exec::ddl_log::DdlLog;
-use crate::exec::executor::Executor;
+use crate::exec::offload::OffloadQueue;
 use crate::exec::outcome::Outcome;
 use crate::failure;
 use crate::responder::Responder;
-use crate::statement::{Agreement, Utility};
+use crate::response::{Response, SyncWait};
+use crate::statement::{Group0Statement, Utility};
 
-impl Executor {
-    /// Asks for a change that a statement wants.
-    pub(super) fn agree(
-        &self,
+/// Executes one statement that goes through group 0.
+pub(super) struct DdlExecutor {
+    pub(super) coordinator: Rc<Coordinator>,
+    pub(super) clients: Rc<Clients>,
+    pub(super) group0: Group0Handle,
+    pub(super) offload: Rc<OffloadQueue>,
+}
+
+impl DdlExecutor {
+    /// Proposes the change, and responds once it is applied.
+    pub(super) fn execute(
+        self,
         responder: Responder,
         utility: &Utility,
-        wanted: &Agreement,
-        asker: Asker,
+        statement: &Group0Statement,
+        requester: Requester,
     ) -> Outcome {
-        let (executor, text, wanted) = (self.clone(), Arc::clone(&utility.text), wanted.clone());
+        let (text, statement) = (Arc::clone(&utility.text), statement.clone());
         let description = utility.description.clone();
         Outcome::later(responder, async move {
-            let agreed = executor
-                .agreed(wanted, asker, &text, &description)
+            let outcome = self
+                .commit(statement, requester, &text, &description)
                 .await
-                .inspect_err(|error| executor.clients.counters.count(error))?;
+                .inspect_err(|error| self.clients.counters.count(error))?;
             let mut bytes = BytesMut::new();
-            match &agreed.done {
+            match &outcome.done {
                 Some(done) => responder.encoder.schema_change(
                     &mut bytes,
-                    responder.head(&agreed.warnings),
+                    responder.head(&outcome.warnings),
                     &crate::schema_event(done),
                 ),
-                None => responder.void(&agreed.warnings, &mut bytes),
+                None => responder.void(&outcome.warnings, &mut bytes),
             }
-            Ok(Answer::new(bytes, Hold::NONE))
+            Ok(Response::new(bytes, SyncWait::NONE))
         })
     }
 
-    async fn agreed(
+    async fn commit(
         &self,
-        wanted: Agreement,
-        Asker { login, offloading }: Asker,
+        statement: Group0Statement,
+        Requester {
+            login,
+            offload_lock,
+        }: Requester,
         text: &str,
         description: &str,
     ) -> Result<ChangeOutcome, ErrorBody> {
@@ -58,10 +72,10 @@ impl Executor {
         if coordinator.clock().is_outvoted() {
             return Err(failure::clock(node_coordinator::ClockOutvoted));
         }
-        let is_about_access = matches!(wanted, Agreement::Access(_));
-        let log = DdlLog::begin(&wanted, login.as_ref(), description);
-        let mut agreed = match wanted {
-            Agreement::Schema(change) => {
+        let is_about_access = matches!(statement, Group0Statement::Access(_));
+        let log = DdlLog::begin(&statement, login.as_ref(), description);
+        let mut outcome = match statement {
+            Group0Statement::Schema(change) => {
                 let author = Author {
                     login,
                     guardrails: Arc::clone(&self.clients.policy.load().guardrails),
@@ -72,13 +86,13 @@ impl Executor {
                     .await
                     .map_err(failed)?
             }
-            Agreement::Truncate(table) => log
+            Group0Statement::Truncate(table) => log
                 .follow(self.group0.truncate(table.id, description))
                 .await
                 .map_err(|error| failure::truncate(&error, text))?,
-            Agreement::Access(mut change) => {
+            Group0Statement::Access(mut change) => {
                 if change.needs_hash() {
-                    let _turn = offloading.lock().await;
+                    let _guard = offload_lock.lock().await;
                     let salt =
                         u128::from(coordinator.unique()) << 64 | u128::from(coordinator.unique());
                     change = self.offload.run(move || change.with_hash(salt)).await?;
@@ -91,32 +105,30 @@ impl Executor {
                 .map_err(failed)?
             }
         };
-        coordinator
-            .note(|| "The change is agreed; waiting until the other nodes have it".to_owned());
+        coordinator.note(|| "Change committed; waiting for the other nodes to apply it".to_owned());
         // Nodes of older versions can only wait for a schema.
-        let late = coordinator.tell_change(|state| {
+        let unconfirmed = coordinator.tell_change(|state| {
             if is_about_access {
                 state.newest_change()
             } else {
                 state.schema.version()
             }
         });
-        if let Some(nodes) = late.await {
+        if let Some(nodes) = unconfirmed.await {
             tracing::warn!(
                 nodes,
-                "nodes that are up have not confirmed a change of the schema or of roles"
+                "live nodes have not confirmed a schema or role change"
             );
-            let former = if is_about_access {
+            let subject = if is_about_access {
                 "roles and permissions"
             } else {
                 "schema"
             };
-            agreed.warnings.push(format!(
-                "the change is made, but some nodes have not confirmed it ({nodes}); they use the former {former} until they \
-                 have caught up"
+            outcome.warnings.push(format!(
+                "the change is committed, but some nodes have not confirmed it ({nodes}); they use the previous {subject} until they catch up"
             ));
         }
-        Ok(agreed)
+        Ok(outcome)
     }
 
     /// For how long nodes have been down. Without a leader this node may be the one that is cut off, and cannot tell.

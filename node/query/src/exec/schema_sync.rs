@@ -7,36 +7,30 @@
 //! ```
 //!
 //! # Cost
-//! None for valid statements and on a single node. A shard has one barrier under way, which all its waiting requests share, so
+//! None for valid statements and on a single node. A shard has one barrier in flight, which all its waiting requests share, so
 //! a flood of invalid statements holds up no change of the schema.
 
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use cql_plan::Topic;
-use cql_protocol::{ErrorBody, ErrorKind, Frame, Request};
+use cql_protocol::{ErrorBody, ErrorKind};
 use cql_types::{HostId, Uuid};
-use node_coordinator::ShardView;
+use node_coordinator::{Coordinator, ShardView};
 use node_env::Deadline;
 use node_group0::Group0Handle;
 use tokio::sync::Mutex;
-
-use super::executor::Executor;
-use super::outcome::Outcome;
-use crate::responder::Responder;
-use crate::session::Session;
 
 /// How long a request waits for its node to catch up.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The read barriers of one shard.
 #[derive(Default)]
-pub(super) struct Barriers {
+struct Barriers {
     /// How many have begun.
     begun: Cell<u64>,
-    /// The number of the last one that was passed; locked while one is under way.
+    /// The number of the last one that was passed; locked while one is in flight.
     passed: Mutex<u64>,
 }
 
@@ -58,7 +52,7 @@ impl Barriers {
 }
 
 /// Whether a newer schema may exist, and may make the statement valid.
-fn may_be_behind(state: &ShardView, error: &ErrorBody) -> bool {
+pub(super) fn may_be_behind(state: &ShardView, error: &ErrorBody) -> bool {
     let is_about = |topic: Topic| error.topic == Some(topic.code());
     error.kind == ErrorKind::Invalid
         && !is_about(Topic::Limit)
@@ -66,7 +60,22 @@ fn may_be_behind(state: &ShardView, error: &ErrorBody) -> bool {
         && state.topology.nodes.len() > 1
 }
 
-impl Executor {
+/// Brings the schema of one shard up to date before a statement is rejected.
+pub(super) struct SchemaSync {
+    coordinator: Rc<Coordinator>,
+    group0: Group0Handle,
+    barriers: Barriers,
+}
+
+impl SchemaSync {
+    pub(super) fn new(coordinator: Rc<Coordinator>, group0: Group0Handle) -> Self {
+        Self {
+            coordinator,
+            group0,
+            barriers: Barriers::default(),
+        }
+    }
+
     /// After a request has failed under this version of the schema, and has done nothing: a state with a newer one.
     ///
     /// # Errors
@@ -90,48 +99,10 @@ impl Executor {
             Err(error)
         } else {
             let why = format!(
-                "this node has yet to apply the newest change of the schema; nothing was done, try another node. Here: {}",
+                "this node has not applied the latest schema change yet; the request was not executed, try another node. Local error: {}",
                 error.message
             );
             Err(ErrorBody::new(ErrorKind::Overloaded, why))
         }
-    }
-
-    /// A request has just been refused: runs it once more if this node turns out to be behind.
-    #[cold]
-    pub(crate) fn retry_if_behind(
-        &self,
-        session: &Session,
-        responder: Responder,
-        frame: &Frame,
-        error: ErrorBody,
-    ) -> Result<Outcome, ErrorBody> {
-        let state = self.coordinator.state_seen();
-        if !may_be_behind(&state, &error) {
-            return Err(error);
-        }
-        let (executor, frame, version) = (self.clone(), frame.clone(), state.schema.version());
-        let mut session = session.for_retry();
-        Ok(Outcome::later(responder, async move {
-            let state = executor.catch_up(version, error.clone()).await?;
-            session.caller.follow(&state.access);
-            drop(state);
-            let (before, mut bytes) = (session.keyspace.clone(), BytesMut::new());
-            let (session, out) = (&mut session, &mut bytes);
-            let outcome = match Request::decode(&frame) {
-                Ok(Request::Query(query)) => executor.query(session, responder, &query, out),
-                Ok(Request::Execute(execute)) => {
-                    executor.execute(session, responder, &execute, out)
-                }
-                Ok(Request::Batch(batch)) => executor.batch(session, responder, &batch, out),
-                Ok(Request::Prepare(prepare)) => executor.prepare(session, responder, prepare, out),
-                Ok(_) | Err(_) => Err(error),
-            };
-            let outcome = outcome.inspect_err(|error| executor.clients.counters.count(error))?;
-            if session.keyspace != before {
-                session.used_by_retry.replace(session.keyspace.take());
-            }
-            executor.answer(outcome, bytes).await
-        }))
     }
 }

@@ -1,15 +1,16 @@
-//! The clients that are connected to one shard: noted there, listed from any thread.
+//! The clients connected to one shard: registered there, listed from any thread.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::SocketAddr;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use cql_protocol::Version;
 use node_tls::Encrypted;
+use parking_lot::Mutex;
 
 /// Clients that are listed while their shard may have to wait; some microseconds.
-const LISTED_AT_ONCE: usize = 256;
+const LIST_BATCH: usize = 256;
 
 /// Options of one client that are noted, of whatever length. Drivers send a dozen.
 const OPTIONS_MAX: usize = 32;
@@ -37,29 +38,25 @@ pub struct ConnectedClient {
 /// The clients of a shard, in the order in which they came.
 #[derive(Debug, Default)]
 pub struct ConnectedClients {
-    noted: Mutex<Noted>,
+    registry: Mutex<Registry>,
 }
 
 #[derive(Debug, Default)]
-struct Noted {
+struct Registry {
     next: u64,
     clients: BTreeMap<u64, Arc<ConnectedClient>>,
 }
 
-/// The place of a client in the list, until it is dropped.
+/// A client's entry in the registry, removed on drop.
 #[derive(Debug)]
-pub(crate) struct Connected {
+pub(crate) struct ClientRegistration {
     clients: Arc<ConnectedClients>,
     number: u64,
 }
 
 impl ConnectedClients {
-    fn lock(&self) -> MutexGuard<'_, Noted> {
-        self.noted.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Notes a client that has not said anything.
-    pub(crate) fn join(self: &Arc<Self>, address: SocketAddr) -> Connected {
+    /// Registers a client before its STARTUP.
+    pub(crate) fn register(self: &Arc<Self>, address: SocketAddr) -> ClientRegistration {
         let client = ConnectedClient {
             address,
             version: None,
@@ -68,11 +65,11 @@ impl ConnectedClients {
             role: None,
             is_control: false,
         };
-        let mut noted = self.lock();
-        let number = noted.next;
-        noted.next += 1;
-        noted.clients.insert(number, Arc::new(client));
-        Connected {
+        let mut registry = self.registry.lock();
+        let number = registry.next;
+        registry.next += 1;
+        registry.clients.insert(number, Arc::new(client));
+        ClientRegistration {
             clients: Arc::clone(self),
             number,
         }
@@ -84,9 +81,9 @@ impl ConnectedClients {
         let mut from = Bound::Unbounded;
         std::iter::from_fn(move || {
             if listed.is_empty() {
-                let noted = self.lock();
-                let next = noted.clients.range((from, Bound::Unbounded));
-                for (number, client) in next.take(LISTED_AT_ONCE) {
+                let registry = self.registry.lock();
+                let next = registry.clients.range((from, Bound::Unbounded));
+                for (number, client) in next.take(LIST_BATCH) {
                     from = Bound::Excluded(*number);
                     listed.push_back(Arc::clone(client));
                 }
@@ -96,9 +93,9 @@ impl ConnectedClients {
     }
 }
 
-impl Connected {
-    /// Notes what the client says of itself.
-    pub(crate) fn introduce<'a>(
+impl ClientRegistration {
+    /// Records the version and the options of the client's STARTUP.
+    pub(crate) fn set_startup_options<'a>(
         &self,
         version: Version,
         options: impl Iterator<Item = (&'a str, &'a str)>,
@@ -112,20 +109,20 @@ impl Connected {
         let options = options.filter(fits).take(OPTIONS_MAX);
         let options = options.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let options = options.collect();
-        self.note(|client| (client.version, client.options) = (Some(version), options));
+        self.update(|client| (client.version, client.options) = (Some(version), options));
     }
 
     /// Changes what is listed.
-    pub(crate) fn note(&self, change: impl FnOnce(&mut ConnectedClient)) {
-        if let Some(client) = self.clients.lock().clients.get_mut(&self.number) {
+    pub(crate) fn update(&self, change: impl FnOnce(&mut ConnectedClient)) {
+        if let Some(client) = self.clients.registry.lock().clients.get_mut(&self.number) {
             change(Arc::make_mut(client));
         }
     }
 }
 
-impl Drop for Connected {
+impl Drop for ClientRegistration {
     fn drop(&mut self) {
-        self.clients.lock().clients.remove(&self.number);
+        self.clients.registry.lock().clients.remove(&self.number);
     }
 }
 
@@ -140,8 +137,8 @@ mod tests {
     #[test]
     fn many_clients_are_listed_once_while_others_come_and_go() {
         let clients = Arc::<ConnectedClients>::default();
-        let count = LISTED_AT_ONCE * 3;
-        let mut connected: Vec<_> = (0..count).map(|n| clients.join(address(n))).collect();
+        let count = LIST_BATCH * 3;
+        let mut connected: Vec<_> = (0..count).map(|n| clients.register(address(n))).collect();
         let mut listed = Vec::new();
         for client in clients.iter() {
             if listed.is_empty() {
@@ -160,24 +157,24 @@ mod tests {
     #[test]
     fn a_client_that_says_much_is_noted_in_part() {
         let clients = Arc::<ConnectedClients>::default();
-        let client = clients.join(address(1));
+        let client = clients.register(address(1));
         let novel = "x".repeat(OPTION_BYTES_MAX);
         let options = [
             ("DRIVER_NAME", "a"),
             ("NOVEL", &novel),
             ("CQL_VERSION", "3"),
         ];
-        client.introduce(Version::V4, options.into_iter());
-        let noted = clients.iter().next().unwrap();
-        assert_eq!(noted.version, Some(Version::V4));
-        let names: Vec<&String> = noted.options.keys().collect();
+        client.set_startup_options(Version::V4, options.into_iter());
+        let registry = clients.iter().next().unwrap();
+        assert_eq!(registry.version, Some(Version::V4));
+        let names: Vec<&String> = registry.options.keys().collect();
         assert_eq!(names, ["CQL_VERSION", "DRIVER_NAME"]);
 
         // Each takes more than its bytes.
         let small: Vec<String> = (0..2_000).map(|n| n.to_string()).collect();
         let small = small.iter().map(|name| (name.as_str(), ""));
-        client.introduce(Version::V4, small);
-        let noted = clients.iter().next().unwrap();
-        assert_eq!(noted.options.len(), OPTIONS_MAX);
+        client.set_startup_options(Version::V4, small);
+        let registry = clients.iter().next().unwrap();
+        assert_eq!(registry.options.len(), OPTIONS_MAX);
     }
 }

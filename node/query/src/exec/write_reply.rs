@@ -1,13 +1,13 @@
-//! From a write that is done to the answer that the client gets.
+//! Encodes the outcome of a write as its response.
 
 use bytes::BytesMut;
 use cql_protocol::{Consistency, ErrorBody, Head, WriteType};
 use node_coordinator::{LogPosition, Terms, WriteError, WriteOutcome};
 
-use crate::answer::{Answer, Hold, Work};
 use crate::exec::outcome::{Outcome, Reply};
 use crate::failure;
 use crate::responder::Responder;
+use crate::response::{RequestKind, Response, SyncWait};
 use crate::routing::Routing;
 
 /// All that it takes to answer a write once it is done, now or later.
@@ -36,28 +36,28 @@ impl WriteReply {
     }
 
     /// Answers a write that becomes durable with this position of the shard's log.
-    pub(super) fn write(&self, position: LogPosition, out: &mut BytesMut) -> Hold {
+    pub(super) fn write(&self, position: LogPosition, out: &mut BytesMut) -> SyncWait {
         let payload = self.routing.as_ref().map(Routing::payload);
         let head = Head {
             payload: payload.as_slice(),
             ..self.responder.head(&self.warnings)
         };
         self.responder.encoder.void(out, head);
-        Hold {
+        SyncWait {
             until: position,
-            work: Work::Write(self.terms.level, self.kind),
+            request_kind: RequestKind::Write(self.terms.level, self.kind),
         }
     }
 
-    /// The answer to a write that ended later.
-    pub(super) fn answer(
+    /// The response to a write that ended later.
+    pub(super) fn respond(
         &self,
         written: Result<LogPosition, WriteError>,
-    ) -> Result<Answer, ErrorBody> {
+    ) -> Result<Response, ErrorBody> {
         let position = written.map_err(|error| self.failure(&error))?;
         let mut bytes = BytesMut::new();
-        let hold = self.write(position, &mut bytes);
-        Ok(Answer::new(bytes, hold))
+        let sync = self.write(position, &mut bytes);
+        Ok(Response::new(bytes, sync))
     }
 
     pub(super) fn failure(&self, error: &WriteError) -> ErrorBody {
@@ -71,12 +71,12 @@ impl WriteReply {
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         match written {
-            Ok(WriteOutcome::Here(position)) => Ok(Outcome::Answered(self.write(position, out))),
+            Ok(WriteOutcome::Here(position)) => Ok(Outcome::Ready(self.write(position, out))),
             Ok(WriteOutcome::Sent(ticket)) => Ok(Outcome::Sent(ticket, Reply::Write(self))),
             Ok(WriteOutcome::Elsewhere(pending)) => {
                 Ok(Outcome::later(self.responder, async move {
                     // It is durable where it was written.
-                    self.answer(pending.await.map(|()| LogPosition::NONE))
+                    self.respond(pending.await.map(|()| LogPosition::NONE))
                 }))
             }
             Err(error) => Err(self.failure(&error)),

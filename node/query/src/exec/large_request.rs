@@ -1,4 +1,4 @@
-//! Large requests: what takes long and needs no shard is done beside it.
+//! Large requests: parsed and bound on an offload thread.
 //!
 //! ```text
 //!  shard            frame ──┐                     ┌──► coordinator ─► answer
@@ -19,28 +19,28 @@ use node_cluster::ClusterState;
 use node_coordinator::ShardView;
 
 use super::bound::Bound;
-use crate::answer::Answer;
-use crate::caller::Caller;
+use crate::authorization::Caller;
 use crate::exec::execution::Execution;
 use crate::exec::executor::Executor;
 use crate::exec::outcome::Outcome;
 use crate::failure;
-use crate::inbound::Room;
+use crate::inbound::MemoryPermit;
 use crate::limits::QueryLimits;
 use crate::responder::Responder;
+use crate::response::Response;
 use crate::session::Session;
 use crate::statement::{Statement, check_keyspace};
-use crate::statement_cache::{Recent, StatementCache};
+use crate::statement_cache::{LastStatement, StatementCache};
 use crate::statement_id::StatementId;
 
-/// With more bytes than this values take a turn's time to bind; a text takes that with a quarter of it.
-const VALUES_PER_TURN: usize = 256 << 10;
+/// With more bytes than this values take a time slice's time to bind; a text takes that with a quarter of it.
+const VALUES_PER_SLICE: usize = 256 << 10;
 
-/// Whether a request that needs room is also one for [`Executor::large`].
-pub(crate) fn takes_long(frame: &Frame) -> bool {
+/// Whether a request that needs a memory permit is also one for [`Executor::large`].
+pub(crate) fn needs_offload(frame: &Frame) -> bool {
     match frame.opcode {
         Opcode::Query | Opcode::Prepare => true,
-        Opcode::Execute => frame.body.len() > VALUES_PER_TURN,
+        Opcode::Execute => frame.body.len() > VALUES_PER_SLICE,
         _ => false,
     }
 }
@@ -75,24 +75,25 @@ impl Parser {
                 let keyspace = parameters.keyspace.or(keyspace);
                 self.bind(
                     &Statement::plan(&self.state, keyspace, query.text)
-                        .inspect_err(|error| self.caller.note_refusal(query.text, error))?,
+                        .inspect_err(|error| self.caller.audit_denial(query.text, error))?,
                     parameters,
                 )
             }
             Request::Execute(execute) => {
-                let mut recent = Recent::default();
-                let statement = recent.current(&self.statements, &self.state, execute.id)?;
+                let mut last_statement = LastStatement::default();
+                let statement =
+                    last_statement.current(&self.statements, &self.state, execute.id)?;
                 self.bind(statement, &execute.parameters)
             }
             Request::Prepare(prepare) => {
                 let (id, statement) = self
                     .statements
                     .prepare(&self.state, keyspace, *prepare)
-                    .inspect_err(|error| self.caller.note_refusal(prepare.text, error))?;
-                self.caller.prepares(&statement)?;
+                    .inspect_err(|error| self.caller.audit_denial(prepare.text, error))?;
+                self.caller.admit_prepare(&statement)?;
                 Ok(Parsed::Prepare(id, statement))
             }
-            other => unreachable!("{} is never large", other.opcode()),
+            other => unreachable!("{} is never offloaded", other.opcode()),
         }
     }
 
@@ -114,7 +115,7 @@ impl Parser {
         let bound = execution.bind(&statement.kind, &self.limits)?;
         bound
             .map(Parsed::Run)
-            .ok_or_else(|| failure::invalid("USE takes no request of this size"))
+            .ok_or_else(|| failure::invalid("the request is too large for a USE statement"))
     }
 }
 
@@ -125,12 +126,12 @@ impl Executor {
         session: &Session,
         responder: Responder,
         frame: &Frame,
-        room: Room,
+        permit: MemoryPermit,
     ) -> Outcome {
         let state = self.coordinator.state();
         let parser = Parser {
             responder,
-            caller: session.caller.for_later(),
+            caller: session.caller.to_detached(),
             state: state.shared(),
             statements: self.clients.statements.clone(),
             keyspace: session.keyspace.clone(),
@@ -139,7 +140,7 @@ impl Executor {
         };
         let (executor, frame) = (self.clone(), frame.clone());
         Outcome::later(responder, async move {
-            executor.parse_and_run(state, parser, frame, room).await
+            executor.parse_and_run(state, parser, frame, permit).await
         })
     }
 
@@ -148,31 +149,34 @@ impl Executor {
         mut state: Rc<ShardView>,
         parser: Parser,
         frame: Frame,
-        room: Room,
-    ) -> Result<Answer, ErrorBody> {
+        permit: MemoryPermit,
+    ) -> Result<Response, ErrorBody> {
         let responder = parser.responder;
-        let parse = async |parser: Parser, room: Room| {
+        let parse = async |parser: Parser, permit: MemoryPermit| {
             let frame = frame.clone();
-            // The other thread holds the room meanwhile: the request may be given up here.
+            // The other thread holds the permit meanwhile: the request may be given up here.
             let parsing = self
                 .offload
-                .run(move || (parser.parse(&frame), parser, room));
+                .run(move || (parser.parse(&frame), parser, permit));
             parsing.await
         };
-        let (mut parsed, mut parser, mut _room) = parse(parser, room).await?;
+        let (mut parsed, mut parser, mut _permit) = parse(parser, permit).await?;
         if let Err(error) = parsed {
-            let caught_up = self.catch_up(state.schema.version(), error).await;
+            let caught_up = self
+                .schema_sync
+                .catch_up(state.schema.version(), error)
+                .await;
             state = caught_up.inspect_err(|error| self.clients.counters.count(error))?;
-            parser.caller.follow(&state.access);
+            parser.caller.refresh(&state.access);
             parser.state = state.shared();
-            (parsed, parser, _room) = parse(parser, _room).await?;
+            (parsed, parser, _permit) = parse(parser, _permit).await?;
         }
         drop((parser, frame));
         let mut bytes = BytesMut::new();
         let outcome = match parsed.inspect_err(|error| self.clients.counters.count(error))? {
             Parsed::Prepare(id, statement) => self.prepared(responder, id, statement, &mut bytes),
-            Parsed::Run(bound) => self.carry_out(responder, state, bound, &mut bytes)?,
+            Parsed::Run(bound) => self.run_bound(responder, state, bound, &mut bytes)?,
         };
-        self.answer(outcome, bytes).await
+        self.completer.complete(outcome, bytes).await
     }
 }

@@ -3,28 +3,29 @@
 //! Cost: a lock of the node for each request to a table with a limit, and nothing for other tables.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use cql_protocol::{ErrorBody, ErrorKind, RateLimitedOperation};
 use cql_schema::Table;
 use cql_types::{TableId, Token};
 use node_env::NodeClock;
+use parking_lot::Mutex;
 
 /// Further partitions are not counted in that second. One that is asked for often is among the first.
 const COUNTED_MAX: usize = 1 << 15;
 
 /// The counts of a node. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Rates(Arc<Mutex<Second>>);
+pub(crate) struct RateLimiter(Arc<Mutex<Window>>);
 
 #[derive(Debug, Default)]
-struct Second {
-    number: u64,
+struct Window {
+    second: u64,
     counts: BTreeMap<(Token, TableId, &'static str), u32>,
 }
 
-impl Rates {
-    /// Counts a request for some partitions, and refuses it if one of them has had enough.
+impl RateLimiter {
+    /// Counts a request for some partitions, and rejects it if one of them has had enough.
     #[inline]
     pub(crate) fn admit(
         &self,
@@ -40,19 +41,19 @@ impl Rates {
         }) else {
             return Ok(());
         };
-        let mut second = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let number = clock.monotonic().as_secs();
-        if second.number != number {
-            *second = Second {
-                number,
+        let mut window = self.0.lock();
+        let second = clock.monotonic().as_secs();
+        if window.second != second {
+            *window = Window {
+                second,
                 counts: BTreeMap::new(),
             };
         }
         for key in tokens.map(|token| (token, table.id, what)) {
-            if second.counts.len() == COUNTED_MAX && !second.counts.contains_key(&key) {
+            if window.counts.len() == COUNTED_MAX && !window.counts.contains_key(&key) {
                 continue;
             }
-            let count = second.counts.entry(key).or_default();
+            let count = window.counts.entry(key).or_default();
             if *count >= most.get() {
                 let why = format!(
                     "Per-partition rate limit reached for {what} in table {}.{}, rejected by coordinator",

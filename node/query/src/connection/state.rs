@@ -1,0 +1,268 @@
+//! The state of a connection, and the steps that the handshake, the fast path and the slow path share.
+
+use std::collections::VecDeque;
+use std::io;
+use std::rc::Rc;
+
+use cql_protocol::{Encoder, ErrorBody, ErrorKind, Frame, FrameError, ProtocolError, Request};
+use futures_util::stream::FuturesUnordered;
+use node_coordinator::{Letter, Mailbox};
+use node_env::Deadline;
+use node_tls::CertificateNames;
+use slab::Slab;
+use tokio::sync::mpsc;
+
+use crate::client_memory::ClientReservation;
+use crate::client_registry::ClientRegistration;
+use crate::events::Events;
+use crate::exec::{Outcome, Reply, needs_offload};
+use crate::inbound::{Inbound, MemoryPermit};
+use crate::login::Credentials;
+use crate::outbound::{Outbound, RequestMeta};
+use crate::responder::Responder;
+use crate::response::{Response, is_error};
+use crate::service::Service;
+use crate::session::Session;
+use crate::time_slice::TimeSlice;
+use crate::unsynced::UnsyncedResponses;
+
+/// Why a connection was closed.
+#[derive(Debug)]
+pub enum CloseReason {
+    /// The client closed it.
+    ByClient,
+    /// The node stops.
+    ByNode,
+    /// The node cannot keep its promises: what it still had to say may be wrong.
+    ByFailStop,
+    /// The client broke the protocol and was told so.
+    Protocol(ProtocolError),
+    /// The client speaks a version that the node does not, and was told which to use. Drivers then connect again.
+    Version(ProtocolError),
+    /// The client did not take its events in time.
+    EventsOverflow,
+    /// The client began with TLS, which this port does not speak.
+    Tls,
+    /// The client did not log in in time.
+    NoLogin,
+    /// The socket failed.
+    Io(io::Error),
+}
+
+/// The message for a client that sends a password unasked.
+const NO_AUTHENTICATOR: &str =
+    "the authenticator is AllowAllAuthenticator: the password was not checked";
+
+/// A request in flight, and its response.
+pub(super) type Pending = std::pin::Pin<Box<dyn Future<Output = (RequestMeta, Response)>>>;
+
+/// A request that was sent to another shard.
+pub(super) struct ShardRequest {
+    pub(super) request: RequestMeta,
+    pub(super) reply: Reply,
+    pub(super) _permit: Option<MemoryPermit>,
+}
+
+pub(super) struct Connection<'s, S> {
+    pub(super) service: &'s Service,
+    pub(super) socket: S,
+    pub(super) session: Session,
+    pub(super) inbound: Inbound,
+    pub(super) outbound: Outbound,
+    pub(super) unsynced: UnsyncedResponses,
+    /// Requests that another shard has, by the number on its response.
+    pub(super) sent: Slab<ShardRequest>,
+    pub(super) mailbox: Rc<Mailbox>,
+    pub(super) shard_responses: VecDeque<Letter>,
+    pub(super) pending: FuturesUnordered<Pending>,
+    pub(super) events: Option<mpsc::Receiver<Events>>,
+    pub(super) closing: Option<CloseReason>,
+    pub(super) slice: Rc<TimeSlice>,
+    pub(super) client_memory: ClientReservation,
+    pub(super) client: ClientRegistration,
+    /// Those that the client has proved by TLS.
+    pub(super) names: Option<CertificateNames>,
+    /// An attempt to log in. No other frame is looked at until it is answered.
+    pub(super) login: Option<(Responder, Credentials)>,
+    /// Until when it may try.
+    pub(super) login_deadline: Option<Deadline>,
+    /// The version of the state that its rights and level are of, and whether it was a driver's control connection then.
+    pub(super) permissions_version: Option<(u64, bool)>,
+    /// From when on the requests of an interactive client are shed, if there is still no memory for them.
+    pub(super) shed_after: Option<Deadline>,
+}
+
+impl<S> Connection<'_, S> {
+    /// How many requests are in flight.
+    pub(super) fn requests(&self) -> usize {
+        self.sent.len() + self.pending.len()
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        !self
+            .client_memory
+            .accepts_requests(self.requests(), self.response_bytes())
+    }
+
+    /// Whether responses wait for the log or the client in such numbers that no more are taken.
+    pub(super) fn is_output_full(&self) -> bool {
+        !self.client_memory.accepts_responses(self.response_bytes())
+    }
+
+    pub(super) fn response_bytes(&self) -> usize {
+        self.unsynced.byte_count() + self.outbound.bytes.len()
+    }
+
+    #[inline]
+    pub(super) fn execute(
+        &mut self,
+        frame: &Frame,
+        responder: Responder,
+        permit: &mut Option<MemoryPermit>,
+    ) -> Result<Outcome, ErrorBody> {
+        match permit.take_if(|_| needs_offload(frame)) {
+            Some(permit) => {
+                let executor = &self.service.executor;
+                Ok(executor.large(&self.session, responder, frame, permit))
+            }
+            None => match &Request::decode(frame) {
+                Ok(request) => self.dispatch(responder, request).or_else(|error| {
+                    let executor = &self.service.executor;
+                    executor.retry_if_behind(&self.session, responder, frame, error)
+                }),
+                Err(error) => Err(ErrorBody::from(error)),
+            },
+        }
+    }
+
+    fn dispatch(
+        &mut self,
+        responder: Responder,
+        request: &Request<'_>,
+    ) -> Result<Outcome, ErrorBody> {
+        let Responder {
+            encoder, stream, ..
+        } = responder;
+        let (session, out) = (&mut self.session, &mut self.outbound.bytes);
+        let executor = &self.service.executor;
+
+        match request {
+            Request::Execute(execute) => {
+                return executor.execute(session, responder, execute, out);
+            }
+            Request::Query(query) => {
+                return executor.query(session, responder, query, out);
+            }
+            Request::Batch(batch) => {
+                return executor.batch(session, responder, batch, out);
+            }
+            Request::Prepare(prepare) => {
+                return executor.prepare(session, responder, *prepare, out);
+            }
+            Request::Register(types) => {
+                session.events = session.events.union(*types);
+                self.events = Some(self.service.events.listen(session.events));
+                encoder.ready(out, stream);
+            }
+            Request::Options => encoder.supported(out, stream, &self.service.supported),
+            Request::AuthResponse(_) if session.caller.user.is_none() => {
+                encoder.auth_success(out, responder.head(&[NO_AUTHENTICATOR.to_owned()]), None)
+            }
+            other => return Err(unexpected(other, "a request")),
+        }
+        Ok(Outcome::READY)
+    }
+
+    /// Does what the outcome of a request asks for; what was answered begins at `start` of the output.
+    pub(super) fn handle_outcome(
+        &mut self,
+        meta: RequestMeta,
+        responder: Responder,
+        start: usize,
+        outcome: Result<Outcome, ErrorBody>,
+        permit: Option<MemoryPermit>,
+    ) {
+        let outcome = outcome.unwrap_or_else(|error| {
+            self.service.executor.clients.counters.count(&error);
+            responder.error(&error, &mut self.outbound.bytes);
+            Outcome::READY
+        });
+        match outcome {
+            Outcome::Ready(sync) => {
+                let (_, response) = self.outbound.bytes.split_at(start);
+                self.count_response(Some(response));
+                let coordinator = self.service.executor.coordinator();
+                if coordinator.is_durable(sync.until) {
+                    self.outbound.count(meta, None);
+                } else {
+                    self.unsynced.push(meta, sync, response);
+                    self.outbound.bytes.truncate(start);
+                }
+            }
+            Outcome::Sent(ticket, reply) => {
+                let tag = self.sent.insert(ShardRequest {
+                    request: meta,
+                    reply,
+                    _permit: permit,
+                });
+                let coordinator = self.service.executor.coordinator();
+                coordinator.deliver(ticket, Rc::clone(&self.mailbox), tag);
+            }
+            Outcome::Later(request) => {
+                let response = Rc::clone(&self.slice).counted(request);
+                self.pending.push(Box::pin(async move {
+                    let _permit = permit;
+                    (meta, response.await)
+                }));
+            }
+        }
+    }
+
+    pub(super) fn count_response(&self, frame: Option<&[u8]>) {
+        let counters = &self.service.counters;
+        counters.completed.add(1);
+        if frame.is_some_and(is_error) {
+            counters.errors.add(1);
+        }
+    }
+
+    /// Answers a frame that is no request.
+    pub(super) fn reject(&mut self, error: &FrameError) {
+        self.service.counters.requests.add(1);
+        let out = &mut self.outbound.bytes;
+        let start = out.len();
+        Encoder::refuse(out, error);
+        self.count_response(self.outbound.bytes.get(start..));
+        if !error.ends_connection {
+            tracing::info!(%error, "rejected an invalid client frame");
+            return;
+        }
+        let why = error.error.clone();
+        self.closing = Some(if error.version.is_none() {
+            CloseReason::Version(why)
+        } else {
+            CloseReason::Protocol(why)
+        });
+    }
+
+    /// Answers a damaged segment and ends the connection. Its requests are unknown, so the response has stream 0, as in Cassandra.
+    pub(super) fn reject_segment(&mut self, error: &ProtocolError) {
+        self.service.counters.requests.add(1);
+        let out = &mut self.outbound.bytes;
+        let start = out.len();
+        let body = ErrorBody::new(ErrorKind::ProtocolError, error.to_string());
+        self.session.encoder.error(out, 0, &body);
+        self.count_response(self.outbound.bytes.get(start..));
+        self.closing = Some(CloseReason::Protocol(error.clone()));
+    }
+}
+
+pub(super) fn unexpected(request: &Request<'_>, expecting: &str) -> ErrorBody {
+    ErrorBody::new(
+        ErrorKind::ProtocolError,
+        format!(
+            "Unexpected message {}, expecting {expecting}",
+            request.opcode()
+        ),
+    )
+}

@@ -1,0 +1,96 @@
+//! Completes requests whose response is not ready in the time slice that began them.
+
+use std::rc::Rc;
+
+use bytes::BytesMut;
+use cql_protocol::ErrorBody;
+use node_coordinator::{Coordinator, ShardAnswer};
+
+use super::offload::OffloadQueue;
+use super::outcome::{Outcome, Reply};
+use super::read;
+use crate::responder::Responder;
+use crate::response::{Response, SyncWait, is_error};
+
+/// Drives an [`Outcome`] to its response.
+#[derive(Clone)]
+pub(crate) struct Completer {
+    pub(super) coordinator: Rc<Coordinator>,
+    pub(super) offload: Rc<OffloadQueue>,
+}
+
+impl Completer {
+    /// Answers a request that another shard was asked for.
+    pub(crate) fn on_shard_response(
+        &self,
+        reply: Reply,
+        response: ShardAnswer,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        match reply {
+            Reply::Rows(reply) => {
+                let read = self.coordinator.read_there(response, reply.terms);
+                read::reply_with(read, reply, &self.offload, out)
+            }
+            Reply::Write(reply) => reply.reply_with(self.coordinator.written_there(response), out),
+        }
+    }
+
+    /// An outcome that may be looked at in a later time slice, which `Outcome::Sent` may not.
+    pub(crate) fn detach(&self, outcome: Outcome) -> Outcome {
+        let Outcome::Sent(ticket, reply) = outcome else {
+            return outcome;
+        };
+        let (completer, response) = (self.clone(), self.coordinator.answer_to(ticket));
+        Outcome::later(reply.responder(), async move {
+            let mut bytes = BytesMut::new();
+            let outcome = completer.on_shard_response(reply, response.await, &mut bytes)?;
+            completer.complete(outcome, bytes).await
+        })
+    }
+
+    /// Waits for the response to a request that had `bytes` for its output buffer.
+    pub(super) async fn complete(
+        &self,
+        mut outcome: Outcome,
+        mut bytes: BytesMut,
+    ) -> Result<Response, ErrorBody> {
+        loop {
+            outcome = match outcome {
+                Outcome::Ready(sync) => return Ok(Response::new(bytes, sync)),
+                Outcome::Sent(ticket, reply) => {
+                    let response = self.coordinator.answer_to(ticket).await;
+                    self.on_shard_response(reply, response, &mut bytes)?
+                }
+                Outcome::Later(response) => return Ok(response.await),
+            }
+        }
+    }
+
+    /// A response, once it may leave: the wait for the log is part of its time.
+    pub(crate) async fn complete_durable(
+        &self,
+        responder: Responder,
+        outcome: Outcome,
+        bytes: BytesMut,
+    ) -> Response {
+        let response = self
+            .complete(outcome, bytes)
+            .await
+            .unwrap_or_else(|error| Response::error(&responder, &error, SyncWait::NONE));
+        if !self.coordinator.is_durable(response.sync.until) {
+            self.coordinator
+                .note(|| "Waiting for the commit log".to_owned());
+            // The connection looks again, and tells the client of a log that has failed.
+            let _ = self.coordinator.durable_at(response.sync.until).await;
+        }
+        self.coordinator.note(|| {
+            if is_error(&response.bytes) {
+                "Failed".to_owned()
+            } else {
+                format!("Done, with a response of {} bytes", response.bytes.len())
+            }
+        });
+        response
+    }
+}

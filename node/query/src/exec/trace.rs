@@ -1,0 +1,177 @@
+//! Requests with a trace: those whose client asks for one, a share of all, and the slow ones.
+//!
+//! Such a request runs as any other, inside a [`Trace`]. A client that has asked is answered when the trace is stored, so it
+//! finds that immediately; nobody waits for the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use bytes::BytesMut;
+use cql_protocol::{Frame, Opcode, Request, StatementSource};
+use node_coordinator::{Coordinator, Recording, Trace, TracedRequest};
+use node_env::Sampling;
+
+use super::completion::Completer;
+use super::outcome::Outcome;
+use crate::responder::Responder;
+use crate::response::may_be_syntax_error;
+use crate::session::Session;
+use crate::statement::redacted;
+use crate::statement_cache::StatementCache;
+
+/// So many statements of a batch are kept.
+const BATCH_STATEMENTS: usize = 16;
+
+/// Why a request is traced.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Reason {
+    Requested,
+    Sampled,
+    MayBeSlow,
+}
+
+/// A request whose trace has begun.
+pub(crate) struct TracedExecution {
+    trace: Trace,
+    recording: Recording,
+    request: TracedRequest,
+    reason: Reason,
+    sampling: Sampling,
+}
+
+impl TracedExecution {
+    /// Begins the trace of a request, if it is to have one.
+    pub(crate) fn begin(
+        coordinator: &Rc<Coordinator>,
+        statements: &StatementCache,
+        frame: &Frame,
+        session: &Session,
+        sampling: Sampling,
+    ) -> Option<TracedExecution> {
+        let kind = match frame.opcode {
+            Opcode::Query => "Execute CQL3 query",
+            Opcode::Execute => "Execute CQL3 prepared query",
+            Opcode::Batch => "Execute batch of CQL3 queries",
+            Opcode::Prepare => "Preparing CQL3 query",
+            _ => return None,
+        };
+        let reason = if frame.wants_tracing() {
+            Reason::Requested
+        } else if (coordinator.unique() as f64) < sampling.probability * u64::MAX as f64 {
+            Reason::Sampled
+        } else {
+            sampling.logs_slow.then_some(Reason::MayBeSlow)?
+        };
+        let (trace, recording) = coordinator.begin_trace();
+        let mut request = TracedRequest {
+            began: coordinator.clock().request_time(),
+            took: trace.elapsed(),
+            client: session.client,
+            username: session.caller.login().map(|login| login.role.to_string()),
+            kind,
+            parameters: BTreeMap::new(),
+            tables: BTreeSet::new(),
+            slow_ttl: None,
+        };
+        record_parameters(statements, &Request::decode(frame).ok()?, &mut request);
+        Some(Self {
+            trace,
+            recording,
+            request,
+            reason,
+            sampling,
+        })
+    }
+
+    /// The trace, unless the request is to be kept without its steps.
+    pub(crate) fn steps(&self) -> Option<&Trace> {
+        (self.reason != Reason::MayBeSlow || !self.sampling.is_fast).then_some(&self.trace)
+    }
+
+    /// Sees a traced request to its end; `bytes` are what it has answered so far.
+    pub(crate) fn finish(
+        self,
+        completer: Completer,
+        responder: Responder,
+        outcome: Outcome,
+        bytes: BytesMut,
+    ) -> Outcome {
+        Outcome::Later(Box::pin(async move {
+            let response = completer.complete_durable(responder, outcome, bytes);
+            let mut response = match self.steps() {
+                Some(trace) => trace.follow(response).await,
+                None => response.await,
+            };
+            let Self {
+                trace,
+                recording,
+                mut request,
+                reason,
+                sampling,
+            } = self;
+            (request.took, request.tables) = (trace.elapsed(), trace.tables());
+            request.slow_ttl =
+                (sampling.logs_slow && request.took >= sampling.threshold).then_some(sampling.ttl);
+            drop(trace);
+            if may_be_syntax_error(&response.bytes) {
+                // All may read traces, and nobody can tell where the password is in what does not parse.
+                request.parameters.remove("query");
+            }
+            match reason {
+                Reason::Requested => responder.encoder.name_trace(
+                    &mut response.bytes,
+                    completer.coordinator.keep_trace(request, recording).await,
+                ),
+                Reason::MayBeSlow if request.slow_ttl.is_none() => {}
+                Reason::Sampled | Reason::MayBeSlow => {
+                    completer.coordinator.keep_trace_later(request, recording)
+                }
+            }
+            response
+        }))
+    }
+}
+
+fn record_parameters(
+    statements: &StatementCache,
+    request: &Request<'_>,
+    traced: &mut TracedRequest,
+) {
+    let (sources, level, page) = match request {
+        Request::Query(query) => (
+            vec![StatementSource::Text(query.text)],
+            Some(query.parameters.consistency),
+            query.parameters.page_size,
+        ),
+        Request::Execute(execute) => (
+            vec![StatementSource::Prepared(execute.id)],
+            Some(execute.parameters.consistency),
+            execute.parameters.page_size,
+        ),
+        Request::Batch(batch) => (
+            batch
+                .statements()
+                .take(BATCH_STATEMENTS)
+                .map(|one| one.source)
+                .collect(),
+            Some(batch.consistency),
+            None,
+        ),
+        Request::Prepare(prepare) => (vec![StatementSource::Text(prepare.text)], None, None),
+        other => unreachable!("{} is never traced", other.opcode()),
+    };
+    let texts = sources.into_iter().filter_map(|source| match source {
+        StatementSource::Text(text) => Some(redacted(text)),
+        StatementSource::Prepared(id) => Some(redacted(&statements.get(id.try_into().ok()?)?.text)),
+    });
+    let parameters = [
+        ("query", Some(Vec::from_iter(texts).join("; "))),
+        ("consistency_level", level.map(|level| level.to_string())),
+        ("page_size", page.map(|rows| rows.to_string())),
+    ];
+    traced.parameters.extend(
+        parameters
+            .into_iter()
+            .filter_map(|(name, value)| Some((name.to_owned(), value?))),
+    );
+}
