@@ -14,9 +14,9 @@ use system_tables::system::{
 };
 use system_tables::{TableError, TableReader};
 
-use crate::level::{EffectiveLevel, ServiceLevel};
 use crate::password::SaltedHash;
 use crate::permission::{Permissions, Resource};
+use crate::service_level::{EffectiveLevel, ServiceLevel};
 
 /// The attribute that names a role's service level.
 pub(crate) const LEVEL: &str = "service_level";
@@ -163,12 +163,12 @@ impl Access {
         );
         match self.roles.get(&name).zip(changed) {
             None => rows = role_permissions::read(tables, &key)?,
-            Some((before, places)) => {
+            Some((before, clusterings)) => {
                 grants = before.grants.clone();
-                for place in places {
+                for clustering in clusterings {
                     rows.push(
-                        role_permissions::read_row(tables, &key, &place)?
-                            .unwrap_or_else(|| role_permissions::Row::new(place.resource)),
+                        role_permissions::read_row(tables, &key, &clustering)?
+                            .unwrap_or_else(|| role_permissions::Row::new(clustering.resource)),
                     );
                 }
             }
@@ -220,17 +220,17 @@ impl Access {
 
     /// Why a login by password has failed, for the operator alone. A name that is no role's is left out: it may be a password.
     #[must_use]
-    pub fn why_refused(&self, name: &str) -> String {
+    pub fn login_failure_reason(&self, name: &str) -> String {
         match self.roles.get(name) {
-            None => "there is no role of that name".to_owned(),
-            Some(role) if !role.can_login => format!("{name:?} lacks LOGIN = true"),
-            Some(_) => format!("that is not the password of {name:?}"),
+            None => "no such role".to_owned(),
+            Some(role) if !role.can_login => format!("role {name:?} does not have LOGIN = true"),
+            Some(_) => format!("wrong password for role {name:?}"),
         }
     }
 
-    /// Whether a role may log in with this password. Takes the time of one hash, whatever the answer.
+    /// Whether a role may log in with this password. Takes the time of one hash, whatever the response.
     #[must_use]
-    pub fn takes_password(&self, name: &str, password: &[u8]) -> bool {
+    pub fn verify_password(&self, name: &str, password: &[u8]) -> bool {
         // Hashes differ in cost. A name without one borrows that of some role, always the same, so time tells nothing.
         let hashes = self.roles.values().filter_map(|role| role.hash.as_ref());
         let decoy = hashes
@@ -243,7 +243,7 @@ impl Access {
 
     /// Whether a role may still log in with the password that it had before.
     #[must_use]
-    pub fn keeps_password(&self, name: &str, before: &Self) -> bool {
+    pub fn password_unchanged(&self, name: &str, before: &Self) -> bool {
         self.roles
             .get(name)
             .zip(before.roles.get(name))
@@ -292,7 +292,7 @@ impl Access {
             .and_then(|role| self.attached_level(role));
         attached
             .or_else(|| EffectiveLevel::of(built_in.into_iter()))
-            .unwrap_or_else(|| unreachable!("built-in levels stay"))
+            .unwrap_or_else(|| unreachable!("the built-in service levels always exist"))
     }
 
     pub(crate) fn attached_level(&self, role: &str) -> Option<EffectiveLevel> {
@@ -305,12 +305,12 @@ impl Access {
 
     /// A role and all that are granted to it, directly or not, by name; none if it does not exist.
     pub(crate) fn roles_of(&self, name: &str) -> Vec<&Arc<Role>> {
-        let (mut found, mut waiting) = (BTreeMap::new(), vec![name]);
-        while let Some(name) = waiting.pop() {
+        let (mut found, mut pending) = (BTreeMap::new(), vec![name]);
+        while let Some(name) = pending.pop() {
             if let Some(role) = self.roles.get(name)
                 && found.insert(name, role).is_none()
             {
-                waiting.extend(role.member_of.iter().map(String::as_str));
+                pending.extend(role.member_of.iter().map(String::as_str));
             }
         }
         found.into_values().collect()

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_schema::SchemaError;
 use cql_syntax::Permission::{Alter, Authorize, Create, Drop};
 use cql_syntax::Secret;
 use cql_types::CqlDuration;
 use system_tables::types::WorkloadType;
 
 use crate::access::Access;
+use crate::error::AuthorizationError;
 use crate::password::SaltedHash;
 use crate::permission::{Permissions, Resource};
 use crate::user::{Login, User, check_levels, logged_in};
@@ -56,7 +56,7 @@ pub(crate) struct RoleOptions {
 
 #[derive(Debug, Clone)]
 pub(crate) enum Password {
-    /// As it was written; it never gets to the agreed log.
+    /// As it was written; it never reaches the group 0 log.
     Plain(Secret),
     /// The same, after [`AccessChange::with_hash`].
     Hashed(SaltedHash),
@@ -122,11 +122,15 @@ impl AccessChange {
         )
     }
 
-    /// Refuses a user who may not make it; `None` is a client of a node without logins.
+    /// Rejects a user who may not make it; `None` is a client of a node without logins.
     ///
     /// # Errors
     /// `UNAUTHORIZED`; `INVALID` for permissions on a node without an authorizer.
-    pub fn authorize(&self, user: Option<&User>, access: &Access) -> Result<(), SchemaError> {
+    pub fn authorize(
+        &self,
+        user: Option<&User>,
+        access: &Access,
+    ) -> Result<(), AuthorizationError> {
         self.check(user, access)?;
         // A change holds on all nodes, so one node without an authorizer must not undo the permissions of the others.
         match user {
@@ -135,15 +139,14 @@ impl AccessChange {
                     needs_permissions: true,
                     ..user.login.clone()
                 };
-                self.check(Some(&User::new(login, access)), access).map_err(|error| {
-                    error.help("this node has no authorizer, but the cluster has permissions, and they guard its roles and service levels")
-                })
+                self.check(Some(&User::new(login, access)), access)
+                    .map_err(|error| AuthorizationError::ClusterPermissions(Box::new(error)))
             }
             _ => Ok(()),
         }
     }
 
-    fn check(&self, user: Option<&User>, access: &Access) -> Result<(), SchemaError> {
+    fn check(&self, user: Option<&User>, access: &Access) -> Result<(), AuthorizationError> {
         // Whoever may do anything to a superuser can become one, or lock all of them out.
         let check_role = |permission, role: &str| {
             let user = logged_in(user)?;
@@ -170,9 +173,7 @@ impl AccessChange {
                 if options.is_superuser.is_some() {
                     user.check_superuser("alter superuser status")?;
                     if access.inherits(&user.login.role, &self.name) {
-                        return Err(SchemaError::unauthorized(
-                            "You aren't allowed to alter your own superuser status or that of a role granted to you",
-                        ));
+                        return Err(AuthorizationError::OwnSuperuserStatus);
                     }
                 }
                 match options {
@@ -212,7 +213,7 @@ impl AccessChange {
 
 impl RoleOptions {
     /// Who brings a hash chooses what each attempt to log in costs.
-    fn check_import(&self, user: &User) -> Result<(), SchemaError> {
+    fn check_import(&self, user: &User) -> Result<(), AuthorizationError> {
         match self.password {
             Some(Password::Imported(_)) => user.check_superuser("set a hashed password"),
             _ => Ok(()),

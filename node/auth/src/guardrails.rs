@@ -5,7 +5,7 @@ use cql_schema::{Change, Delta, Diff, Replication, SchemaError, Table};
 use cql_types::{Consistency, Seconds};
 use node_env::{Counter, counters};
 
-/// What becomes of a statement that meets a guardrail.
+/// What happens to a statement that violates a guardrail.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Strictness {
     /// Nothing.
@@ -13,7 +13,7 @@ pub enum Strictness {
     Allow,
     /// It runs, with a warning.
     Warn,
-    /// It is refused.
+    /// It is rejected.
     Fail,
 }
 
@@ -22,15 +22,15 @@ pub enum Strictness {
 pub struct Thresholds<T> {
     /// What draws a warning.
     pub warn: T,
-    /// What is refused.
+    /// What is rejected.
     pub fail: T,
 }
 
 impl<T> Thresholds<T> {
-    fn judge(&self, is_met: impl Fn(&T) -> bool) -> Strictness {
-        if is_met(&self.fail) {
+    fn evaluate(&self, is_exceeded: impl Fn(&T) -> bool) -> Strictness {
+        if is_exceeded(&self.fail) {
             Strictness::Fail
-        } else if is_met(&self.warn) {
+        } else if is_exceeded(&self.warn) {
             Strictness::Warn
         } else {
             Strictness::Allow
@@ -54,43 +54,51 @@ pub struct Guardrails {
     /// How many time windows the default TTL of a table may span.
     pub time_windows: Option<u32>,
     /// Time windows without a default TTL.
-    pub endless_windows: Strictness,
-    /// Whether `WITH COMPACT STORAGE` is refused.
-    pub refuses_compact_storage: bool,
+    pub twcs_without_ttl: Strictness,
+    /// Whether `WITH COMPACT STORAGE` is rejected.
+    pub rejects_compact_storage: bool,
     /// What one write may bring to one partition of a table with `large_data_guardrails_enabled`, by option: megabytes of the
     /// partition, of a row and of a cell, then rows, then elements of a collection.
     pub large_data: [Option<(&'static str, u32)>; 5],
 }
 
 counters! {
-    /// How often statements have met guardrails.
+    /// Guardrail violations.
     pub struct GuardrailCounters {
-        /// Keyspaces that were warned of too few replicas.
-        few_warned: Counter = "scylla_cql_minimum_replication_factor_warn_violations",
-        /// Keyspaces that were refused for too few replicas.
-        few_failed: Counter = "scylla_cql_minimum_replication_factor_fail_violations",
-        /// Keyspaces that were warned of too many replicas.
-        many_warned: Counter = "scylla_cql_maximum_replication_factor_warn_violations",
-        /// Keyspaces that were refused for too many replicas.
-        many_failed: Counter = "scylla_cql_maximum_replication_factor_fail_violations",
-        /// Keyspaces that were warned of their strategy.
+        /// Keyspace statements warned for a replication factor below the minimum.
+        min_rf_warned: Counter = "scylla_cql_minimum_replication_factor_warn_violations",
+        /// Keyspace statements rejected for a replication factor below the minimum.
+        min_rf_failed: Counter = "scylla_cql_minimum_replication_factor_fail_violations",
+        /// Keyspace statements warned for a replication factor above the maximum.
+        max_rf_warned: Counter = "scylla_cql_maximum_replication_factor_warn_violations",
+        /// Keyspace statements rejected for a replication factor above the maximum.
+        max_rf_failed: Counter = "scylla_cql_maximum_replication_factor_fail_violations",
+        /// Keyspace statements warned for their replication strategy.
         strategy_warned: Counter = "scylla_cql_replication_strategy_warn_list_violations",
-        /// Keyspaces that were refused for their strategy.
+        /// Keyspace statements rejected for their replication strategy.
         strategy_failed: Counter = "scylla_cql_replication_strategy_fail_list_violations",
-        /// Writes that were warned of their consistency level.
+        /// Writes warned for their consistency level.
         level_warned: Counter = "scylla_cql_write_consistency_levels_warned_violations",
-        /// Writes that were refused for their consistency level.
+        /// Writes rejected for their consistency level.
         level_failed: Counter = "scylla_cql_write_consistency_levels_disallowed_violations",
-        /// Statements that any guardrail has warned of.
+        /// Guardrail warnings, of all guardrails.
         warned: Counter = "messina_guardrail_warnings_total",
-        /// Statements that any guardrail has refused.
+        /// Statements rejected by any guardrail.
         failed: Counter = "messina_guardrail_failures_total",
     }
 }
 
-/// Holds one statement against the guardrails.
+/// A statement that a guardrail forbids.
+#[derive(Debug, thiserror::Error)]
+#[error("{what} is forbidden by the guardrail {option}")]
+pub struct GuardrailViolation {
+    what: String,
+    option: &'static str,
+}
+
+/// Checks one statement against the guardrails.
 #[derive(Debug)]
-pub struct Inspection<'i> {
+pub struct GuardrailCheck<'i> {
     /// Those of this moment.
     pub guardrails: &'i Guardrails,
     /// Those of the node.
@@ -99,35 +107,37 @@ pub struct Inspection<'i> {
     pub warnings: &'i mut Vec<String>,
 }
 
-impl Inspection<'_> {
+impl GuardrailCheck<'_> {
     /// What a change of the schema makes. What was there before a guardrail may stay as it is.
     ///
     /// # Errors
     /// `CONFIG_ERROR`; `INVALID` for compact storage.
-    pub fn definition(&mut self, change: &Change, delta: &Delta) -> Result<(), SchemaError> {
-        if self.guardrails.refuses_compact_storage
+    pub fn schema_change(&mut self, change: &Change, delta: &Delta) -> Result<(), SchemaError> {
+        if self.guardrails.rejects_compact_storage
             && matches!(change, Change::CreateTable(table) if table.is_compact)
         {
-            self.meet(
+            self.enforce(
                 Strictness::Fail,
                 "COMPACT STORAGE",
                 ["enable_create_table_with_compact_storage"; 2],
                 None,
             )
-            .map_err(SchemaError::invalid)?;
+            .map_err(|violation| SchemaError::invalid(violation.to_string()))?;
         }
         for keyspace in changed(&delta.keyspaces, |old, new| {
             old.replication == new.replication
         }) {
             self.replication(&keyspace.replication)
-                .map_err(|why| SchemaError::config(why).at("replication"))?;
+                .map_err(|violation| {
+                    SchemaError::config(violation.to_string()).at("replication")
+                })?;
         }
         for table in changed(&delta.tables, |old, new| {
             time_windows(old) == time_windows(new)
         }) {
-            let met = match time_windows(table) {
-                Some(0) => self.meet(
-                    self.guardrails.endless_windows,
+            let verdict = match time_windows(table) {
+                Some(0) => self.enforce(
+                    self.guardrails.twcs_without_ttl,
                     "TimeWindowCompactionStrategy without default_time_to_live",
                     ["restrict_twcs_without_default_ttl"; 2],
                     None,
@@ -138,7 +148,7 @@ impl Inspection<'_> {
                         .time_windows
                         .is_some_and(|most| count > most.into()) =>
                 {
-                    self.meet(
+                    self.enforce(
                         Strictness::Fail,
                         &format!("A default_time_to_live of {count} time windows"),
                         ["twcs_max_window_count"; 2],
@@ -147,18 +157,18 @@ impl Inspection<'_> {
                 }
                 _ => Ok(()),
             };
-            met.map_err(SchemaError::config)?;
+            verdict.map_err(|violation| SchemaError::config(violation.to_string()))?;
         }
         Ok(())
     }
 
-    fn replication(&mut self, replication: &Replication) -> Result<(), String> {
+    fn replication(&mut self, replication: &Replication) -> Result<(), GuardrailViolation> {
         let (guardrails, counters, strategy) =
             (self.guardrails, self.counters, replication.strategy());
         let listed = guardrails
             .strategies
-            .judge(|list| list.iter().any(|name| name == strategy));
-        self.meet(
+            .evaluate(|list| list.iter().any(|name| name == strategy));
+        self.enforce(
             listed,
             strategy,
             [
@@ -169,7 +179,7 @@ impl Inspection<'_> {
         )?;
         let factors = match replication {
             Replication::Simple { rf } => {
-                self.meet(
+                self.enforce(
                     guardrails.simple_strategy,
                     strategy,
                     ["restrict_replication_simplestrategy"; 2],
@@ -184,27 +194,27 @@ impl Inspection<'_> {
             let what = format!("A replication factor of {factor}");
             let few = guardrails
                 .minimum_factor
-                .judge(|least| least.is_some_and(|least| factor < least));
-            self.meet(
+                .evaluate(|least| least.is_some_and(|least| factor < least));
+            self.enforce(
                 few,
                 &what,
                 [
                     "minimum_replication_factor_warn_threshold",
                     "minimum_replication_factor_fail_threshold",
                 ],
-                Some([&counters.few_warned, &counters.few_failed]),
+                Some([&counters.min_rf_warned, &counters.min_rf_failed]),
             )?;
             let many = guardrails
                 .maximum_factor
-                .judge(|most| most.is_some_and(|most| factor > most));
-            self.meet(
+                .evaluate(|most| most.is_some_and(|most| factor > most));
+            self.enforce(
                 many,
                 &what,
                 [
                     "maximum_replication_factor_warn_threshold",
                     "maximum_replication_factor_fail_threshold",
                 ],
-                Some([&counters.many_warned, &counters.many_failed]),
+                Some([&counters.max_rf_warned, &counters.max_rf_failed]),
             )?;
         }
         Ok(())
@@ -213,17 +223,17 @@ impl Inspection<'_> {
     /// The consistency level of a write.
     ///
     /// # Errors
-    /// The message of an `INVALID`.
-    pub fn write_level(&mut self, level: Consistency) -> Result<(), String> {
+    /// The guardrail that forbids it; clients get `INVALID`.
+    pub fn write_level(&mut self, level: Consistency) -> Result<(), GuardrailViolation> {
         let counters = [&self.counters.level_warned, &self.counters.level_failed];
         match self
             .guardrails
             .write_levels
-            .judge(|levels| levels.contains(&level))
+            .evaluate(|levels| levels.contains(&level))
         {
             Strictness::Allow => Ok(()),
-            met => self.meet(
-                met,
+            verdict => self.enforce(
+                verdict,
                 &format!("A write at consistency level {level}"),
                 [
                     "write_consistency_levels_warned",
@@ -237,8 +247,8 @@ impl Inspection<'_> {
     /// The sizes in a write to a table that asks for it. More than half of a limit draws a warning.
     ///
     /// # Errors
-    /// The message of an `INVALID`.
-    pub fn sizes(&mut self, mutation: &Mutation) -> Result<(), String> {
+    /// The guardrail that forbids it; clients get `INVALID`.
+    pub fn sizes(&mut self, mutation: &Mutation) -> Result<(), GuardrailViolation> {
         const MEGABYTE: u64 = 1 << 20;
         let update = &mutation.update;
         let bytes = |cell: &CellRef<'_>| cell.live_value(Seconds(0)).map(<[u8]>::len);
@@ -284,26 +294,31 @@ impl Inspection<'_> {
                 continue;
             };
             let fail = u64::from(most) * unit;
-            let met = Thresholds {
+            let verdict = Thresholds {
                 warn: fail / 2,
                 fail,
             }
-            .judge(|most| size as u64 > *most);
-            if met != Strictness::Allow {
-                self.meet(met, &format!("A write of {size} {what}"), [option; 2], None)?;
+            .evaluate(|most| size as u64 > *most);
+            if verdict != Strictness::Allow {
+                self.enforce(
+                    verdict,
+                    &format!("A write of {size} {what}"),
+                    [option; 2],
+                    None,
+                )?;
             }
         }
         Ok(())
     }
 
-    /// Options and counters come in pairs: that of the warning, then that of the refusal.
-    fn meet(
+    /// Options and counters come in pairs: that of the warning, then that of the rejection.
+    fn enforce(
         &mut self,
         strictness: Strictness,
         what: &str,
-        [warns, fails]: [&str; 2],
+        [warns, fails]: [&'static str; 2],
         counters: Option<[&Counter; 2]>,
-    ) -> Result<(), String> {
+    ) -> Result<(), GuardrailViolation> {
         match strictness {
             Strictness::Allow => {}
             Strictness::Warn => {
@@ -316,7 +331,10 @@ impl Inspection<'_> {
             Strictness::Fail => {
                 self.counters.failed.add(1);
                 counters.inspect(|[_, failed]| failed.add(1));
-                return Err(format!("{what} is forbidden by the guardrail {fails}"));
+                return Err(GuardrailViolation {
+                    what: what.to_owned(),
+                    option: fails,
+                });
             }
         }
         Ok(())

@@ -15,20 +15,24 @@
 
 mod access;
 mod change;
+mod error;
 mod guardrails;
-mod level;
 mod list;
 pub mod password;
 mod permission;
 mod plan;
 mod rows;
+mod service_level;
 mod user;
 
 pub use access::Access;
 pub use change::AccessChange;
-pub use guardrails::{GuardrailCounters, Guardrails, Inspection, Strictness, Thresholds};
-pub use level::{EffectiveLevel, ServiceLevel};
-pub use list::{AccessList, Listed};
+pub use error::AuthorizationError;
+pub use guardrails::{
+    GuardrailCheck, GuardrailCounters, GuardrailViolation, Guardrails, Strictness, Thresholds,
+};
+pub use list::{AccessList, ListResult};
 pub use plan::{AccessStatement, plan};
-pub use rows::{AccessRows, rows_of_objects};
-pub use user::{Login, User, check_definition, is_public};
+pub use rows::{AccessRows, permission_rows_for_schema_change};
+pub use service_level::{EffectiveLevel, ServiceLevel};
+pub use user::{Login, User, check_schema_change, is_public};

@@ -10,8 +10,9 @@ use cql_types::Value;
 use system_tables::types::WorkloadType;
 
 use crate::access::{Access, LEVEL, OPTION, Role};
-use crate::level::{EffectiveLevel, ServiceLevel};
+use crate::error::AuthorizationError;
 use crate::permission::{Permissions, Resource};
+use crate::service_level::{EffectiveLevel, ServiceLevel};
 use crate::user::{User, check_levels, logged_in};
 
 /// A planned LIST.
@@ -30,12 +31,12 @@ pub(crate) enum Subject {
     Levels(ListServiceLevels),
 }
 
-/// The answer to a LIST.
+/// The response to a LIST.
 #[derive(Debug)]
-pub struct Listed {
+pub struct ListResult {
     /// The keyspace and table that its columns are said to be of.
     pub table: [&'static str; 2],
-    /// None for an answer without a result, which is how Cassandra lists no permissions.
+    /// None for a response without a result, which is how Cassandra lists no permissions.
     pub columns: Vec<(&'static str, CqlType)>,
     /// A cell for each column; `None` is null.
     pub rows: Vec<Vec<Option<Value>>>,
@@ -56,11 +57,15 @@ impl AccessList {
         matches!(self.what, Subject::Levels(_))
     }
 
-    /// Refuses a user who may not see what it names; `None` is a client of a node without logins.
+    /// Rejects a user who may not see what it names; `None` is a client of a node without logins.
     ///
     /// # Errors
     /// `UNAUTHORIZED`; `INVALID` for permissions on a node without an authorizer.
-    pub fn authorize(&self, user: Option<&User>, access: &Access) -> Result<(), SchemaError> {
+    pub fn authorize(
+        &self,
+        user: Option<&User>,
+        access: &Access,
+    ) -> Result<(), AuthorizationError> {
         if self.is_about_levels() {
             return check_levels(user, Describe);
         }
@@ -74,13 +79,13 @@ impl AccessList {
         match &self.of {
             Some(role) if access.inherits(&user.login.role, role) => Ok(()),
             Some(role) if of_permissions => user.check(Describe, &Resource::Role(Arc::clone(role))),
-            // The answer then has the user's own roles.
+            // The response then has the user's own roles.
             None if !of_permissions => Ok(()),
             _ => user.check(Describe, &Resource::AllRoles),
         }
     }
 
-    /// The answer to a user who is authorized. It is whole, however long.
+    /// The response to a user who is authorized. It is whole, however long.
     ///
     /// # Errors
     /// `INVALID`: something that it names does not exist.
@@ -89,7 +94,7 @@ impl AccessList {
         user: Option<&User>,
         access: &Access,
         schema: &Schema,
-    ) -> Result<Listed, SchemaError> {
+    ) -> Result<ListResult, SchemaError> {
         let only_own = user
             .filter(|user| !user.permissions(&Resource::AllRoles).contains(Describe))
             .map(|user| &user.login.role);
@@ -117,7 +122,7 @@ impl AccessList {
                 });
                 grants(&roles, *permissions, resources.as_deref())
             }
-            Subject::Users => Listed {
+            Subject::Users => ListResult {
                 table: ["system_auth", "users"],
                 columns: vec![("name", Text), ("super", Boolean), ("datacenters", Text)],
                 rows: roles
@@ -153,7 +158,7 @@ impl AccessList {
                         text("ALL"),
                     ])
                 });
-                Listed {
+                ListResult {
                     table: ["system_auth", "roles"],
                     columns: vec![
                         ("role", Text),
@@ -173,7 +178,7 @@ fn grants(
     roles: &[&Arc<Role>],
     permissions: Permissions,
     resources: Option<&[Resource]>,
-) -> Listed {
+) -> ListResult {
     let mut rows = Vec::new();
     for role in roles {
         let mut grants = Vec::from_iter(
@@ -196,14 +201,14 @@ fn grants(
     let columns = ["role", "username", "resource", "permission"]
         .into_iter()
         .filter(|_| !rows.is_empty());
-    Listed {
+    ListResult {
         table: ["system_auth", "permissions"],
         columns: columns.map(|name| (name, Text)).collect(),
         rows,
     }
 }
 
-fn levels(list: &ListServiceLevels, access: &Access) -> Result<Listed, SchemaError> {
+fn levels(list: &ListServiceLevels, access: &Access) -> Result<ListResult, SchemaError> {
     let workload = |level: &ServiceLevel| {
         level.workload.map(|workload| {
             text(if workload == WorkloadType::Batch {
@@ -264,25 +269,25 @@ fn levels(list: &ListServiceLevels, access: &Access) -> Result<Listed, SchemaErr
         ListServiceLevels::EffectiveFor(role) => {
             let role = &access.role(role.as_str())?.name;
             let Some(EffectiveLevel {
-                of_timeout,
-                of_workload,
-                of_shares,
+                timeout_level,
+                workload_level,
+                shares_level,
             }) = access.attached_level(role)
             else {
                 return Err(SchemaError::invalid(format!(
                     "Role {role} doesn't have assigned any service level"
                 ))
-                .help("it is served by the level default")
+                .help("it uses the service level default")
                 .at(role));
             };
             let values = [
                 (
                     "workload_type",
-                    &of_workload,
-                    workload(&of_workload).or(Some(text("unspecified"))),
+                    &workload_level,
+                    workload(&workload_level).or(Some(text("unspecified"))),
                 ),
-                ("timeout", &of_timeout, of_timeout.timeout.map(text)),
-                ("shares", &of_shares, Some(text(of_shares.shares))),
+                ("timeout", &timeout_level, timeout_level.timeout.map(text)),
+                ("shares", &shares_level, Some(text(shares_level.shares))),
             ];
             let rows = values.map(|(option, level, value)| {
                 vec![Some(text(option)), Some(text(&level.name)), value]
@@ -297,7 +302,7 @@ fn levels(list: &ListServiceLevels, access: &Access) -> Result<Listed, SchemaErr
             )
         }
     };
-    Ok(Listed {
+    Ok(ListResult {
         table: ["system", "service_levels_v2"],
         columns,
         rows,

@@ -33,7 +33,7 @@ impl SaltedHash {
         let [_, _, _, _, salt @ ..] = salt.to_be_bytes();
         match ShaCrypt::SHA512.hash_password_with_salt(password.as_bytes(), &salt) {
             Ok(hash) => Self(hash.to_string()),
-            Err(error) => unreachable!("any password has a hash: {error}"),
+            Err(error) => unreachable!("failed to hash a password: {error}"),
         }
     }
 
@@ -61,11 +61,11 @@ impl SaltedHash {
         {
             return Err(
                 "Invalid hashed password value: its salt must be 1 to 16 letters, digits, `.` or `/`; \
-                 without `-salt`, `openssl passwd -6` chooses such a one"
+                 without `-salt`, `openssl passwd -6` generates a valid one"
                     .to_owned(),
             );
         }
-        let is_fine = match parts[..] {
+        let is_valid = match parts[..] {
             ["", "2a" | "2b" | "2x" | "2y", _, _] => {
                 text.parse().is_ok_and(|parts: bcrypt::HashParts| {
                     (4..=BCRYPT_COST_MAX).contains(&parts.get_cost())
@@ -81,7 +81,7 @@ impl SaltedHash {
             }
             _ => false,
         };
-        is_fine.then(|| Self(text.to_owned())).ok_or_else(|| format!(
+        is_valid.then(|| Self(text.to_owned())).ok_or_else(|| format!(
             "Invalid hashed password value: expected bcrypt of cost {BCRYPT_COST_MAX} at most, or SHA crypt of {SHA_ROUNDS_MAX} \
                  rounds at most, as `openssl passwd -6` prints it"
         ))
@@ -109,7 +109,7 @@ pub fn plain(token: &[u8]) -> Result<(&str, &[u8]), &'static str> {
         Ok("") | Err(_) => Err("Authentication ID must not be null"),
         _ if password.is_empty() => Err("Password must not be null"),
         _ if role.len().max(password.len()) > PASSWORD_BYTES_MAX => {
-            Err("the name or the password is too long")
+            Err("the username or the password is too long")
         }
         _ if !acts_as.is_empty() && acts_as != role => Err("one role cannot log in as another"),
         Ok(role) => Ok((role, password)),

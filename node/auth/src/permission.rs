@@ -54,7 +54,7 @@ impl fmt::Display for Permissions {
 
 /// What a permission is granted on. One on a resource counts for all below it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Resource {
+pub enum Resource {
     AllKeyspaces,
     Keyspace(Arc<str>),
     AllTables(Arc<str>),

@@ -11,10 +11,10 @@ use cql_types::CqlDuration;
 use system_tables::types::WorkloadType;
 
 use crate::change::{AccessChange, Action, LevelOption, Password, RoleOptions};
-use crate::level::ServiceLevel;
 use crate::list::{AccessList, Subject};
 use crate::password::{PASSWORD_BYTES_MAX, SaltedHash};
 use crate::permission::{Permissions, Resource};
+use crate::service_level::ServiceLevel;
 
 /// The longest name of a role, level or identity, and the longest key or value of `OPTIONS`.
 const NAME_BYTES_MAX: usize = 256;
@@ -23,7 +23,7 @@ const OPTIONS_MAX: usize = 32;
 /// A planned statement about roles, permissions or service levels.
 #[derive(Debug)]
 pub enum AccessStatement {
-    /// One that the cluster must agree on.
+    /// One that is committed through group 0.
     Change(AccessChange),
     /// LIST.
     List(AccessList),
@@ -133,7 +133,7 @@ fn list(statement: &StatementKind, keyspace: Option<&str>) -> Result<AccessList,
                 it.no_recursive,
             )
         }
-        other => unreachable!("{} is not about access", other.verb()),
+        other => unreachable!("{} is not a role or service level statement", other.verb()),
     };
     Ok(AccessList {
         what,
@@ -142,10 +142,10 @@ fn list(statement: &StatementKind, keyspace: Option<&str>) -> Result<AccessList,
     })
 }
 
-fn short(text: &str) -> Result<&str, SchemaError> {
+fn check_text(text: &str) -> Result<&str, SchemaError> {
     if text.len() > NAME_BYTES_MAX || text.contains(char::is_control) {
         return Err(SchemaError::invalid(format!(
-            "names and options of roles have {NAME_BYTES_MAX} bytes at most, and no control characters"
+            "role names and options must not exceed {NAME_BYTES_MAX} bytes or contain control characters"
         )));
     }
     Ok(text)
@@ -158,7 +158,7 @@ fn name(name: &Name) -> Result<Arc<str>, SchemaError> {
         )
         .at(""));
     }
-    short(name.as_str()).map(Arc::from)
+    check_text(name.as_str()).map(Arc::from)
 }
 
 fn level(level: &Name) -> Result<Arc<str>, SchemaError> {
@@ -175,10 +175,10 @@ fn level(level: &Name) -> Result<Arc<str>, SchemaError> {
 fn role_options(written: &[RoleOption]) -> Result<RoleOptions, SchemaError> {
     let mut options = RoleOptions::default();
     for option in written {
-        let is_twice = match option {
+        let is_duplicate = match option {
             RoleOption::Password(secret) if secret.node.0.len() > PASSWORD_BYTES_MAX => {
                 return Err(SchemaError::invalid(format!(
-                    "a password has {PASSWORD_BYTES_MAX} bytes at most"
+                    "a password must not exceed {PASSWORD_BYTES_MAX} bytes"
                 )));
             }
             RoleOption::Password(secret) => options
@@ -195,14 +195,14 @@ fn role_options(written: &[RoleOption]) -> Result<RoleOptions, SchemaError> {
             RoleOption::Superuser(it) => options.is_superuser.replace(it.node).is_some(),
             RoleOption::Options(entries) if entries.len() > OPTIONS_MAX => {
                 return Err(SchemaError::invalid(format!(
-                    "a role has {OPTIONS_MAX} options at most"
+                    "a role must not have more than {OPTIONS_MAX} options"
                 ))
                 .at("options"));
             }
             RoleOption::Options(entries) => {
                 let text = |literal: &Literal| match literal {
-                    Literal::String(text) => short(text).map(str::to_owned),
-                    other => short(&other.to_string()).map(str::to_owned),
+                    Literal::String(text) => check_text(text).map(str::to_owned),
+                    other => check_text(&other.to_string()).map(str::to_owned),
                 };
                 let entries = entries
                     .iter()
@@ -220,7 +220,7 @@ fn role_options(written: &[RoleOption]) -> Result<RoleOptions, SchemaError> {
             }
             RoleOption::AccessToAllDatacenters(_) | RoleOption::AccessFromAllCidrs(_) => false,
         };
-        if is_twice {
+        if is_duplicate {
             return Err(SchemaError::syntax(
                 "Multiple definitions for one option of a role",
             ));
@@ -258,7 +258,7 @@ fn granted(
         return Err(SchemaError::invalid(format!(
             "Resource {resource} does not support any of the requested permissions"
         ))
-        .help(format!("it has {applicable}")));
+        .help(format!("it supports {applicable}")));
     }
     Ok(of_permissions(named.within(applicable), resource))
 }
@@ -281,7 +281,7 @@ fn resource(written: &syntax::Resource, keyspace: Option<&str>) -> Result<Resour
             None => {
                 return Err(SchemaError::invalid("No keyspace has been specified")
                     .at(it.name.as_str())
-                    .help("USE one, write keyspace.table, or say ON KEYSPACE"));
+                    .help("USE a keyspace, specify keyspace.table, or use ON KEYSPACE"));
             }
         },
         Written::AllRoles => Resource::AllRoles,
@@ -295,13 +295,13 @@ fn resource(written: &syntax::Resource, keyspace: Option<&str>) -> Result<Resour
             .at(it.name.as_str()));
         }
         Written::AllMbeans => Resource::AllMbeans,
-        Written::Mbean(it) => Resource::Mbean(short(&it.node)?.into()),
+        Written::Mbean(it) => Resource::Mbean(check_text(&it.node)?.into()),
         Written::AllServiceLevels => Resource::AllServiceLevels,
         Written::ServiceLevel(it) => {
             return Err(
                 SchemaError::invalid("a single service level has no permissions")
                     .at(it.as_str())
-                    .help("say ON ALL SERVICE LEVELS"),
+                    .help("use ON ALL SERVICE LEVELS"),
             );
         }
     })
@@ -349,7 +349,7 @@ fn level_option(name: &str, value: &PropertyValue) -> Result<LevelOption, Schema
         ("workload_type", Some(other)) => Err(SchemaError::invalid("Invalid workload type").one_of(other, ["interactive", "batch", "unspecified"])),
         ("shares", text) => match text.map_or(Ok(ServiceLevel::SHARES_MAX), str::parse) {
             Ok(shares @ 1..=ServiceLevel::SHARES_MAX) => Ok(LevelOption::Shares(shares)),
-            _ => Err(SchemaError::syntax(format!("shares are a number from 1 to {}", ServiceLevel::SHARES_MAX))),
+            _ => Err(SchemaError::syntax(format!("shares must be an integer from 1 to {}", ServiceLevel::SHARES_MAX))),
         },
         _ => Err(SchemaError::syntax(format!("Unknown property '{name}'")).one_of(name, ["timeout", "workload_type", "shares"])),
     }

@@ -12,8 +12,8 @@ use system_tables::{Change, Group0};
 
 use crate::access::{Access, IDENTITY, LEVEL, OPTION, Role};
 use crate::change::{AccessChange, Action, LevelOption, Password, RoleOptions};
-use crate::level::ServiceLevel;
 use crate::permission::{Permissions, Resource};
+use crate::service_level::ServiceLevel;
 use crate::user::User;
 
 /// With no more, the grants of all roles on a keyspace can go in the command that drops it.
@@ -53,14 +53,14 @@ impl AccessChange {
             at,
             out: AccessRows::default(),
         };
-        if !self.is_needless(access)? {
+        if !self.is_noop(access)? {
             writer.change(self, schema, removals_max)?;
         }
         Ok(writer.out)
     }
 
-    /// Whether its condition fails. Refuses to make what exists.
-    fn is_needless(&self, access: &Access) -> Result<bool, SchemaError> {
+    /// Whether its condition fails. Rejects to make what exists.
+    fn is_noop(&self, access: &Access) -> Result<bool, SchemaError> {
         let name = &*self.name;
         let (kind, exists) = match self.action {
             Action::MakeSuperuser(_) => return Ok(self.is_conditional && access.has_roles()),
@@ -84,7 +84,12 @@ impl AccessChange {
 }
 
 /// The rights of whoever makes a keyspace or table, and the end of all rights on those that are dropped.
-pub fn rows_of_objects(delta: &Delta, user: Option<&User>, access: &Access, at: WriteTime) -> Rows {
+pub fn permission_rows_for_schema_change(
+    delta: &Delta,
+    user: Option<&User>,
+    access: &Access,
+    at: WriteTime,
+) -> Rows {
     let mut writer = Writer {
         access,
         user,
@@ -119,7 +124,7 @@ fn check_not_native(resource: &Resource) -> Result<(), SchemaError> {
             "Altering permissions on builtin functions is not supported",
         )
         .at(keyspace)
-        .help("they need none")),
+        .help("they require no permissions")),
         _ => Ok(()),
     }
 }
@@ -129,16 +134,16 @@ fn check_grantable(
     resource: &Resource,
     schema: &Schema,
 ) -> Result<(), SchemaError> {
-    let refused = named.without(Permissions::from_iter([
+    let forbidden = named.without(Permissions::from_iter([
         Permission::Select,
         Permission::Alter,
     ]));
-    if refused.is_empty() || !resource.is_system_data(schema) {
+    if forbidden.is_empty() || !resource.is_system_data(schema) {
         return Ok(());
     }
     Err(
-        SchemaError::unauthorized(format!("{refused} cannot be granted on {resource}"))
-            .help("system keyspaces take only SELECT and ALTER"),
+        SchemaError::unauthorized(format!("{forbidden} cannot be granted on {resource}"))
+            .help("system keyspaces support only SELECT and ALTER"),
     )
 }
 
@@ -176,7 +181,9 @@ impl Writer<'_> {
                 );
             }
             Action::CreateRole(_) if access.roles.size() >= ROLES_MAX => {
-                return invalid(format!("there are {ROLES_MAX} roles already; drop some"));
+                return invalid(format!(
+                    "the limit of {ROLES_MAX} roles is reached; drop some"
+                ));
             }
             Action::CreateRole(options) => {
                 self.set_role(&new_role, options);
@@ -279,7 +286,7 @@ impl Writer<'_> {
                     at,
                 ));
             }
-            other => unreachable!("{other:?} is not about levels"),
+            other => unreachable!("{other:?} is not a service level change"),
         }
         Ok(())
     }
@@ -292,7 +299,7 @@ impl Writer<'_> {
         let hash = options.password.as_ref().map(|password| match password {
             Password::Hashed(hash) | Password::Imported(hash) => hash,
             Password::Plain(_) => {
-                unreachable!("a password is hashed before its change is asked for")
+                unreachable!("a password is hashed before its change is proposed")
             }
         });
         let row = roles::Row {
@@ -380,14 +387,14 @@ impl Writer<'_> {
 
     fn grant(&mut self, role: &Role, resource: &Resource, named: Permissions, gives: bool) {
         let before = role.granted(resource);
-        let (after, in_vain, how) = if gives {
+        let (after, redundant, how) = if gives {
             (before.with(named), named.within(before), "already")
         } else {
             (before.without(named), named.without(before), "not")
         };
-        if !in_vain.is_empty() {
+        if !redundant.is_empty() {
             self.out.warnings.push(format!(
-                "Role '{}' was {how} granted {in_vain} on {resource}",
+                "Role '{}' was {how} granted {redundant} on {resource}",
                 role.name
             ));
         }

@@ -3,12 +3,13 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use cql_schema::{Change, SchemaError, Table};
+use cql_schema::{Change, Table};
 use cql_syntax::Permission::{self, Alter, Create, Drop, Modify, Select};
 use cql_types::{TableId, Uuid};
 use system_tables::{system, system_schema, system_traces, system_virtual_schema};
 
 use crate::access::{Access, Role};
+use crate::error::AuthorizationError;
 use crate::permission::{Permissions, Resource};
 
 /// How many tables a user remembers its permissions on.
@@ -53,15 +54,14 @@ impl User {
         }
     }
 
-    /// Refuses a role that could not log in now.
+    /// Rejects a role that could not log in now.
     ///
     /// # Errors
     /// `UNAUTHORIZED`.
-    pub fn check_login(&self) -> Result<(), SchemaError> {
+    pub fn check_login(&self) -> Result<(), AuthorizationError> {
         if self.roles.is_empty() {
-            return Err(SchemaError::unauthorized(format!(
-                "User {} is not permitted to log in any more",
-                self.login.role
+            return Err(AuthorizationError::LoginRevoked(Arc::clone(
+                &self.login.role,
             )));
         }
         Ok(())
@@ -77,11 +77,15 @@ impl User {
             .any(|(id, allowed)| id == table.id && allowed.contains(permission))
     }
 
-    /// Refuses to read or write a table without the permission.
+    /// Rejects to read or write a table without the permission.
     ///
     /// # Errors
     /// `UNAUTHORIZED`.
-    pub fn check_table(&self, permission: Permission, table: &Table) -> Result<(), SchemaError> {
+    pub fn check_table(
+        &self,
+        permission: Permission,
+        table: &Table,
+    ) -> Result<(), AuthorizationError> {
         let mut newest = (table.id, Permissions::from_iter([permission]));
         match permission {
             Select if is_public(table) => self.check_login()?,
@@ -91,8 +95,8 @@ impl User {
             }
             _ => self.check(permission, &table.into())?,
         }
-        for place in &self.recent {
-            newest = place.replace(newest);
+        for slot in &self.recent {
+            newest = slot.replace(newest);
         }
         Ok(())
     }
@@ -111,61 +115,55 @@ impl User {
         &self,
         permission: Permission,
         resource: &Resource,
-    ) -> Result<(), SchemaError> {
+    ) -> Result<(), AuthorizationError> {
         self.check_login()?;
         if self.permissions(resource).contains(permission) {
             return Ok(());
         }
-        let (role, permission) = (&self.login.role, permission.word());
-        Err(SchemaError::unauthorized(format!(
-            "User {role} has no {permission} permission on {resource} or any of its parents"
-        )))
+        Err(AuthorizationError::MissingPermission {
+            role: Arc::clone(&self.login.role),
+            permission,
+            resource: resource.clone(),
+        })
     }
 
-    pub(crate) fn check_superuser(&self, deed: &str) -> Result<(), SchemaError> {
+    pub(crate) fn check_superuser(&self, action: &'static str) -> Result<(), AuthorizationError> {
         if self.is_superuser {
             Ok(())
         } else {
-            Err(SchemaError::unauthorized(format!(
-                "Only superusers can {deed}"
-            )))
+            Err(AuthorizationError::NotSuperuser(action))
         }
     }
 
-    pub(crate) fn check_authorizer(&self) -> Result<(), SchemaError> {
+    pub(crate) fn check_authorizer(&self) -> Result<(), AuthorizationError> {
         if self.login.needs_permissions {
             return Ok(());
         }
-        Err(
-            SchemaError::invalid("Permissions are not supported by AllowAllAuthorizer")
-                .help("set the option authorizer to CassandraAuthorizer"),
-        )
+        Err(AuthorizationError::NoAuthorizer)
     }
 }
 
-/// Refuses a client of a node without logins.
-pub(crate) fn logged_in(user: Option<&User>) -> Result<&User, SchemaError> {
-    let user = user.ok_or_else(|| {
-        SchemaError::unauthorized(
-            "You have to be logged in and not anonymous to perform this request",
-        )
-        .help("set the option authenticator to PasswordAuthenticator")
-    })?;
+/// Rejects a client of a node without logins.
+pub(crate) fn logged_in(user: Option<&User>) -> Result<&User, AuthorizationError> {
+    let user = user.ok_or(AuthorizationError::Anonymous)?;
     user.check_login().map(|()| user)
 }
 
-/// Refuses what needs a permission on service levels. Without logins there are no permissions either.
-pub(crate) fn check_levels(user: Option<&User>, permission: Permission) -> Result<(), SchemaError> {
+/// Rejects what needs a permission on service levels. Without logins there are no permissions either.
+pub(crate) fn check_levels(
+    user: Option<&User>,
+    permission: Permission,
+) -> Result<(), AuthorizationError> {
     user.map_or(Ok(()), |user| {
         user.check(permission, &Resource::AllServiceLevels)
     })
 }
 
-/// Refuses a change of the schema without the permission.
+/// Rejects a change of the schema without the permission.
 ///
 /// # Errors
 /// `UNAUTHORIZED`.
-pub fn check_definition(user: &User, change: &Change) -> Result<(), SchemaError> {
+pub fn check_schema_change(user: &User, change: &Change) -> Result<(), AuthorizationError> {
     let (keyspace, name) = change.subject();
     let (all_tables, table) = (
         Resource::AllTables(keyspace.into()),

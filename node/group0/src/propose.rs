@@ -6,7 +6,8 @@ use std::sync::Arc;
 use cql_schema::{DataCenter, Delta, Diff, Proposer, RateLimit, Schema, apply};
 use cql_types::{CqlType, Space, TableId, Uuid, WriteTime, timeuuid_from};
 use node_auth::{
-    AccessChange, AccessRows, Inspection, Login, User, check_definition, rows_of_objects,
+    AccessChange, AccessRows, GuardrailCheck, Login, User, check_schema_change,
+    permission_rows_for_schema_change,
 };
 use node_cluster::{ClusterState, rows_of_delta, truncation_id};
 use node_env::{Rng, SeededRng};
@@ -128,7 +129,8 @@ pub(crate) fn propose(
                 .clone()
                 .map(|login| User::new(login, &state.access));
             user.iter()
-                .try_for_each(|user| check_definition(user, change))?;
+                .try_for_each(|user| check_schema_change(user, change))
+                .map_err(cql_schema::SchemaError::from)?;
             let delta = checked_delta(change, author, &mut ids)?;
             let circumstances = Circumstances {
                 downtimes: &author.downtimes,
@@ -207,12 +209,12 @@ fn checked_delta(
     let state = ids.state;
     let mut delta = apply(change, &state.schema, ids)?;
     let mut warnings = std::mem::take(&mut delta.warnings);
-    Inspection {
+    GuardrailCheck {
         guardrails: &author.guardrails,
         counters: &author.counters,
         warnings: &mut warnings,
     }
-    .definition(change, &delta)?;
+    .schema_change(change, &delta)?;
     delta.warnings = warnings;
     check_features(&delta, state)?;
     Ok(delta)
@@ -311,9 +313,12 @@ fn schema_change(
         agreed,
         ..Draft::default()
     };
-    draft
-        .rows
-        .add(rows_of_objects(&delta, user, &state.access, at));
+    draft.rows.add(permission_rows_for_schema_change(
+        &delta,
+        user,
+        &state.access,
+        at,
+    ));
     let mut spaces = spaces.iter();
     for diff in &delta.tables {
         match diff {

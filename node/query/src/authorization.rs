@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use cql_plan::Draft;
 use cql_protocol::{ErrorBody, ErrorKind};
-use cql_schema::{SchemaError, Table};
+use cql_schema::Table;
 use cql_syntax::Permission;
 use cql_types::Consistency;
-use node_auth::{Access, Login, User, check_definition, is_public};
+use node_auth::{Access, AuthorizationError, Login, User, check_schema_change, is_public};
 use tokio::sync::Mutex;
 
 use crate::audit::AuditTrail;
@@ -113,7 +113,7 @@ impl Caller {
         if let Some(trail) = &self.trail {
             trail.record_statement(statement, Some(level), result.is_err());
         }
-        result.map_err(|error| failure::schema(&error, &statement.text))
+        result.map_err(|error| failure::authorization(error, &statement.text))
     }
 
     /// Preparing needs no permission: it tells no more than the schema, which all may read.
@@ -122,7 +122,7 @@ impl Caller {
             trail.record_statement(statement, None, false);
         }
         self.check(User::check_login)
-            .map_err(|error| failure::schema(&error, &statement.text))
+            .map_err(|error| failure::authorization(error, &statement.text))
     }
 
     /// Keeps the lists that a write must read from a role that may not select them.
@@ -139,7 +139,7 @@ impl Caller {
         Ok(())
     }
 
-    fn authorize(&self, kind: &StatementKind, access: &Access) -> Result<(), SchemaError> {
+    fn authorize(&self, kind: &StatementKind, access: &Access) -> Result<(), AuthorizationError> {
         match kind {
             StatementKind::Read(select) => {
                 self.check_table(Permission::Select, select.plan.table())
@@ -152,7 +152,7 @@ impl Caller {
             StatementKind::Use(_) => self.check(User::check_login),
             StatementKind::Utility(utility) => match &utility.kind {
                 UtilityKind::Group0(Group0Statement::Schema(change)) => {
-                    self.check(|user| check_definition(user, change))
+                    self.check(|user| check_schema_change(user, change))
                 }
                 UtilityKind::Group0(Group0Statement::Truncate(table)) => {
                     self.check_table(Permission::Modify, table)
@@ -166,7 +166,7 @@ impl Caller {
         }
     }
 
-    fn check_table(&self, permission: Permission, table: &Table) -> Result<(), SchemaError> {
+    fn check_table(&self, permission: Permission, table: &Table) -> Result<(), AuthorizationError> {
         let was_allowed = |user: &User| user.was_allowed(permission, table);
         if self.user.as_ref().is_some_and(was_allowed) {
             return Ok(());
@@ -179,8 +179,8 @@ impl Caller {
 
     fn check(
         &self,
-        check: impl FnOnce(&User) -> Result<(), SchemaError>,
-    ) -> Result<(), SchemaError> {
+        check: impl FnOnce(&User) -> Result<(), AuthorizationError>,
+    ) -> Result<(), AuthorizationError> {
         self.user.as_ref().map_or(Ok(()), check)
     }
 }

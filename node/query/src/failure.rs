@@ -4,6 +4,7 @@ use cql_plan::{PlanError, PlanErrorKind, Topic};
 use cql_protocol::{Consistency, ErrorBody, ErrorKind, Failures, WriteType};
 use cql_schema::{SchemaError, SchemaErrorKind};
 use cql_syntax::{Problem, SyntaxError};
+use node_auth::{AuthorizationError, GuardrailViolation};
 use node_coordinator::{ClockOutvoted, ReadError, Unavailable, WriteError};
 use node_group0::Group0Error;
 
@@ -228,6 +229,15 @@ pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
         | Group0Error::Stopping => ErrorKind::ServerError,
     };
     ErrorBody::new(kind, error.to_string())
+}
+
+#[cold]
+pub(crate) fn authorization(error: AuthorizationError, text: &str) -> ErrorBody {
+    schema(&error.into(), text)
+}
+
+pub(crate) fn guardrail(violation: GuardrailViolation) -> ErrorBody {
+    invalid(violation.to_string()).about(Topic::Limit.code())
 }
 
 /// An invalid schema or role statement.

@@ -110,7 +110,7 @@ impl Authenticator<'_> {
             Err(error) => {
                 counters.failed_logins.add(1);
                 let why = if let LoginError::Incorrect = error {
-                    access.why_refused(role)
+                    access.login_failure_reason(role)
                 } else {
                     error.to_string()
                 };
@@ -135,11 +135,19 @@ impl Authenticator<'_> {
         match self
             .clients
             .passwords
-            .run(move || access.takes_password(&name, &password).then_some(access))
+            .run(move || access.verify_password(&name, &password).then_some(access))
             .await
         {
             // It may have waited for seconds.
-            Ok(Some(then)) if self.coordinator.state().access.keeps_password(role, &then) => Ok(()),
+            Ok(Some(then))
+                if self
+                    .coordinator
+                    .state()
+                    .access
+                    .password_unchanged(role, &then) =>
+            {
+                Ok(())
+            }
             Ok(_) => Err(LoginError::Incorrect),
             Err(error) => Err(LoginError::Overloaded(error)),
         }

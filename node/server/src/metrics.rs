@@ -191,7 +191,7 @@ fn levels(node: &NodeShared, state: &ClusterState) -> Vec<LevelStatus> {
         let level = state
             .access
             .level_of(role.as_deref(), is_control)
-            .of_shares
+            .shares_level
             .name
             .clone();
         *by_level

@@ -66,8 +66,8 @@ fn guardrails(options: &Options) -> Guardrails {
             fail: levels(&options.write_consistency_levels_disallowed),
         },
         time_windows: options.twcs_max_window_count.0,
-        endless_windows: strictness(options.restrict_twcs_without_default_ttl),
-        refuses_compact_storage: !options.enable_create_table_with_compact_storage,
+        twcs_without_ttl: strictness(options.restrict_twcs_without_default_ttl),
+        rejects_compact_storage: !options.enable_create_table_with_compact_storage,
         large_data: named![
             large_partition_fail_threshold_mb,
             large_row_fail_threshold_mb,

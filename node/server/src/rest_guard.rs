@@ -135,7 +135,7 @@ impl RestGuard {
         }
         let _turn = self.hashing.lock().await;
         let (before, name) = (node.published.load().access.clone(), role.clone());
-        let checking = move || before.takes_password(&name, &password).then_some(before);
+        let checking = move || before.verify_password(&name, &password).then_some(before);
         let checked = node
             .clients
             .passwords
@@ -144,7 +144,7 @@ impl RestGuard {
             .map_err(|_| busy())?;
         // The role may have been dropped or changed while the hash was computed.
         let state = node.published.load();
-        if !checked.is_some_and(|before| state.access.keeps_password(&role, &before)) {
+        if !checked.is_some_and(|before| state.access.password_unchanged(&role, &before)) {
             return Err(incorrect());
         }
         if !state.access.is_superuser(&role) {

@@ -9,7 +9,7 @@ use node_tls::{CertificateNames, Truststore};
 pub(crate) fn sasl(token: &[u8]) {
     if let Ok((role, password)) = plain(token) {
         assert!(token.ends_with(&[b"\0", role.as_bytes(), b"\0", password].concat()));
-        assert!(!Access::default().takes_password(role, password));
+        assert!(!Access::default().verify_password(role, password));
     }
     drop(SaltedHash::parse(&String::from_utf8_lossy(token)));
 }

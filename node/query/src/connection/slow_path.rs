@@ -51,8 +51,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         caller.timeout = own.timeout();
         self.inbound.memory_timeout = level.is_interactive().then_some(INTERACTIVE_TIMEOUT);
         let class = access.uses_levels().then(|| {
-            let share = executor.clients.share(access, &level.of_shares.name);
-            share.set_weight(level.of_shares.shares.unsigned_abs());
+            let share = executor.clients.share(access, &level.shares_level.name);
+            share.set_weight(level.shares_level.shares.unsigned_abs());
             executor.coordinator().scheduler().class(share)
         });
         self.slice.class.replace(class);

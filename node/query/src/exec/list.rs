@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
-use node_auth::{AccessList, Listed, User};
+use node_auth::{AccessList, ListResult, User};
 use node_cluster::ClusterState;
 
 use super::offload::OffloadQueue;
@@ -42,9 +42,9 @@ pub(super) fn list(
     })
 }
 
-fn encode(responder: Responder, listed: &Listed) -> Result<BytesMut, ErrorBody> {
+fn encode(responder: Responder, listed: &ListResult) -> Result<BytesMut, ErrorBody> {
     let (
-        Listed {
+        ListResult {
             table: [keyspace, table],
             columns,
             rows,

@@ -12,9 +12,9 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{Mutation, MutationsByPartition, PageLimit, ReadCommand, ReadResult};
-use cql_plan::{Draft, Topic, Writes};
+use cql_plan::{Draft, Writes};
 use cql_protocol::{ErrorBody, ErrorKind, RateLimitedOperation, WriteType};
-use node_auth::Inspection;
+use node_auth::GuardrailCheck;
 use node_coordinator::{
     Coordinator, LogPosition, ReadError, ShardView, Terms, WriteError, WriteOutcome,
 };
@@ -193,7 +193,7 @@ impl WriteExecution {
         /// A batch may draw one for each of its partitions.
         const WARNINGS_MAX: usize = 16;
         let (policy, schema) = (self.clients.policy.load(), &self.state.schema);
-        let mut check = Inspection {
+        let mut check = GuardrailCheck {
             guardrails: &policy.guardrails,
             counters: &self.clients.guardrail_counters,
             warnings: &mut self.reply.warnings,
@@ -203,12 +203,11 @@ impl WriteExecution {
                 .iter()
                 .filter_map(|one| Some((one, schema.table_by_id(one.table)?)))
         };
-        let rejected = |why| failure::invalid(why).about(Topic::Limit.code());
         // The statement that takes a guardrail away must get past it.
         if tables().any(|(_, table)| &*table.keyspace != "system") {
             check
                 .write_level(self.reply.terms.level)
-                .map_err(rejected)?;
+                .map_err(failure::guardrail)?;
         }
         // Statements of a batch add up.
         let mut guarded = MutationsByPartition::default();
@@ -218,7 +217,7 @@ impl WriteExecution {
             guarded.add(mutation.clone());
         }
         for mutation in guarded.finish() {
-            check.sizes(&mutation).map_err(rejected)?;
+            check.sizes(&mutation).map_err(failure::guardrail)?;
             check.warnings.truncate(WARNINGS_MAX);
         }
         if self.reply.is_limited {

@@ -69,7 +69,7 @@ async fn make(node: &NodeShared, superuser: AccessChange) {
     if node
         .clients
         .passwords
-        .run(move || access.takes_password(DEFAULT_SUPERUSER, DEFAULT_SUPERUSER.as_bytes()))
+        .run(move || access.verify_password(DEFAULT_SUPERUSER, DEFAULT_SUPERUSER.as_bytes()))
         .await
         == Ok(true)
     {

@@ -35,7 +35,7 @@ fn clients(view: &NodeView) -> impl Iterator<Item = (IpAddr, system::clients::Ro
                 driver_version: client.options.get("DRIVER_VERSION").cloned(),
                 hostname: None,
                 protocol_version: client.version.map(|version| i32::from(version.number())),
-                scheduling_group: Some(format!("sl:{}", level.of_shares.name)),
+                scheduling_group: Some(format!("sl:{}", level.shares_level.name)),
                 shard_id,
                 ssl_cipher_suite: encrypted.map(|tls| tls.cipher_suite.clone()),
                 ssl_enabled: encrypted.is_some(),

@@ -40,10 +40,10 @@ impl ServiceLevel {
 /// For each option the level that it comes from: the strictest among those of a role and of all roles granted to it.
 #[derive(Debug, Clone)]
 pub struct EffectiveLevel {
-    pub(crate) of_timeout: Arc<ServiceLevel>,
-    pub(crate) of_workload: Arc<ServiceLevel>,
+    pub(crate) timeout_level: Arc<ServiceLevel>,
+    pub(crate) workload_level: Arc<ServiceLevel>,
     /// Requests are scheduled and counted under this one.
-    pub of_shares: Arc<ServiceLevel>,
+    pub shares_level: Arc<ServiceLevel>,
 }
 
 impl EffectiveLevel {
@@ -55,13 +55,13 @@ impl EffectiveLevel {
             levels.clone().min_by_key(|level| rank(level)).cloned()
         };
         Some(Self {
-            of_timeout: least(|level| level.timeout.map_or(i64::MAX, |timeout| timeout.nanos))?,
-            of_workload: least(|level| match level.workload {
+            timeout_level: least(|level| level.timeout.map_or(i64::MAX, |timeout| timeout.nanos))?,
+            workload_level: least(|level| match level.workload {
                 Some(WorkloadType::Batch) => 0,
                 Some(WorkloadType::Interactive) => 1,
                 None => 2,
             })?,
-            of_shares: least(|level| level.shares.into())?,
+            shares_level: least(|level| level.shares.into())?,
         })
     }
 
@@ -70,13 +70,13 @@ impl EffectiveLevel {
     #[inline]
     pub fn timeout(&self) -> Option<Duration> {
         Some(Duration::from_nanos(
-            self.of_timeout.timeout?.nanos.unsigned_abs(),
+            self.timeout_level.timeout?.nanos.unsigned_abs(),
         ))
     }
 
-    /// Whether its clients would rather be refused than wait.
+    /// Whether its clients would rather be rejected than wait.
     #[must_use]
     pub fn is_interactive(&self) -> bool {
-        self.of_workload.workload == Some(WorkloadType::Interactive)
+        self.workload_level.workload == Some(WorkloadType::Interactive)
     }
 }
