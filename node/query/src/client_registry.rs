@@ -6,7 +6,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use cql_protocol::Version;
-use node_tls::Encrypted;
+use node_tls::TlsSession;
 use parking_lot::Mutex;
 
 /// Clients that are listed while their shard may have to wait; some microseconds.
@@ -28,7 +28,7 @@ pub struct ConnectedClient {
     /// The options of its STARTUP.
     pub options: BTreeMap<String, String>,
     /// What TLS has agreed on.
-    pub encrypted: Option<Encrypted>,
+    pub encrypted: Option<TlsSession>,
     /// The role that it has logged in as.
     pub role: Option<Arc<str>>,
     /// Whether it is a connection on which a driver only follows the cluster.

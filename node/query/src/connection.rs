@@ -32,7 +32,7 @@ use futures_util::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_coordinator::Letter;
 use node_env::Deadline;
-use node_tls::Encrypted;
+use node_tls::TlsSession;
 use slab::Slab;
 use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
 use tokio::sync::mpsc;
@@ -61,7 +61,7 @@ const LOGIN_TIMEOUT: Duration = Duration::from_secs(30);
 pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     socket: S,
     client: SocketAddr,
-    encrypted: Option<Encrypted>,
+    encrypted: Option<TlsSession>,
     service: Rc<Service>,
     stop: CancellationToken,
 ) -> CloseReason {

@@ -11,7 +11,7 @@ use node_coordinator::Coordinator;
 use node_env::Deadline;
 use node_env::spawn::OffloadError;
 use node_group0::Group0Handle;
-use node_tls::{CertificateNames, TLS_HANDSHAKE, TLS_REFUSAL};
+use node_tls::{CertificateNames, TLS_HANDSHAKE, TLS_HANDSHAKE_FAILURE};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
 
 use crate::audit::{ANONYMOUS, AuditedRequest};
@@ -167,7 +167,7 @@ pub async fn reject_connection(mut socket: impl AsyncRead + AsyncWrite + Unpin, 
     let responding = async {
         while out.is_empty() && socket.read_buf(&mut input).await? > 0 {
             if input.first() == Some(&TLS_HANDSHAKE) {
-                out.extend_from_slice(&TLS_REFUSAL);
+                out.extend_from_slice(&TLS_HANDSHAKE_FAILURE);
                 break;
             }
             match decoder.decode(&mut input) {

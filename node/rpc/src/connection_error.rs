@@ -44,7 +44,7 @@ pub enum ConnectionError {
 
 impl From<io::Error> for ConnectionError {
     fn from(error: io::Error) -> Self {
-        Self::Io(node_tls::explained(error))
+        Self::Io(node_tls::explain_error(error))
     }
 }
 

@@ -163,7 +163,7 @@ impl Endpoint {
             .tls
             .as_ref()
             .map(Published::load)
-            .filter(|tls| tls.dials)
+            .filter(|tls| tls.encrypts_outbound)
     }
 
     /// Records that a node is alive at its address.

@@ -1,5 +1,6 @@
 //! Signatures: those of *ring*, and from RustCrypto the ECDSA that it lacks, which is P-521 and SHA-512.
 
+use std::fmt;
 use std::sync::Arc;
 
 use p521::ecdsa::signature::Signer as _;
@@ -88,24 +89,27 @@ pub(crate) static ALGORITHMS: WebPkiSupportedAlgorithms = WebPkiSupportedAlgorit
     ],
 };
 
-type Verify = fn(key: &[u8], message: &[u8], signature: &[u8]) -> Result<(), p521::ecdsa::Error>;
-
-#[derive(Debug)]
-struct Ecdsa {
-    curve: AlgorithmIdentifier,
-    hash: AlgorithmIdentifier,
-    verify: Verify,
+/// A signature algorithm whose check is a function of the public key, the message and the signature.
+struct Algorithm<V> {
+    public_key: AlgorithmIdentifier,
+    signature: AlgorithmIdentifier,
+    verify: V,
 }
+
+type Verify = fn(&[u8], &[u8], &[u8]) -> Result<(), InvalidSignature>;
 
 macro_rules! ecdsa {
     ($name:ident: $library:ident, $curve:ident, $digest:ident, $hash:ident) => {
-        const $name: &dyn SignatureVerificationAlgorithm = &Ecdsa {
-            curve: alg_id::$curve,
-            hash: alg_id::$hash,
+        const $name: &dyn SignatureVerificationAlgorithm = &Algorithm::<Verify> {
+            public_key: alg_id::$curve,
+            signature: alg_id::$hash,
             verify: |key, message, signature| {
-                let signature = $library::ecdsa::Signature::from_der(signature)?;
-                $library::ecdsa::VerifyingKey::from_sec1_bytes(key)?
-                    .verify_prehash(&<$digest as Digest>::digest(message), &signature)
+                let verified =
+                    $library::ecdsa::Signature::from_der(signature).and_then(|signature| {
+                        $library::ecdsa::VerifyingKey::from_sec1_bytes(key)?
+                            .verify_prehash(&<$digest as Digest>::digest(message), &signature)
+                    });
+                verified.map_err(|_| InvalidSignature)
             },
         };
     };
@@ -117,23 +121,53 @@ ecdsa!(P521_SHA256: p521, ECDSA_P521, Sha256, ECDSA_SHA256);
 ecdsa!(P521_SHA384: p521, ECDSA_P521, Sha384, ECDSA_SHA384);
 ecdsa!(P521_SHA512: p521, ECDSA_P521, Sha512, ECDSA_SHA512);
 
-impl SignatureVerificationAlgorithm for Ecdsa {
+impl<V> fmt::Debug for Algorithm<V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Algorithm")
+            .field(&self.public_key)
+            .field(&self.signature)
+            .finish()
+    }
+}
+
+impl<V> SignatureVerificationAlgorithm for Algorithm<V>
+where
+    V: Fn(&[u8], &[u8], &[u8]) -> Result<(), InvalidSignature> + Send + Sync,
+{
     fn verify_signature(
         &self,
         public_key: &[u8],
         message: &[u8],
         signature: &[u8],
     ) -> Result<(), InvalidSignature> {
-        (self.verify)(public_key, message, signature).map_err(|_| InvalidSignature)
+        (self.verify)(public_key, message, signature)
     }
 
     fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        self.curve
+        self.public_key
     }
 
     fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        self.hash
+        self.signature
     }
+}
+
+/// All algorithms, for a path whose first certificate may be re-encoded. `signed` holds the re-encoded and the original
+/// `tbsCertificate`: a signature over the former is verified over the latter, and any other one as it is.
+pub(crate) fn over_original(
+    signed: Option<&(Vec<u8>, Vec<u8>)>,
+) -> Vec<impl SignatureVerificationAlgorithm> {
+    Vec::from_iter(ALGORITHMS.all.iter().map(|inner| Algorithm {
+        public_key: inner.public_key_alg_id(),
+        signature: inner.signature_alg_id(),
+        verify: move |key: &[u8], message: &[u8], signature: &[u8]| {
+            let message = match signed {
+                Some((reencoded, original)) if reencoded == message => original,
+                _ => message,
+            };
+            inner.verify_signature(key, message, signature)
+        },
+    }))
 }
 
 /// What signs with this key; `None` if it is of no supported kind.

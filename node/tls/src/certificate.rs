@@ -1,6 +1,6 @@
 //! A certificate split into its fields, which stay encoded.
 //!
-//! A full parser refuses certificates in use, for their serial numbers or the identifiers of private extensions.
+//! A full parser rejects certificates in use, for their serial numbers or the identifiers of private extensions.
 
 use tokio_rustls::rustls::pki_types::alg_id;
 use x509_cert::der::asn1::{AnyRef, BitStringRef, UintRef};
@@ -126,7 +126,7 @@ impl<'c> Certificate<'c> {
         identifier(self.algorithm).is_some_and(|id| weak.iter().any(|weak| weak.as_bytes() == id))
     }
 
-    /// The kind of its key, if no signature of such a key is ever accepted. It serves messages: the libraries do the refusing.
+    /// The kind of its key, if no signature of such a key is ever accepted. It serves messages: the libraries do the rejecting.
     pub(crate) fn unsupported_key(&self) -> Option<String> {
         let [algorithm, key] = *sequence(self.fields[5]).ok()? else {
             return None;

@@ -20,9 +20,9 @@ use crate::verifier::Verifier;
 /// The node's end of the connections of clients.
 pub struct ClientTls(TlsAcceptor);
 
-/// What a handshake has agreed on.
+/// What a handshake has negotiated.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Encrypted {
+pub struct TlsSession {
     /// `TLSv1.2` or `TLSv1.3`.
     pub protocol: &'static str,
     /// By its name at IANA.
@@ -79,15 +79,18 @@ impl ClientTls {
         };
         let acceptor = credentials.acceptor(&identity, verifier)?;
         if let Err(why) = identity.check_for_clients() {
-            tracing::warn!(why, "clients that verify this node will refuse it");
+            tracing::warn!(
+                why,
+                "clients that verify this node's certificate will reject it"
+            );
         }
         Ok(Self(acceptor))
     }
 
-    /// Shakes hands with a client, for as long as that takes.
+    /// Performs the handshake with a client, for as long as that takes.
     ///
     /// # Errors
-    /// Why there is no agreement; the client was sent an alert.
+    /// Why the handshake failed; the client was sent an alert.
     ///
     /// # Cancel safety
     /// Cancelling closes the socket.
@@ -95,18 +98,18 @@ impl ClientTls {
         &self,
         socket: S,
         lane: &Lane,
-    ) -> io::Result<(TlsStream<S>, Encrypted)> {
+    ) -> io::Result<(TlsStream<S>, TlsSession)> {
         let stream = offloaded(lane, self.0.accept(socket)).await?;
-        let (_, agreed) = stream.get_ref();
-        let Some((protocol, cipher_suite)) = agreed.negotiated_cipher_suite().map(names) else {
-            unreachable!("a handshake ends with a cipher suite")
+        let (_, session) = stream.get_ref();
+        let Some((protocol, cipher_suite)) = session.negotiated_cipher_suite().map(names) else {
+            unreachable!("a completed handshake has a cipher suite")
         };
-        let names = agreed
+        let names = session
             .peer_certificates()
             .and_then(|chain| CertificateNames::of(chain.first()?));
         Ok((
             stream,
-            Encrypted {
+            TlsSession {
                 protocol,
                 cipher_suite,
                 names,

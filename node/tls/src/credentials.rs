@@ -12,14 +12,14 @@ use crate::identity::Identity;
 use crate::truststore::Truststore;
 use crate::verifier::Verifier;
 
-/// What a node proves itself with, whom it believes, and what it agrees to.
+/// What a node proves itself with, whom it trusts, and what it agrees to.
 #[derive(Clone, Copy)]
 pub struct Credentials<'c> {
     /// Its certificate, and those between it and the authority, in PEM and in any order.
     pub certificate: &'c [u8],
     /// The key of that certificate, in PEM without a password.
     pub key: &'c [u8],
-    /// The authorities and single certificates that it believes, in PEM. Without any, nobody is asked for one.
+    /// The authorities and single certificates that it trusts, in PEM. Without any, nobody is asked for one.
     pub authorities: Option<&'c [u8]>,
     /// Such as `TLSv1.3`; all that there are if empty.
     pub protocols: &'c [String],
@@ -79,7 +79,7 @@ impl Credentials<'_> {
                 .map(SupportedCipherSuite::version),
         );
         let server = ServerConfig::builder_with_provider(Arc::clone(&provider)).with_protocol_versions(&versions)
-            .map_err(|_| "accepted_protocols and cipher_suites leave nothing: there are TLSv1.3, and TLSv1.2 with ECDHE and GCM or CHACHA20")?;
+            .map_err(|_| "accepted_protocols and cipher_suites allow no cipher suite; supported are TLSv1.3, and TLSv1.2 with ECDHE and GCM or CHACHA20")?;
         let server = match verifier {
             Some(verifier) => server.with_client_cert_verifier(verifier),
             None => server.with_no_client_auth(),

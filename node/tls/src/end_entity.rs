@@ -7,14 +7,13 @@
 
 use tokio_rustls::rustls::CertificateError;
 use tokio_rustls::rustls::pki_types::{
-    AlgorithmIdentifier, CertificateDer, InvalidSignature, ServerName,
-    SignatureVerificationAlgorithm, TrustAnchor, UnixTime,
+    CertificateDer, ServerName, SignatureVerificationAlgorithm, TrustAnchor, UnixTime,
 };
 use webpki::{EndEntityCert, KeyUsage};
 
-use crate::algorithms::ALGORITHMS;
+use crate::algorithms::over_original;
 use crate::certificate::Certificate;
-use crate::errors::{KEY_CURE, from_webpki, other};
+use crate::errors::{KEY_HINT, from_webpki, other};
 
 /// The first certificate of a chain.
 pub(crate) struct EndEntity<'c> {
@@ -31,13 +30,13 @@ impl<'c> EndEntity<'c> {
         let malformed = |_| CertificateError::BadEncoding;
         let certificate = Certificate::parse(original).map_err(malformed)?;
         if let Some(key) = certificate.unsupported_key() {
-            return Err(other(format!("has {key}; {KEY_CURE}")));
+            return Err(other(format!("has {key}; {KEY_HINT}")));
         }
         let is_ca = certificate.is_ca() == Some(true);
         // webpki does not read keyUsage, and `CA:TRUE` was all that kept such a key out of handshakes.
         if is_ca && !certificate.may_sign() {
             return Err(other(
-                "is for signing certificates only: its keyUsage lacks digitalSignature; make one with \
+                "is for signing certificates only: its keyUsage lacks digitalSignature; create one with \
                  `openssl req -x509 ... -addext keyUsage=digitalSignature -addext basicConstraints=CA:FALSE`",
             ));
         }
@@ -62,9 +61,7 @@ impl<'c> EndEntity<'c> {
         usage: KeyUsage,
         now: UnixTime,
     ) -> Result<(), CertificateError> {
-        let signed = self.signed.as_ref();
-        let algorithms = ALGORITHMS.all.iter();
-        let algorithms = Vec::from_iter(algorithms.map(|&inner| OverOriginal { inner, signed }));
+        let algorithms = over_original(self.signed.as_ref());
         let algorithms = algorithms.iter();
         let algorithms =
             Vec::from_iter(algorithms.map(|one| one as &dyn SignatureVerificationAlgorithm));
@@ -84,7 +81,7 @@ impl<'c> EndEntity<'c> {
     }
 
     /// All checks that need no issuer: dates, purpose and extensions.
-    pub(crate) fn verify_alone(
+    pub(crate) fn verify_without_issuer(
         &self,
         usage: KeyUsage,
         now: UnixTime,
@@ -101,35 +98,5 @@ impl<'c> EndEntity<'c> {
         EndEntityCert::try_from(&self.der)
             .and_then(|certificate| certificate.verify_is_valid_for_subject_name(name))
             .map_err(from_webpki)
-    }
-}
-
-/// Verifies the signature of a re-encoded certificate over its original, and any other one as it is.
-#[derive(Debug)]
-struct OverOriginal<'c> {
-    inner: &'static dyn SignatureVerificationAlgorithm,
-    signed: Option<&'c (Vec<u8>, Vec<u8>)>,
-}
-
-impl SignatureVerificationAlgorithm for OverOriginal<'_> {
-    fn verify_signature(
-        &self,
-        public_key: &[u8],
-        message: &[u8],
-        signature: &[u8],
-    ) -> Result<(), InvalidSignature> {
-        let message = match self.signed {
-            Some((reencoded, original)) if reencoded == message => original,
-            _ => message,
-        };
-        self.inner.verify_signature(public_key, message, signature)
-    }
-
-    fn public_key_alg_id(&self) -> AlgorithmIdentifier {
-        self.inner.public_key_alg_id()
-    }
-
-    fn signature_alg_id(&self) -> AlgorithmIdentifier {
-        self.inner.signature_alg_id()
     }
 }

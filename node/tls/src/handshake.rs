@@ -1,4 +1,4 @@
-//! Handshakes that hold no shard.
+//! Runs handshakes off the shards.
 
 use std::io;
 use std::sync::Arc;
@@ -7,12 +7,12 @@ use std::task::{Context, Poll, Wake, Waker};
 use node_env::Lane;
 use tokio::sync::Notify;
 
-use crate::errors::explained;
+use crate::errors::explain_error;
 
 /// The first byte that a client of TLS sends; no version of CQL begins with it.
 pub const TLS_HANDSHAKE: u8 = 0x16;
 /// The record that tells it that there will be no handshake: a fatal alert `handshake_failure` (RFC 8446, 6).
-pub const TLS_REFUSAL: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 40];
+pub const TLS_HANDSHAKE_FAILURE: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 40];
 
 /// Polls a handshake on the offload pool, and waits for its socket here.
 pub(crate) async fn offloaded<T: Send + 'static>(
@@ -36,7 +36,7 @@ pub(crate) async fn offloaded<T: Send + 'static>(
             )
         };
         match lane.run(step).await.map_err(io::Error::other)? {
-            (Poll::Ready(stream), _) => return stream.map_err(explained),
+            (Poll::Ready(stream), _) => return stream.map_err(explain_error),
             (Poll::Pending, rest) => handshake = rest,
         }
         ready.0.notified().await;

@@ -1,4 +1,4 @@
-//! A node's own key and certificates, checked at the start for what its peers would refuse.
+//! A node's own key and certificates, checked at the start for what its peers would reject.
 
 use std::sync::Arc;
 
@@ -11,14 +11,14 @@ use webpki::KeyUsage;
 use crate::algorithms::signing_key;
 use crate::certificate::Certificate;
 use crate::end_entity::EndEntity;
-use crate::errors::{KEY_CURE, SIGNATURE_CURE, describe};
+use crate::errors::{KEY_HINT, SIGNATURE_HINT, describe};
 use crate::pem;
 use crate::truststore::Truststore;
 
 /// A key, its certificate, and the issuers of that in their order.
 pub(crate) struct Identity(pub(crate) Arc<CertifiedKey>);
 
-fn refusal(error: CertificateError) -> String {
+fn rejection(error: CertificateError) -> String {
     format!("the certificate {}", describe(&error))
 }
 
@@ -34,11 +34,11 @@ impl Identity {
         let parsed = all.iter().map(|der| Ok((der, Certificate::parse(der)?)));
         let mut rest = parsed
             .collect::<x509_cert::der::Result<Vec<_>>>()
-            .map_err(|_| refusal(CertificateError::BadEncoding))?;
+            .map_err(|_| rejection(CertificateError::BadEncoding))?;
         let Some(key) = key else {
             let kind = rest.iter().find_map(|(_, one)| one.unsupported_key());
             let kind = kind.as_deref().unwrap_or("a key that cannot be used");
-            return Err(format!("the keyfile has {kind}; {KEY_CURE}"));
+            return Err(format!("the keyfile has {kind}; {KEY_HINT}"));
         };
         let mut next = key
             .public_key()
@@ -46,7 +46,7 @@ impl Identity {
         if next.is_none() {
             return Err(
                 "the keyfile does not fit the certificate: `openssl pkey -pubout -in KEYFILE` and \
-                 `openssl x509 -noout -pubkey -in CERTIFICATE` must print the same"
+                 `openssl x509 -noout -pubkey -in CERTIFICATE` must print the same key"
                     .to_owned(),
             );
         }
@@ -69,9 +69,9 @@ impl Identity {
 
     fn chain(&self) -> Result<(EndEntity<'_>, &[CertificateDer<'static>]), String> {
         let Some((own, issuers)) = self.0.cert.split_first() else {
-            unreachable!("a key without its certificate")
+            unreachable!("an identity has at least one certificate")
         };
-        Ok((EndEntity::new(own).map_err(refusal)?, issuers))
+        Ok((EndEntity::new(own).map_err(rejection)?, issuers))
     }
 
     /// Nobody relies on the signature of a certificate that signs itself.
@@ -79,19 +79,19 @@ impl Identity {
         let is_weak = |own: Certificate<'_>| own.has_weak_signature() && !own.is_self_issued();
         if Certificate::parse(own.original).is_ok_and(is_weak) {
             return Err(format!(
-                "the certificate is signed with SHA-1 or MD5, which can be forged; {SIGNATURE_CURE}"
+                "the certificate is signed with SHA-1 or MD5, which can be forged; {SIGNATURE_HINT}"
             ));
         }
         Ok(())
     }
 
-    /// Says why clients that verify it will refuse it. The node relies on nothing in it, and must come back after a crash
+    /// Says why clients that verify it will reject it. The node relies on nothing in it, and must come back after a crash
     /// also if it has expired meanwhile.
     pub(crate) fn check_for_clients(&self) -> Result<(), String> {
         let (own, _) = self.chain()?;
         Self::check_signature(&own)?;
-        own.verify_alone(KeyUsage::server_auth(), UnixTime::now())
-            .map_err(refusal)
+        own.verify_without_issuer(KeyUsage::server_auth(), UnixTime::now())
+            .map_err(rejection)
     }
 
     /// Verifies it as a node with the same truststore will, at both ends of a connection.
@@ -106,18 +106,21 @@ impl Identity {
             match truststore.verify(&own, &issuers, usage, UnixTime::now()) {
                 // Each node may list only the others.
                 Err(error @ (CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
-                    distrust = Some(refusal(error));
+                    distrust = Some(rejection(error));
                 }
-                verified => verified.map_err(refusal)?,
+                verified => verified.map_err(rejection)?,
             }
         }
         if let Some(why) = distrust {
-            tracing::warn!(why, "nodes with the same truststore will refuse this one");
+            tracing::warn!(
+                why,
+                "nodes with the same truststore will reject this node's certificate"
+            );
         }
         Ok(())
     }
 
     pub(crate) fn check_name(&self, name: &ServerName<'_>) -> Result<(), String> {
-        self.chain()?.0.verify_name(name).map_err(refusal)
+        self.chain()?.0.verify_name(name).map_err(rejection)
     }
 }

@@ -1,7 +1,7 @@
 //! TLS for clients and between nodes; the only crate that names the library.
 //!
 //! A handshake signs and verifies for up to some milliseconds, so its steps run in a [`Lane`](node_env::Lane) beside the shards.
-//! Records are encrypted on the thread of their connection, one for all frames of a turn.
+//! Records are encrypted on the thread of their connection, one for all frames of a write.
 //!
 //! [`ClientTls`] and [`NodeTls`] are values. New certificates make new ones, and connections that are open keep theirs.
 
@@ -13,16 +13,16 @@ mod end_entity;
 mod errors;
 mod handshake;
 mod identity;
-mod nodes;
+mod internode;
 mod pem;
 #[cfg(test)]
 mod tests;
 mod truststore;
 mod verifier;
 
-pub use clients::{CertificateNames, ClientTls, Encrypted};
+pub use clients::{CertificateNames, ClientTls, TlsSession};
 pub use credentials::Credentials;
-pub use errors::{TlsError, explained};
-pub use handshake::{TLS_HANDSHAKE, TLS_REFUSAL};
-pub use nodes::NodeTls;
+pub use errors::{TlsError, explain_error};
+pub use handshake::{TLS_HANDSHAKE, TLS_HANDSHAKE_FAILURE};
+pub use internode::NodeTls;
 pub use truststore::Truststore;

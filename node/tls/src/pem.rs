@@ -21,10 +21,10 @@ pub(crate) fn certificates(
     file: &[u8],
 ) -> Result<Vec<CertificateDer<'static>>, String> {
     let text = normalized(file);
-    let cure = match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>()
+    let hint = match CertificateDer::pem_slice_iter(text.as_bytes()).collect::<Result<Vec<_>, _>>()
     {
         Ok(all) if !all.is_empty() => return Ok(all),
-        Err(_) => "a block of it is cut off or damaged",
+        Err(_) => "a block is truncated or corrupt",
         Ok(_) if text.contains("BEGIN PKCS7") => {
             "it is PKCS #7; `openssl pkcs7 -print_certs -in OLD -out NEW` converts it"
         }
@@ -32,11 +32,11 @@ pub(crate) fn certificates(
             "it has OpenSSL's trust settings; `openssl x509 -in OLD -out NEW` removes them"
         }
         Ok(_) if text.contains("CERTIFICATE REQUEST") => {
-            "it is a request; `openssl x509 -req -in REQUEST -CA CA.pem -CAkey CA.key -days 365 -out NEW` signs it"
+            "it is a certificate signing request; `openssl x509 -req -in REQUEST -CA CA.pem -CAkey CA.key -days 365 -out NEW` signs it"
         }
         Ok(_) => "it has no line -----BEGIN CERTIFICATE-----",
     };
-    Err(format!("the {name} is no certificate in PEM: {cure}"))
+    Err(format!("the {name} is not a PEM certificate: {hint}"))
 }
 
 /// The first key of the file: PKCS #8, PKCS #1 or SEC 1.
@@ -47,7 +47,7 @@ pub(crate) fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, &'stati
         if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
             "the key in the keyfile is encrypted; `openssl pkey -in OLD -out NEW` removes its password"
         } else {
-            "the keyfile has no key in PEM: no whole block from -----BEGIN PRIVATE KEY----- (or RSA or EC PRIVATE KEY) to its END"
+            "the keyfile has no key in PEM format: no complete block from -----BEGIN PRIVATE KEY----- (or RSA or EC PRIVATE KEY) to its END"
         }
     })
 }

@@ -56,7 +56,7 @@ impl Files {
 }
 
 #[track_caller]
-fn assert_refused<T>(result: Result<T, String>, cause: &str, case: &str) -> String {
+fn assert_rejected<T>(result: Result<T, String>, cause: &str, case: &str) -> String {
     let Err(why) = result else {
         panic!("{case} is accepted")
     };

@@ -1,4 +1,4 @@
-//! Whom a node believes: authorities, and single certificates.
+//! Whom a node trusts: authorities, and single certificates.
 
 use tokio_rustls::rustls::pki_types::{CertificateDer, TrustAnchor, UnixTime};
 use tokio_rustls::rustls::{CertificateError, DistinguishedName};
@@ -6,7 +6,7 @@ use webpki::KeyUsage;
 
 use crate::certificate::Certificate;
 use crate::end_entity::EndEntity;
-use crate::errors::KEY_CURE;
+use crate::errors::KEY_HINT;
 use crate::pem;
 
 /// The certificates of the option `truststore`.
@@ -47,7 +47,7 @@ impl Truststore {
         }
         match unsupported.first() {
             Some(key) if unsupported.len() == certificates.len() => Err(format!(
-                "no certificate of the truststore can be used: the first has {key}; {KEY_CURE}"
+                "no certificate of the truststore can be used: the first has {key}; {KEY_HINT}"
             )),
             _ => Ok(Self {
                 certificates,
@@ -74,7 +74,7 @@ impl Truststore {
     ) -> Result<(), CertificateError> {
         let mut listed = self.certificates.iter();
         if listed.any(|listed| listed.as_ref() == certificate.original) {
-            certificate.verify_alone(usage, now)
+            certificate.verify_without_issuer(usage, now)
         } else {
             certificate.verify_path(&self.authorities, intermediates, usage, now)
         }

@@ -1,4 +1,4 @@
-//! What rustls asks during a handshake: is this certificate good, and has the peer its key?
+//! The certificate verifier of both ends of a handshake: the peer's chain, and its proof of the key.
 
 use tokio_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
@@ -23,6 +23,50 @@ pub(crate) struct Verifier {
     pub(crate) checks_address: bool,
 }
 
+impl Verifier {
+    fn verify_chain<'c>(
+        &self,
+        certificate: &'c CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
+        usage: KeyUsage,
+        now: UnixTime,
+    ) -> Result<EndEntity<'c>, Error> {
+        let certificate = EndEntity::new(certificate)?;
+        self.truststore
+            .verify(&certificate, intermediates, usage, now)?;
+        Ok(certificate)
+    }
+}
+
+/// The methods that rustls declares alike in its client and its server verifier.
+macro_rules! handshake_signature_methods {
+    () => {
+        fn verify_tls12_signature(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer<'_>,
+            signed: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            let certificate = EndEntity::new(certificate)?;
+            verify_tls12_signature(message, &certificate.der, signed, &ALGORITHMS)
+        }
+
+        fn verify_tls13_signature(
+            &self,
+            message: &[u8],
+            certificate: &CertificateDer<'_>,
+            signed: &DigitallySignedStruct,
+        ) -> Result<HandshakeSignatureValid, Error> {
+            let certificate = EndEntity::new(certificate)?;
+            verify_tls13_signature(message, &certificate.der, signed, &ALGORITHMS)
+        }
+
+        fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+            ALGORITHMS.supported_schemes()
+        }
+    };
+}
+
 impl ServerCertVerifier for Verifier {
     fn verify_server_cert(
         &self,
@@ -32,38 +76,15 @@ impl ServerCertVerifier for Verifier {
         _ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let certificate = EndEntity::new(certificate)?;
-        self.truststore
-            .verify(&certificate, intermediates, KeyUsage::server_auth(), now)?;
+        let certificate =
+            self.verify_chain(certificate, intermediates, KeyUsage::server_auth(), now)?;
         if self.checks_address {
             certificate.verify_name(name)?;
         }
         Ok(ServerCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let certificate = EndEntity::new(certificate)?;
-        verify_tls12_signature(message, &certificate.der, signed, &ALGORITHMS)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        let certificate = EndEntity::new(certificate)?;
-        verify_tls13_signature(message, &certificate.der, signed, &ALGORITHMS)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ALGORITHMS.supported_schemes()
-    }
+    handshake_signature_methods!();
 }
 
 impl ClientCertVerifier for Verifier {
@@ -81,31 +102,9 @@ impl ClientCertVerifier for Verifier {
         intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        let certificate = EndEntity::new(certificate)?;
-        self.truststore
-            .verify(&certificate, intermediates, KeyUsage::client_auth(), now)?;
+        self.verify_chain(certificate, intermediates, KeyUsage::client_auth(), now)?;
         Ok(ClientCertVerified::assertion())
     }
 
-    fn verify_tls12_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        ServerCertVerifier::verify_tls12_signature(self, message, certificate, signed)
-    }
-
-    fn verify_tls13_signature(
-        &self,
-        message: &[u8],
-        certificate: &CertificateDer<'_>,
-        signed: &DigitallySignedStruct,
-    ) -> Result<HandshakeSignatureValid, Error> {
-        ServerCertVerifier::verify_tls13_signature(self, message, certificate, signed)
-    }
-
-    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
-        ALGORITHMS.supported_schemes()
-    }
+    handshake_signature_methods!();
 }

@@ -8,7 +8,7 @@
 
 use cql_protocol::{ErrorBody, Request, Startup};
 use node_auth::User;
-use node_tls::TLS_REFUSAL;
+use node_tls::TLS_HANDSHAKE_FAILURE;
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::state::{CloseReason, Connection, unexpected};
@@ -34,7 +34,9 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         {
             self.closing = Some(CloseReason::NoLogin);
         } else if self.inbound.is_tls() {
-            self.outbound.bytes.extend_from_slice(&TLS_REFUSAL);
+            self.outbound
+                .bytes
+                .extend_from_slice(&TLS_HANDSHAKE_FAILURE);
             self.closing = Some(CloseReason::Tls);
         } else {
             match self.inbound.next() {

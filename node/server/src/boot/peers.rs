@@ -120,7 +120,7 @@ fn tls(
         if require_endpoint_verification {
             tls.check_own_address(address)?;
         }
-        (tls.dials, tls.is_required) = (is_on, is_required);
+        (tls.encrypts_outbound, tls.is_required) = (is_on, is_required);
         Ok(tls)
     })
     .doing("use server_encryption_options")?;

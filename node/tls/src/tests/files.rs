@@ -2,7 +2,7 @@
 
 use node_env::{Rng as _, SeededRng};
 
-use super::{Files, assert_refused, read};
+use super::{Files, assert_rejected, read};
 use crate::{Truststore, pem};
 
 #[test]
@@ -19,13 +19,13 @@ fn what_peers_would_refuse_is_refused_at_the_start_with_a_command() {
     ] {
         let files = Files::new(certificate, key, "ca");
         for started in [files.for_clients().map(drop), files.for_nodes().map(drop)] {
-            let why = assert_refused(started, cause, certificate);
+            let why = assert_rejected(started, cause, certificate);
             assert!(why.contains("`openssl "), "{why}");
             assert_eq!(why.contains("does not fit"), cause == "does not fit");
         }
     }
     let weak = Files::new("of-weak-ca", "p256", "weak-ca");
-    assert_refused(weak.for_nodes(), "RSA key of 1024 bits", "weak-ca");
+    assert_rejected(weak.for_nodes(), "RSA key of 1024 bits", "weak-ca");
     assert!(
         Files::new("plain", "p256", "weak-ca ca")
             .for_nodes()
@@ -44,11 +44,11 @@ fn nodes_ask_more_of_their_own_certificate_than_the_port_for_clients() {
         ("server-only", "p256", "lacks clientAuth"),
         ("client-only", "p256", "lacks serverAuth"),
         ("pss-long-salt", "p256", "rsa_pss_saltlen:digest"),
-        ("of-plain plain", "other", "no authority"),
+        ("of-plain plain", "other", "not a CA"),
     ] {
         let files = Files::new(certificate, key, "ca v1-root");
         assert!(files.for_clients().is_ok(), "{certificate}");
-        let why = assert_refused(files.for_nodes(), cause, certificate);
+        let why = assert_rejected(files.for_nodes(), cause, certificate);
         assert!(why.contains("`openssl "), "{why}");
     }
 }
@@ -115,11 +115,11 @@ fn pem_is_read_as_tools_and_editors_save_it() {
     }
     for (file, cause) in [
         (before_each("# "), "no line"),
-        (text[..text.len() - 40].to_owned(), "cut off"),
+        (text[..text.len() - 40].to_owned(), "truncated"),
         (text.replace("CERTIFICATE", "PKCS7"), "openssl pkcs7"),
         (text.replace(" CERT", " TRUSTED CERT"), "openssl x509"),
     ] {
-        assert_refused(contents(file.as_bytes()).0, cause, cause);
+        assert_rejected(contents(file.as_bytes()).0, cause, cause);
     }
 }
 

@@ -11,7 +11,7 @@ use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::rustls::sign::CertifiedKey;
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
-use super::{Files, assert_refused};
+use super::{Files, assert_rejected};
 use crate::algorithms::signing_key;
 use crate::identity::Identity;
 use crate::verifier::Verifier;
@@ -93,14 +93,14 @@ impl Peer {
 }
 
 #[track_caller]
-fn assert_refused_everywhere(certificates: &str, key: &str, truststore: &str, cause: &str) {
+fn assert_rejected_everywhere(certificates: &str, key: &str, truststore: &str, cause: &str) {
     let peer = Peer::new(certificates, key);
     for version in VERSIONS {
         let files = Files::new("plain", "p256", truststore).only(version);
         let node = files.for_nodes().unwrap();
-        assert_refused(peer.as_client_of(&files), cause, certificates);
-        assert_refused(peer.dialing(&node), cause, certificates);
-        assert_refused(peer.dialed_by(&node, ADDRESS), cause, certificates);
+        assert_rejected(peer.as_client_of(&files), cause, certificates);
+        assert_rejected(peer.dialing(&node), cause, certificates);
+        assert_rejected(peer.dialed_by(&node, ADDRESS), cause, certificates);
     }
 }
 
@@ -182,14 +182,14 @@ fn invalid_chains_are_refused_with_their_cause() {
         ("v1-of-intermediate", "p256", "neither in the truststore"),
         ("v1-of-twin", "p256", "bad signature"),
         ("of-weak-ca", "p256", "bad signature"),
-        ("of-v1 v1", "other", "no authority"),
-        ("of-plain plain", "other", "no authority"),
+        ("of-v1 v1", "other", "not a CA"),
+        ("of-plain plain", "other", "not a CA"),
         ("v1-too-deep beyond-last-ca last-ca", "p256", "pathlen"),
         ("forbidden-name", "p256", "nameConstraints"),
         ("v1-sha1", "p256", "SHA-1"),
         ("rsa1024", "rsa", "RSA key of 1024 bits"),
     ] {
-        assert_refused_everywhere(certificates, key, "ca constrained-ca weak-ca", cause);
+        assert_rejected_everywhere(certificates, key, "ca constrained-ca weak-ca", cause);
     }
 }
 
@@ -202,7 +202,7 @@ fn a_certificate_in_the_truststore_must_be_valid_too() {
         ("self-critical", "p256", "critical extension"),
         ("twin-ca", "other", "lacks digitalSignature"),
     ] {
-        assert_refused_everywhere(name, key, name, cause);
+        assert_rejected_everywhere(name, key, name, cause);
     }
 }
 
@@ -210,18 +210,18 @@ fn a_certificate_in_the_truststore_must_be_valid_too() {
 fn a_certificate_in_the_truststore_signs_others_only_if_it_is_an_authority() {
     for issuer in ["v1", "plain", "self-ca-false", "no-constraints"] {
         let name = format!("of-{issuer}");
-        assert_refused_everywhere(&name, "other", issuer, "neither in the truststore");
+        assert_rejected_everywhere(&name, "other", issuer, "neither in the truststore");
     }
 }
 
 #[test]
 fn a_certificate_is_nothing_without_its_key() {
     for (name, key) in [("v1", "other"), ("self", "other"), ("ca-true", "other")] {
-        assert_refused_everywhere(name, key, "ca self", "bad signature");
+        assert_rejected_everywhere(name, key, "ca self", "bad signature");
     }
     let node = Files::new("plain", "p256", "ca").for_nodes().unwrap();
     let refused = Peer::new("p521", "other-p521").dialing(&node);
-    assert_refused(refused, "bad signature", "p521");
+    assert_rejected(refused, "bad signature", "p521");
 }
 
 #[test]
@@ -231,8 +231,8 @@ fn a_certificate_counts_only_for_its_purpose() {
     let [client, server] = ["client-only", "server-only"].map(|name| Peer::new(name, "p256"));
     assert!(client.as_client_of(&files).is_ok());
     assert_eq!(server.dialed_by(&node, ADDRESS), Ok(()));
-    assert_refused(server.as_client_of(&files), "lacks clientAuth", "a server");
-    assert_refused(
+    assert_rejected(server.as_client_of(&files), "lacks clientAuth", "a server");
+    assert_rejected(
         client.dialed_by(&node, ADDRESS),
         "lacks serverAuth",
         "a client",
@@ -247,8 +247,8 @@ fn addresses_are_checked_in_all_kinds() {
         let peer = Peer::new(name, "p256");
         assert_eq!(peer.dialed_by(&strict(), ADDRESS), Ok(()));
         let elsewhere = peer.dialed_by(&strict(), [127, 0, 0, 2]);
-        assert_refused(elsewhere, "subjectAltName=IP:127.0.0.2", name);
+        assert_rejected(elsewhere, "subjectAltName=IP:127.0.0.2", name);
     }
     let nameless = Peer::new("v1", "p256").dialed_by(&strict(), ADDRESS);
-    assert_refused(nameless, "does not name the address", "v1");
+    assert_rejected(nameless, "does not name the address", "v1");
 }

@@ -21,8 +21,8 @@ pub struct NodeTls {
     acceptor: TlsAcceptor,
     identity: Identity,
     /// Whether the connections that this node opens are encrypted. Not yet, while a running cluster turns it on.
-    pub dials: bool,
-    /// Whether connections without encryption are refused.
+    pub encrypts_outbound: bool,
+    /// Whether connections without encryption are rejected.
     pub is_required: bool,
 }
 
@@ -31,7 +31,7 @@ impl NodeTls {
     /// `checks_address`, the certificate of one that is dialed must name its IP address.
     ///
     /// # Errors
-    /// Which of the credentials is not what it should be, or what other nodes would refuse.
+    /// Which of the credentials is not what it should be, or what other nodes would reject.
     pub fn new(credentials: Credentials<'_>, checks_address: bool) -> Result<Self, TlsError> {
         let identity = credentials.identity()?;
         let verifier = Arc::new(Verifier {
@@ -50,7 +50,7 @@ impl NodeTls {
             connector: Arc::new(client).into(),
             acceptor,
             identity,
-            dials: true,
+            encrypts_outbound: true,
             is_required: true,
         })
     }
@@ -63,10 +63,10 @@ impl NodeTls {
         Ok(self.identity.check_name(&address.into())?)
     }
 
-    /// Shakes hands with the node at an address, or without one with a node that has dialed.
+    /// Performs the handshake: as the client of the node at an address, or without one as the server.
     ///
     /// # Errors
-    /// Why there is no agreement.
+    /// Why the handshake failed.
     ///
     /// # Cancel safety
     /// Cancelling closes the socket.
