@@ -79,7 +79,7 @@ impl Endpoint {
                     let (from, opened) = opened;
                     if let Err(error) = dispatch(from, opened, &threads) {
                         self.counters().connections_rejected.add(1);
-                        tracing::info!(%from, why = %error, "closed connection to the internode port");
+                        tracing::info!(%from, why = error.to_string(), "closed connection to the internode port");
                     } else {
                         self.inner.accepted_count.add(1);
                     }

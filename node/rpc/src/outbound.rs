@@ -325,7 +325,7 @@ impl OutboundConnection {
         let micros = u64::try_from(backoff.as_micros()).unwrap_or(u64::MAX);
         let backoff = Duration::from_micros(self.rng.borrow_mut().between(micros / 2, micros));
         if failures == 0 {
-            tracing::info!(address = %self.peer.address, why = %error, "failed to connect to peer");
+            tracing::info!(address = %self.peer.address, why = error.to_string(), "failed to connect to peer");
         }
         *state = State::Backoff {
             failures: failures.saturating_add(1),

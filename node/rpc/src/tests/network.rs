@@ -436,7 +436,9 @@ fn only_members_get_through_tls() {
         secure(UNTRUSTED, |_| {}),
     );
     let strict = secure(MEMBER, |tls| *tls = NodeTls::new(MEMBER, true).unwrap());
-    let prepared = secure(MEMBER, |tls| (tls.encrypts_outbound, tls.is_required) = (false, false));
+    let prepared = secure(MEMBER, |tls| {
+        (tls.encrypts_outbound, tls.is_required) = (false, false)
+    });
     for (client, server, refusal) in [
         (&member, &member, ""),
         (&member, &prepared, ""),
