@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use backend::{
-    Bytes, Capability, Direction, Engine, Entry, Error, Factory, GcHooks, Goal, Health, Ingest,
-    Ingested, OpenOptions, Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
+    Bytes, Capability, CompactionGoal, Direction, Engine, Entry, Error, Factory, GcHooks, Health,
+    Ingest, Ingested, OpenOptions, Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
 
 /// What it does to a call.
@@ -155,7 +155,7 @@ impl Engine for Hostile<Arc<dyn Engine>> {
         self.mood.call(|| self.inner.discard_range(start, end))
     }
 
-    fn compact(&self, goal: Goal) -> Result<Progress, Error> {
+    fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
         self.mood.call(|| self.inner.compact(goal))
     }
 

@@ -43,14 +43,14 @@ impl Capability {
     #[must_use]
     pub fn name(self) -> &'static str {
         match self {
-            Self::Persistent => "keep data",
-            Self::Checksums => "find damaged bytes",
-            Self::Salvage => "work on beside damaged bytes",
-            Self::Resume => "write on after a full disk while it is read",
-            Self::ReadsBesideInstalls => "read beside an install",
+            Self::Persistent => "persist data",
+            Self::Checksums => "detect corruption",
+            Self::Salvage => "keep working despite corruption",
+            Self::Resume => "resume writes after a full disk during reads",
+            Self::ReadsBesideInstalls => "serve reads during an install",
             Self::CompactionSteps => "leave compactions to its caller",
-            Self::Discards => "give back discarded ranges",
-            Self::Checkpoints => "make checkpoints",
+            Self::Discards => "reclaim discarded ranges",
+            Self::Checkpoints => "create checkpoints",
         }
     }
 }

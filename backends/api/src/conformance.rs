@@ -1,28 +1,31 @@
 //! The conformance suite: a check for each clause of the [`contract`](crate::contract).
 //!
-//! An engine brings a [`Subject`] (how to open it, and which faults it can be given), and gets
+//! An engine brings an [`EngineUnderTest`] (how to open it, and which faults it can be given), and gets
 //! - tests, by [`backend_conformance!`](crate::backend_conformance): one `#[test]` for each check;
 //! - a [`Report`], by [`run`]: printed as text or JSON.
 //!
-//! Every check gets a fresh subject. A check that needs a [`FaultKind`] which the subject lacks is skipped and says so, and
+//! Every check gets a fresh engine under test. A check that needs a [`FaultKind`] which the engine under test lacks is skipped and says so, and
 //! so is one for a [`Capability`](crate::Capability) that the engine does not name. One that it names and does not have is
 //! found by these checks.
 
 mod bytes;
-mod collect;
+mod compaction;
 mod concurrency;
 mod durability;
+mod engine_under_test;
 mod errors;
+mod fixtures;
 mod ingest;
+mod lifecycle;
 mod order;
 mod report;
 mod snapshots;
-mod subject;
-mod upkeep;
-mod whole;
 
+pub use engine_under_test::{EngineUnderTest, FaultKind, Faults, WriteFault};
 pub use report::{Check, Failure, Missing, Outcome, Report, Verdict};
-pub use subject::{FaultKind, Faults, Subject, WriteFault};
+
+/// The former name of [`EngineUnderTest`]; engines written against earlier releases use it.
+pub use engine_under_test::EngineUnderTest as Subject;
 
 /// Hands the list of checks to a macro: `name "clauses" function`.
 #[doc(hidden)]
@@ -60,24 +63,24 @@ macro_rules! for_each_conformance_check {
             health_tells "C29" errors::health_tells,
             reads_do_not_wait_for_an_install "C16" concurrency::reads_do_not_wait_for_an_install,
             readers_see_whole_ingests "C9 C17" concurrency::readers_see_whole_ingests,
-            compaction_is_invisible "C18" upkeep::compaction_is_invisible,
-            compaction_ends "C19" upkeep::compaction_ends,
-            compaction_drops_hidden_versions "C18" upkeep::compaction_drops_hidden_versions,
-            hooks_run_in_key_order "C20" upkeep::hooks_run_in_key_order,
-            hooks_never_resurrect "C21" upkeep::hooks_never_resurrect,
-            everything_shows_every_key "C22" upkeep::everything_shows_every_key,
-            hooks_do_not_disturb_snapshots "C5 C21" upkeep::hooks_do_not_disturb_snapshots,
-            discarded_ranges_come_back "C23" upkeep::discarded_ranges_come_back,
-            discard_keeps_the_neighbours "C23" upkeep::discard_keeps_the_neighbours,
-            checkpoint_opens_with_its_content "C24" whole::checkpoint_opens_with_its_content,
-            checkpoint_wants_an_empty_place "C24" whole::checkpoint_wants_an_empty_place,
-            verify_accepts_good_data "C25" whole::verify_accepts_good_data,
-            damage_is_found "C25 C26" whole::damage_is_found,
-            damage_does_not_spread "C26 C31" whole::damage_does_not_spread,
-            open_makes_and_locks "C27" whole::open_makes_and_locks,
-            close_refuses_and_releases "C28" whole::close_refuses_and_releases,
-            statistics_follow_the_data "C30" whole::statistics_follow_the_data,
-            what_is_missing_is_said "C32" whole::what_is_missing_is_said,
+            compaction_is_invisible "C18" compaction::compaction_is_invisible,
+            compaction_ends "C19" compaction::compaction_ends,
+            compaction_drops_hidden_versions "C18" compaction::compaction_drops_hidden_versions,
+            hooks_run_in_key_order "C20" compaction::hooks_run_in_key_order,
+            hooks_never_resurrect "C21" compaction::hooks_never_resurrect,
+            everything_shows_every_key "C22" compaction::everything_shows_every_key,
+            hooks_do_not_disturb_snapshots "C5 C21" compaction::hooks_do_not_disturb_snapshots,
+            discarded_ranges_come_back "C23" compaction::discarded_ranges_come_back,
+            discard_keeps_the_neighbours "C23" compaction::discard_keeps_the_neighbours,
+            checkpoint_opens_with_its_content "C24" lifecycle::checkpoint_opens_with_its_content,
+            checkpoint_wants_an_empty_place "C24" lifecycle::checkpoint_wants_an_empty_place,
+            verify_accepts_good_data "C25" lifecycle::verify_accepts_good_data,
+            damage_is_found "C25 C26" lifecycle::damage_is_found,
+            damage_does_not_spread "C26 C31" lifecycle::damage_does_not_spread,
+            open_makes_and_locks "C27" lifecycle::open_makes_and_locks,
+            close_refuses_and_releases "C28" lifecycle::close_refuses_and_releases,
+            statistics_follow_the_data "C30" lifecycle::statistics_follow_the_data,
+            what_is_missing_is_said "C32" lifecycle::what_is_missing_is_said,
         }
     };
 }
@@ -93,8 +96,8 @@ macro_rules! check_list {
 
 crate::for_each_conformance_check!(check_list,);
 
-/// Runs every check, each on a fresh subject.
-pub fn run(make: &dyn Fn() -> Box<dyn Subject>) -> Report {
+/// Runs every check, each on a fresh engine under test.
+pub fn run(make: &dyn Fn() -> Box<dyn EngineUnderTest>) -> Report {
     let engine = make().factory().name().to_owned();
     Report {
         engine,
@@ -108,7 +111,7 @@ pub fn run(make: &dyn Fn() -> Box<dyn Subject>) -> Report {
 /// When the check fails, or lacks a fault: then it is no test, and [`backend_conformance!`](crate::backend_conformance) leaves it
 /// out by name. What the engine says that it cannot do is told, and passes.
 #[doc(hidden)]
-pub fn run_as_test(name: &str, make: &dyn Fn() -> Box<dyn Subject>) {
+pub fn run_as_test(name: &str, make: &dyn Fn() -> Box<dyn EngineUnderTest>) {
     let outcome = CHECKS
         .iter()
         .find(|check| check.name == name)
@@ -175,7 +178,7 @@ macro_rules! conformance_tests {
                 #[test]
                 fn $d name() {
                     $crate::conformance::run_as_test(stringify!($d name), &|| {
-                        ::std::boxed::Box::new($make) as ::std::boxed::Box<dyn $crate::conformance::Subject>
+                        ::std::boxed::Box::new($make) as ::std::boxed::Box<dyn $crate::conformance::EngineUnderTest>
                     });
                 }
             };
@@ -186,13 +189,13 @@ macro_rules! conformance_tests {
 
 /// Makes every conformance check a test of this module.
 ///
-/// The argument is an expression that makes a fresh [`Subject`](crate::conformance::Subject). Checks that need a fault which
-/// the subject cannot be given fail, so that nobody takes them for passed; leave them out by name, and prove their clauses
+/// The argument is an expression that makes a fresh [`EngineUnderTest`](crate::conformance::Subject). Checks that need a fault which
+/// the engine under test cannot be given fail, so that nobody takes them for passed; leave them out by name, and prove their clauses
 /// elsewhere:
 ///
 /// ```text
-/// backend::backend_conformance!(MySubject::new());
-/// backend::backend_conformance!(MySubject::new(), without power_loss_keeps_what_finished);
+/// backend::backend_conformance!(MyEngine::new());
+/// backend::backend_conformance!(MyEngine::new(), without power_loss_keeps_what_finished);
 /// ```
 #[macro_export]
 macro_rules! backend_conformance {

@@ -43,7 +43,7 @@
 //!   installs its files, however long that takes.
 //! - **C17 any thread**: every call may be made from any thread at any time, but those of an ingest, which stays on one thread; readers see C2 to C7 hold under ingests and compactions.
 //!
-//! # Upkeep
+//! # Maintenance
 //!
 //! - **C18 compaction is invisible**: apart from hooks and discarded ranges, no read can tell that one ran.
 //! - **C19 compaction ends**: without new ingests, a bounded number of steps leads to `Idle`.
@@ -52,7 +52,7 @@
 //!   visited keys lies outside of the run.
 //! - **C21 hooks never resurrect**: after `Remove` no older version of the key becomes visible, and `Replace` changes the value of
 //!   the visited version only.
-//! - **C22 everything**: a compaction with `Goal::Everything` shows the hooks the newest version of every key.
+//! - **C22 everything**: a compaction with `CompactionGoal::Everything` shows the hooks the newest version of every key.
 //! - **C23 discarded ranges**: the caller promises never to read or write a key of the range again. From then on a read there
 //!   may give an old value or nothing; keys outside of it are untouched. Repeated `compact` frees all of its bytes
 //!   and then counts it out of `pending_discards`; snapshots that live delay the bytes, not the count. A reopen forgets the discards

@@ -1,4 +1,4 @@
-//! The traits of an open engine: writing, reading and upkeep.
+//! The traits of an open engine: writing, reading and maintenance.
 //!
 //! Every method may be called from any thread at any time (C17) and may block for the disk.
 //! The clause numbers refer to [`contract`](crate::contract).
@@ -36,8 +36,8 @@ pub trait Engine: Send + Sync {
     /// It pins the files it reads, so drop it early.
     fn snapshot(&self) -> Arc<dyn Snapshot>;
 
-    /// As [`snapshot`](Self::snapshot), for who writes on where damage has taken something: there it is absent instead of an
-    /// error (C31).
+    /// A salvage snapshot: as [`snapshot`](Self::snapshot), but keys lost to corruption are absent instead of an error, so
+    /// that a flush can overwrite them (C31).
     fn survivors(&self) -> Arc<dyn Snapshot> {
         self.snapshot()
     }
@@ -63,16 +63,16 @@ pub trait Engine: Send + Sync {
         Ok(Reclaimed::default())
     }
 
-    /// Does one step of upkeep on the caller's thread and says whether more is due.
+    /// Does one step of maintenance on the caller's thread and says whether more is due.
     ///
     /// Call until [`Progress::Idle`] after ingests and discards; concurrent calls wait for each other.
-    /// A step of [`Goal::Due`] is bounded by a few files, one of [`Goal::Everything`] by the size of the map.
+    /// A step of [`CompactionGoal::Due`] is bounded by a few files, one of [`CompactionGoal::Everything`] by the size of the map.
     ///
     /// # Errors
     /// [`Error::Io`] or [`Error::Corrupt`]: nothing was changed, reads go on, and a later call tries again (C15).
-    /// [`Error::IngestInProgress`]: after a failed install the engine must mend something first, and cannot while an
+    /// [`Error::IngestInProgress`]: after a failed install the engine must recover first, and cannot while an
     /// ingest lives; try again later.
-    fn compact(&self, goal: Goal) -> Result<Progress, Error>;
+    fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error>;
 
     /// Makes `directory`, which must not exist or be empty, a database of its own with the content of this moment (C24).
     ///
@@ -149,7 +149,7 @@ pub trait Snapshot: Send + Sync {
     }
 }
 
-/// A scan under way.
+/// A scan in progress.
 pub trait Scan: Send {
     /// The next entry, or `None` at the end and ever after.
     ///
@@ -218,7 +218,7 @@ pub struct Reclaimed {
 
 /// How much a call of [`Engine::compact`] is to do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Goal {
+pub enum CompactionGoal {
     /// One step of what is due: levels out of shape, discarded ranges.
     Due,
     /// Rewrite everything once, so that the hooks see every key on the last level (C22).
@@ -275,7 +275,7 @@ fn verify_by_reading(snapshot: &dyn Snapshot, cancel: &AtomicBool) -> Result<Ver
         match snapshot.get(&key) {
             Ok(Some(same)) if same == value => report.entries += 1,
             Ok(_) => report.damage.push(format!(
-                "key {} has another value in a scan",
+                "key {} has different values in a scan and a lookup",
                 key.escape_ascii()
             )),
             Err(error) => report.damage.push(error.to_string()),

@@ -1,15 +1,15 @@
 //! Engine errors, in the caller's terms.
 
-use std::fmt;
 use std::io;
 use std::path::PathBuf;
 
 use rustix::io::Errno;
 
 /// Why a call of the engine failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The operating system refused; when it is a full disk, [`Error::is_no_space`] holds.
+    #[error("could not {doing}: {source}{}", self.io_hint())]
     Io {
         /// The operation that failed, such as "install an ingest".
         doing: &'static str,
@@ -17,12 +17,14 @@ pub enum Error {
         source: io::Error,
     },
     /// Stored bytes are damaged: restore them from another replica or a backup.
+    #[error("stored data is damaged: {what}; restore it from a replica or a backup")]
     Corrupt {
         /// Which file or key, and how it shows.
         what: String,
     },
     /// Stored values are gone with bytes that were damaged: a range that held them, or what is left of it. Newer values of
     /// its keys are read as ever.
+    #[error("stored data is lost: {what}; restore it from a replica or a backup")]
     Lost {
         /// Which keys, and what has taken them.
         what: String,
@@ -30,39 +32,49 @@ pub enum Error {
         keys: Box<(Vec<u8>, Vec<u8>)>,
     },
     /// A key was not above the one before it; the ingest has failed.
+    #[error("keys of an ingest must be strictly ascending")]
     OutOfOrder,
     /// A key was empty or longer than [`MAX_KEY_BYTES`](crate::MAX_KEY_BYTES); the ingest has failed.
+    #[error("a key has {bytes} bytes; 1 to {max} are allowed", max = crate::MAX_KEY_BYTES)]
     KeyLength {
         /// Its length in bytes.
         bytes: usize,
     },
     /// A value was longer than [`MAX_VALUE_BYTES`](crate::MAX_VALUE_BYTES); the ingest has failed.
+    #[error("a value has {bytes} bytes; at most {max} are allowed", max = crate::MAX_VALUE_BYTES)]
     ValueLength {
         /// Its length in bytes.
         bytes: usize,
     },
     /// Another ingest lives; finish or drop it first.
+    #[error("another ingest is in progress; finish or drop it first")]
     IngestInProgress,
     /// This ingest failed before; drop it and begin another.
+    #[error("the ingest has already failed; drop it and start another")]
     IngestFailed,
     /// The database is open in this or another process.
+    #[error("{} is in use by another process; stop that one first", .directory.display())]
     Locked {
         /// The directory that is locked.
         directory: PathBuf,
     },
     /// The directory holds a database of another kind or version.
+    #[error("unsupported data format: {what}")]
     Format {
         /// What was found and what was expected.
         what: String,
     },
     /// The target directory of a checkpoint holds something.
+    #[error("{} is not empty; choose a new directory", .directory.display())]
     NotEmpty {
         /// The target directory, which is not empty.
         directory: PathBuf,
     },
     /// The engine was closed.
+    #[error("the engine is closed")]
     Closed,
     /// The engine has no [`Capability`](crate::Capability) for it (C32).
+    #[error("this storage engine cannot {}", .missing.name())]
     Unsupported {
         /// The one that is missing.
         missing: crate::Capability,
@@ -82,97 +94,21 @@ impl Error {
         matches!(self, Self::Io { source, .. }
             if matches!(source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded))
     }
-}
 
-impl fmt::Display for Error {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Io { doing, source } if self.is_no_space() => {
-                write!(
-                    f,
-                    "could not {doing}: {source}; free some space, writes go on by themselves"
-                )
-            }
-            Self::Io { doing, source }
-                if matches!(
-                    Errno::from_io_error(source),
-                    Some(Errno::MFILE | Errno::NFILE)
-                ) =>
-            {
-                write!(
-                    f,
-                    "could not {doing}: {source}; raise the limit of open files (ulimit -n, LimitNOFILE)"
-                )
-            }
-            Self::Io { doing, source } => write!(f, "could not {doing}: {source}"),
-            Self::Corrupt { what } => write!(
-                f,
-                "stored data is damaged: {what}; restore it from a replica or a backup"
-            ),
-            Self::Lost { what, .. } => write!(
-                f,
-                "stored data is lost: {what}; restore it from a replica or a backup"
-            ),
-            Self::OutOfOrder => f.write_str("keys of an ingest must be strictly ascending"),
-            Self::KeyLength { bytes } => {
-                write!(
-                    f,
-                    "a key has {bytes} bytes; 1 to {} are allowed",
-                    crate::MAX_KEY_BYTES
-                )
-            }
-            Self::ValueLength { bytes } => {
-                write!(
-                    f,
-                    "a value has {bytes} bytes; at most {} are allowed",
-                    crate::MAX_VALUE_BYTES
-                )
-            }
-            Self::IngestInProgress => {
-                f.write_str("another ingest is in progress; finish or drop it first")
-            }
-            Self::IngestFailed => {
-                f.write_str("the ingest failed before; drop it and begin another")
-            }
-            Self::Locked { directory } => {
-                write!(
-                    f,
-                    "{} is in use by another process; stop that one first",
-                    directory.display()
-                )
-            }
-            Self::Format { what } => write!(f, "the data has another format: {what}"),
-            Self::NotEmpty { directory } => {
-                write!(
-                    f,
-                    "{} is not empty; choose a new directory",
-                    directory.display()
-                )
-            }
-            Self::Closed => f.write_str("the engine is closed"),
-            Self::Unsupported { missing } => {
-                write!(f, "this storage engine cannot {}", missing.name())
-            }
-        }
-    }
-}
-
-impl std::error::Error for Error {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Io { source, .. } => Some(source),
-            Self::Corrupt { .. }
-            | Self::Lost { .. }
-            | Self::OutOfOrder
-            | Self::KeyLength { .. }
-            | Self::ValueLength { .. }
-            | Self::IngestInProgress
-            | Self::IngestFailed
-            | Self::Locked { .. }
-            | Self::Format { .. }
-            | Self::NotEmpty { .. }
-            | Self::Closed
-            | Self::Unsupported { .. } => None,
+    /// What the operator can do about an I/O error, as a suffix of the message.
+    fn io_hint(&self) -> &'static str {
+        let Self::Io { source, .. } = self else {
+            return "";
+        };
+        if self.is_no_space() {
+            "; free some space, and writes will resume automatically"
+        } else if matches!(
+            Errno::from_io_error(source),
+            Some(Errno::MFILE | Errno::NFILE)
+        ) {
+            "; raise the limit of open files (ulimit -n, LimitNOFILE)"
+        } else {
+            ""
         }
     }
 }

@@ -17,26 +17,34 @@
 mod capability;
 pub mod conformance;
 pub mod contract;
+pub mod directory;
 mod engine;
 mod entries;
 mod error;
-pub mod folder;
+
 mod gc;
+mod limits;
 mod open;
 
 pub use bytes::Bytes;
 pub use capability::Capability;
 pub use engine::{
-    Direction, Engine, Entry, Goal, Health, Ingest, Ingested, Progress, Reclaimed, Scan, Snapshot,
-    Stats, VerifyReport,
+    CompactionGoal, Direction, Engine, Entry, Health, Ingest, Ingested, Progress, Reclaimed, Scan,
+    Snapshot, Stats, VerifyReport,
 };
 pub use entries::Entries;
 pub use error::Error;
 pub use gc::{Gc, GcHooks, GcRun, KeepAll};
+pub use limits::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 pub use open::{Factory, OpenOptions};
 
-/// The longest key, in bytes; the shortest has one byte.
-pub const MAX_KEY_BYTES: usize = 65_535;
+/// The former name of [`CompactionGoal`]; engines written against earlier releases use it.
+pub use engine::CompactionGoal as Goal;
 
-/// The longest value, in bytes; the shortest is empty.
-pub const MAX_VALUE_BYTES: usize = 256 * 1024 * 1024;
+/// The former name of [`directory`]; engines written against earlier releases use it.
+pub mod folder {
+    pub use crate::directory::{
+        DatabaseDirectory as Folder, cached_files, cached_files_under, create_durably,
+        sync_directory as sync_folder,
+    };
+}

@@ -31,7 +31,7 @@ pub trait Factory: Send + Sync {
 /// Where and how to open a database.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OpenOptions {
-    /// The folder of the database; made, with its parents, when missing.
+    /// The directory of the database; made, with its parents, when missing.
     pub directory: PathBuf,
     /// The most bytes that the block cache may hold, filters and indexes included.
     pub cache_bytes: u64,

@@ -13,7 +13,9 @@ use std::ops::Bound;
 use std::path::Path;
 use std::sync::Arc;
 
-use backend::{Capability, Direction, Engine, Factory, Goal, KeepAll, OpenOptions, Progress};
+use backend::{
+    Capability, CompactionGoal, Direction, Engine, Factory, KeepAll, OpenOptions, Progress,
+};
 
 /// Rows in the map, with values of [`VALUE_BYTES`].
 const ROWS: u32 = 500_000;
@@ -150,9 +152,9 @@ fn fill(engine: &dyn Engine) -> Outcome<()> {
             ingest.put(&key(number, 0), &value(number))?;
         }
         ingest.finish()?;
-        while engine.compact(Goal::Due)? != Progress::Idle {}
+        while engine.compact(CompactionGoal::Due)? != Progress::Idle {}
     }
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     Ok(())
 }
 

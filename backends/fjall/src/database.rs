@@ -6,15 +6,15 @@ use std::panic::AssertUnwindSafe;
 use std::path::Path;
 use std::sync::Arc;
 
-use backend::folder::{Folder, sync_folder};
+use backend::directory::{DatabaseDirectory, sync_directory};
 use backend::{Error, GcHooks};
 use fjall::config::{PartitioningPolicy, PinningPolicy};
 use fjall::{Database, Keyspace, KeyspaceCreateOptions};
 
+use crate::compaction_filter::Filters;
 use crate::error::translate;
-use crate::hooks::Filters;
 
-/// fjall's folder inside of the engine's.
+/// fjall's directory inside of the engine's.
 const DATABASE: &str = "database";
 
 /// Its name until all of it is durable.
@@ -23,10 +23,10 @@ const UNFINISHED: &str = "unfinished";
 /// The name of the one map.
 const MAP: &str = "map";
 
-/// The handle that reads hold: the map, and the folder that stays in use while they do.
+/// The handle that reads hold: the map, and the directory that stays in use while they do.
 pub(crate) struct Map {
     pub(crate) keyspace: Keyspace,
-    pub(crate) folder: Arc<Folder>,
+    pub(crate) folder: Arc<DatabaseDirectory>,
 }
 
 /// An open database. Its worker ends when it is dropped, however many still read the map.
@@ -42,13 +42,13 @@ pub(crate) struct Opener {
 }
 
 impl Opener {
-    /// Opens the database in a folder, and makes it when there is none.
-    pub(crate) fn open(&self, folder: &Arc<Folder>) -> Result<Opened, Error> {
+    /// Opens the database in a directory, and makes it when there is none.
+    pub(crate) fn open(&self, folder: &Arc<DatabaseDirectory>) -> Result<Opened, Error> {
         let path = folder.path().join(DATABASE);
         let is_there = path.try_exists();
         if !is_there.map_err(|error| Error::io("look for the database", error))? {
             folder.refuse_foreign_files(|name| name == UNFINISHED)?;
-            self.make(folder)?;
+            self.create(folder)?;
         }
         let (database, keyspace) = self
             .open_files(&path)
@@ -66,7 +66,7 @@ impl Opener {
         let filters = Arc::new(Filters(AssertUnwindSafe(Arc::clone(&self.hooks))));
         let database = Database::builder(path)
             .cache_size(self.cache_bytes)
-            .max_cached_files(Some(backend::folder::cached_files()))
+            .max_cached_files(Some(backend::directory::cached_files()))
             // Of several workers the first hands every compaction back to the queue that it takes it from, and keeps a
             // processor busy while another compacts. What needs a second one are inserts, and there are none.
             .worker_threads(1)
@@ -86,34 +86,34 @@ impl Opener {
     /// Makes an empty database under another name, and gives it its own when all of it is durable.
     #[expect(
         clippy::disallowed_methods,
-        reason = "an engine owns the files of its folder"
+        reason = "an engine owns the files of its directory"
     )]
-    fn make(&self, folder: &Folder) -> Result<(), Error> {
-        let making = |error| Error::io("make the database", error);
+    fn create(&self, folder: &DatabaseDirectory) -> Result<(), Error> {
+        let creating = |error| Error::io("create the database", error);
         let unfinished = folder.path().join(UNFINISHED);
-        remove_all(&unfinished).map_err(making)?;
+        remove_all(&unfinished).map_err(creating)?;
         let made = self.open_files(&unfinished);
-        drop(made.map_err(|error| translate("make the database", error))?);
-        sync_all_folders(&unfinished).map_err(making)?;
-        fs::rename(&unfinished, folder.path().join(DATABASE)).map_err(making)?;
-        sync_folder(folder.path()).map_err(making)?;
+        drop(made.map_err(|error| translate("create the database", error))?);
+        sync_recursively(&unfinished).map_err(creating)?;
+        fs::rename(&unfinished, folder.path().join(DATABASE)).map_err(creating)?;
+        sync_directory(folder.path()).map_err(creating)?;
         folder
             .path()
             .parent()
-            .map_or(Ok(()), sync_folder)
-            .map_err(making)
+            .map_or(Ok(()), sync_directory)
+            .map_err(creating)
     }
 }
 
-/// Makes the entries of a folder and of all below it durable.
-fn sync_all_folders(path: &Path) -> io::Result<()> {
+/// Makes the entries of a directory and of all below it durable.
+fn sync_recursively(path: &Path) -> io::Result<()> {
     for entry in fs::read_dir(path)? {
         let entry = entry?;
         if entry.file_type()?.is_dir() {
-            sync_all_folders(&entry.path())?;
+            sync_recursively(&entry.path())?;
         }
     }
-    sync_folder(path)
+    sync_directory(path)
 }
 
 /// Removes what a start that was cut short has left.

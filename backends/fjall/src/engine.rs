@@ -5,35 +5,35 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use backend::{
-    Bytes, Direction, Engine, Entry, Error, Goal, Health, Ingest, MAX_KEY_BYTES, Progress, Scan,
-    Snapshot, Stats,
+    Bytes, CompactionGoal, Direction, Engine, Entry, Error, Health, Ingest, MAX_KEY_BYTES,
+    Progress, Scan, Snapshot, Stats,
 };
 use fjall::{Keyspace, Readable};
 
 use crate::database::Map;
 use crate::error::translate;
 use crate::ingest::FjallIngest;
-use crate::shared::Shared;
+use crate::state::FjallState;
 
 /// From this many runs on, an ingest rewrites everything first: the worker has fallen far behind, and the manifest has
 /// room for 255 in a level.
-const MOST_RUNS: u64 = 128;
+const RUNS_SOFT_LIMIT: u64 = 128;
 
 /// fjall behind the storage trait.
 pub struct FjallEngine {
-    shared: Arc<Shared>,
+    state: Arc<FjallState>,
 }
 
 impl FjallEngine {
-    pub(crate) fn new(shared: Shared) -> Self {
+    pub(crate) fn new(state: FjallState) -> Self {
         Self {
-            shared: Arc::new(shared),
+            state: Arc::new(state),
         }
     }
 
     fn begin(&self) -> Result<(), Error> {
-        self.shared.mend()?;
-        if runs(&self.shared.map()?.keyspace) >= MOST_RUNS {
+        self.state.recover()?;
+        if runs(&self.state.map()?.keyspace) >= RUNS_SOFT_LIMIT {
             self.rewrite()?;
         }
         Ok(())
@@ -42,21 +42,21 @@ impl FjallEngine {
     /// Rewrites everything on the caller's thread.
     fn rewrite(&self) -> Result<Progress, Error> {
         // Held to the end, so that no other thread reopens the database meanwhile.
-        let map = self.shared.map()?;
+        let map = self.state.map()?;
         let keyspace = &map.keyspace;
         if keyspace.table_count() == 0 {
             return Ok(Progress::Idle);
         }
         let read_bytes = keyspace.disk_space();
         if let Err(error) = keyspace.major_compact() {
-            self.shared.suspect();
+            self.state.mark_for_recovery();
             return Err(translate("compact", error));
         }
         // fjall keeps the replaced tables until an ingest and another compaction have followed, or it is reopened.
-        self.shared.note_orphan_files();
+        self.state.note_orphan_files();
         let written_bytes = keyspace.disk_space();
-        self.shared.compactions.fetch_add(1, Ordering::Relaxed);
-        self.shared
+        self.state.compactions.fetch_add(1, Ordering::Relaxed);
+        self.state
             .compaction_written_bytes
             .fetch_add(written_bytes, Ordering::Relaxed);
         Ok(Progress::Worked {
@@ -75,12 +75,12 @@ fn runs(keyspace: &Keyspace) -> u64 {
 impl Engine for FjallEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         get(key, |key| {
-            self.shared.map()?.keyspace.get(key).map_err(reading)
+            self.state.map()?.keyspace.get(key).map_err(reading)
         })
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
-        let view = self.shared.with(|opened| {
+        let view = self.state.with(|opened| {
             let snapshot = opened.database.snapshot();
             View {
                 // fjall takes a snapshot with the number 0 for none, and may then forget what others read.
@@ -92,45 +92,45 @@ impl Engine for FjallEngine {
     }
 
     fn ingest(&self) -> Result<Box<dyn Ingest>, Error> {
-        self.shared.begin_ingest()?;
-        let ingest = Box::new(FjallIngest::new(Arc::clone(&self.shared)));
+        self.state.begin_ingest()?;
+        let ingest = Box::new(FjallIngest::new(Arc::clone(&self.state)));
         let begun = self.begin();
         if begun.is_err() {
-            self.shared.note(&begun);
+            self.state.record_outcome(&begun);
         }
         begun.map(|()| ingest as Box<dyn Ingest>)
     }
 
-    fn compact(&self, goal: Goal) -> Result<Progress, Error> {
+    fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
         match goal {
-            Goal::Due => self.shared.map().map(|_| Progress::Idle),
-            Goal::Everything => {
-                let done = self.shared.mend().and_then(|()| self.rewrite());
-                let done = done.and_then(|progress| self.shared.mend().map(|()| progress));
-                self.shared.note(&done);
+            CompactionGoal::Due => self.state.map().map(|_| Progress::Idle),
+            CompactionGoal::Everything => {
+                let done = self.state.recover().and_then(|()| self.rewrite());
+                let done = done.and_then(|progress| self.state.recover().map(|()| progress));
+                self.state.record_outcome(&done);
                 done
             }
         }
     }
 
     fn stats(&self) -> Stats {
-        let stats = self.shared.with(|opened| {
+        let stats = self.state.with(|opened| {
             let keyspace = &opened.map.keyspace;
             Stats {
                 disk_bytes: keyspace.disk_space(),
                 files: keyspace.table_count() as u64,
                 entries: keyspace.approximate_len() as u64,
                 runs: runs(keyspace),
-                runs_limit: Some(MOST_RUNS),
+                runs_limit: Some(RUNS_SOFT_LIMIT),
                 cache_bytes: opened.database.cache_size(),
                 pinned_bytes: 0,
                 pending_discards: 0,
-                ingests: self.shared.ingests.load(Ordering::Relaxed),
+                ingests: self.state.ingests.load(Ordering::Relaxed),
                 // Of the worker's only their number is known.
-                compactions: self.shared.compactions.load(Ordering::Relaxed)
+                compactions: self.state.compactions.load(Ordering::Relaxed)
                     + opened.database.compactions_completed() as u64,
                 compaction_written_bytes: self
-                    .shared
+                    .state
                     .compaction_written_bytes
                     .load(Ordering::Relaxed),
             }
@@ -139,11 +139,11 @@ impl Engine for FjallEngine {
     }
 
     fn health(&self) -> Health {
-        self.shared.health()
+        self.state.health()
     }
 
     fn close(&self) -> Result<(), Error> {
-        self.shared.close()
+        self.state.close()
     }
 }
 

@@ -16,7 +16,7 @@ pub(crate) fn translate(doing: &'static str, error: fjall::Error) -> Error {
         },
         fjall::Error::Poisoned => Error::io(
             doing,
-            io::Error::other("a compaction has failed; the files are opened anew"),
+            io::Error::other("a compaction has failed; the database will be reopened"),
         ),
         other => Error::Corrupt {
             what: format!("could not {doing}: {other}"),

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use backend::folder::Folder;
+use backend::directory::DatabaseDirectory;
 use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
 
 use crate::database::Opener;
 use crate::engine::FjallEngine;
-use crate::shared::Shared;
+use crate::state::FjallState;
 
 /// Opens databases of fjall.
 #[derive(Clone, Copy, Debug, Default)]
@@ -27,11 +27,13 @@ impl Factory for FjallFactory {
         options: &OpenOptions,
         hooks: Arc<dyn GcHooks>,
     ) -> Result<Arc<dyn Engine>, Error> {
-        let folder = Arc::new(Folder::open(&options.directory)?);
+        let folder = Arc::new(DatabaseDirectory::open(&options.directory)?);
         let opener = Opener {
             cache_bytes: options.cache_bytes,
             hooks,
         };
-        Ok(Arc::new(FjallEngine::new(Shared::open(opener, &folder)?)))
+        Ok(Arc::new(FjallEngine::new(FjallState::open(
+            opener, &folder,
+        )?)))
     }
 }

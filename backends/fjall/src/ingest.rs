@@ -9,7 +9,7 @@ use send_wrapper::SendWrapper;
 
 use crate::database::Map;
 use crate::error::translate;
-use crate::shared::Shared;
+use crate::state::FjallState;
 
 /// An instruction to a writer.
 enum Step<'entry> {
@@ -50,17 +50,17 @@ pub(crate) struct FjallIngest {
     writer: Option<SendWrapper<OwnedWriter>>,
     entries: Entries,
     failed: bool,
-    shared: Arc<Shared>,
+    state: Arc<FjallState>,
 }
 
 impl FjallIngest {
     /// The caller has taken the place of the one ingest, which this gives back.
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(state: Arc<FjallState>) -> Self {
         Self {
             writer: None,
             entries: Entries::default(),
             failed: false,
-            shared,
+            state,
         }
     }
 
@@ -71,7 +71,7 @@ impl FjallIngest {
         let added = self.try_add(key, value);
         if added.is_err() {
             self.failed = true;
-            self.shared.note(&added);
+            self.state.record_outcome(&added);
         }
         added
     }
@@ -82,7 +82,7 @@ impl FjallIngest {
         let writer = match &mut self.writer {
             Some(writer) => writer,
             empty => {
-                let writer = writer(self.shared.map()?).map_err(writing)?;
+                let writer = writer(self.state.map()?).map_err(writing)?;
                 empty.insert(SendWrapper::new(writer))
             }
         };
@@ -98,12 +98,12 @@ impl FjallIngest {
         if let Some(writer) = &mut self.writer {
             let finished = writer.with_dependent_mut(|_, write| write(Step::Finish));
             if let Err(error) = finished {
-                self.shared.suspect();
+                self.state.mark_for_recovery();
                 return Err(translate("install an ingest", error));
             }
             self.writer = None;
         }
-        self.shared.ingests.fetch_add(1, Ordering::Relaxed);
+        self.state.ingests.fetch_add(1, Ordering::Relaxed);
         Ok(self.entries.taken())
     }
 }
@@ -122,7 +122,7 @@ impl Ingest for FjallIngest {
             return Err(Error::IngestFailed);
         }
         let installed = self.install();
-        self.shared.note(&installed);
+        self.state.record_outcome(&installed);
         installed
     }
 
@@ -132,8 +132,8 @@ impl Ingest for FjallIngest {
 impl Drop for FjallIngest {
     fn drop(&mut self) {
         if self.writer.take().is_some() {
-            self.shared.note_orphan_files();
+            self.state.note_orphan_files();
         }
-        self.shared.end_ingest();
+        self.state.end_ingest();
     }
 }

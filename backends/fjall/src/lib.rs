@@ -11,8 +11,8 @@
 //!
 //! What fjall does not do, and this crate does:
 //!
-//! - **Folders that are there after a loss of power.** fjall does not sync the folder of its maps. A database is made under
-//!   another name, synced whole and renamed, so it exists whole or not at all; later nothing makes a folder.
+//! - **Directories that are there after a loss of power.** fjall does not sync the directory of its maps. A database is made under
+//!   another name, synced whole and renamed, so it exists whole or not at all; later nothing makes a directory.
 //! - **A way back.** One failed compaction poisons fjall until it is opened again, and a failed install can leave the
 //!   manifest ahead of what is in memory. The next ingest reopens the files, as soon as nobody reads.
 //! - **Bounds.** Values are never inserted one by one: that may sleep in the caller, and its queue between the worker and
@@ -20,13 +20,13 @@
 //!
 //! What is left out is said by [`Capability`](backend::Capability).
 
+mod compaction_filter;
 mod database;
 mod engine;
 mod error;
 mod factory;
-mod hooks;
 mod ingest;
-mod shared;
+mod state;
 
 pub use engine::FjallEngine;
 pub use factory::FjallFactory;

@@ -3,17 +3,17 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use backend::conformance::{FaultKind, Faults, Subject, WriteFault};
+use backend::conformance::{EngineUnderTest, FaultKind, Faults, WriteFault};
 use backend::{Engine, Factory};
 use backend_fjall::FjallFactory;
 use tempfile::TempDir;
 
 /// A folder of its own for each check.
-struct FjallSubject {
+struct FjallUnderTest {
     folder: TempDir,
 }
 
-impl FjallSubject {
+impl FjallUnderTest {
     fn new() -> Self {
         Self {
             folder: TempDir::new().expect("a temporary folder"),
@@ -21,7 +21,7 @@ impl FjallSubject {
     }
 }
 
-impl Subject for FjallSubject {
+impl EngineUnderTest for FjallUnderTest {
     fn factory(&self) -> &dyn Factory {
         &FjallFactory
     }
@@ -35,7 +35,7 @@ impl Subject for FjallSubject {
     }
 }
 
-impl Faults for FjallSubject {
+impl Faults for FjallUnderTest {
     fn supported(&self) -> &[FaultKind] {
         &[FaultKind::FlipByte]
     }
@@ -81,6 +81,6 @@ impl Faults for FjallSubject {
 
 // Real files lose power in `power_loss`, where every sync of a run is a place to stop at.
 backend::backend_conformance!(
-    FjallSubject::new(),
+    FjallUnderTest::new(),
     without power_loss_keeps_what_finished power_loss_in_finish_is_all_or_nothing
 );

@@ -5,23 +5,22 @@ use std::io;
 use std::path::Path;
 
 use backend::Error;
-use backend::folder::{create_durably, sync_folder};
+use backend::directory::{create_durably, sync_directory};
 use lsm_tree::AbstractTree;
 
-use crate::directory::{CURRENT_FILE, TABLES_FOLDER};
-use crate::locks::lock;
+use crate::directory::{CURRENT_FILE, TABLES_DIRECTORY};
 use crate::losses::LOST_FILE;
 use crate::manifest;
-use crate::shared::Shared;
+use crate::state::LsmState;
 
-impl Shared {
+impl LsmState {
     /// Makes a database of the present content; neither compactions nor ingests change the manifest meanwhile.
     pub(crate) fn checkpoint(&self, target: &Path) -> Result<(), Error> {
-        let _upkeep = lock(&self.upkeep);
+        let _maintenance = self.maintenance.lock();
         let open = self.open()?;
-        self.tidy_up(&open)?;
+        self.recover_and_clean(&open)?;
         let _installs = self.hold_installs();
-        let copying = |error| Error::io("make a checkpoint", error);
+        let copying = |error| Error::io("create a checkpoint", error);
         if target.try_exists().map_err(copying)?
             && fs::read_dir(target).map_err(copying)?.next().is_some()
         {
@@ -31,12 +30,12 @@ impl Shared {
         }
         let target = std::path::absolute(target).map_err(copying)?;
         let version = open.tree_to_write(&self.opener)?.current_version();
-        let tables = target.join(TABLES_FOLDER);
+        let tables = target.join(TABLES_DIRECTORY);
         create_durably(&tables).map_err(copying)?;
         for table in version.iter_tables() {
             link_or_copy(&table.path, &tables.join(table.id().to_string())).map_err(copying)?;
         }
-        sync_folder(&tables).map_err(copying)?;
+        sync_directory(&tables).map_err(copying)?;
         let source = &open.directory.path;
         // The last one makes it a database.
         let files = [
@@ -52,7 +51,7 @@ impl Shared {
                 continue;
             };
             copy(&file, &target.join(name)).map_err(copying)?;
-            sync_folder(&target).map_err(copying)?;
+            sync_directory(&target).map_err(copying)?;
         }
         Ok(())
     }

@@ -2,9 +2,9 @@
 
 use std::cmp::Ordering;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
-use crate::locks::lock;
+use parking_lot::{Mutex, MutexGuard};
 
 /// Keys from `start` up to, not including, `end`; without `end`, to the end of the map.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -58,7 +58,7 @@ pub(crate) struct Discards(Arc<Mutex<Vec<KeyRange>>>);
 
 impl Discards {
     fn lock(&self) -> MutexGuard<'_, Vec<KeyRange>> {
-        lock(&self.0)
+        self.0.lock()
     }
 
     /// Adds a range, joined with those that it meets.

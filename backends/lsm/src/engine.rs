@@ -1,38 +1,37 @@
-//! The engine: the storage trait over what [`shared`](crate::shared) keeps.
+//! The engine: the storage trait over what [`state`](crate::state) keeps.
 
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
-    Bytes, Direction, Engine, Error, Goal, Health, Ingest, Progress, Reclaimed, Scan, Snapshot,
-    Stats, VerifyReport,
+    Bytes, CompactionGoal, Direction, Engine, Error, Health, Ingest, Progress, Reclaimed, Scan,
+    Snapshot, Stats, VerifyReport,
 };
 use lsm_tree::AbstractTree;
 
 use crate::discards::KeyRange;
 use crate::ingest::LsmIngest;
-use crate::locks::lock;
 use crate::scan::ViewScan;
-use crate::shared::Shared;
+use crate::state::LsmState;
 use crate::verify;
-use crate::view::{Lost, View};
+use crate::view::{OnLoss, View};
 
 /// From this many runs on, an ingest does a compaction step first.
-const MOST_RUNS: usize = 64;
+const RUNS_SOFT_LIMIT: usize = 64;
 
 /// From this many on it is refused: the manifest has room for 255 in a level.
-const LAST_RUNS: usize = 250;
+const RUNS_HARD_LIMIT: usize = 250;
 
 /// `lsm-tree` behind the storage trait.
 pub struct LsmEngine {
-    pub(crate) shared: Arc<Shared>,
+    pub(crate) state: Arc<LsmState>,
 }
 
 impl LsmEngine {
-    pub(crate) fn new(shared: Shared) -> Self {
+    pub(crate) fn new(state: LsmState) -> Self {
         Self {
-            shared: Arc::new(shared),
+            state: Arc::new(state),
         }
     }
 
@@ -43,37 +42,37 @@ impl LsmEngine {
     /// # Errors
     /// [`Error::Closed`] if the engine has been closed.
     pub fn while_install_held(&self, body: &mut dyn FnMut()) -> Result<(), Error> {
-        let open = self.shared.open()?;
-        let tree = open.tree_to_write(&self.shared.opener)?;
+        let open = self.state.open()?;
+        let tree = open.tree_to_write(&self.state.opener)?;
         let _held = tree.get_version_history_lock();
         body();
         Ok(())
     }
 
     /// Keeps the runs in bounds before another one comes.
-    fn make_room_for_a_run(&self) -> Result<(), Error> {
-        let runs = || Ok::<_, Error>(self.shared.view()?.runs().len());
+    fn limit_runs(&self) -> Result<(), Error> {
+        let runs = || Ok::<_, Error>(self.state.view()?.runs().len());
         // Rewriting everything may take an hour; then the limit of the manifest is the limit.
-        if runs()? < MOST_RUNS
-            || self.shared.rewriting.load(Ordering::Acquire) && runs()? < LAST_RUNS
+        if runs()? < RUNS_SOFT_LIMIT
+            || self.state.rewriting.load(Ordering::Acquire) && runs()? < RUNS_HARD_LIMIT
         {
             return Ok(());
         }
-        // The step under way may do.
-        drop(lock(&self.shared.upkeep));
-        if runs()? < MOST_RUNS {
+        // The step in progress may do.
+        drop(self.state.maintenance.lock());
+        if runs()? < RUNS_SOFT_LIMIT {
             return Ok(());
         }
-        match self.compact(Goal::Due) {
+        match self.compact(CompactionGoal::Due) {
             // What keeps compactions from working must not keep writes from coming in, as long as there is room.
-            Err(_) if runs()? < LAST_RUNS => Ok(()),
+            Err(_) if runs()? < RUNS_HARD_LIMIT => Ok(()),
             compacted => compacted.map(drop),
         }
     }
 
-    fn look(&self, lost: Lost) -> LsmSnapshot {
+    fn new_snapshot(&self, lost: OnLoss) -> LsmSnapshot {
         LsmSnapshot {
-            view: self.shared.view().ok(),
+            view: self.state.view().ok(),
             lost,
         }
     }
@@ -81,59 +80,59 @@ impl LsmEngine {
     /// Replaced views that are still read, or were when a writer looked last.
     #[must_use]
     pub fn retired_views(&self) -> usize {
-        self.shared.retired_count()
+        self.state.retired_count()
     }
 }
 
 impl Engine for LsmEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
-        self.shared.view()?.get(key, Lost::Fails)
+        self.state.view()?.get(key, OnLoss::Fails)
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
-        Arc::new(self.look(Lost::Fails))
+        Arc::new(self.new_snapshot(OnLoss::Fails))
     }
 
     fn survivors(&self) -> Arc<dyn Snapshot> {
-        Arc::new(self.look(Lost::IsAbsent))
+        Arc::new(self.new_snapshot(OnLoss::IsAbsent))
     }
 
     fn ingest(&self) -> Result<Box<dyn Ingest>, Error> {
-        self.make_room_for_a_run()?;
-        let open = self.shared.begin_ingest()?;
-        Ok(Box::new(LsmIngest::new(self.shared.clone(), open)))
+        self.limit_runs()?;
+        let open = self.state.begin_ingest()?;
+        Ok(Box::new(LsmIngest::new(self.state.clone(), open)))
     }
 
     fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {
-        self.shared.open()?;
-        self.shared.discards.add(KeyRange::new(start, end));
-        // A compaction under way does the rest when it is done.
-        match self.shared.upkeep.try_lock() {
-            Ok(_upkeep) => self.shared.drop_discarded(),
-            Err(_) => Ok(Reclaimed::default()),
+        self.state.open()?;
+        self.state.discards.add(KeyRange::new(start, end));
+        // A compaction in progress does the rest when it is done.
+        match self.state.maintenance.try_lock() {
+            Some(_maintenance) => self.state.drop_discarded(),
+            None => Ok(Reclaimed::default()),
         }
     }
 
-    fn compact(&self, goal: Goal) -> Result<Progress, Error> {
-        let progress = self.shared.compact(goal);
+    fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
+        let progress = self.state.compact(goal);
         // A step without work says nothing about a disk that has refused a flush.
         if !matches!(progress, Ok(Progress::Idle)) {
-            self.shared.note(&progress);
+            self.state.record_outcome(&progress);
         }
         progress
     }
 
     fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
-        self.shared.checkpoint(directory)
+        self.state.checkpoint(directory)
     }
 
     fn verify(&self, cancel: &AtomicBool) -> Result<VerifyReport, Error> {
-        let directory = self.shared.open()?.directory.clone();
-        verify::verify(&directory, &*self.shared.view()?, cancel)
+        let directory = self.state.open()?.directory.clone();
+        verify::verify(&directory, &*self.state.view()?, cancel)
     }
 
     fn stats(&self) -> Stats {
-        let Ok(view) = self.shared.view() else {
+        let Ok(view) = self.state.view() else {
             return Stats::default();
         };
         let pinned = |table: &lsm_tree::Table| {
@@ -144,30 +143,30 @@ impl Engine for LsmEngine {
             files: view.tables().count() as u64,
             entries: view.tables().map(|table| table.metadata.item_count).sum(),
             runs: view.runs().len() as u64,
-            runs_limit: Some(MOST_RUNS as u64),
-            cache_bytes: self.shared.opener.cache.size(),
+            runs_limit: Some(RUNS_SOFT_LIMIT as u64),
+            cache_bytes: self.state.opener.cache.size(),
             pinned_bytes: view.tables().map(pinned).sum(),
-            pending_discards: self.shared.discards.len(),
-            ingests: self.shared.ingests.load(Ordering::Relaxed),
-            compactions: self.shared.compactions.load(Ordering::Relaxed),
-            compaction_written_bytes: self.shared.compaction_written_bytes.load(Ordering::Relaxed),
+            pending_discards: self.state.discards.len(),
+            ingests: self.state.ingests.load(Ordering::Relaxed),
+            compactions: self.state.compactions.load(Ordering::Relaxed),
+            compaction_written_bytes: self.state.compaction_written_bytes.load(Ordering::Relaxed),
         }
     }
 
     fn health(&self) -> Health {
-        if self.shared.view().is_err() {
+        if self.state.view().is_err() {
             return Health::Failed {
                 reason: "the engine is closed".to_owned(),
             };
         }
-        match self.shared.trouble() {
+        match self.state.last_error() {
             None => Health::Ok,
             Some(reason) => Health::ReadOnly { reason },
         }
     }
 
     fn close(&self) -> Result<(), Error> {
-        self.shared.close()
+        self.state.close()
     }
 }
 
@@ -175,7 +174,7 @@ impl Engine for LsmEngine {
 struct LsmSnapshot {
     /// `None` when the engine was closed already.
     view: Option<Arc<View>>,
-    lost: Lost,
+    lost: OnLoss,
 }
 
 impl LsmSnapshot {

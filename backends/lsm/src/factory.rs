@@ -5,22 +5,22 @@ use std::sync::Arc;
 use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
 use lsm_tree::Cache;
 
+use crate::compaction_filter::Filters;
 use crate::directory::Directory;
 use crate::discards::Discards;
 use crate::engine::LsmEngine;
 use crate::fault::FaultSwitch;
-use crate::hooks::Filters;
 use crate::losses::Losses;
 use crate::manifest;
-use crate::opener::{Open, Opener};
-use crate::shape::Shape;
-use crate::shared::Shared;
+use crate::opener::{OpenTree, Opener};
+use crate::state::LsmState;
+use crate::strategy::StrategyOptions;
 
 /// Opens databases of `lsm-tree`.
 #[derive(Clone, Debug)]
 pub struct LsmFactory {
     block_bytes: u32,
-    shape: Shape,
+    strategy_options: StrategyOptions,
     faults: Arc<FaultSwitch>,
 }
 
@@ -28,7 +28,7 @@ impl Default for LsmFactory {
     fn default() -> Self {
         Self {
             block_bytes: 4_096,
-            shape: Shape::default(),
+            strategy_options: StrategyOptions::default(),
             faults: Arc::default(),
         }
     }
@@ -49,7 +49,7 @@ impl LsmFactory {
     /// It is also the unit of a compaction step.
     #[must_use]
     pub fn with_table_bytes(mut self, bytes: u64) -> Self {
-        self.shape.table_bytes = bytes.max(64 * 1_024);
+        self.strategy_options.table_bytes = bytes.max(64 * 1_024);
         self
     }
 
@@ -81,11 +81,17 @@ impl LsmFactory {
         // The engine trusts the manifest; a changed byte in it must not get that far. Without one nothing was ever written,
         // and the files are made when something is.
         let open = match manifest::read(&directory.path)? {
-            Some(_) => Open::with_tree(opener.open(&directory)?, directory),
-            None => Open::empty(directory),
+            Some(_) => OpenTree::with_tree(opener.open(&directory)?, directory),
+            None => OpenTree::empty(directory),
         };
-        let shared = Shared::new(open, opener, discards, self.shape, self.faults.clone());
-        Ok(Arc::new(LsmEngine::new(shared)))
+        let state = LsmState::new(
+            open,
+            opener,
+            discards,
+            self.strategy_options,
+            self.faults.clone(),
+        );
+        Ok(Arc::new(LsmEngine::new(state)))
     }
 }
 

@@ -8,8 +8,8 @@ use self_cell::self_cell;
 use send_wrapper::SendWrapper;
 
 use crate::error::translate;
-use crate::opener::Open;
-use crate::shared::Shared;
+use crate::opener::OpenTree;
+use crate::state::LsmState;
 
 /// The writer, until it is finished.
 type Writer<'tree> = Option<AnyIngestion<'tree>>;
@@ -29,17 +29,17 @@ pub(crate) struct LsmIngest {
     writer: Option<SendWrapper<OwnedWriter>>,
     entries: Entries,
     failed: bool,
-    shared: Arc<Shared>,
-    open: Arc<Open>,
+    state: Arc<LsmState>,
+    open: Arc<OpenTree>,
 }
 
 impl LsmIngest {
-    pub(crate) fn new(shared: Arc<Shared>, open: Arc<Open>) -> Self {
+    pub(crate) fn new(state: Arc<LsmState>, open: Arc<OpenTree>) -> Self {
         Self {
             writer: None,
             entries: Entries::default(),
             failed: false,
-            shared,
+            state,
             open,
         }
     }
@@ -51,7 +51,7 @@ impl LsmIngest {
         let added = self.try_add(key, value);
         if added.is_err() {
             self.failed = true;
-            self.shared.note(&added);
+            self.state.record_outcome(&added);
         }
         added
     }
@@ -59,14 +59,14 @@ impl LsmIngest {
     fn try_add(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
         self.entries.check(key, value)?;
         let writing = |error| translate("write an ingest", error);
-        self.shared
+        self.state
             .faults
             .check()
             .map_err(|error| writing(error.into()))?;
         let writer = match &mut self.writer {
             Some(writer) => writer,
             empty => {
-                let tree = self.open.tree_to_write(&self.shared.opener)?.clone();
+                let tree = self.open.tree_to_write(&self.state.opener)?.clone();
                 let writer = OwnedWriter::try_new(tree, |tree| tree.ingestion().map(Some));
                 empty.insert(SendWrapper::new(writer.map_err(writing)?))
             }
@@ -86,8 +86,8 @@ impl LsmIngest {
             return Ok(self.entries.taken());
         };
         let installing = |error| translate("install an ingest", error);
-        self.shared.install(&self.open, || {
-            self.shared
+        self.state.install(&self.open, || {
+            self.state
                 .faults
                 .check()
                 .map_err(|error| installing(error.into()))?;
@@ -114,7 +114,7 @@ impl Ingest for LsmIngest {
             return Err(Error::IngestFailed);
         }
         let installed = self.install();
-        self.shared.note(&installed);
+        self.state.record_outcome(&installed);
         installed
     }
 
@@ -124,8 +124,8 @@ impl Ingest for LsmIngest {
 impl Drop for LsmIngest {
     fn drop(&mut self) {
         if self.writer.take().is_some() {
-            self.shared.note_orphan_files();
+            self.state.note_orphan_files();
         }
-        self.shared.end_ingest(&self.open);
+        self.state.end_ingest(&self.open);
     }
 }

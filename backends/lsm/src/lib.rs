@@ -13,7 +13,7 @@
 //! - **Reads never wait** (C16): the tree's own read path takes a lock that an install holds over several syncs. A
 //!   view is our own list of its immutable tables, replaced whole after each install; taking a snapshot
 //!   is a reference count. Nothing here is ever read through the tree.
-//! - **Nothing is poisoned** (C14, C15): after a failed install the manifest is checked and mended, what was half
+//! - **Nothing is poisoned** (C14, C15): after a failed install the manifest is checked and rolled back, what was half
 //!   written is removed, and the next call tries again.
 //! - **Damage costs what it damages**: a table with a damaged block is rewritten without it, so that compactions and
 //!   ingests go on; the keys that were in it are noted, and reads of them fail.
@@ -25,23 +25,22 @@
 //! Key-value separation stays off: its files miss a sync that a loss of power would find.
 
 mod checkpoint;
-mod compact;
+mod compaction;
+mod compaction_filter;
 mod directory;
 mod discards;
 mod engine;
 mod error;
 mod factory;
 mod fault;
-mod hooks;
 mod ingest;
-mod locks;
 mod losses;
 mod manifest;
 mod opener;
 mod salvage;
 mod scan;
-mod shape;
-mod shared;
+mod state;
+mod strategy;
 mod verify;
 mod view;
 

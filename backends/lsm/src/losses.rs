@@ -8,15 +8,15 @@
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex};
 
 use backend::Error;
-use backend::folder::sync_folder;
+use backend::directory::sync_directory;
 use lsm_tree::SeqNo;
+use parking_lot::Mutex;
 
 use crate::discards::KeyRange;
-use crate::locks::lock;
 
 pub(crate) const LOST_FILE: &str = "lost";
 
@@ -96,13 +96,13 @@ impl Losses {
                 list: Mutex::new(losses.into()),
             }),
             None => Err(Error::Corrupt {
-                what: format!("{} is no list of lost keys", file.display()),
+                what: format!("{} is not a valid list of lost keys", file.display()),
             }),
         }
     }
 
     pub(crate) fn list(&self) -> Arc<[Loss]> {
-        lock(&self.list).clone()
+        self.list.lock().clone()
     }
 
     /// The newest sequence number of anything that was lost.
@@ -113,11 +113,11 @@ impl Losses {
     /// Adds losses, durably.
     #[expect(
         clippy::disallowed_methods,
-        reason = "an engine owns the files of its folder"
+        reason = "an engine owns the files of its directory"
     )]
     pub(crate) fn add(&self, new: Vec<Loss>) -> Result<(), Error> {
         let writing = |error| Error::io("write the list of lost keys", error);
-        let mut list = lock(&self.list);
+        let mut list = self.list.lock();
         let mut all = list.to_vec();
         // A salvage that was cut short finds the same once more.
         all.extend(new.into_iter().filter(|loss| !list.contains(loss)));
@@ -128,7 +128,7 @@ impl Losses {
         file.sync_all().map_err(writing)?;
         fs::rename(&temporary, &self.file).map_err(writing)?;
         if let Some(folder) = self.file.parent() {
-            sync_folder(folder).map_err(writing)?;
+            sync_directory(folder).map_err(writing)?;
         }
         *list = all.into();
         Ok(())

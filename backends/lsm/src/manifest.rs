@@ -2,14 +2,14 @@
 //!
 //! The engine writes `v<number + 1>`, syncs it, and replaces `current`. When an error comes between replacing and
 //! installing, the file on disk is ahead of the tree in memory, and the next install would overwrite the very manifest
-//! that `current` names. [`mend`] puts `current` back, which it may do only while nothing can be installed.
+//! that `current` names. [`roll_back`] puts `current` back, which it may do only while nothing can be installed.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 use backend::Error;
-use backend::folder::sync_folder;
+use backend::directory::sync_directory;
 
 use crate::directory::CURRENT_FILE;
 
@@ -57,7 +57,7 @@ pub(crate) fn version_file(directory: &Path, version: u64) -> PathBuf {
     directory.join(format!("v{version}"))
 }
 
-/// Reads `current` and checks the manifest that it names; `None` in a new folder.
+/// Reads `current` and checks the manifest that it names; `None` in a new directory.
 pub(crate) fn read(directory: &Path) -> Result<Option<Current>, Error> {
     let bytes = match fs::read(directory.join(CURRENT_FILE)) {
         Ok(bytes) => bytes,
@@ -72,7 +72,7 @@ pub(crate) fn read(directory: &Path) -> Result<Option<Current>, Error> {
     match Current::of(directory, current.version) {
         Ok(found) if found == current => Ok(Some(current)),
         Ok(_) => Err(Error::Corrupt {
-            what: format!("manifest v{} has another checksum", current.version),
+            what: format!("manifest v{} has a checksum mismatch", current.version),
         }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Err(Error::Corrupt {
             what: format!("manifest v{} is missing", current.version),
@@ -82,18 +82,18 @@ pub(crate) fn read(directory: &Path) -> Result<Option<Current>, Error> {
 }
 
 /// Makes `current` name `version` again if it names another one.
-pub(crate) fn mend(directory: &Path, version: u64) -> Result<(), Error> {
+pub(crate) fn roll_back(directory: &Path, version: u64) -> Result<(), Error> {
     let on_disk = fs::read(directory.join(CURRENT_FILE));
     let on_disk = on_disk.map_err(|error| Error::io("read the manifest", error))?;
     if Current::parse(&on_disk).is_some_and(|current| current.version == version) {
         return Ok(());
     }
-    replace(directory, version).map_err(|error| Error::io("put the manifest back", error))
+    replace(directory, version).map_err(|error| Error::io("roll back the manifest", error))
 }
 
 #[expect(
     clippy::disallowed_methods,
-    reason = "an engine owns the files of its folder"
+    reason = "an engine owns the files of its directory"
 )]
 fn replace(directory: &Path, version: u64) -> io::Result<()> {
     let temporary = directory.join(".tmp-current");
@@ -101,7 +101,7 @@ fn replace(directory: &Path, version: u64) -> io::Result<()> {
     file.write_all(&Current::of(directory, version)?.to_bytes())?;
     file.sync_all()?;
     fs::rename(&temporary, directory.join(CURRENT_FILE))?;
-    sync_folder(directory)
+    sync_directory(directory)
 }
 
 #[cfg(test)]
@@ -137,7 +137,7 @@ mod tests {
                 CURRENT_FILE,
                 &Current::of(folder.path(), version).unwrap().to_bytes(),
             );
-            mend(folder.path(), 1).unwrap();
+            roll_back(folder.path(), 1).unwrap();
             assert_eq!(
                 read(folder.path()).unwrap().map(|current| current.version),
                 Some(1)

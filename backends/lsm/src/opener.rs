@@ -1,33 +1,33 @@
-//! Opens the tree of a folder: at the start, when its first entry comes, and again when a damaged table was replaced.
+//! Opens the tree of a directory: at the start, when its first entry comes, and again when a damaged table was replaced.
 
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use backend::Error;
-use backend::folder::{cached_files, create_durably, sync_folder};
+use backend::directory::{cached_files, create_durably, sync_directory};
 use lsm_tree::config::{BlockSizePolicy, PinningPolicy};
 use lsm_tree::{AbstractTree, AnyTree, Cache, Config, DescriptorTable, SequenceNumberCounter};
+use parking_lot::Mutex;
 
+use crate::compaction_filter::Filters;
 use crate::directory::Directory;
 use crate::error::translate;
-use crate::hooks::Filters;
-use crate::locks::lock;
 use crate::losses::Losses;
 
-/// A tree and the folder it lives in; the folder is free when both are gone.
-pub(crate) struct Open {
+/// A tree and the directory it lives in; the directory is free when both are gone.
+pub(crate) struct OpenTree {
     /// Empty until the first entry comes.
     tree: OnceLock<AnyTree>,
     /// Held while the tree is made.
-    making: Mutex<()>,
+    creating: Mutex<()>,
     pub(crate) directory: Arc<Directory>,
 }
 
-impl Open {
-    /// A folder in which nothing was ever written.
+impl OpenTree {
+    /// A directory in which nothing was ever written.
     pub(crate) fn empty(directory: Arc<Directory>) -> Self {
         Self {
             tree: OnceLock::new(),
-            making: Mutex::default(),
+            creating: Mutex::default(),
             directory,
         }
     }
@@ -46,7 +46,7 @@ impl Open {
 
     /// The tree, made if there is none.
     pub(crate) fn tree_to_write(&self, opener: &Opener) -> Result<&AnyTree, Error> {
-        let _making = lock(&self.making);
+        let _creating = self.creating.lock();
         if let Some(tree) = self.tree.get() {
             return Ok(tree);
         }
@@ -64,15 +64,15 @@ pub(crate) struct Opener {
 }
 
 impl Opener {
-    /// Opens the tree of a folder, and makes it when there is none.
+    /// Opens the tree of a directory, and makes it when there is none.
     pub(crate) fn open(&self, directory: &Directory) -> Result<AnyTree, Error> {
-        let syncing = |error| Error::io("sync the database folder", error);
+        let syncing = |error| Error::io("sync the database directory", error);
         if let Some(parent) = directory.path.parent() {
-            // The folder's creator left its name to be synced by the first user that has something to lose.
-            sync_folder(parent).map_err(syncing)?;
+            // The directory's creator left its name to be synced by the first user that has something to lose.
+            sync_directory(parent).map_err(syncing)?;
         }
         create_durably(&directory.tables())
-            .map_err(|error| Error::io("make the folder of tables", error))?;
+            .map_err(|error| Error::io("create the tables directory", error))?;
         let seqno = SequenceNumberCounter::default();
         let visible_seqno = SequenceNumberCounter::default();
         let tree = Config::new(&directory.path, seqno.clone(), visible_seqno.clone())
@@ -91,7 +91,7 @@ impl Opener {
         let next = newest.map_or(0, |newest| newest + 1);
         seqno.set(next);
         visible_seqno.set(next);
-        sync_folder(&directory.path).map_err(syncing)?;
+        sync_directory(&directory.path).map_err(syncing)?;
         Ok(tree)
     }
 }

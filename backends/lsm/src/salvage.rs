@@ -1,7 +1,7 @@
 //! Damaged tables: what can be read of them is rewritten, and compactions go on.
 //!
 //! The tree cannot be told to leave a table alone, and a compaction that meets a damaged block fails, again and again. So the
-//! table gets a new file under its number, without the damaged blocks; the old file stays in the folder `damaged`, and the keys
+//! table gets a new file under its number, without the damaged blocks; the old file stays in the directory `damaged`, and the keys
 //! that may have been in the blocks are noted as [lost](crate::losses).
 
 use std::fs;
@@ -9,26 +9,26 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use backend::Error;
-use backend::folder::{create_durably, sync_folder};
+use backend::directory::{create_durably, sync_directory};
 use lsm_tree::table::Writer;
 use lsm_tree::{InternalValue, Table};
 
 use crate::discards::KeyRange;
 use crate::error::translate;
 use crate::losses::Loss;
-use crate::opener::Open;
-use crate::shared::Shared;
+use crate::opener::OpenTree;
+use crate::state::LsmState;
 use crate::view::find;
 
 /// Where damaged files are kept.
-const DAMAGED_FOLDER: &str = "damaged";
+const DAMAGED_DIRECTORY: &str = "damaged";
 
-impl Shared {
-    /// Looks for a table with a damaged block and replaces it. The caller holds `upkeep`.
+impl LsmState {
+    /// Looks for a table with a damaged block and replaces it. The caller holds `maintenance`.
     ///
     /// # Errors
     /// [`Error::IngestInProgress`] while somebody uses the files as they are: try again later.
-    pub(crate) fn salvage(&self, open: &Open) -> Result<(), Error> {
+    pub(crate) fn salvage(&self, open: &OpenTree) -> Result<(), Error> {
         if !self.opener.losses.damaged.load(Ordering::Acquire) {
             return Ok(());
         }
@@ -43,7 +43,7 @@ impl Shared {
         };
         // There may be others: the next step looks again.
         let temporary = open.directory.path.join(".tmp-salvaged");
-        let lost = self.copy_what_is_left(&table, &temporary)?;
+        let lost = self.copy_readable_entries(&table, &temporary)?;
         self.opener.losses.add(lost)?;
         if self.reopen(open, || replace(&table, &temporary, &open.directory.path))? {
             Ok(())
@@ -55,10 +55,10 @@ impl Shared {
     /// Writes what can be read of a table into a new file; what is lost.
     #[expect(
         clippy::disallowed_methods,
-        reason = "an engine owns the files of its folder"
+        reason = "an engine owns the files of its directory"
     )]
-    fn copy_what_is_left(&self, table: &Table, to: &Path) -> Result<Vec<Loss>, Error> {
-        let writing = |error| translate("write what is left of a damaged table", error);
+    fn copy_readable_entries(&self, table: &Table, to: &Path) -> Result<Vec<Loss>, Error> {
+        let writing = |error| translate("write the readable part of a damaged table", error);
         // A salvage before this one may have been cut short.
         drop(fs::remove_file(to));
         let mut writer = Writer::new(to.to_owned(), table.id(), 1)
@@ -129,21 +129,21 @@ fn is_damaged(table: &Table) -> bool {
 /// Puts the new file in the place of the damaged one, which stays aside.
 #[expect(
     clippy::disallowed_methods,
-    reason = "an engine owns the files of its folder"
+    reason = "an engine owns the files of its directory"
 )]
 fn replace(table: &Table, new: &Path, directory: &Path) -> Result<(), Error> {
     let replacing = |error| Error::io("replace a damaged table", error);
-    let aside = directory.join(DAMAGED_FOLDER);
+    let aside = directory.join(DAMAGED_DIRECTORY);
     create_durably(&aside).map_err(replacing)?;
     let kept = aside.join(table.id().to_string());
     if !kept.try_exists().map_err(replacing)? {
         fs::hard_link(&*table.path, &kept).map_err(replacing)?;
-        sync_folder(&aside).map_err(replacing)?;
+        sync_directory(&aside).map_err(replacing)?;
     }
     fs::rename(new, &*table.path).map_err(replacing)?;
     table
         .path
         .parent()
-        .map_or(Ok(()), sync_folder)
+        .map_or(Ok(()), sync_directory)
         .map_err(replacing)
 }

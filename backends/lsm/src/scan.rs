@@ -7,7 +7,7 @@ use backend::{Direction, Entry, Error, Scan};
 use lsm_tree::{InternalValue, Table, UserKey};
 
 use crate::losses::Loss;
-use crate::view::{Lost, View};
+use crate::view::{OnLoss, View};
 
 type TableIter = Box<dyn DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>> + Send>;
 
@@ -135,7 +135,7 @@ impl ViewScan {
         start: Bound<&[u8]>,
         end: Bound<&[u8]>,
         direction: Direction,
-        lost: Lost,
+        lost: OnLoss,
     ) -> Result<Self, Error> {
         let bounds = Bounds {
             start: start.map(UserKey::new),
@@ -160,8 +160,8 @@ impl ViewScan {
             }
         }
         let loss = match lost {
-            Lost::Fails => bounds.first_loss(view.losses(), direction),
-            Lost::IsAbsent => None,
+            OnLoss::Fails => bounds.first_loss(view.losses(), direction),
+            OnLoss::IsAbsent => None,
         };
         Ok(Self {
             view,

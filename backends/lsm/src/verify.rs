@@ -40,7 +40,7 @@ pub(crate) fn verify(
         } else {
             let keys = &table.metadata.key_range;
             report.damage.push(format!(
-                "table {} with keys {} to {} has another checksum",
+                "table {} with keys {} to {} has a checksum mismatch",
                 table.id(),
                 keys.min().escape_ascii(),
                 keys.max().escape_ascii()

@@ -11,14 +11,14 @@ use crate::directory::Directory;
 use crate::discards::KeyRange;
 use crate::error::translate;
 use crate::losses::{Loss, Losses};
-use crate::opener::Open;
+use crate::opener::OpenTree;
 
 /// Reads see all of a view: its tables are those of one version.
 const EVERYTHING: SeqNo = SeqNo::MAX;
 
 /// The tables of one version, the newest run first; in a run, tables are in key order and do not overlap.
 ///
-/// The directory comes last: a deleted table unlinks its file when it drops, and must do so before the folder is free
+/// The directory comes last: a deleted table unlinks its file when it drops, and must do so before the directory is free
 /// for another engine, which may use the same file name again.
 pub(crate) struct View {
     runs: Vec<Vec<Table>>,
@@ -30,16 +30,16 @@ pub(crate) struct View {
 
 /// The result of reading data that was lost to damage.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Lost {
+pub(crate) enum OnLoss {
     /// An error: nobody is told that it never was.
     Fails,
-    /// What is left, for who writes on.
+    /// What is left, for a flush that overwrites it.
     IsAbsent,
 }
 
 impl View {
-    /// The tables of the tree's newest version. Waits for an install that is under way.
-    pub(crate) fn of(open: &Open, losses: &Losses) -> Self {
+    /// The tables of the tree's newest version. Waits for an install that is in progress.
+    pub(crate) fn of(open: &OpenTree, losses: &Losses) -> Self {
         let runs = open.tree().map_or_else(Vec::new, |tree| {
             let version = tree.current_version();
             let levels = version.iter_levels();
@@ -82,13 +82,13 @@ impl View {
     }
 
     /// The newest value of a key; newer runs hide older ones.
-    pub(crate) fn get(&self, key: &[u8], lost: Lost) -> Result<Option<Bytes>, Error> {
+    pub(crate) fn get(&self, key: &[u8], lost: OnLoss) -> Result<Option<Bytes>, Error> {
         if key.is_empty() {
             return Ok(None);
         }
         let loss = match lost {
-            Lost::Fails => self.losses.iter().find(|loss| loss.keys.contains(key)),
-            Lost::IsAbsent => None,
+            OnLoss::Fails => self.losses.iter().find(|loss| loss.keys.contains(key)),
+            OnLoss::IsAbsent => None,
         };
         let hash = BloomBuilder::get_hash(key);
         for run in &self.runs {

@@ -2,15 +2,16 @@
 
 use std::fs;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
-use backend::conformance::{FaultKind, Faults, Subject, WriteFault};
+use backend::conformance::{EngineUnderTest, FaultKind, Faults, WriteFault};
 use backend::{Capability, Engine, Error, Factory, GcHooks, OpenOptions};
 use backend_lsm::{FaultSwitch, LsmEngine, LsmFactory, Refusal};
+use parking_lot::Mutex;
 use tempfile::TempDir;
 
 /// A folder of its own for each check, and the engines opened in it.
-struct LsmSubject {
+struct LsmUnderTest {
     folder: TempDir,
     factory: Remembering,
     faults: Arc<FaultSwitch>,
@@ -22,7 +23,7 @@ struct Remembering {
     opened: Mutex<Vec<Weak<LsmEngine>>>,
 }
 
-impl LsmSubject {
+impl LsmUnderTest {
     fn new() -> Self {
         let faults = Arc::new(FaultSwitch::default());
         let factory = LsmFactory::default().with_faults(faults.clone());
@@ -52,13 +53,13 @@ impl Factory for Remembering {
         hooks: Arc<dyn GcHooks>,
     ) -> Result<Arc<dyn Engine>, Error> {
         let engine = self.factory.open_engine(options, hooks)?;
-        let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut opened = self.opened.lock();
         opened.push(Arc::downgrade(&engine));
         Ok(engine)
     }
 }
 
-impl Subject for LsmSubject {
+impl EngineUnderTest for LsmUnderTest {
     fn factory(&self) -> &dyn Factory {
         &self.factory
     }
@@ -72,7 +73,7 @@ impl Subject for LsmSubject {
     }
 }
 
-impl Faults for LsmSubject {
+impl Faults for LsmUnderTest {
     fn supported(&self) -> &[FaultKind] {
         &[
             FaultKind::RefuseWrites,
@@ -129,11 +130,7 @@ impl Faults for LsmSubject {
     }
 
     fn while_install_held(&self, _engine: &dyn Engine, body: &mut dyn FnMut()) {
-        let opened = self
-            .factory
-            .opened
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let opened = self.factory.opened.lock();
         let engine = opened
             .last()
             .and_then(Weak::upgrade)
@@ -145,6 +142,6 @@ impl Faults for LsmSubject {
 
 // Real files lose power in `power_loss`, where every sync of a run is a place to stop at.
 backend::backend_conformance!(
-    LsmSubject::new(),
+    LsmUnderTest::new(),
     without power_loss_keeps_what_finished power_loss_in_finish_is_all_or_nothing
 );

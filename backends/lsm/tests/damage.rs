@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use backend::{Direction, Engine, Error, Goal, KeepAll, OpenOptions, Progress};
+use backend::{CompactionGoal, Direction, Engine, Error, KeepAll, OpenOptions, Progress};
 use backend_lsm::{LsmEngine, LsmFactory};
 use tempfile::TempDir;
 
@@ -92,12 +92,12 @@ fn writes_and_compactions_go_on_beside_a_damaged_block() {
     let lost = lost(&*engine);
     assert!((1..20).contains(&lost.len()), "{lost:?}");
     let mut steps = 0;
-    while engine.compact(Goal::Due).ok() != Some(Progress::Idle) {
+    while engine.compact(CompactionGoal::Due).ok() != Some(Progress::Idle) {
         steps += 1;
         assert!(steps < 100, "compactions fail for ever");
     }
     engine
-        .compact(Goal::Everything)
+        .compact(CompactionGoal::Everything)
         .expect("everything is rewritten");
     assert!(engine.stats().runs <= 1);
     assert_eq!(self::lost(&*engine), lost, "no other key is lost by it");
@@ -135,7 +135,7 @@ fn lost_keys_can_be_written_again_and_stay_lost_until_then() {
     let (folder, engine) = damaged();
     let before = lost(&*engine);
     // A read has met the block, so the next step looks for it.
-    engine.compact(Goal::Due).expect("a step");
+    engine.compact(CompactionGoal::Due).expect("a step");
     assert_eq!(lost(&*engine), before);
     engine.close().expect("closed");
     drop(engine);
@@ -151,7 +151,9 @@ fn lost_keys_can_be_written_again_and_stay_lost_until_then() {
         let found = engine.get(&key(number)).expect("a read");
         assert_eq!(found.as_deref(), Some(&value(number, 1)[..]));
     }
-    engine.compact(Goal::Everything).expect("rewritten");
+    engine
+        .compact(CompactionGoal::Everything)
+        .expect("rewritten");
     engine.close().expect("closed");
     drop(engine);
     let engine = open(folder.path());
@@ -165,7 +167,10 @@ fn lost_keys_can_be_written_again_and_stay_lost_until_then() {
 fn an_empty_database_has_no_files_but_its_lock() {
     let folder = TempDir::new().expect("a folder");
     let engine = open(&folder.path().join("new"));
-    assert_eq!(engine.compact(Goal::Due).expect("a step"), Progress::Idle);
+    assert_eq!(
+        engine.compact(CompactionGoal::Due).expect("a step"),
+        Progress::Idle
+    );
     assert_eq!(engine.get(b"a").expect("a read"), None);
     let files = fs::read_dir(folder.path().join("new")).expect("the folder");
     let names: Vec<_> = files

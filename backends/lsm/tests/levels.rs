@@ -6,7 +6,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use backend::{Direction, Engine, Gc, GcHooks, GcRun, Goal, OpenOptions, Progress};
+use backend::{CompactionGoal, Direction, Engine, Gc, GcHooks, GcRun, OpenOptions, Progress};
 use backend_lsm::{LsmEngine, LsmFactory};
 use tempfile::TempDir;
 
@@ -15,9 +15,9 @@ type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 const KEYS: u32 = 20_000;
 
 /// Numbers from a seed.
-struct Chance(u64);
+struct Lcg(u64);
 
-impl Chance {
+impl Lcg {
     fn below(&mut self, limit: u32) -> u32 {
         self.0 = self
             .0
@@ -64,36 +64,30 @@ fn key(number: u32) -> Vec<u8> {
 }
 
 /// One ingest of a part of the keys.
-fn change(
-    engine: &dyn Engine,
-    model: &mut Model,
-    chance: &mut Chance,
-    round: u32,
-    dead: &[(u32, u32)],
-) {
+fn change(engine: &dyn Engine, model: &mut Model, rng: &mut Lcg, round: u32, dead: &[(u32, u32)]) {
     let mut ingest = engine.ingest().expect("an ingest");
-    let from = chance.below(KEYS);
-    let to = (from + 1 + chance.below(KEYS / 2)).min(KEYS);
+    let from = rng.below(KEYS);
+    let to = (from + 1 + rng.below(KEYS / 2)).min(KEYS);
     for number in from..to {
-        if chance.below(3) == 0
+        if rng.below(3) == 0
             || dead
                 .iter()
                 .any(|(start, end)| (*start..*end).contains(&number))
         {
             continue;
         }
-        if chance.below(6) == 0 {
+        if rng.below(6) == 0 {
             ingest.delete(&key(number)).expect("deleted");
             model.remove(&key(number));
             continue;
         }
-        let word = if chance.below(10) == 0 {
+        let word = if rng.below(10) == 0 {
             "expired"
         } else {
             "value"
         };
         let mut value = format!("{word} {number} {round} ").into_bytes();
-        value.extend((0..25).flat_map(|_| chance.below(1 << 31).to_be_bytes()));
+        value.extend((0..25).flat_map(|_| rng.below(1 << 31).to_be_bytes()));
         ingest.put(&key(number), &value).expect("put");
         model.insert(key(number), value);
     }
@@ -101,12 +95,12 @@ fn change(
 }
 
 /// What is read must be the model's, but what has expired may be gone.
-fn compare(engine: &dyn Engine, model: &Model, dead: &[(u32, u32)], chance: &mut Chance) {
+fn compare(engine: &dyn Engine, model: &Model, dead: &[(u32, u32)], rng: &mut Lcg) {
     let is_dead = |found: &[u8]| {
         dead.iter()
             .any(|(from, to)| *key(*from) <= *found && *found < *key(*to))
     };
-    let (from, to) = (key(chance.below(KEYS)), key(chance.below(KEYS)));
+    let (from, to) = (key(rng.below(KEYS)), key(rng.below(KEYS)));
     let ranges = [
         (Bound::Unbounded, Bound::Unbounded),
         (Bound::Excluded(&from[..]), Bound::Included(&to[..])),
@@ -145,7 +139,7 @@ fn compare(engine: &dyn Engine, model: &Model, dead: &[(u32, u32)], chance: &mut
         }
     }
     for _ in 0..300 {
-        let key = key(chance.below(KEYS));
+        let key = key(rng.below(KEYS));
         let found = engine.get(&key).expect("a read");
         let expected = model.get(&key);
         let expired = expected.is_some_and(|value| value.starts_with(b"expired"));
@@ -163,18 +157,18 @@ fn levels_agree_with_a_model() {
     let folder = TempDir::new().expect("a folder");
     let mut engine = open(folder.path());
     let mut model = Model::new();
-    let mut chance = Chance(0x006d_6573_7369_6e61);
+    let mut rng = Lcg(0x006d_6573_7369_6e61);
     let mut dead: Vec<(u32, u32)> = Vec::new();
     let mut most_levels = 0;
     for round in 0..27 {
-        change(&*engine, &mut model, &mut chance, round, &dead);
+        change(&*engine, &mut model, &mut rng, round, &dead);
         if round % 3 == 2 {
-            while engine.compact(Goal::Due).expect("a step") != Progress::Idle {}
+            while engine.compact(CompactionGoal::Due).expect("a step") != Progress::Idle {}
         }
         most_levels = most_levels.max(engine.stats().runs);
         if round % 9 == 4 {
-            let from = chance.below(KEYS);
-            dead.push((from, from + chance.below(2_000)));
+            let from = rng.below(KEYS);
+            dead.push((from, from + rng.below(2_000)));
         }
         for (from, to) in &dead {
             engine
@@ -186,15 +180,17 @@ fn levels_agree_with_a_model() {
             drop(engine);
             engine = open(folder.path());
         }
-        compare(&*engine, &model, &dead, &mut chance);
+        compare(&*engine, &model, &dead, &mut rng);
     }
     assert!(
         most_levels > 2 && engine.stats().files > 6,
         "{:?}",
         engine.stats()
     );
-    engine.compact(Goal::Everything).expect("rewritten");
-    compare(&*engine, &model, &dead, &mut chance);
+    engine
+        .compact(CompactionGoal::Everything)
+        .expect("rewritten");
+    compare(&*engine, &model, &dead, &mut rng);
     let stats = engine.stats();
     let alive = model.iter().filter(|(found, value)| {
         let dead = dead

@@ -4,13 +4,13 @@ use std::io::Write;
 use std::path::PathBuf;
 
 use backend::Factory;
-use backend::conformance::Subject;
+use backend::conformance::EngineUnderTest;
 use backend_memory::MemoryFactory;
 
 #[derive(Default)]
-struct MemorySubject(MemoryFactory);
+struct MemoryUnderTest(MemoryFactory);
 
-impl Subject for MemorySubject {
+impl EngineUnderTest for MemoryUnderTest {
     fn factory(&self) -> &dyn Factory {
         &self.0
     }
@@ -21,7 +21,7 @@ impl Subject for MemorySubject {
 }
 
 fn main() -> std::io::Result<()> {
-    let report = backend::conformance::run(&|| Box::new(MemorySubject::default()));
+    let report = backend::conformance::run(&|| Box::new(MemoryUnderTest::default()));
     let json = std::env::args().any(|argument| argument == "--json");
     let text = if json {
         report.to_json()

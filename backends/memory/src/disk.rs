@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use backend::Error;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::run::Version;
 
@@ -30,7 +31,7 @@ pub enum Fault {
     NoSpace,
     /// The disk reports an I/O error, for this operation.
     Io,
-    /// The machine loses power; the seed decides whether an install that was under way is there afterwards.
+    /// The machine loses power; the seed decides whether an install that was in progress is there afterwards.
     Crash {
         /// Decides what survives.
         seed: u64,
@@ -62,14 +63,14 @@ struct State {
 #[derive(Default)]
 struct Directory {
     version: Arc<Version>,
-    occupant: Weak<Occupant>,
-    /// Bytes of the ingest under way.
+    directory_lock: Weak<DirectoryLock>,
+    /// Bytes of the ingest in progress.
     unfinished_bytes: u64,
     /// What a crash left of an ingest; the next open removes it.
     torn_bytes: u64,
 }
 
-/// Names a directory, and the life of the machine in which it was opened.
+/// Names a directory, and the run of the machine in which it was opened.
 #[derive(Debug)]
 pub(crate) struct Lease {
     directory: PathBuf,
@@ -78,7 +79,7 @@ pub(crate) struct Lease {
 
 /// Shows that a directory is in use; an open engine, its snapshots and its scans share it.
 #[derive(Debug)]
-pub(crate) struct Occupant {
+pub(crate) struct DirectoryLock {
     epoch: u64,
 }
 
@@ -100,7 +101,7 @@ impl MemoryDisk {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Another disk with what is installed on this one now.
@@ -117,7 +118,7 @@ impl MemoryDisk {
         copy
     }
 
-    /// Limits the bytes of all directories together, ingests under way included; `None` lifts the limit.
+    /// Limits the bytes of all directories together, ingests in progress included; `None` lifts the limit.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.lock().capacity_bytes = bytes;
     }
@@ -144,12 +145,12 @@ impl MemoryDisk {
     ///
     /// The observer must not use the disk or its engines.
     pub fn observe(&self, observer: impl Fn(Operation) + Send + Sync + 'static) {
-        *self.observer.lock().unwrap_or_else(PoisonError::into_inner) = Some(Arc::new(observer));
+        *self.observer.lock() = Some(Arc::new(observer));
     }
 
     /// Loses power: engines, snapshots and ingests of before are dead, what was not installed is gone.
     ///
-    /// The seed decides how much of an ingest under way takes up room until the next open.
+    /// The seed decides how much of an ingest in progress takes up space until the next open.
     pub fn crash(&self, seed: u64) {
         self.lock().crash(seed);
     }
@@ -188,33 +189,33 @@ impl MemoryDisk {
     ///
     /// For the conformance check of C16.
     pub fn while_install_held(&self, body: &mut dyn FnMut()) {
-        let _held = self.install.lock().unwrap_or_else(PoisonError::into_inner);
+        let _held = self.install.lock();
         body();
     }
 
     /// Takes a directory into use, making it when it is missing, and removes what a crash left there.
-    pub(crate) fn open(&self, path: &Path) -> Result<(Lease, Arc<Occupant>), Error> {
+    pub(crate) fn open(&self, path: &Path) -> Result<(Lease, Arc<DirectoryLock>), Error> {
         let mut state = self.lock();
         let epoch = state.epoch;
         let directory = state.directories.entry(path.to_owned()).or_default();
         if directory
-            .occupant
+            .directory_lock
             .upgrade()
-            .is_some_and(|occupant| occupant.epoch == epoch)
+            .is_some_and(|directory_lock| directory_lock.epoch == epoch)
         {
             return Err(Error::Locked {
                 directory: path.to_owned(),
             });
         }
-        let occupant = Arc::new(Occupant { epoch });
-        directory.occupant = Arc::downgrade(&occupant);
+        let directory_lock = Arc::new(DirectoryLock { epoch });
+        directory.directory_lock = Arc::downgrade(&directory_lock);
         directory.torn_bytes = 0;
         Ok((
             Lease {
                 directory: path.to_owned(),
                 epoch,
             },
-            occupant,
+            directory_lock,
         ))
     }
 
@@ -230,11 +231,7 @@ impl MemoryDisk {
 
     /// Announces an operation; the fault that is due strikes.
     pub(crate) fn operate(&self, lease: &Lease, operation: Operation) -> Result<(), Error> {
-        let observer = self
-            .observer
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+        let observer = self.observer.lock().clone();
         if let Some(observer) = observer {
             observer(operation);
         }
@@ -251,7 +248,7 @@ impl MemoryDisk {
         }
     }
 
-    /// Takes room for bytes of an ingest under way.
+    /// Reserves space for bytes of an ingest in progress.
     pub(crate) fn reserve(&self, lease: &Lease, bytes: u64) -> Result<(), Error> {
         let mut state = self.lock();
         state.alive(lease)?;
@@ -269,7 +266,12 @@ impl MemoryDisk {
             return;
         }
         if let Some(directory) = state.directories.get_mut(&lease.directory) {
-            directory.unfinished_bytes = directory.unfinished_bytes.saturating_sub(bytes);
+            let reserved = directory.unfinished_bytes;
+            assert!(
+                bytes <= reserved,
+                "released {bytes} bytes of an ingest, but only {reserved} were reserved"
+            );
+            directory.unfinished_bytes = reserved - bytes;
         }
     }
 
@@ -283,15 +285,11 @@ impl MemoryDisk {
         extra_bytes: u64,
         change: impl FnOnce(&Version) -> Version,
     ) -> Result<(), Error> {
-        let observer = self
-            .observer
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+        let observer = self.observer.lock().clone();
         if let Some(observer) = observer {
             observer(operation);
         }
-        let _install = self.install.lock().unwrap_or_else(PoisonError::into_inner);
+        let _install = self.install.lock();
         let mut state = self.lock();
         state.alive(lease)?;
         let fault = state.due(operation);
@@ -330,7 +328,7 @@ impl MemoryDisk {
         state.alive(lease)?;
         let target = state.directories.get(path);
         if target.is_some_and(|target| {
-            !target.version.runs.is_empty() || target.occupant.strong_count() > 0
+            !target.version.runs.is_empty() || target.directory_lock.strong_count() > 0
         }) {
             return Err(Error::NotEmpty {
                 directory: path.to_owned(),

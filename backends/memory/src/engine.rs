@@ -1,23 +1,24 @@
 //! The engine: one directory of a simulated disk behind the storage trait.
 
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use backend::{
-    Bytes, Engine, Error, GcHooks, Goal, Health, Ingest, Progress, Reclaimed, Snapshot, Stats,
-    VerifyReport,
+    Bytes, CompactionGoal, Engine, Error, GcHooks, Health, Ingest, Progress, Reclaimed, Snapshot,
+    Stats, VerifyReport,
 };
+use parking_lot::Mutex;
 
-use crate::compact::{self, DUE_RUNS, MOST_RUNS};
-use crate::disk::{Lease, MemoryDisk, Occupant, Operation};
+use crate::compaction::{self, DUE_RUNS, RUNS_SOFT_LIMIT};
+use crate::disk::{DirectoryLock, Lease, MemoryDisk, Operation};
 use crate::ingest::MemoryIngest;
 use crate::run::{Range, Version};
 use crate::snapshot::{Damaged, MemorySnapshot};
 
 /// An engine on a [`MemoryDisk`].
 pub struct MemoryEngine {
-    shared: Arc<Shared>,
+    state: Arc<EngineState>,
     hooks: Arc<dyn GcHooks>,
     discards: Mutex<Vec<Range>>,
     /// One compaction at a time.
@@ -27,37 +28,34 @@ pub struct MemoryEngine {
 }
 
 /// State shared by an engine and its ingest.
-pub(crate) struct Shared {
+pub(crate) struct EngineState {
     pub(crate) disk: MemoryDisk,
     pub(crate) lease: Arc<Lease>,
     /// Taken away when the engine closes.
-    occupant: Mutex<Option<Arc<Occupant>>>,
+    directory_lock: Mutex<Option<Arc<DirectoryLock>>>,
     pub(crate) ingesting: AtomicBool,
     pub(crate) ingests: AtomicU64,
     /// Why the last write failed, if it did.
-    trouble: Mutex<Option<String>>,
+    last_error: Mutex<Option<String>>,
 }
 
-impl Shared {
+impl EngineState {
     pub(crate) fn open(&self) -> Result<(), Error> {
-        self.occupant().map(drop).ok_or(Error::Closed)
+        self.directory_lock().map(drop).ok_or(Error::Closed)
     }
 
-    fn occupant(&self) -> Option<Arc<Occupant>> {
-        self.occupant
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+    fn directory_lock(&self) -> Option<Arc<DirectoryLock>> {
+        self.directory_lock.lock().clone()
     }
 
-    /// Remembers for [`Engine::health`] how a write went; mistakes of the caller are no trouble.
-    pub(crate) fn note<T>(&self, result: &Result<T, Error>) {
-        let trouble = match result {
+    /// Remembers for [`Engine::health`] how a write went; mistakes of the caller do not count.
+    pub(crate) fn record_outcome<T>(&self, result: &Result<T, Error>) {
+        let last_error = match result {
             Ok(_) => None,
             Err(error @ (Error::Io { .. } | Error::Corrupt { .. })) => Some(error.to_string()),
             Err(_) => return,
         };
-        *self.trouble.lock().unwrap_or_else(PoisonError::into_inner) = trouble;
+        *self.last_error.lock() = last_error;
     }
 }
 
@@ -65,17 +63,17 @@ impl MemoryEngine {
     pub(crate) fn new(
         disk: MemoryDisk,
         lease: Lease,
-        occupant: Arc<Occupant>,
+        directory_lock: Arc<DirectoryLock>,
         hooks: Arc<dyn GcHooks>,
     ) -> Self {
         Self {
-            shared: Arc::new(Shared {
+            state: Arc::new(EngineState {
                 disk,
                 lease: Arc::new(lease),
-                occupant: Mutex::new(Some(occupant)),
+                directory_lock: Mutex::new(Some(directory_lock)),
                 ingesting: AtomicBool::new(false),
                 ingests: AtomicU64::new(0),
-                trouble: Mutex::new(None),
+                last_error: Mutex::new(None),
             }),
             hooks,
             discards: Mutex::new(Vec::new()),
@@ -86,32 +84,33 @@ impl MemoryEngine {
     }
 
     fn version(&self) -> Result<Arc<Version>, Error> {
-        self.shared.open()?;
-        self.shared.disk.version(&self.shared.lease)
+        self.state.open()?;
+        self.state.disk.version(&self.state.lease)
     }
 
-    fn look(&self, damaged: Damaged) -> MemorySnapshot {
-        let occupant = self.shared.occupant();
+    fn new_snapshot(&self, damaged: Damaged) -> MemorySnapshot {
+        let directory_lock = self.state.directory_lock();
         MemorySnapshot {
             damaged,
-            disk: self.shared.disk.clone(),
-            lease: self.shared.lease.clone(),
-            version: occupant.and_then(|occupant| Some((self.version().ok()?, occupant))),
+            disk: self.state.disk.clone(),
+            lease: self.state.lease.clone(),
+            version: directory_lock
+                .and_then(|directory_lock| Some((self.version().ok()?, directory_lock))),
         }
     }
 
     /// Merges and installs; the discards that it carried out are forgotten.
     fn rewrite(&self, version: &Arc<Version>, discards: &[Range]) -> Result<Progress, Error> {
         let mut gc = self.hooks.run(true);
-        let merged = compact::merge(version, discards, &mut *gc);
+        let merged = compaction::merge(version, discards, &mut *gc);
         let written_bytes = merged.bytes();
-        self.shared.disk.install(
-            &self.shared.lease,
+        self.state.disk.install(
+            &self.state.lease,
             Operation::Compact,
             written_bytes,
-            |current| compact::replace(current, version, merged),
+            |current| compaction::replace(current, version, merged),
         )?;
-        let mut pending = self.discards.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pending = self.discards.lock();
         pending.retain(|range| !discards.contains(range));
         self.compactions.fetch_add(1, Ordering::Relaxed);
         self.compaction_written_bytes
@@ -126,9 +125,9 @@ impl MemoryEngine {
 impl Engine for MemoryEngine {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         let version = self.version()?;
-        self.shared
+        self.state
             .disk
-            .operate(&self.shared.lease, Operation::Read)?;
+            .operate(&self.state.lease, Operation::Read)?;
         match version.newest(key) {
             Some(cell) => cell.check(key).cloned(),
             None => Ok(None),
@@ -136,62 +135,55 @@ impl Engine for MemoryEngine {
     }
 
     fn snapshot(&self) -> Arc<dyn Snapshot> {
-        Arc::new(self.look(Damaged::Fails))
+        Arc::new(self.new_snapshot(Damaged::Fails))
     }
 
     fn survivors(&self) -> Arc<dyn Snapshot> {
-        Arc::new(self.look(Damaged::IsAbsent))
+        Arc::new(self.new_snapshot(Damaged::IsAbsent))
     }
 
     fn ingest(&self) -> Result<Box<dyn Ingest>, Error> {
-        if self.version()?.runs.len() >= MOST_RUNS {
-            self.compact(Goal::Due)?;
+        if self.version()?.runs.len() >= RUNS_SOFT_LIMIT {
+            self.compact(CompactionGoal::Due)?;
         }
-        if self.shared.ingesting.swap(true, Ordering::AcqRel) {
+        if self.state.ingesting.swap(true, Ordering::AcqRel) {
             return Err(Error::IngestInProgress);
         }
-        Ok(Box::new(MemoryIngest::new(self.shared.clone())))
+        Ok(Box::new(MemoryIngest::new(self.state.clone())))
     }
 
     fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {
         let version = self.version()?;
         let end = end.map_or(std::ops::Bound::Unbounded, std::ops::Bound::Excluded);
         let range = Range::new(std::ops::Bound::Included(start), end);
-        let mut discards = self.discards.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut discards = self.discards.lock();
         if version.runs.iter().any(|run| run.holds(&range)) && !discards.contains(&range) {
             discards.push(range);
         }
         Ok(Reclaimed::default())
     }
 
-    fn compact(&self, goal: Goal) -> Result<Progress, Error> {
-        let _one = self
-            .compacting
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+    fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
+        let _one = self.compacting.lock();
         let version = self.version()?;
-        let discards = self
-            .discards
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone();
+        let discards = self.discards.lock().clone();
         let due = match goal {
-            Goal::Due => version.runs.len() >= DUE_RUNS || !discards.is_empty(),
-            Goal::Everything => !version.runs.is_empty(),
+            CompactionGoal::Due => version.runs.len() >= DUE_RUNS || !discards.is_empty(),
+            CompactionGoal::Everything => !version.runs.is_empty(),
         };
         if !due {
             return Ok(Progress::Idle);
         }
         let progress = self.rewrite(&version, &discards);
-        self.shared.note(&progress);
+        self.state.record_outcome(&progress);
         progress
     }
 
     fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
         let version = self.version()?;
-        self.shared
+        self.state
             .disk
-            .create(&self.shared.lease, directory, version)
+            .create(&self.state.lease, directory, version)
     }
 
     fn verify(&self, cancel: &AtomicBool) -> Result<VerifyReport, Error> {
@@ -218,21 +210,17 @@ impl Engine for MemoryEngine {
 
     fn stats(&self) -> Stats {
         let version = self.version().unwrap_or_default();
-        let pending = self
-            .discards
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .len();
+        let pending = self.discards.lock().len();
         Stats {
             disk_bytes: version.bytes(),
             files: version.runs.len() as u64,
             entries: version.entries(),
             runs: version.runs.len() as u64,
-            runs_limit: Some(MOST_RUNS as u64),
+            runs_limit: Some(RUNS_SOFT_LIMIT as u64),
             cache_bytes: 0,
             pinned_bytes: 0,
             pending_discards: pending as u64,
-            ingests: self.shared.ingests.load(Ordering::Relaxed),
+            ingests: self.state.ingests.load(Ordering::Relaxed),
             compactions: self.compactions.load(Ordering::Relaxed),
             compaction_written_bytes: self.compaction_written_bytes.load(Ordering::Relaxed),
         }
@@ -244,12 +232,7 @@ impl Engine for MemoryEngine {
                 reason: "the engine is closed or its machine crashed".to_owned(),
             };
         }
-        match &*self
-            .shared
-            .trouble
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-        {
+        match &*self.state.last_error.lock() {
             None => Health::Ok,
             Some(reason) => Health::ReadOnly {
                 reason: reason.clone(),
@@ -258,14 +241,10 @@ impl Engine for MemoryEngine {
     }
 
     fn close(&self) -> Result<(), Error> {
-        if self.shared.ingesting.load(Ordering::Acquire) {
+        if self.state.ingesting.load(Ordering::Acquire) {
             return Err(Error::IngestInProgress);
         }
-        *self
-            .shared
-            .occupant
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner) = None;
+        *self.state.directory_lock.lock() = None;
         Ok(())
     }
 }

@@ -11,11 +11,11 @@ use crate::engine::MemoryEngine;
 #[derive(Clone, Debug, Default)]
 pub struct MemoryFactory {
     disk: MemoryDisk,
-    keeper: Keeper,
+    disk_owner: DiskOwner,
 }
 
 /// All but one: its data ends with the process.
-const FORGETFUL: &[Capability] = &[
+const VOLATILE: &[Capability] = &[
     Capability::Checksums,
     Capability::Salvage,
     Capability::Resume,
@@ -27,11 +27,11 @@ const FORGETFUL: &[Capability] = &[
 
 /// Who keeps the disk when its engines and their factory are gone.
 #[derive(Clone, Copy, Debug, Default)]
-enum Keeper {
+enum DiskOwner {
     /// Nobody: everything goes with the process.
     #[default]
     Nobody,
-    /// The caller, for the next life of a simulated machine.
+    /// The caller, for the next run of a simulated machine.
     Caller,
 }
 
@@ -41,7 +41,7 @@ impl MemoryFactory {
     pub fn new(disk: MemoryDisk) -> Self {
         Self {
             disk,
-            keeper: Keeper::Caller,
+            disk_owner: DiskOwner::Caller,
         }
     }
 
@@ -58,9 +58,9 @@ impl Factory for MemoryFactory {
     }
 
     fn capabilities(&self) -> &'static [Capability] {
-        match self.keeper {
-            Keeper::Nobody => FORGETFUL,
-            Keeper::Caller => Capability::ALL,
+        match self.disk_owner {
+            DiskOwner::Nobody => VOLATILE,
+            DiskOwner::Caller => Capability::ALL,
         }
     }
 
@@ -69,11 +69,11 @@ impl Factory for MemoryFactory {
         options: &OpenOptions,
         hooks: Arc<dyn GcHooks>,
     ) -> Result<Arc<dyn Engine>, Error> {
-        let (lease, occupant) = self.disk.open(&options.directory)?;
+        let (lease, directory_lock) = self.disk.open(&options.directory)?;
         Ok(Arc::new(MemoryEngine::new(
             self.disk.clone(),
             lease,
-            occupant,
+            directory_lock,
             hooks,
         )))
     }

@@ -6,21 +6,21 @@ use std::sync::atomic::Ordering;
 use backend::{Bytes, Entries, Error, Ingest, Ingested};
 
 use crate::disk::Operation;
-use crate::engine::Shared;
+use crate::engine::EngineState;
 use crate::run::{Cell, Run, Version};
 
-/// The one ingest of an engine; dropping it gives its room back.
+/// The one ingest of an engine; dropping it gives its space back.
 pub(crate) struct MemoryIngest {
-    shared: Arc<Shared>,
+    state: Arc<EngineState>,
     run: Run,
     entries: Entries,
     failed: bool,
 }
 
 impl MemoryIngest {
-    pub(crate) fn new(shared: Arc<Shared>) -> Self {
+    pub(crate) fn new(state: Arc<EngineState>) -> Self {
         Self {
-            shared,
+            state,
             run: Run::default(),
             entries: Entries::default(),
             failed: false,
@@ -33,34 +33,32 @@ impl MemoryIngest {
         }
         let added = self.try_add(key, value);
         self.failed = added.is_err();
-        self.shared.note(&added);
+        self.state.record_outcome(&added);
         added
     }
 
     fn try_add(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Error> {
         self.entries.check(key, value)?;
-        self.shared.open()?;
-        self.shared
-            .disk
-            .operate(&self.shared.lease, Operation::Put)?;
+        self.state.open()?;
+        self.state.disk.operate(&self.state.lease, Operation::Put)?;
         let cell = Cell::new(key, value.map(Bytes::copy_from_slice));
-        self.shared
+        self.state
             .disk
-            .reserve(&self.shared.lease, cell.stored_bytes(key))?;
+            .reserve(&self.state.lease, cell.stored_bytes(key))?;
         self.entries.add(key, value);
         self.run.insert(Bytes::copy_from_slice(key), cell);
         Ok(())
     }
 
     fn install(&mut self) -> Result<Ingested, Error> {
-        self.shared.open()?;
+        self.state.open()?;
         if self.run.is_empty() {
             return Ok(self.entries.taken());
         }
         let run = Arc::new(self.run.clone());
-        self.shared
+        self.state
             .disk
-            .install(&self.shared.lease, Operation::Install, 0, |version| {
+            .install(&self.state.lease, Operation::Install, 0, |version| {
                 let mut runs = vec![run];
                 runs.extend(version.runs.iter().cloned());
                 Version { runs }
@@ -83,9 +81,9 @@ impl Ingest for MemoryIngest {
             return Err(Error::IngestFailed);
         }
         let installed = self.install();
-        self.shared.note(&installed);
+        self.state.record_outcome(&installed);
         if installed.is_ok() {
-            self.shared.ingests.fetch_add(1, Ordering::Relaxed);
+            self.state.ingests.fetch_add(1, Ordering::Relaxed);
         }
         installed
     }
@@ -95,9 +93,7 @@ impl Ingest for MemoryIngest {
 
 impl Drop for MemoryIngest {
     fn drop(&mut self) {
-        self.shared
-            .disk
-            .release(&self.shared.lease, self.run.bytes());
-        self.shared.ingesting.store(false, Ordering::Release);
+        self.state.disk.release(&self.state.lease, self.run.bytes());
+        self.state.ingesting.store(false, Ordering::Release);
     }
 }

@@ -10,12 +10,12 @@
 //!   MemoryDisk: capacity, faults to come, crash(seed), damage(seed), what was asked of it
 //! ```
 //!
-//! Everything is deterministic: no clock, no chance but the seeds given, no thread.
+//! Everything is deterministic: no clock, no randomness but the seeds given, no thread.
 //! Cost: a read visits every run, so compact as with a real engine; each entry carries a checksum that reads check.
 //!
 //! Invariants: a version is immutable, and a directory names exactly one; swapping it is the only commit.
 
-mod compact;
+mod compaction;
 mod disk;
 mod engine;
 mod factory;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use backend::{Bytes, Direction, Entry, Error, Scan, Snapshot};
 
-use crate::disk::{Lease, MemoryDisk, Occupant, Operation};
+use crate::disk::{DirectoryLock, Lease, MemoryDisk, Operation};
 use crate::run::{Cell, Range, Version};
 
 /// The result of reading a damaged value.
@@ -13,7 +13,7 @@ use crate::run::{Cell, Range, Version};
 pub(crate) enum Damaged {
     /// An error.
     Fails,
-    /// Nothing, for who writes on.
+    /// Nothing, for a flush that overwrites it.
     IsAbsent,
 }
 
@@ -35,7 +35,7 @@ pub(crate) struct MemorySnapshot {
     pub(crate) disk: MemoryDisk,
     pub(crate) lease: Arc<Lease>,
     /// `None` when the engine was closed or the machine had crashed when it was taken.
-    pub(crate) version: Option<(Arc<Version>, Arc<Occupant>)>,
+    pub(crate) version: Option<(Arc<Version>, Arc<DirectoryLock>)>,
 }
 
 impl MemorySnapshot {

@@ -2,23 +2,23 @@
 
 use std::path::{Path, PathBuf};
 
-use backend::conformance::{FaultKind, Faults, Subject, WriteFault};
+use backend::conformance::{EngineUnderTest, FaultKind, Faults, WriteFault};
 use backend::{Engine, Factory};
 use backend_memory::{Fault, MemoryDisk, MemoryFactory, Operation};
 
 /// A disk of its own for each check.
 #[derive(Default)]
-struct MemorySubject {
+struct MemoryUnderTest {
     factory: MemoryFactory,
 }
 
-impl MemorySubject {
+impl MemoryUnderTest {
     fn disk(&self) -> &MemoryDisk {
         self.factory.disk()
     }
 }
 
-impl Subject for MemorySubject {
+impl EngineUnderTest for MemoryUnderTest {
     fn factory(&self) -> &dyn Factory {
         &self.factory
     }
@@ -32,7 +32,7 @@ impl Subject for MemorySubject {
     }
 }
 
-impl Faults for MemorySubject {
+impl Faults for MemoryUnderTest {
     fn supported(&self) -> &[FaultKind] {
         &[
             FaultKind::RefuseWrites,
@@ -72,11 +72,11 @@ impl Faults for MemorySubject {
     }
 }
 
-backend::backend_conformance!(MemorySubject::default());
+backend::backend_conformance!(MemoryUnderTest::default());
 
 #[test]
 fn the_report_reads_well() {
-    let report = backend::conformance::run(&|| Box::new(MemorySubject::default()));
+    let report = backend::conformance::run(&|| Box::new(MemoryUnderTest::default()));
     assert!(report.conforms(), "{report}");
     assert!(
         report
@@ -89,4 +89,61 @@ fn the_report_reads_well() {
             .to_json()
             .starts_with("{\"engine\":\"memory\",\"conforms\":true,\"checks\":[{\"name\":")
     );
+}
+
+/// An engine, and its callers, written against an earlier release.
+mod released_names {
+    use std::path::PathBuf;
+    use std::sync::Arc;
+
+    use backend::Goal::Everything;
+    use backend::conformance::{CHECKS, Subject, Verdict};
+    use backend::folder::{Folder, cached_files, cached_files_under, create_durably, sync_folder};
+    use backend::{Factory, Goal, KeepAll, OpenOptions, Progress};
+    use backend_memory::{MemoryDisk, MemoryFactory};
+
+    struct Old(MemoryFactory);
+
+    impl Subject for Old {
+        fn factory(&self) -> &dyn Factory {
+            &self.0
+        }
+
+        fn directory(&self, n: u32) -> PathBuf {
+            PathBuf::from(format!("/database-{n}"))
+        }
+    }
+
+    #[test]
+    fn subject_goal_and_survivors_still_work() {
+        let make = || Box::new(Old(MemoryFactory::new(MemoryDisk::new()))) as Box<dyn Subject>;
+        assert_eq!(CHECKS[0].run(&make).verdict, Verdict::Passed);
+
+        let engine = make()
+            .factory()
+            .open(&OpenOptions::new("/old"), Arc::new(KeepAll))
+            .unwrap();
+        let mut ingest = engine.ingest().unwrap();
+        ingest.put(b"key", b"value").unwrap();
+        ingest.finish().unwrap();
+        assert_eq!(engine.compact(Goal::Due).unwrap(), Progress::Idle);
+        assert_ne!(engine.compact(Everything).unwrap(), Progress::Idle);
+        assert_eq!(
+            engine.survivors().get(b"key").unwrap().unwrap(),
+            &b"value"[..]
+        );
+    }
+
+    #[test]
+    fn folder_still_works() {
+        let root = tempfile::tempdir().unwrap();
+        let parent = root.path().join("parent");
+        create_durably(&parent).unwrap();
+        let folder = Folder::open(&parent.join("engine")).unwrap();
+        folder.refuse_foreign_files(|_| false).unwrap();
+        folder.replace("map", |file| file.write_all(b"x")).unwrap();
+        sync_folder(folder.path()).unwrap();
+        assert!(folder.refuse_foreign_files(|_| false).is_err());
+        assert!(cached_files() >= cached_files_under(0));
+    }
 }

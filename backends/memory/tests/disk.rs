@@ -1,10 +1,11 @@
 //! The simulated disk: capacity, faults to come, what a crash leaves, what an observer sees.
 
 use std::path::Path;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
-use backend::{Engine, Error, Factory, Goal, KeepAll, OpenOptions};
+use backend::{CompactionGoal, Engine, Error, Factory, KeepAll, OpenOptions};
 use backend_memory::{Fault, MemoryDisk, MemoryFactory, Operation};
+use parking_lot::Mutex;
 
 const DIRECTORY: &str = "/database";
 
@@ -37,7 +38,7 @@ fn faults_strike_after_as_many_operations_as_said() {
     assert!(engine.get(&[0; 4]).is_ok());
     disk.inject(Operation::Compact, 0, Fault::Crash { seed: 3 });
     assert!(matches!(
-        engine.compact(Goal::Everything),
+        engine.compact(CompactionGoal::Everything),
         Err(Error::Closed)
     ));
     assert!(matches!(engine.get(&[0; 4]), Err(Error::Closed)));
@@ -50,7 +51,7 @@ fn faults_strike_after_as_many_operations_as_said() {
 }
 
 #[test]
-fn a_full_disk_counts_what_is_under_way_and_what_a_crash_left() {
+fn a_full_disk_counts_what_is_in_progress_and_what_a_crash_left() {
     let disk = MemoryDisk::new();
     disk.set_capacity(Some(10_000));
     let engine = open(&disk);
@@ -92,18 +93,18 @@ fn the_same_calls_leave_the_same_trace() {
         let disk = MemoryDisk::new();
         let trace = Arc::new(Mutex::new(Vec::new()));
         let seen = trace.clone();
-        disk.observe(move |operation| seen.lock().expect("a trace").push(operation));
+        disk.observe(move |operation| seen.lock().push(operation));
         let engine = open(&disk);
         for _ in 0..5 {
             put(&*engine, 0..3).expect("put");
         }
-        engine.compact(Goal::Due).expect("compacted");
+        engine.compact(CompactionGoal::Due).expect("compacted");
         engine.get(b"key").expect("read");
         assert!(disk.damage(Path::new(DIRECTORY), 9));
         let found = (0..3_u32)
             .map(|key| engine.get(&key.to_be_bytes()).is_ok())
             .collect::<Vec<_>>();
-        let trace = trace.lock().expect("a trace").clone();
+        let trace = trace.lock().clone();
         (trace, found)
     };
     let (trace, found) = run();

@@ -5,10 +5,11 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-use backend::conformance::{CHECKS, FaultKind, Faults, Subject, Verdict, WriteFault};
+use backend::conformance::{CHECKS, EngineUnderTest, FaultKind, Faults, Verdict, WriteFault};
 use backend::{
-    Bytes, Capability, Direction, Engine, Entry, Error, Factory, GcHooks, Goal, Health, Ingest,
-    Ingested, KeepAll, OpenOptions, Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
+    Bytes, Capability, CompactionGoal, Direction, Engine, Entry, Error, Factory, GcHooks, Health,
+    Ingest, Ingested, KeepAll, OpenOptions, Progress, Reclaimed, Scan, Snapshot, Stats,
+    VerifyReport,
 };
 use backend_memory::{Fault, MemoryFactory};
 
@@ -65,7 +66,7 @@ fn each_defect_is_found() {
             .iter()
             .find(|check| check.name == *name)
             .expect("a check of that name");
-        let outcome = check.run(&|| Box::new(BrokenSubject::new(*defect)));
+        let outcome = check.run(&|| Box::new(BrokenUnderTest::new(*defect)));
         assert!(
             matches!(outcome.verdict, Verdict::Failed { .. }),
             "{defect:?} passed {name}: {:?}",
@@ -74,7 +75,7 @@ fn each_defect_is_found() {
     }
 }
 
-struct BrokenSubject {
+struct BrokenUnderTest {
     factory: BrokenFactory,
 }
 
@@ -84,7 +85,7 @@ struct BrokenFactory {
     opened: AtomicU32,
 }
 
-impl BrokenSubject {
+impl BrokenUnderTest {
     fn new(defect: Defect) -> Self {
         let factory = BrokenFactory {
             inner: MemoryFactory::default(),
@@ -95,7 +96,7 @@ impl BrokenSubject {
     }
 }
 
-impl Subject for BrokenSubject {
+impl EngineUnderTest for BrokenUnderTest {
     fn factory(&self) -> &dyn Factory {
         &self.factory
     }
@@ -109,7 +110,7 @@ impl Subject for BrokenSubject {
     }
 }
 
-impl Faults for BrokenSubject {
+impl Faults for BrokenUnderTest {
     fn supported(&self) -> &[FaultKind] {
         &[
             FaultKind::RefuseWrites,
@@ -216,7 +217,7 @@ impl Engine for Broken {
         }
     }
 
-    fn compact(&self, goal: Goal) -> Result<Progress, Error> {
+    fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
         let progress = self.inner.compact(goal)?;
         let busy = self.defect == Defect::NeverIdle;
         Ok(if busy {

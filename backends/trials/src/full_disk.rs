@@ -21,9 +21,9 @@ pub fn main(factory: &dyn Factory) {
     match small_disk::mount(DISK_BYTES) {
         Ok(disk) => {
             trial::fills_up_and_goes_on(factory, disk.path());
-            println!("full disk: {} went on", factory.name());
+            println!("full disk: {} recovered", factory.name());
         }
-        Err(error) => println!("full disk: skipped, no disk of our own: {error}"),
+        Err(error) => println!("full disk: skipped, cannot mount a private file system: {error}"),
     }
     #[cfg(not(target_os = "linux"))]
     println!("full disk: skipped, mounting needs Linux");
@@ -43,7 +43,7 @@ mod trial {
     use std::sync::atomic::AtomicBool;
 
     use backend::{
-        Capability, Engine, Error, Factory, Goal, Health, KeepAll, OpenOptions, Progress,
+        Capability, CompactionGoal, Engine, Error, Factory, Health, KeepAll, OpenOptions, Progress,
     };
 
     const KEYS: u32 = 2_000;
@@ -121,9 +121,12 @@ mod trial {
             no_space(refused, "an ingest");
             expect(engine, there);
             if takes_steps {
-                no_space(engine.compact(Goal::Due), "a compaction");
+                no_space(engine.compact(CompactionGoal::Due), "a compaction");
                 expect(engine, there);
-                no_space(engine.compact(Goal::Everything), "a whole compaction");
+                no_space(
+                    engine.compact(CompactionGoal::Everything),
+                    "a whole compaction",
+                );
                 expect(engine, there);
             }
             assert!(
@@ -133,12 +136,16 @@ mod trial {
             );
         }
         fine(ballast.set_len(0), "room");
-        while fine(engine.compact(Goal::Due), "a compaction that goes on") != Progress::Idle {}
+        while fine(
+            engine.compact(CompactionGoal::Due),
+            "a compaction that goes on",
+        ) != Progress::Idle
+        {}
         expect(engine, there);
         fine(put(engine, 8), "an ingest that goes on");
         expect(engine, 8);
         fine(
-            engine.compact(Goal::Everything),
+            engine.compact(CompactionGoal::Everything),
             "a whole compaction that goes on",
         );
         assert_eq!(engine.health(), Health::Ok);

@@ -42,7 +42,7 @@ pub fn main(_factory: &dyn Factory, _needed: Needed) {
 pub fn main(factory: &dyn Factory, needed: Needed) {
     use std::collections::BTreeSet;
 
-    use image::{Believed, Loss, Trial};
+    use image::{HonouredSyncs, Loss, Trial};
 
     if let Some(directory) = std::env::var_os(recorder::CHILD_VARIABLE) {
         workload::run(factory, std::path::Path::new(&directory));
@@ -76,7 +76,7 @@ pub fn main(factory: &dyn Factory, needed: Needed) {
         Loss::Some { seed: 1 },
         Loss::Some { seed: 2 },
     ] {
-        let found = trial.replay(&Believed::All, loss);
+        let found = trial.replay(&HonouredSyncs::All, loss);
         assert_eq!(found, None, "power loss that loses {loss:?}");
     }
     let kinds: BTreeSet<_> = recording
@@ -88,7 +88,7 @@ pub fn main(factory: &dyn Factory, needed: Needed) {
         Needed::Only(kinds) => kinds.iter().map(|kind| (*kind).to_owned()).collect(),
     };
     for kind in needed {
-        let found = trial.replay(&Believed::AllBut(kind.clone()), Loss::Everything);
+        let found = trial.replay(&HonouredSyncs::AllBut(kind.clone()), Loss::Everything);
         assert!(
             found.is_some(),
             "without the syncs of {kind} nothing was lost; there are {kinds:?}"

@@ -1,6 +1,6 @@
 //! The limit of open files: raised at the start, and shared between clients and all else that the node opens.
 
-use backend::folder::cached_files_under;
+use backend::directory::cached_files_under;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// For listeners, locks, compactions, REST and metrics.

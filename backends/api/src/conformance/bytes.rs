@@ -1,8 +1,8 @@
 //! C1: any bytes, from the shortest to the longest.
 
-use super::collect::{Checked, Model, expect, ingest, open, reopen, settle};
+use super::engine_under_test::EngineUnderTest;
+use super::fixtures::{Checked, Model, expect, ingest, open, reopen, settle};
 use super::report::ensure;
-use super::subject::Subject;
 use crate::engine::Engine;
 use crate::error::Error;
 use crate::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
@@ -15,18 +15,18 @@ fn store(engine: &dyn Engine, model: &Model) -> Checked {
 }
 
 /// Stores the model and expects it at once, after compaction and after a reopen.
-fn round_trip(subject: &dyn Subject, model: &Model) -> Checked {
-    let engine = open(subject)?;
+fn round_trip(under_test: &dyn EngineUnderTest, model: &Model) -> Checked {
+    let engine = open(under_test)?;
     store(&*engine, model)?;
     expect(&*engine, model, "after the ingest")?;
     settle(&*engine)?;
-    engine.compact(crate::Goal::Everything)?;
+    engine.compact(crate::CompactionGoal::Everything)?;
     expect(&*engine, model, "after a compaction")?;
-    let engine = reopen(subject, engine)?;
+    let engine = reopen(under_test, engine)?;
     expect(&*engine, model, "after a reopen")
 }
 
-pub(super) fn empty_and_odd_keys(subject: &dyn Subject) -> Checked {
+pub(super) fn empty_and_odd_keys(under_test: &dyn EngineUnderTest) -> Checked {
     let keys: [&[u8]; 12] = [
         &[0x00],
         &[0x00, 0x00],
@@ -44,14 +44,14 @@ pub(super) fn empty_and_odd_keys(subject: &dyn Subject) -> Checked {
     let values: [&[u8]; 4] = [b"", &[0x00], &[0xff, 0x00, 0xff], b"value"];
     let model = keys.iter().zip(values.iter().cycle());
     round_trip(
-        subject,
+        under_test,
         &model
             .map(|(key, value)| (key.to_vec(), value.to_vec()))
             .collect(),
     )
 }
 
-pub(super) fn longest_keys(subject: &dyn Subject) -> Checked {
+pub(super) fn longest_keys(under_test: &dyn EngineUnderTest) -> Checked {
     let mut model = Model::new();
     for byte in [0x00, 0x61, 0xff] {
         for length in [1, MAX_KEY_BYTES - 1, MAX_KEY_BYTES] {
@@ -63,25 +63,25 @@ pub(super) fn longest_keys(subject: &dyn Subject) -> Checked {
         }
         model.insert(last_differs, b"differs in its last byte".to_vec());
     }
-    round_trip(subject, &model)
+    round_trip(under_test, &model)
 }
 
-pub(super) fn large_values(subject: &dyn Subject) -> Checked {
+pub(super) fn large_values(under_test: &dyn EngineUnderTest) -> Checked {
     let mib = 1 << 20;
     let sizes = [0, 1, 4_095, 4_096, 4_097, 65_536, mib, 3 * mib + 1, 8 * mib];
     let model = (0_u32..).zip(sizes).map(|(number, bytes)| {
         let value = if bytes == 0 {
             Vec::new()
         } else {
-            super::collect::value(number, 1, bytes)
+            super::fixtures::value(number, 1, bytes)
         };
-        (super::collect::key(number), value)
+        (super::fixtures::key(number), value)
     });
-    round_trip(subject, &model.collect())
+    round_trip(under_test, &model.collect())
 }
 
-pub(super) fn wrong_lengths_are_refused(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn wrong_lengths_are_refused(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     for length in [0, MAX_KEY_BYTES + 1] {
         let mut ingest = engine.ingest()?;
         let refused = ingest.put(&vec![b'k'; length], b"value");

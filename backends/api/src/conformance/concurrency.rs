@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use super::collect::{Checked, drain, faults, key, needs, open, put_numbers, settle, some, value};
+use super::engine_under_test::{EngineUnderTest, FaultKind};
+use super::fixtures::{Checked, drain, faults, key, needs, open, put_numbers, settle, some, value};
 use super::report::{Failure, ensure};
-use super::subject::{FaultKind, Subject};
 use crate::capability::Capability;
 use crate::engine::{Direction, Engine};
 
@@ -41,10 +41,10 @@ fn read_everything(engine: &dyn Engine) -> Checked {
 }
 
 /// An install is held until the reads are done, so a read that waits for it never ends.
-pub(super) fn reads_do_not_wait_for_an_install(subject: &dyn Subject) -> Checked {
-    needs(subject, Capability::ReadsBesideInstalls)?;
-    let faults = faults(subject, FaultKind::HoldInstall)?;
-    let engine = open(subject)?;
+pub(super) fn reads_do_not_wait_for_an_install(under_test: &dyn EngineUnderTest) -> Checked {
+    needs(under_test, Capability::ReadsBesideInstalls)?;
+    let faults = faults(under_test, FaultKind::HoldInstall)?;
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..500, 0, 100)?;
     let engine = &*engine;
     std::thread::scope(|scope| {
@@ -74,9 +74,9 @@ pub(super) fn reads_do_not_wait_for_an_install(subject: &dyn Subject) -> Checked
 }
 
 /// Each ingest writes one generation into all keys, so a reader that sees two has seen half an ingest.
-pub(super) fn readers_see_whole_ingests(subject: &dyn Subject) -> Checked {
+pub(super) fn readers_see_whole_ingests(under_test: &dyn EngineUnderTest) -> Checked {
     const KEYS: u32 = 200;
-    let engine = open(subject)?;
+    let engine = open(under_test)?;
     let engine = &*engine;
     put_numbers(engine, 0..KEYS, 0, 64)?;
     let stop = AtomicBool::new(false);

@@ -2,22 +2,22 @@
 
 use std::sync::Arc;
 
-use super::collect::{
+use super::engine_under_test::{EngineUnderTest, FaultKind, WriteFault};
+use super::fixtures::{
     Checked, can, contents, expect, faults, key, needs, open, put_numbers, settle, some, value,
 };
 use super::report::{Failure, ensure};
-use super::subject::{FaultKind, Subject, WriteFault};
 use crate::capability::Capability;
-use crate::engine::{Goal, Health, Progress};
+use crate::engine::{CompactionGoal, Health, Progress};
 use crate::error::Error;
 use crate::gc::KeepAll;
 use crate::open::OpenOptions;
 
 /// Fails ingests, reads on, lets them go on.
-fn ingest_resumes(subject: &dyn Subject, fault: WriteFault) -> Checked {
-    needs(subject, Capability::Resume)?;
-    let faults = faults(subject, FaultKind::RefuseWrites)?;
-    let engine = open(subject)?;
+fn ingest_resumes(under_test: &dyn EngineUnderTest, fault: WriteFault) -> Checked {
+    needs(under_test, Capability::Resume)?;
+    let faults = faults(under_test, FaultKind::RefuseWrites)?;
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..50, 0, 100)?;
     let before = contents(&*engine.snapshot())?;
     faults.refuse_writes(fault);
@@ -47,21 +47,21 @@ fn ingest_resumes(subject: &dyn Subject, fault: WriteFault) -> Checked {
     Ok(())
 }
 
-pub(super) fn full_disk_ingest_resumes(subject: &dyn Subject) -> Checked {
-    ingest_resumes(subject, WriteFault::NoSpace)
+pub(super) fn full_disk_ingest_resumes(under_test: &dyn EngineUnderTest) -> Checked {
+    ingest_resumes(under_test, WriteFault::NoSpace)
 }
 
-pub(super) fn io_error_ingest_resumes(subject: &dyn Subject) -> Checked {
-    ingest_resumes(subject, WriteFault::Io)
+pub(super) fn io_error_ingest_resumes(under_test: &dyn EngineUnderTest) -> Checked {
+    ingest_resumes(under_test, WriteFault::Io)
 }
 
-pub(super) fn full_disk_compaction_resumes(subject: &dyn Subject) -> Checked {
-    needs(subject, Capability::Resume)?;
-    needs(subject, Capability::CompactionSteps)?;
-    let faults = faults(subject, FaultKind::RefuseWrites)?;
-    for (database, goal) in [(0, Goal::Due), (1, Goal::Everything)] {
-        let options = OpenOptions::new(subject.directory(database));
-        let engine = subject.factory().open(&options, Arc::new(KeepAll))?;
+pub(super) fn full_disk_compaction_resumes(under_test: &dyn EngineUnderTest) -> Checked {
+    needs(under_test, Capability::Resume)?;
+    needs(under_test, Capability::CompactionSteps)?;
+    let faults = faults(under_test, FaultKind::RefuseWrites)?;
+    for (database, goal) in [(0, CompactionGoal::Due), (1, CompactionGoal::Everything)] {
+        let options = OpenOptions::new(under_test.directory(database));
+        let engine = under_test.factory().open(&options, Arc::new(KeepAll))?;
         for generation in 0..6 {
             let numbers = (0..300).filter(|number| number % 6 != generation);
             put_numbers(&*engine, numbers, generation, 200)?;
@@ -82,34 +82,34 @@ pub(super) fn full_disk_compaction_resumes(subject: &dyn Subject) -> Checked {
         let progress = engine.compact(goal)?;
         ensure!(
             progress != Progress::Idle,
-            "{goal:?}: nothing was done once the disk had room"
+            "{goal:?}: nothing was done once the disk had space"
         );
         settle(&*engine)?;
-        expect(&*engine, &before, "after compactions went on")?;
+        expect(&*engine, &before, "after compactions resumed")?;
         put_numbers(&*engine, 0..10, 7, 200)?;
         ensure!(
             engine.get(&key(9))? == some(&value(9, 7, 200)),
-            "a write after compactions went on"
+            "a write after compactions resumed"
         );
     }
     Ok(())
 }
 
-pub(super) fn health_tells(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn health_tells(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     ensure!(
         engine.health() == Health::Ok,
-        "a new engine is not well: {:?}",
+        "a new engine is not healthy: {:?}",
         engine.health()
     );
     let mistake = engine.ingest()?.put(b"", b"");
-    ensure!(mistake.is_err(), "an empty key was taken");
+    ensure!(mistake.is_err(), "an empty key was accepted");
     ensure!(
         engine.health() == Health::Ok,
-        "a caller's mistake made the engine unwell"
+        "a caller's mistake made the engine unhealthy"
     );
-    if can(subject, Capability::Resume)
-        && let Ok(faults) = faults(subject, FaultKind::RefuseWrites)
+    if can(under_test, Capability::Resume)
+        && let Ok(faults) = faults(under_test, FaultKind::RefuseWrites)
     {
         faults.refuse_writes(WriteFault::NoSpace);
         ensure!(
@@ -121,17 +121,17 @@ pub(super) fn health_tells(subject: &dyn Subject) -> Checked {
             matches!(health, Health::ReadOnly { .. }),
             "after a failed write the health is {health:?}"
         );
-        if matches!(engine.compact(Goal::Due), Ok(Progress::Idle)) {
+        if matches!(engine.compact(CompactionGoal::Due), Ok(Progress::Idle)) {
             ensure!(
                 engine.health() != Health::Ok,
-                "a compaction without work made the disk well"
+                "a compaction without work reset the health"
             );
         }
         faults.allow_writes();
         put_numbers(&*engine, 0..10, 0, 100)?;
         ensure!(
             engine.health() == Health::Ok,
-            "writes work and the engine is not well: {:?}",
+            "writes work but the engine is not healthy: {:?}",
             engine.health()
         );
     }

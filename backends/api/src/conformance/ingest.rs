@@ -3,16 +3,16 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::collect::{
+use super::engine_under_test::EngineUnderTest;
+use super::fixtures::{
     Checked, contents, drain, ingest, key, open, put_numbers, settle, some, value,
 };
 use super::report::ensure;
-use super::subject::Subject;
-use crate::engine::{Direction, Goal};
+use crate::engine::{CompactionGoal, Direction};
 use crate::error::Error;
 
-pub(super) fn newest_wins_whole(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn newest_wins_whole(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     for generation in 0..6 {
         put_numbers(&*engine, 0..20, generation, 30 + generation as usize * 7)?;
         if generation == 2 {
@@ -34,10 +34,10 @@ pub(super) fn newest_wins_whole(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn deletes_hide(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn deletes_hide(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..50, 0, 30)?;
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     let deletes: BTreeMap<_, _> = (0..50)
         .step_by(2)
         .chain([77])
@@ -64,7 +64,7 @@ pub(super) fn deletes_hide(subject: &dyn Subject) -> Checked {
         );
         settle(&*engine)?;
         if step == "after compaction" {
-            engine.compact(Goal::Everything)?;
+            engine.compact(CompactionGoal::Everything)?;
         }
     }
     put_numbers(&*engine, [4], 1, 30)?;
@@ -75,8 +75,8 @@ pub(super) fn deletes_hide(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn order_is_enforced(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn order_is_enforced(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     for (first, second) in [
         (key(2), key(1)),
         (key(2), key(2)),
@@ -92,7 +92,7 @@ pub(super) fn order_is_enforced(subject: &dyn Subject) -> Checked {
         let more = batch.put(&key(3), b"third");
         ensure!(
             matches!(more, Err(Error::IngestFailed)),
-            "a failed ingest went on: {more:?}"
+            "a failed ingest continued: {more:?}"
         );
         let finished = batch.finish();
         ensure!(
@@ -114,8 +114,8 @@ pub(super) fn order_is_enforced(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn nothing_shows_before_finish(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn nothing_shows_before_finish(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..10, 0, 30)?;
     let before = contents(&*engine.snapshot())?;
     let mut batch = engine.ingest()?;
@@ -146,8 +146,8 @@ pub(super) fn nothing_shows_before_finish(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn abort_leaves_nothing(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn abort_leaves_nothing(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..10, 0, 30)?;
     let before = contents(&*engine.snapshot())?;
     let mut batch = engine.ingest()?;
@@ -173,8 +173,8 @@ pub(super) fn abort_leaves_nothing(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn one_ingest_at_a_time(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn one_ingest_at_a_time(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     let first = engine.ingest()?;
     let second = engine.ingest();
     ensure!(
@@ -191,8 +191,8 @@ pub(super) fn one_ingest_at_a_time(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn an_ingest_lives_beside_compactions(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn an_ingest_lives_beside_compactions(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     for generation in 0..6 {
         put_numbers(&*engine, 0..40, generation, 100)?;
     }
@@ -202,7 +202,7 @@ pub(super) fn an_ingest_lives_beside_compactions(subject: &dyn Subject) -> Check
         ingest.put(&key(number), &value(number, 7, 100))?;
     }
     settle(&*engine)?;
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     ensure!(
         contents(&*engine.snapshot())? == before,
         "half of an ingest showed after compactions"
@@ -220,8 +220,8 @@ pub(super) fn an_ingest_lives_beside_compactions(subject: &dyn Subject) -> Check
     Ok(())
 }
 
-pub(super) fn empty_ingest_changes_nothing(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn empty_ingest_changes_nothing(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..3, 0, 30)?;
     let before = contents(&*engine.snapshot())?;
     let ingested = engine.ingest()?.finish()?;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::collect::{Checked, Model, drain, ingest, key, open, same, settle, value};
+use super::engine_under_test::EngineUnderTest;
+use super::fixtures::{Checked, Model, drain, ingest, key, open, same, settle, value};
 use super::report::ensure;
-use super::subject::Subject;
 use crate::engine::{Direction, Engine};
 
 /// Four overlapping ingests, some compacted, some deletes; returns what should be there.
@@ -58,8 +58,8 @@ fn compare(engine: &dyn Engine, model: &Model, start: Bound<&[u8]>, end: Bound<&
     same(reverse.iter(), expected.iter().rev().copied(), &when)
 }
 
-pub(super) fn scans_are_ordered(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn scans_are_ordered(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     layered(&*engine)?;
     let snapshot = engine.snapshot();
     for direction in [Direction::Forward, Direction::Reverse] {
@@ -84,8 +84,8 @@ pub(super) fn scans_are_ordered(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn every_bound_both_ways(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn every_bound_both_ways(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     let model = layered(&*engine)?;
     let before = b"a".to_vec();
     let after = b"z".to_vec();
@@ -123,8 +123,8 @@ pub(super) fn every_bound_both_ways(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn crossed_bounds_are_empty(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn crossed_bounds_are_empty(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     layered(&*engine)?;
     let (low, high) = (key(10), key(50));
     let crossed = [
@@ -149,8 +149,8 @@ pub(super) fn crossed_bounds_are_empty(subject: &dyn Subject) -> Checked {
 }
 
 /// Small keys over a tiny alphabet, so that prefixes, neighbours and repeats are common.
-pub(super) fn ranges_agree_with_a_model(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn ranges_agree_with_a_model(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     let mut model = Model::new();
     let mut state = 0x5eed_u64;
     let mut next = |below: u64| {
@@ -182,8 +182,8 @@ pub(super) fn ranges_agree_with_a_model(subject: &dyn Subject) -> Checked {
             };
         }
         match next(4) {
-            0 => drop(engine.compact(crate::Goal::Due)?),
-            1 if round % 7 == 0 => drop(engine.compact(crate::Goal::Everything)?),
+            0 => drop(engine.compact(crate::CompactionGoal::Due)?),
+            1 if round % 7 == 0 => drop(engine.compact(crate::CompactionGoal::Everything)?),
             _ => {}
         }
         for _ in 0..6 {
@@ -202,5 +202,5 @@ pub(super) fn ranges_agree_with_a_model(subject: &dyn Subject) -> Checked {
             )?;
         }
     }
-    super::collect::expect(&*engine, &model, "at the end")
+    super::fixtures::expect(&*engine, &model, "at the end")
 }

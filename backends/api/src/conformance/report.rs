@@ -3,7 +3,7 @@
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-use super::subject::{FaultKind, Subject};
+use super::engine_under_test::{EngineUnderTest, FaultKind};
 use crate::capability::Capability;
 use crate::error::Error;
 
@@ -14,7 +14,7 @@ pub struct Check {
     pub name: &'static str,
     /// The clauses it proves, such as `C9 C17`.
     pub clauses: &'static str,
-    pub(super) body: fn(&dyn Subject) -> Result<(), Failure>,
+    pub(super) body: fn(&dyn EngineUnderTest) -> Result<(), Failure>,
 }
 
 impl fmt::Debug for Check {
@@ -24,8 +24,8 @@ impl fmt::Debug for Check {
 }
 
 impl Check {
-    /// Runs the check on a fresh subject; a panic is a failure.
-    pub fn run(&self, make: &dyn Fn() -> Box<dyn Subject>) -> Outcome {
+    /// Runs the check on a fresh engine under test; a panic is a failure.
+    pub fn run(&self, make: &dyn Fn() -> Box<dyn EngineUnderTest>) -> Outcome {
         let result = catch_unwind(AssertUnwindSafe(|| (self.body)(&*make())));
         let verdict = match result {
             Ok(Ok(())) => Verdict::Passed,
@@ -46,7 +46,7 @@ impl Check {
 fn panic_text(payload: &(dyn std::any::Any + Send)) -> String {
     let text = payload.downcast_ref::<String>().map(String::as_str);
     let text = text.or_else(|| payload.downcast_ref::<&str>().copied());
-    format!("panicked: {}", text.unwrap_or("without a text"))
+    format!("panicked: {}", text.unwrap_or("no message"))
 }
 
 /// Why a check did not pass.
@@ -67,7 +67,7 @@ pub enum Failure {
 /// A fault or capability that a check needs and did not find.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Missing {
-    /// The subject cannot be given this fault, so the clause is not proven.
+    /// The engine under test cannot be given this fault, so the clause is not proven.
     Fault(FaultKind),
     /// The engine says that it cannot do this, so there is nothing to prove.
     Capability(Capability),
@@ -78,7 +78,11 @@ impl fmt::Display for Missing {
         match self {
             Self::Fault(kind) => write!(f, "needs {}", kind.name()),
             Self::Capability(capability) => {
-                write!(f, "the engine says that it cannot {}", capability.name())
+                write!(
+                    f,
+                    "the engine declares that it cannot {}",
+                    capability.name()
+                )
             }
         }
     }

@@ -3,15 +3,15 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use super::collect::{
+use super::engine_under_test::EngineUnderTest;
+use super::fixtures::{
     Checked, contents, expect_in, ingest, key, open, put_numbers, settle, some, value,
 };
 use super::report::ensure;
-use super::subject::Subject;
-use crate::engine::{Direction, Goal};
+use crate::engine::{CompactionGoal, Direction};
 
-pub(super) fn snapshots_stand_still(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn snapshots_stand_still(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     let mut taken = Vec::new();
     for generation in 0..8_u32 {
         let snapshot = engine.snapshot();
@@ -25,7 +25,7 @@ pub(super) fn snapshots_stand_still(subject: &dyn Subject) -> Checked {
         ingest(&*engine, &deletes)?;
         match generation {
             2 | 5 => drop(settle(&*engine)?),
-            6 => drop(engine.compact(Goal::Everything)?),
+            6 => drop(engine.compact(CompactionGoal::Everything)?),
             _ => {}
         }
         for (age, (model, snapshot)) in taken.iter().enumerate() {
@@ -48,8 +48,8 @@ pub(super) fn snapshots_stand_still(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn scans_outlive_their_makers(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn scans_outlive_their_makers(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..2_000, 0, 100)?;
     let snapshot = engine.snapshot();
     let mut scan = snapshot.scan(Bound::Unbounded, Bound::Unbounded, Direction::Forward)?;
@@ -63,7 +63,7 @@ pub(super) fn scans_outlive_their_makers(subject: &dyn Subject) -> Checked {
     drop(snapshot);
     put_numbers(&*engine, 0..2_000, 1, 100)?;
     settle(&*engine)?;
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     drop(engine);
     let rest = std::thread::scope(|scope| {
         let reader = scope.spawn(move || {
@@ -85,8 +85,8 @@ pub(super) fn scans_outlive_their_makers(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn scan_ends_for_good(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn scan_ends_for_good(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..3, 0, 10)?;
     for direction in [Direction::Forward, Direction::Reverse] {
         let mut scan = engine
@@ -96,14 +96,14 @@ pub(super) fn scan_ends_for_good(subject: &dyn Subject) -> Checked {
             ensure!(scan.next()?.is_some(), "the scan ended early");
         }
         for _ in 0..3 {
-            ensure!(scan.next()?.is_none(), "the scan went on after its end");
+            ensure!(scan.next()?.is_none(), "the scan continued after its end");
         }
     }
     Ok(())
 }
 
-pub(super) fn multi_get_equals_gets(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn multi_get_equals_gets(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     put_numbers(&*engine, (0..400).filter(|number| number % 3 != 0), 0, 50)?;
     put_numbers(&*engine, (0..400).filter(|number| number % 7 == 0), 1, 50)?;
     let snapshot = engine.snapshot();
@@ -120,15 +120,15 @@ pub(super) fn multi_get_equals_gets(subject: &dyn Subject) -> Checked {
         snapshot.multi_get(&keys, &mut got)?;
         ensure!(
             got.len() == keys.len() + 1,
-            "{} answers for {} keys",
+            "{} results for {} keys",
             got.len() - 1,
             keys.len()
         );
         for (key, got) in keys.iter().zip(got.iter().skip(1)) {
             ensure!(
                 *got == snapshot.get(key)?,
-                "the answer for {}",
-                super::collect::shown(key)
+                "the result for {}",
+                super::fixtures::shown(key)
             );
         }
     }

@@ -21,13 +21,13 @@ const SECTOR_BYTES: usize = 512;
 pub(super) enum Loss {
     /// All of it.
     Everything,
-    /// Some sectors and some names, by chance.
+    /// Some sectors and some names, at random.
     Some { seed: u64 },
 }
 
 /// Which syncs do what they promise.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) enum Believed {
+pub(super) enum HonouredSyncs {
     All,
     /// All but those of one kind, see [`kind`].
     AllBut(String),
@@ -98,10 +98,10 @@ fn entries(moment: &CrashPoint, root: &Path, folder: FileId) -> BTreeMap<OsStrin
         .collect()
 }
 
-/// Chance, from a seed.
-struct Chance(u64);
+/// A seeded linear congruential generator.
+struct Lcg(u64);
 
-impl Chance {
+impl Lcg {
     fn toss(&mut self) -> bool {
         self.0 = self
             .0
@@ -120,22 +120,22 @@ pub(super) struct Trial<'a> {
 
 impl Trial<'_> {
     /// Loses power at every recorded sync, and opens what is left; the first thing that is wrong, if any.
-    pub(super) fn replay(&mut self, believed: &Believed, loss: Loss) -> Option<String> {
+    pub(super) fn replay(&mut self, honoured: &HonouredSyncs, loss: Loss) -> Option<String> {
         let root = root(self.recording)?;
         let mut durable = Durable::default();
         for (index, moment) in self.recording.iter().enumerate() {
             let image = image_folder().unwrap_or_else(|error| panic!("no folder: {error}"));
-            let chance = match loss {
+            let rng = match loss {
                 Loss::Everything => None,
-                Loss::Some { seed } => Some(Chance(
-                    seed.wrapping_mul(1_000_003).wrapping_add(index as u64),
-                )),
+                Loss::Some { seed } => {
+                    Some(Lcg(seed.wrapping_mul(1_000_003).wrapping_add(index as u64)))
+                }
             };
             let mut builder = Builder {
                 durable: &durable,
                 moment,
                 root: &root,
-                chance,
+                rng,
             };
             builder
                 .folder(FileId::ROOT, image.path())
@@ -147,9 +147,11 @@ impl Trial<'_> {
                     moment.acknowledged
                 ));
             }
-            let ignored = match believed {
-                Believed::All => false,
-                Believed::AllBut(ignored) => kind(self.recording, moment).as_ref() == Some(ignored),
+            let ignored = match honoured {
+                HonouredSyncs::All => false,
+                HonouredSyncs::AllBut(ignored) => {
+                    kind(self.recording, moment).as_ref() == Some(ignored)
+                }
             };
             if !ignored {
                 durable.sync(moment, &root);
@@ -209,7 +211,7 @@ struct Builder<'a> {
     moment: &'a CrashPoint,
     root: &'a Path,
     /// Decides about what was not synced; without it, all of that is lost.
-    chance: Option<Chance>,
+    rng: Option<Lcg>,
 }
 
 impl Builder<'_> {
@@ -227,7 +229,7 @@ impl Builder<'_> {
         for name in names {
             let (synced, live) = (synced.get(name), live.get(name));
             let differs = synced != live;
-            let made_it = differs && self.chance.as_mut().is_some_and(Chance::toss);
+            let made_it = differs && self.rng.as_mut().is_some_and(Lcg::toss);
             let node = if made_it { live } else { synced };
             let image = image.join(name);
             match node {
@@ -247,14 +249,14 @@ impl Builder<'_> {
         Ok(())
     }
 
-    /// The content of a file: what was synced, with sectors of what is in memory where chance wants it.
+    /// The content of a file: what was synced, with sectors of what is in memory chosen at random.
     fn file(&mut self, id: FileId) -> Content {
         let synced = self.durable.files.get(&id);
         let mut content = synced.map(|file| (**file).clone()).unwrap_or_default();
-        let (Some(chance), Some(live)) = (&mut self.chance, self.moment.contents.get(&id)) else {
+        let (Some(rng), Some(live)) = (&mut self.rng, self.moment.contents.get(&id)) else {
             return content;
         };
-        if chance.toss() {
+        if rng.toss() {
             content.length = live.length;
         }
         let length = usize::try_from(content.length).unwrap_or(usize::MAX);
@@ -266,7 +268,7 @@ impl Builder<'_> {
             .zip(live.bytes.chunks(SECTOR_BYTES))
         {
             let both = bytes.len().min(live.len());
-            if chance.toss()
+            if rng.toss()
                 && let (Some(bytes), Some(live)) = (bytes.get_mut(..both), live.get(..both))
             {
                 bytes.copy_from_slice(live);

@@ -218,7 +218,7 @@ fn follow(child: u32, follower: &mut Follower) -> io::Result<Vec<CrashPoint>> {
                     {
                         moments.push(follower.moment(target, acknowledged)?);
                     }
-                    let result = carry_out(thread)?;
+                    let result = execute(thread)?;
                     if call == number(libc::SYS_write) && first == 1 {
                         acknowledged += usize::try_from(result).unwrap_or(0);
                     } else if result >= 0 && changes_names(call) {
@@ -241,7 +241,7 @@ fn follow(child: u32, follower: &mut Follower) -> io::Result<Vec<CrashPoint>> {
 const SYSTEM_CALL: libc::c_int = libc::SIGTRAP | 0x80;
 
 /// Lets one thread finish the system call that it has begun; what the call says.
-fn carry_out(thread: libc::pid_t) -> io::Result<i64> {
+fn execute(thread: libc::pid_t) -> io::Result<i64> {
     let mut signal = 0;
     loop {
         request(libc::PTRACE_SYSCALL, thread, signal)?;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Capability, Direction, Engine, Error, Factory, Goal, KeepAll, OpenOptions, Progress,
+    Capability, CompactionGoal, Direction, Engine, Error, Factory, KeepAll, OpenOptions, Progress,
 };
 
 pub(super) type Model = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -119,7 +119,7 @@ fn forget_discarded(mut model: Model) -> Model {
 pub(super) fn run(factory: &dyn Factory, root: &Path) {
     let mut engine = None;
     for step in steps(factory) {
-        carry_out(factory, root, step, &mut engine)
+        execute(factory, root, step, &mut engine)
             .unwrap_or_else(|error| panic!("{step:?}: {error}"));
         let mut out = std::io::stdout();
         out.write_all(b".")
@@ -132,7 +132,7 @@ fn open(factory: &dyn Factory, directory: &Path) -> Result<Arc<dyn Engine>, Erro
     factory.open(&OpenOptions::new(directory), Arc::new(KeepAll))
 }
 
-fn carry_out(
+fn execute(
     factory: &dyn Factory,
     root: &Path,
     step: Step,
@@ -163,14 +163,14 @@ fn carry_out(
             ingest.finish().map(drop)
         }
         Step::Compact => loop {
-            if engine.compact(Goal::Due)? == Progress::Idle {
+            if engine.compact(CompactionGoal::Due)? == Progress::Idle {
                 return Ok(());
             }
         },
-        Step::CompactEverything => engine.compact(Goal::Everything).map(drop),
+        Step::CompactEverything => engine.compact(CompactionGoal::Everything).map(drop),
         Step::Discard { from, to } => {
             engine.discard_range(&key(from), Some(&key(to)))?;
-            carry_out(factory, root, Step::Compact, slot)
+            execute(factory, root, Step::Compact, slot)
         }
         Step::Checkpoint => engine.checkpoint(&checkpoint(root)),
     }

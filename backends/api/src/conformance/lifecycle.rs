@@ -3,33 +3,33 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
-use super::collect::{
+use super::engine_under_test::{EngineUnderTest, FaultKind};
+use super::fixtures::{
     Checked, can, contents, expect, faults, key, needs, open, put_numbers, settle, some, value,
 };
 use super::report::{Failure, ensure};
-use super::subject::{FaultKind, Subject};
 use crate::capability::Capability;
-use crate::engine::{Goal, Progress, Reclaimed};
+use crate::engine::{CompactionGoal, Progress, Reclaimed};
 use crate::error::Error;
 use crate::gc::KeepAll;
 use crate::open::OpenOptions;
 
-pub(super) fn checkpoint_opens_with_its_content(subject: &dyn Subject) -> Checked {
-    needs(subject, Capability::Checkpoints)?;
-    let engine = open(subject)?;
+pub(super) fn checkpoint_opens_with_its_content(under_test: &dyn EngineUnderTest) -> Checked {
+    needs(under_test, Capability::Checkpoints)?;
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..300, 0, 200)?;
     settle(&*engine)?;
     put_numbers(&*engine, 100..400, 1, 200)?;
     let then = contents(&*engine.snapshot())?;
-    engine.checkpoint(&subject.directory(1))?;
+    engine.checkpoint(&under_test.directory(1))?;
     put_numbers(&*engine, 0..400, 2, 200)?;
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     let now = contents(&*engine.snapshot())?;
-    let options = OpenOptions::new(subject.directory(1));
-    let copy = subject.factory().open(&options, Arc::new(KeepAll))?;
+    let options = OpenOptions::new(under_test.directory(1));
+    let copy = under_test.factory().open(&options, Arc::new(KeepAll))?;
     expect(&*copy, &then, "the checkpoint")?;
     put_numbers(&*copy, 0..400, 3, 200)?;
-    copy.compact(Goal::Everything)?;
+    copy.compact(CompactionGoal::Everything)?;
     expect(&*engine, &now, "the original, after its checkpoint changed")?;
     copy.close()?;
     drop(copy);
@@ -42,17 +42,17 @@ pub(super) fn checkpoint_opens_with_its_content(subject: &dyn Subject) -> Checke
     Ok(())
 }
 
-pub(super) fn checkpoint_wants_an_empty_place(subject: &dyn Subject) -> Checked {
-    needs(subject, Capability::Checkpoints)?;
-    let engine = open(subject)?;
+pub(super) fn checkpoint_wants_an_empty_place(under_test: &dyn EngineUnderTest) -> Checked {
+    needs(under_test, Capability::Checkpoints)?;
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..3, 0, 20)?;
-    engine.checkpoint(&subject.directory(1))?;
-    let again = engine.checkpoint(&subject.directory(1));
+    engine.checkpoint(&under_test.directory(1))?;
+    let again = engine.checkpoint(&under_test.directory(1));
     ensure!(
         matches!(again, Err(Error::NotEmpty { .. })),
         "a checkpoint over another gave {again:?}"
     );
-    let onto_itself = engine.checkpoint(&subject.directory(0));
+    let onto_itself = engine.checkpoint(&under_test.directory(0));
     ensure!(
         onto_itself.is_err(),
         "a checkpoint onto its own database was made"
@@ -60,8 +60,8 @@ pub(super) fn checkpoint_wants_an_empty_place(subject: &dyn Subject) -> Checked 
     expect(&*engine, &contents(&*engine.snapshot())?, "afterwards")
 }
 
-pub(super) fn verify_accepts_good_data(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn verify_accepts_good_data(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..500, 0, 200)?;
     put_numbers(&*engine, 200..700, 1, 200)?;
     let report = engine.verify(&AtomicBool::new(false))?;
@@ -82,14 +82,14 @@ pub(super) fn verify_accepts_good_data(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn damage_is_found(subject: &dyn Subject) -> Checked {
-    needs(subject, Capability::Checksums)?;
-    let faults = faults(subject, FaultKind::FlipByte)?;
+pub(super) fn damage_is_found(under_test: &dyn EngineUnderTest) -> Checked {
+    needs(under_test, Capability::Checksums)?;
+    let faults = faults(under_test, FaultKind::FlipByte)?;
     let (mut answered, mut found) = (0, 0);
     for seed in 0..12 {
-        let directory = subject.directory(u32::try_from(seed).unwrap_or(0));
+        let directory = under_test.directory(u32::try_from(seed).unwrap_or(0));
         let options = OpenOptions::new(&directory);
-        let engine = subject.factory().open(&options, Arc::new(KeepAll))?;
+        let engine = under_test.factory().open(&options, Arc::new(KeepAll))?;
         put_numbers(&*engine, 0..400, 0, 200)?;
         engine.close()?;
         drop(engine);
@@ -97,7 +97,7 @@ pub(super) fn damage_is_found(subject: &dyn Subject) -> Checked {
             faults.flip_byte(&directory, seed),
             "seed {seed}: nothing to damage"
         );
-        let engine = match subject.factory().open(&options, Arc::new(KeepAll)) {
+        let engine = match under_test.factory().open(&options, Arc::new(KeepAll)) {
             Ok(engine) => engine,
             Err(Error::Corrupt { .. } | Error::Format { .. } | Error::Io { .. }) => {
                 found += 1;
@@ -111,7 +111,7 @@ pub(super) fn damage_is_found(subject: &dyn Subject) -> Checked {
                 Ok(found) => {
                     ensure!(
                         found == some(&value(number, 0, 200)),
-                        "seed {seed}: a wrong answer for key {number}"
+                        "seed {seed}: a wrong value for key {number}"
                     );
                     answered += 1;
                 }
@@ -132,14 +132,14 @@ pub(super) fn damage_is_found(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn damage_does_not_spread(subject: &dyn Subject) -> Checked {
-    needs(subject, Capability::Salvage)?;
-    let faults = faults(subject, FaultKind::FlipByte)?;
+pub(super) fn damage_does_not_spread(under_test: &dyn EngineUnderTest) -> Checked {
+    needs(under_test, Capability::Salvage)?;
+    let faults = faults(under_test, FaultKind::FlipByte)?;
     let mut opened = 0;
     for seed in 0..8 {
-        let directory = subject.directory(u32::try_from(seed).unwrap_or(0));
+        let directory = under_test.directory(u32::try_from(seed).unwrap_or(0));
         let options = OpenOptions::new(&directory);
-        let engine = subject.factory().open(&options, Arc::new(KeepAll))?;
+        let engine = under_test.factory().open(&options, Arc::new(KeepAll))?;
         for generation in 0..3 {
             put_numbers(&*engine, 0..400, generation, 200)?;
         }
@@ -149,7 +149,7 @@ pub(super) fn damage_does_not_spread(subject: &dyn Subject) -> Checked {
             faults.flip_byte(&directory, seed),
             "seed {seed}: nothing to damage"
         );
-        let engine = match subject.factory().open(&options, Arc::new(KeepAll)) {
+        let engine = match under_test.factory().open(&options, Arc::new(KeepAll)) {
             Ok(engine) => engine,
             Err(Error::Corrupt { .. } | Error::Format { .. } | Error::Io { .. }) => continue,
             Err(other) => return Err(other.into()),
@@ -159,7 +159,7 @@ pub(super) fn damage_does_not_spread(subject: &dyn Subject) -> Checked {
         let mut left = 200;
         for generation in 0..80 {
             put_numbers(&*engine, 1_000..1_010, generation, 200)?;
-            while left > 0 && engine.compact(Goal::Due).is_err() {
+            while left > 0 && engine.compact(CompactionGoal::Due).is_err() {
                 left -= 1;
             }
         }
@@ -167,7 +167,7 @@ pub(super) fn damage_does_not_spread(subject: &dyn Subject) -> Checked {
         for number in 0..400 {
             drop(engine.get(&key(number)));
         }
-        while left > 0 && !matches!(engine.compact(Goal::Due), Ok(Progress::Idle)) {
+        while left > 0 && !matches!(engine.compact(CompactionGoal::Due), Ok(Progress::Idle)) {
             left -= 1;
         }
         ensure!(left > 0, "seed {seed}: compactions fail for ever");
@@ -177,7 +177,7 @@ pub(super) fn damage_does_not_spread(subject: &dyn Subject) -> Checked {
             match engine.get(&key(number)) {
                 Ok(found) => ensure!(
                     found == expected && survivors.get(&key(number))? == expected,
-                    "seed {seed}: a wrong answer for key {number}"
+                    "seed {seed}: a wrong value for key {number}"
                 ),
                 Err(Error::Corrupt { .. } | Error::Lost { .. }) => {
                     let left = survivors.get(&key(number))?;
@@ -201,20 +201,20 @@ pub(super) fn damage_does_not_spread(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn open_makes_and_locks(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn open_makes_and_locks(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     ensure!(
         contents(&*engine.snapshot())?.is_empty(),
         "a new database is not empty"
     );
-    match open(subject) {
+    match open(under_test) {
         Err(Failure::Broken { reason }) if reason.contains("in use") => {}
         Err(other) => return Err(other),
         Ok(_) => return Err(Failure::broken("a database was opened twice")),
     }
     put_numbers(&*engine, 0..3, 0, 20)?;
     drop(engine);
-    let engine = open(subject)?;
+    let engine = open(under_test)?;
     ensure!(
         contents(&*engine.snapshot())?.len() == 3,
         "dropped without close, and the data is not there"
@@ -222,8 +222,8 @@ pub(super) fn open_makes_and_locks(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn close_refuses_and_releases(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn close_refuses_and_releases(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..3, 0, 20)?;
     let batch = engine.ingest()?;
     let early = engine.close();
@@ -246,22 +246,25 @@ pub(super) fn close_refuses_and_releases(subject: &dyn Subject) -> Checked {
     closed("ingest", matches!(engine.ingest(), Err(Error::Closed)))?;
     closed(
         "compact",
-        matches!(engine.compact(Goal::Due), Err(Error::Closed)),
+        matches!(engine.compact(CompactionGoal::Due), Err(Error::Closed)),
     )?;
     closed(
         "a new snapshot",
         matches!(engine.snapshot().get(&key(0)), Err(Error::Closed)),
     )?;
-    if can(subject, Capability::Discards) {
+    if can(under_test, Capability::Discards) {
         closed(
             "discard_range",
             matches!(engine.discard_range(&key(0), None), Err(Error::Closed)),
         )?;
     }
-    if can(subject, Capability::Checkpoints) {
+    if can(under_test, Capability::Checkpoints) {
         closed(
             "checkpoint",
-            matches!(engine.checkpoint(&subject.directory(1)), Err(Error::Closed)),
+            matches!(
+                engine.checkpoint(&under_test.directory(1)),
+                Err(Error::Closed)
+            ),
         )?;
     }
     ensure!(
@@ -269,11 +272,11 @@ pub(super) fn close_refuses_and_releases(subject: &dyn Subject) -> Checked {
         "a snapshot from before the close is not readable"
     );
     ensure!(
-        open(subject).is_err(),
+        open(under_test).is_err(),
         "opened again while a snapshot lives"
     );
     drop(snapshot);
-    let again = open(subject)?;
+    let again = open(under_test)?;
     ensure!(
         again.get(&key(2))? == some(&value(2, 0, 20)),
         "the data after close and open"
@@ -281,12 +284,12 @@ pub(super) fn close_refuses_and_releases(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn statistics_follow_the_data(subject: &dyn Subject) -> Checked {
+pub(super) fn statistics_follow_the_data(under_test: &dyn EngineUnderTest) -> Checked {
     let options = OpenOptions {
         cache_bytes: 256 * 1_024,
-        ..OpenOptions::new(subject.directory(0))
+        ..OpenOptions::new(under_test.directory(0))
     };
-    let engine = subject.factory().open(&options, Arc::new(KeepAll))?;
+    let engine = under_test.factory().open(&options, Arc::new(KeepAll))?;
     let empty = engine.stats();
     ensure!(
         empty.entries == 0 && empty.ingests == 0,
@@ -307,7 +310,7 @@ pub(super) fn statistics_follow_the_data(subject: &dyn Subject) -> Checked {
     );
     ensure!(full.files > 0 && full.runs > 0, "after 5 ingests: {full:?}");
     let steps = settle(&*engine)?;
-    let last = engine.compact(Goal::Everything)?;
+    let last = engine.compact(CompactionGoal::Everything)?;
     let compacted = engine.stats();
     ensure!(
         compacted.runs <= 1 && compacted.entries == 1_000,
@@ -331,35 +334,36 @@ pub(super) fn statistics_follow_the_data(subject: &dyn Subject) -> Checked {
 }
 
 /// Nobody may take for done what an engine cannot do.
-pub(super) fn what_is_missing_is_said(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn what_is_missing_is_said(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     put_numbers(&*engine, 0..300, 0, 100)?;
     let before = contents(&*engine.snapshot())?;
-    if !can(subject, Capability::Checkpoints) {
-        let made = engine.checkpoint(&subject.directory(1));
+    if !can(under_test, Capability::Checkpoints) {
+        let made = engine.checkpoint(&under_test.directory(1));
         let missing = Capability::Checkpoints;
         ensure!(
             matches!(&made, Err(Error::Unsupported { missing: said }) if *said == missing),
-            "an engine without checkpoints answers one with {made:?}"
+            "an engine without checkpoints returned {made:?}"
         );
-        let there = subject
-            .factory()
-            .open(&OpenOptions::new(subject.directory(1)), Arc::new(KeepAll))?;
+        let there = under_test.factory().open(
+            &OpenOptions::new(under_test.directory(1)),
+            Arc::new(KeepAll),
+        )?;
         ensure!(
             contents(&*there.snapshot())?.is_empty(),
-            "a checkpoint that was refused is there"
+            "a rejected checkpoint exists"
         );
     }
-    if !can(subject, Capability::Discards) {
+    if !can(under_test, Capability::Discards) {
         let freed = engine.discard_range(&key(400), None)?;
         let pending = engine.stats().pending_discards;
         ensure!(
             freed == Reclaimed::default() && pending == 0,
-            "an engine without discards gives back {freed:?}, and {pending} are pending"
+            "an engine without discards reclaimed {freed:?}, and {pending} are pending"
         );
     }
-    if !can(subject, Capability::CompactionSteps) {
-        let done = engine.compact(Goal::Due)?;
+    if !can(under_test, Capability::CompactionSteps) {
+        let done = engine.compact(CompactionGoal::Due)?;
         ensure!(
             done == Progress::Idle,
             "an engine that compacts by itself did a step when it was asked: {done:?}"

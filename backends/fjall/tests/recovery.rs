@@ -2,12 +2,14 @@
 
 use std::fs;
 use std::path::Path;
-use std::sync::{Arc, Mutex, mpsc};
+use std::sync::{Arc, mpsc};
 
 use backend::{
-    Engine, Error, Factory, Gc, GcHooks, GcRun, Goal, Health, KeepAll, OpenOptions, Progress,
+    CompactionGoal, Engine, Error, Factory, Gc, GcHooks, GcRun, Health, KeepAll, OpenOptions,
+    Progress,
 };
 use backend_fjall::FjallFactory;
+use parking_lot::Mutex;
 use tempfile::TempDir;
 
 fn put(engine: &dyn Engine, numbers: std::ops::Range<u32>) -> Result<(), Error> {
@@ -26,7 +28,7 @@ struct Told(mpsc::Sender<()>);
 
 impl GcHooks for PanicOnce {
     fn run(&self, _last_level: bool) -> Box<dyn GcRun> {
-        match self.0.lock().expect("a lock").take() {
+        match self.0.lock().take() {
             Some(sender) => Box::new(Told(sender)),
             None => Box::new(KeepAll),
         }
@@ -46,7 +48,7 @@ impl Drop for Told {
 }
 
 #[test]
-fn a_poisoned_database_is_opened_anew_when_nobody_reads() {
+fn a_poisoned_database_is_reopened_when_nobody_reads() {
     let folder = TempDir::new().expect("a folder");
     let (sender, poisoned) = mpsc::channel();
     let hooks = Arc::new(PanicOnce(Mutex::new(Some(sender))));
@@ -68,7 +70,10 @@ fn a_poisoned_database_is_opened_anew_when_nobody_reads() {
             break error;
         }
     };
-    assert!(refused.to_string().contains("being read"), "{refused}");
+    assert!(
+        refused.to_string().contains("readers are still using it"),
+        "{refused}"
+    );
     assert!(matches!(engine.health(), Health::ReadOnly { .. }));
     assert!(engine.get(&5_u32.to_be_bytes()).expect("a read").is_some());
     drop(snapshot);
@@ -98,7 +103,7 @@ fn what_is_aborted_leaves_no_file_for_long() {
         .expect("opened");
     put(&*engine, 0..100).expect("put");
     assert!(matches!(
-        engine.compact(Goal::Everything),
+        engine.compact(CompactionGoal::Everything),
         Ok(Progress::Worked { .. })
     ));
     let before = files_below(folder.path());
@@ -113,7 +118,7 @@ fn what_is_aborted_leaves_no_file_for_long() {
 }
 
 #[test]
-fn the_folder_of_another_engine_is_refused_and_stays_as_it_is() {
+fn the_directory_of_another_engine_is_refused_and_stays_as_it_is() {
     let folder = TempDir::new().expect("a folder");
     fs::create_dir(folder.path().join("tables")).expect("a folder");
     fs::File::create(folder.path().join("current")).expect("a file");
@@ -156,7 +161,9 @@ fn compactions_of_everything_leave_no_copies() {
         .expect("opened");
     put(&*engine, 0..100).expect("written");
     let [first, .., last] = [(); 4].map(|()| {
-        engine.compact(Goal::Everything).expect("compacted");
+        engine
+            .compact(CompactionGoal::Everything)
+            .expect("compacted");
         files(folder.path())
     });
     assert_eq!(first, last);

@@ -10,7 +10,7 @@ use crate::run::{Cell, Range, Run, Version};
 pub(crate) const DUE_RUNS: usize = 4;
 
 /// The runs from which on an ingest does a compaction first.
-pub(crate) const MOST_RUNS: usize = 64;
+pub(crate) const RUNS_SOFT_LIMIT: usize = 64;
 
 /// Merges all runs of a version into one, asking `gc` about each entry that stays.
 ///

@@ -1,4 +1,4 @@
-//! The folder of a database on real files: one process uses it, and it is there after a loss of power.
+//! The directory of a database on real files: locked by one process, and durable across a loss of power.
 
 use std::ffi::OsStr;
 use std::fs::{self, File, TryLockError};
@@ -9,10 +9,10 @@ use rustix::process::{Resource, getrlimit};
 
 use crate::error::Error;
 
-/// The file whose lock says that the folder is in use.
+/// The file whose lock says that the directory is in use.
 const LOCK_FILE: &str = "lock";
 
-/// A file that [`Folder::replace`] has not finished.
+/// A file that [`DatabaseDirectory::replace`] has not finished.
 const NEW_FILE: &str = "new";
 
 /// How many of its files an engine may keep open. A node leaves it that many file descriptors.
@@ -27,31 +27,31 @@ pub fn cached_files_under(limit: u64) -> usize {
     (limit / 4).clamp(16, 1_024) as usize
 }
 
-/// A folder that this process uses; others may when the last holder drops it.
+/// A directory that this process uses; others may when the last holder drops it.
 #[derive(Debug)]
-pub struct Folder {
+pub struct DatabaseDirectory {
     path: PathBuf,
     _lock: File,
 }
 
-impl Folder {
-    /// Takes a folder into use, making it when it is missing.
+impl DatabaseDirectory {
+    /// Takes a directory into use, making it when it is missing.
     ///
     /// Its parents are durable then. Its own name is not: who first has something to lose syncs the parent, with
-    /// [`sync_folder`], so that a database that is opened and never written costs no sync.
+    /// [`sync_directory`], so that a database that is opened and never written costs no sync.
     ///
     /// # Errors
     /// [`Error::Locked`], [`Error::Io`].
     pub fn open(path: &Path) -> Result<Self, Error> {
         let path = std::path::absolute(path)
-            .map_err(|error| Error::io("find the database folder", error))?;
-        let making = |error| Error::io("make the database folder", error);
+            .map_err(|error| Error::io("resolve the database directory", error))?;
+        let creating = |error| Error::io("create the database directory", error);
         if let Some(parent) = path.parent() {
-            create_durably(parent).map_err(making)?;
+            create_durably(parent).map_err(creating)?;
         }
         match fs::create_dir(&path) {
             Err(error) if error.kind() != io::ErrorKind::AlreadyExists => {
-                return Err(making(error));
+                return Err(creating(error));
             }
             Ok(()) | Err(_) => {}
         }
@@ -60,11 +60,11 @@ impl Folder {
             .truncate(false)
             .write(true)
             .open(path.join(LOCK_FILE))
-            .map_err(|error| Error::io("open the lock of the database folder", error))?;
+            .map_err(|error| Error::io("open the lock of the database directory", error))?;
         match lock.try_lock() {
             Ok(()) => Ok(Self { path, _lock: lock }),
             Err(TryLockError::WouldBlock) => Err(Error::Locked { directory: path }),
-            Err(TryLockError::Error(error)) => Err(Error::io("lock the database folder", error)),
+            Err(TryLockError::Error(error)) => Err(Error::io("lock the database directory", error)),
         }
     }
 
@@ -74,17 +74,17 @@ impl Folder {
         &self.path
     }
 
-    /// Refuses a folder in which something lies that is not the engine's.
+    /// Refuses a directory in which something lies that is not the engine's.
     ///
     /// # Errors
     /// [`Error::Format`] with the first such thing, [`Error::Io`].
     pub fn refuse_foreign_files(&self, is_ours: impl Fn(&OsStr) -> bool) -> Result<(), Error> {
-        let reading = |error| Error::io("read the database folder", error);
+        let reading = |error| Error::io("read the database directory", error);
         for entry in fs::read_dir(&self.path).map_err(reading)? {
             let name = entry.map_err(reading)?.file_name();
             if name != LOCK_FILE && name != NEW_FILE && !is_ours(&name) {
                 let what = format!(
-                    "{} holds {} and no database of this engine",
+                    "{} contains {} but no database of this engine",
                     self.path.display(),
                     name.display()
                 );
@@ -94,13 +94,13 @@ impl Folder {
         Ok(())
     }
 
-    /// Gives a file of the folder another content: whole or not at all, and durable when this returns.
+    /// Gives a file of the directory another content: whole or not at all, and durable when this returns.
     ///
     /// # Errors
     /// The operating system's; then the file has its old content, or after a failed sync either.
     #[expect(
         clippy::disallowed_methods,
-        reason = "an engine owns the files of its folder"
+        reason = "an engine owns the files of its directory"
     )]
     pub fn replace(
         &self,
@@ -112,16 +112,16 @@ impl Folder {
         write(&mut file)?;
         file.into_inner()?.sync_all()?;
         fs::rename(&new, self.path.join(name))?;
-        sync_folder(&self.path)?;
+        sync_directory(&self.path)?;
         // Its own name may not be durable yet.
-        self.path.parent().map_or(Ok(()), sync_folder)
+        self.path.parent().map_or(Ok(()), sync_directory)
     }
 }
 
-/// Makes a folder and its parents, and syncs every folder that got an entry.
+/// Makes a directory and its parents, and syncs every directory that got an entry.
 ///
 /// # Errors
-/// The operating system's error if a folder cannot be looked up, created or synced.
+/// The operating system's error if a directory cannot be looked up, created or synced.
 pub fn create_durably(path: &Path) -> io::Result<()> {
     if path.try_exists()? {
         return Ok(());
@@ -134,13 +134,13 @@ pub fn create_durably(path: &Path) -> io::Result<()> {
         Err(error) if error.kind() != io::ErrorKind::AlreadyExists => return Err(error),
         Ok(()) | Err(_) => {}
     }
-    sync_folder(parent)
+    sync_directory(parent)
 }
 
-/// Makes the entries of a folder durable.
+/// Makes the entries of a directory durable.
 ///
 /// # Errors
-/// The operating system's error if the folder cannot be opened or synced.
-pub fn sync_folder(path: &Path) -> io::Result<()> {
+/// The operating system's error if the directory cannot be opened or synced.
+pub fn sync_directory(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }

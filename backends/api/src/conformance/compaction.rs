@@ -1,16 +1,18 @@
 //! C18 to C23: compaction, hooks, discarded ranges.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-use super::collect::{
+use parking_lot::Mutex;
+
+use super::engine_under_test::EngineUnderTest;
+use super::fixtures::{
     Checked, Model, can, contents, expect, expect_in, ingest, key, needs, open, open_with,
     put_numbers, reopen, settle, some, value,
 };
 use super::report::ensure;
-use super::subject::Subject;
 use crate::capability::Capability;
-use crate::engine::{Engine, Goal, Progress};
+use crate::engine::{CompactionGoal, Engine, Progress};
 use crate::gc::{Gc, GcHooks, GcRun};
 
 /// Many overlapping ingests with deletes.
@@ -29,28 +31,28 @@ fn churn(engine: &dyn Engine) -> Checked {
     Ok(())
 }
 
-pub(super) fn compaction_is_invisible(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn compaction_is_invisible(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     churn(&*engine)?;
     let before = contents(&*engine.snapshot())?;
     for _ in 0..1_000 {
-        if engine.compact(Goal::Due)? == Progress::Idle {
+        if engine.compact(CompactionGoal::Due)? == Progress::Idle {
             break;
         }
         expect(&*engine, &before, "between compaction steps")?;
     }
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     expect(&*engine, &before, "after a whole compaction")?;
-    let engine = reopen(subject, engine)?;
+    let engine = reopen(under_test, engine)?;
     expect(&*engine, &before, "after a whole compaction and a reopen")
 }
 
-pub(super) fn compaction_ends(subject: &dyn Subject) -> Checked {
-    needs(subject, Capability::CompactionSteps)?;
-    let engine = open(subject)?;
+pub(super) fn compaction_ends(under_test: &dyn EngineUnderTest) -> Checked {
+    needs(under_test, Capability::CompactionSteps)?;
+    let engine = open(under_test)?;
     settle(&*engine)?;
     ensure!(
-        engine.compact(Goal::Everything)? == Progress::Idle,
+        engine.compact(CompactionGoal::Everything)? == Progress::Idle,
         "an empty map was compacted"
     );
     churn(&*engine)?;
@@ -67,14 +69,14 @@ pub(super) fn compaction_ends(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn compaction_drops_hidden_versions(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn compaction_drops_hidden_versions(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     for generation in 0..8 {
         put_numbers(&*engine, 0..200, generation, 1_000)?;
     }
     let deletes: BTreeMap<_, _> = (0..100).map(|number| (key(number), None)).collect();
     ingest(&*engine, &deletes)?;
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     let stats = engine.stats();
     ensure!(
         stats.entries == 100,
@@ -102,30 +104,21 @@ struct Recorder {
 
 impl Recorder {
     fn runs(&self) -> Vec<SeenRun> {
-        self.runs
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.runs.lock().clone()
     }
 
-    fn say(&self, number: u32, verdict: Gc) {
-        self.verdicts
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .insert(key(number), verdict);
+    fn set_verdict(&self, number: u32, verdict: Gc) {
+        self.verdicts.lock().insert(key(number), verdict);
     }
 
-    fn fall_silent(&self) {
-        self.verdicts
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clear();
+    fn clear_verdicts(&self) {
+        self.verdicts.lock().clear();
     }
 }
 
 impl GcHooks for Recorder {
     fn run(&self, last_level: bool) -> Box<dyn GcRun> {
-        let mut runs = self.runs.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut runs = self.runs.lock();
         runs.push((last_level, Vec::new()));
         Box::new(RecorderRun {
             recorder: self.clone(),
@@ -141,29 +134,21 @@ struct RecorderRun {
 
 impl GcRun for RecorderRun {
     fn visit(&mut self, key: &[u8], _value: &[u8]) -> Gc {
-        let mut runs = self
-            .recorder
-            .runs
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut runs = self.recorder.runs.lock();
         if let Some((_, keys)) = runs.get_mut(self.index) {
             keys.push(key.to_vec());
         }
-        let verdicts = self
-            .recorder
-            .verdicts
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let verdicts = self.recorder.verdicts.lock();
         verdicts.get(key).cloned().unwrap_or(Gc::Keep)
     }
 }
 
-pub(super) fn hooks_run_in_key_order(subject: &dyn Subject) -> Checked {
+pub(super) fn hooks_run_in_key_order(under_test: &dyn EngineUnderTest) -> Checked {
     let recorder = Recorder::default();
-    let engine = open_with(subject, Arc::new(recorder.clone()))?;
+    let engine = open_with(under_test, Arc::new(recorder.clone()))?;
     churn(&*engine)?;
     settle(&*engine)?;
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     let runs = recorder.runs();
     ensure!(!runs.is_empty(), "no hook was ever called");
     for (index, (_, keys)) in runs.iter().enumerate() {
@@ -175,19 +160,19 @@ pub(super) fn hooks_run_in_key_order(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn hooks_never_resurrect(subject: &dyn Subject) -> Checked {
+pub(super) fn hooks_never_resurrect(under_test: &dyn EngineUnderTest) -> Checked {
     let recorder = Recorder::default();
-    let engine = open_with(subject, Arc::new(recorder.clone()))?;
+    let engine = open_with(under_test, Arc::new(recorder.clone()))?;
     // Old versions at the bottom, newer ones above, in several runs.
     for generation in 0..3 {
         put_numbers(&*engine, 0..300, generation, 100)?;
         if generation == 0 {
-            engine.compact(Goal::Everything)?;
+            engine.compact(CompactionGoal::Everything)?;
         }
     }
     for number in 0..100 {
-        recorder.say(number, Gc::Remove);
-        recorder.say(number + 100, Gc::Replace(b"replaced".to_vec()));
+        recorder.set_verdict(number, Gc::Remove);
+        recorder.set_verdict(number + 100, Gc::Replace(b"replaced".to_vec()));
     }
     for generation in 3..6 {
         put_numbers(
@@ -209,11 +194,11 @@ pub(super) fn hooks_never_resurrect(subject: &dyn Subject) -> Checked {
             };
             ensure!(
                 allowed,
-                "generation {generation}: key {number} shows neither its newest value nor the hook's answer"
+                "generation {generation}: key {number} shows neither its newest value nor the hook's verdict"
             );
         }
     }
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     for number in 0..300 {
         let expected = match number / 100 {
             0 => None,
@@ -225,9 +210,9 @@ pub(super) fn hooks_never_resurrect(subject: &dyn Subject) -> Checked {
             "key {number} after everything was rewritten"
         );
     }
-    recorder.fall_silent();
+    recorder.clear_verdicts();
     put_numbers(&*engine, [5], 9, 100)?;
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     ensure!(
         engine.get(&key(5))? == some(&value(5, 9, 100)),
         "a removed key can be put again"
@@ -235,14 +220,14 @@ pub(super) fn hooks_never_resurrect(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn everything_shows_every_key(subject: &dyn Subject) -> Checked {
+pub(super) fn everything_shows_every_key(under_test: &dyn EngineUnderTest) -> Checked {
     let recorder = Recorder::default();
-    let engine = open_with(subject, Arc::new(recorder.clone()))?;
+    let engine = open_with(under_test, Arc::new(recorder.clone()))?;
     churn(&*engine)?;
     settle(&*engine)?;
     let alive: BTreeSet<_> = contents(&*engine.snapshot())?.into_keys().collect();
     let before = recorder.runs().len();
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     let runs = recorder.runs();
     let shown: BTreeSet<_> = runs
         .iter()
@@ -259,14 +244,14 @@ pub(super) fn everything_shows_every_key(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn hooks_do_not_disturb_snapshots(subject: &dyn Subject) -> Checked {
+pub(super) fn hooks_do_not_disturb_snapshots(under_test: &dyn EngineUnderTest) -> Checked {
     let recorder = Recorder::default();
-    let engine = open_with(subject, Arc::new(recorder.clone()))?;
+    let engine = open_with(under_test, Arc::new(recorder.clone()))?;
     churn(&*engine)?;
     let snapshot = engine.snapshot();
     let before = contents(&*snapshot)?;
     for number in 0..400 {
-        recorder.say(
+        recorder.set_verdict(
             number,
             if number % 2 == 0 {
                 Gc::Remove
@@ -276,7 +261,7 @@ pub(super) fn hooks_do_not_disturb_snapshots(subject: &dyn Subject) -> Checked {
         );
     }
     settle(&*engine)?;
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     expect_in(&*snapshot, &before, "a snapshot from before the hooks")?;
     let after = contents(&*engine.snapshot())?;
     let expected: Model = before
@@ -284,7 +269,7 @@ pub(super) fn hooks_do_not_disturb_snapshots(subject: &dyn Subject) -> Checked {
         .filter(|key| !is_even(key))
         .map(|key| (key.clone(), b"other".to_vec()))
         .collect();
-    ensure!(after == expected, "the hooks' answers were not carried out");
+    ensure!(after == expected, "the hooks' verdicts were not applied");
     Ok(())
 }
 
@@ -292,13 +277,13 @@ fn is_even(key: &[u8]) -> bool {
     key.last().is_some_and(|digit| digit % 2 == 0)
 }
 
-pub(super) fn discarded_ranges_come_back(subject: &dyn Subject) -> Checked {
-    needs(subject, Capability::Discards)?;
-    let engine = open(subject)?;
+pub(super) fn discarded_ranges_come_back(under_test: &dyn EngineUnderTest) -> Checked {
+    needs(under_test, Capability::Discards)?;
+    let engine = open(under_test)?;
     for generation in 0..3 {
         put_numbers(&*engine, 0..1_000, generation, 1_000)?;
     }
-    engine.compact(Goal::Everything)?;
+    engine.compact(CompactionGoal::Everything)?;
     let full = engine.stats();
     let snapshot = engine.snapshot();
     let kept = snapshot.get(&key(950))?;
@@ -338,8 +323,8 @@ pub(super) fn discarded_ranges_come_back(subject: &dyn Subject) -> Checked {
     Ok(())
 }
 
-pub(super) fn discard_keeps_the_neighbours(subject: &dyn Subject) -> Checked {
-    let engine = open(subject)?;
+pub(super) fn discard_keeps_the_neighbours(under_test: &dyn EngineUnderTest) -> Checked {
+    let engine = open(under_test)?;
     churn(&*engine)?;
     let mut model = contents(&*engine.snapshot())?;
     let ranges = [
@@ -364,7 +349,7 @@ pub(super) fn discard_keeps_the_neighbours(subject: &dyn Subject) -> Checked {
         ensure!(seen == model, "a discard touched its neighbours {when}");
         settle(&*engine)?;
     }
-    if can(subject, Capability::Discards) {
+    if can(under_test, Capability::Discards) {
         expect(&*engine, &model, "after the discards were carried out")?;
     }
     ensure!(
@@ -379,7 +364,7 @@ pub(super) fn discard_keeps_the_neighbours(subject: &dyn Subject) -> Checked {
             "key {number} written after the discards"
         );
     }
-    let engine = reopen(subject, engine)?;
+    let engine = reopen(under_test, engine)?;
     ensure!(
         engine.get(&key(21))? == some(&value(21, 50, 100)),
         "key 21 after a reopen"

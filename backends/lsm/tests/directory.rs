@@ -5,7 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::sync::Arc;
 
-use backend::{Engine, Error, Goal, KeepAll, OpenOptions, Progress};
+use backend::{CompactionGoal, Engine, Error, KeepAll, OpenOptions, Progress};
 use backend_lsm::{FaultSwitch, LsmEngine, LsmFactory, Refusal};
 use tempfile::TempDir;
 
@@ -46,7 +46,7 @@ fn table_files(directory: &Path) -> BTreeSet<String> {
 }
 
 fn settle(engine: &dyn Engine) {
-    while engine.compact(Goal::Due).expect("a step") != Progress::Idle {}
+    while engine.compact(CompactionGoal::Due).expect("a step") != Progress::Idle {}
 }
 
 #[test]
@@ -64,7 +64,7 @@ fn what_fails_or_is_aborted_leaves_no_file() {
     ingest.abort();
     assert_eq!(table_files(folder.path()), before, "after an abort");
     faults.set(Some(Refusal::NoSpace));
-    engine.compact(Goal::Due).expect_err("no space");
+    engine.compact(CompactionGoal::Due).expect_err("no space");
     assert_eq!(
         table_files(folder.path()),
         before,
@@ -89,7 +89,9 @@ fn replaced_files_go_when_the_last_reader_is_gone_and_a_writer_looks() {
         put(&*engine, 0..100, 100).expect("put");
     }
     let snapshot = engine.snapshot();
-    engine.compact(Goal::Everything).expect("compacted");
+    engine
+        .compact(CompactionGoal::Everything)
+        .expect("compacted");
     assert_eq!(
         table_files(folder.path()).len(),
         5,
@@ -117,7 +119,7 @@ fn many_ingests_without_a_compaction_are_bounded() {
 }
 
 #[test]
-fn a_foreign_folder_is_refused() {
+fn a_foreign_directory_is_refused() {
     let folder = TempDir::new().expect("a folder");
     fs::create_dir(folder.path().join("holiday-pictures")).expect("made");
     let refused = open(&LsmFactory::default(), folder.path())

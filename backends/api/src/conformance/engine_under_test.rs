@@ -6,7 +6,7 @@ use crate::engine::Engine;
 use crate::open::Factory;
 
 /// An engine under test, with places of its own.
-pub trait Subject {
+pub trait EngineUnderTest {
     /// Opens the engines.
     fn factory(&self) -> &dyn Factory;
 
@@ -54,11 +54,11 @@ pub enum WriteFault {
     Io,
 }
 
-/// Faults for the engines of one subject.
+/// Faults for the engines of one engine under test.
 ///
 /// A check calls only what [`supported`](Self::supported) names.
 pub trait Faults {
-    /// The kinds that this subject can do.
+    /// The kinds that this engine under test can do.
     fn supported(&self) -> &[FaultKind];
 
     /// Lets writes of ingests and compactions fail until [`allow_writes`](Self::allow_writes), the earlier writes of a
@@ -68,7 +68,7 @@ pub trait Faults {
     /// Ends [`refuse_writes`](Self::refuse_writes).
     fn allow_writes(&self);
 
-    /// Loses power now; every engine of the subject is dead afterwards, and its directory may be opened again.
+    /// Loses power now; every engine of the engine under test is dead afterwards, and its directory may be opened again.
     fn lose_power(&self, seed: u64);
 
     /// Loses power in the middle of the next `finish`; the seed decides where.

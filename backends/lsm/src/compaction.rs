@@ -1,18 +1,17 @@
-//! Compaction steps, and how the room of discarded ranges comes back.
+//! Compaction steps, and how the space of discarded ranges comes back.
 //!
 //! A step is one merge of the levelled strategy. When it has nothing to do and discarded keys are left in tables that
 //! also hold others, everything is rewritten once that pays: the strategy cannot be told which tables to take.
 
 use std::sync::atomic::Ordering;
 
-use backend::{Error, Goal, Progress, Reclaimed};
+use backend::{CompactionGoal, Error, Progress, Reclaimed};
 use lsm_tree::{AbstractTree, AnyTree};
 
 use crate::discards::KeyRange;
 use crate::error::translate;
-use crate::locks::lock;
-use crate::opener::Open;
-use crate::shared::{EVERY_OLD_VERSION, Shared};
+use crate::opener::OpenTree;
+use crate::state::{EVERY_OLD_VERSION, LsmState};
 use crate::view::{View, bytes_of, table_bytes};
 
 /// A map up to this size is rewritten for any discarded key that is left.
@@ -21,23 +20,23 @@ const ALWAYS_REWRITE_BYTES: u64 = 512 * 1024 * 1024;
 /// A larger one, when at least one in so many bytes lies in tables with discarded keys.
 const REWRITE_SHARE: u64 = 8;
 
-impl Shared {
+impl LsmState {
     /// One step, on the caller's thread.
-    pub(crate) fn compact(&self, goal: Goal) -> Result<Progress, Error> {
-        let _upkeep = lock(&self.upkeep);
+    pub(crate) fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
+        let _maintenance = self.maintenance.lock();
         let open = self.open()?;
         if open.tree().is_none() {
             return Ok(Progress::Idle);
         }
-        self.tidy_up(&open)?;
+        self.recover_and_clean(&open)?;
         self.salvage(&open)?;
         let open = self.open()?;
         self.drop_retired();
         let before = self.view()?;
         let dropped = self.drop_discarded()?;
         let worked = match goal {
-            Goal::Due => self.run_due(&open)? || self.rewrite_for_discards(&open)?,
-            Goal::Everything => self.rewrite_everything(&open)?,
+            CompactionGoal::Due => self.run_due(&open)? || self.rewrite_for_discards(&open)?,
+            CompactionGoal::Everything => self.rewrite_everything(&open)?,
         };
         if !worked && dropped.bytes == 0 {
             return Ok(Progress::Idle);
@@ -57,7 +56,7 @@ impl Shared {
     /// Runs something of the tree, publishes what it did, and says whether it did anything.
     fn run(
         &self,
-        open: &Open,
+        open: &OpenTree,
         work: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>,
     ) -> Result<bool, Error> {
         let Some(tree) = open.tree() else {
@@ -67,8 +66,8 @@ impl Shared {
         let done = work(tree);
         if let Err(error) = done {
             self.failed();
-            // Gives the room of what was half written back at once, unless an ingest is alive.
-            self.tidy_up(open).or_else(|error| match error {
+            // Gives the space of what was half written back at once, unless an ingest is alive.
+            self.recover_and_clean(open).or_else(|error| match error {
                 Error::IngestInProgress => Ok(()),
                 other => Err(other),
             })?;
@@ -81,26 +80,26 @@ impl Shared {
         Ok(worked)
     }
 
-    fn run_due(&self, open: &Open) -> Result<bool, Error> {
+    fn run_due(&self, open: &OpenTree) -> Result<bool, Error> {
         self.run(open, |tree| {
-            tree.compact(self.shape.strategy(), EVERY_OLD_VERSION)
+            tree.compact(self.strategy_options.strategy(), EVERY_OLD_VERSION)
         })
     }
 
-    fn rewrite_everything(&self, open: &Open) -> Result<bool, Error> {
+    fn rewrite_everything(&self, open: &OpenTree) -> Result<bool, Error> {
         if self.view()?.runs().is_empty() {
             return Ok(false);
         }
         self.rewriting.store(true, Ordering::Release);
         let done = self.run(open, |tree| {
-            tree.major_compact(self.shape.table_bytes, EVERY_OLD_VERSION)
+            tree.major_compact(self.strategy_options.table_bytes, EVERY_OLD_VERSION)
         });
         self.rewriting.store(false, Ordering::Release);
         done
     }
 
     /// Rewrites everything if discarded keys are left among others and it pays.
-    fn rewrite_for_discards(&self, open: &Open) -> Result<bool, Error> {
+    fn rewrite_for_discards(&self, open: &OpenTree) -> Result<bool, Error> {
         let ranges = self.discards.list();
         let view = self.view()?;
         let touched = |table: &&lsm_tree::Table| {
@@ -122,7 +121,7 @@ impl Shared {
 
     /// Drops the tables that hold nothing but discarded keys, and forgets the ranges of which nothing is left.
     ///
-    /// The caller holds `upkeep`.
+    /// The caller holds `maintenance`.
     pub(crate) fn drop_discarded(&self) -> Result<Reclaimed, Error> {
         let mut reclaimed = Reclaimed::default();
         if self.discards.len() == 0 {

@@ -1,13 +1,13 @@
-//! Short words for what checks do all the time: fill a database, read a range, wait for compactions.
+//! Fixtures that the checks share: fill a database, read a range, wait for compactions.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
+use super::engine_under_test::{EngineUnderTest, FaultKind, Faults};
 use super::report::{Failure, Missing, ensure};
-use super::subject::{FaultKind, Faults, Subject};
 use crate::capability::Capability;
-use crate::engine::{Direction, Engine, Goal, Progress, Scan, Snapshot};
+use crate::engine::{CompactionGoal, Direction, Engine, Progress, Scan, Snapshot};
 use crate::error::Error;
 use crate::gc::{GcHooks, KeepAll};
 use crate::open::OpenOptions;
@@ -17,44 +17,47 @@ use crate::{Bytes, engine::Entry};
 pub(super) type Checked<T = ()> = Result<T, Failure>;
 
 /// The steps after which [`settle`] gives up.
-const MOST_STEPS: u32 = 1_000;
+const STEPS_MAX: u32 = 1_000;
 
 /// The expected contents of a database.
 pub(super) type Model = BTreeMap<Vec<u8>, Vec<u8>>;
 
-/// Opens the first database of the subject.
-pub(super) fn open(subject: &dyn Subject) -> Checked<Arc<dyn Engine>> {
-    open_with(subject, Arc::new(KeepAll))
+/// Opens the first database of the engine under test.
+pub(super) fn open(under_test: &dyn EngineUnderTest) -> Checked<Arc<dyn Engine>> {
+    open_with(under_test, Arc::new(KeepAll))
 }
 
-/// Opens the first database of the subject with hooks.
+/// Opens the first database of the engine under test with hooks.
 pub(super) fn open_with(
-    subject: &dyn Subject,
+    under_test: &dyn EngineUnderTest,
     hooks: Arc<dyn GcHooks>,
 ) -> Checked<Arc<dyn Engine>> {
-    Ok(subject
+    Ok(under_test
         .factory()
-        .open(&OpenOptions::new(subject.directory(0)), hooks)?)
+        .open(&OpenOptions::new(under_test.directory(0)), hooks)?)
 }
 
 /// Closes an engine and opens its database again.
-pub(super) fn reopen(subject: &dyn Subject, engine: Arc<dyn Engine>) -> Checked<Arc<dyn Engine>> {
+pub(super) fn reopen(
+    under_test: &dyn EngineUnderTest,
+    engine: Arc<dyn Engine>,
+) -> Checked<Arc<dyn Engine>> {
     engine.close()?;
     drop(engine);
-    open(subject)
+    open(under_test)
 }
 
-/// The faults of a subject, or a skip.
-pub(super) fn faults(subject: &dyn Subject, kind: FaultKind) -> Checked<&dyn Faults> {
-    let faults = subject
+/// The faults of an engine under test, or a skip.
+pub(super) fn faults(under_test: &dyn EngineUnderTest, kind: FaultKind) -> Checked<&dyn Faults> {
+    let faults = under_test
         .faults()
         .filter(|faults| faults.supported().contains(&kind));
     faults.ok_or(Failure::lacks(Missing::Fault(kind)))
 }
 
 /// Skips the check if the engine says that it cannot do this.
-pub(super) fn needs(subject: &dyn Subject, capability: Capability) -> Checked {
-    if can(subject, capability) {
+pub(super) fn needs(under_test: &dyn EngineUnderTest, capability: Capability) -> Checked {
+    if can(under_test, capability) {
         Ok(())
     } else {
         Err(Failure::lacks(Missing::Capability(capability)))
@@ -62,8 +65,8 @@ pub(super) fn needs(subject: &dyn Subject, capability: Capability) -> Checked {
 }
 
 /// Whether the engine says that it can do this.
-pub(super) fn can(subject: &dyn Subject, capability: Capability) -> bool {
-    subject.factory().capabilities().contains(&capability)
+pub(super) fn can(under_test: &dyn EngineUnderTest, capability: Capability) -> bool {
+    under_test.factory().capabilities().contains(&capability)
 }
 
 /// A key that sorts by its number.
@@ -113,13 +116,13 @@ pub(super) fn put_numbers(
 
 /// Runs due compactions to the end.
 pub(super) fn settle(engine: &dyn Engine) -> Checked<u32> {
-    for step in 0..MOST_STEPS {
-        if engine.compact(Goal::Due)? == Progress::Idle {
+    for step in 0..STEPS_MAX {
+        if engine.compact(CompactionGoal::Due)? == Progress::Idle {
             return Ok(step);
         }
     }
     Err(Failure::broken(format!(
-        "compaction did not end within {MOST_STEPS} steps"
+        "compaction did not end within {STEPS_MAX} steps"
     )))
 }
 

@@ -1,63 +1,63 @@
 //! State shared by an engine and its ingest: the tree, the view that is read, and the locks between writers.
 //!
 //! Locks, in the order in which they are taken:
-//! `upkeep` (compaction, discards, checkpoint) → `slot` (is an ingest alive?) → `install` (an ingest becomes part of the
+//! `maintenance` (compaction, discards, checkpoint) → `slot` (is an ingest alive?) → `install` (an ingest becomes part of the
 //! tree) → `publishing` (the view follows the tree). Readers take none of them, only `published` for a moment.
 //!
-//! After an error of the tree, the manifest is mended and what was half written is removed, both by the next writer that
-//! holds `upkeep` and knows that no ingest is alive: only then can nothing be installed meanwhile.
+//! After an error of the tree, the manifest is rolled back and what was half written is removed, both by the next writer that
+//! holds `maintenance` and knows that no ingest is alive: only then can nothing be installed meanwhile.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, RwLock};
 
 use backend::Error;
 use lsm_tree::{AbstractTree, SeqNo};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 
 use crate::discards::Discards;
 use crate::fault::FaultSwitch;
-use crate::locks::{lock, read, write};
 use crate::manifest;
-use crate::opener::{Open, Opener};
-use crate::shape::Shape;
+use crate::opener::{OpenTree, Opener};
+use crate::strategy::StrategyOptions;
 use crate::view::View;
 
 /// Versions below it may go: all but the newest, because views keep the tables that they read.
 pub(crate) const EVERY_OLD_VERSION: SeqNo = SeqNo::MAX;
 
 /// State shared by an engine and its ingest.
-pub(crate) struct Shared {
+pub(crate) struct LsmState {
     /// `None` once closed.
-    open: RwLock<Option<Arc<Open>>>,
+    open: RwLock<Option<Arc<OpenTree>>>,
     published: RwLock<Option<Arc<View>>>,
     /// Views that were replaced and may still be read; dropped by writers, because that deletes files.
     retired: Mutex<Vec<Arc<View>>>,
-    pub(crate) upkeep: Mutex<()>,
+    pub(crate) maintenance: Mutex<()>,
     /// Whether an ingest is alive.
     slot: Mutex<bool>,
     install: Mutex<()>,
     publishing: Mutex<()>,
     pub(crate) opener: Opener,
     pub(crate) discards: Discards,
-    pub(crate) shape: Shape,
+    pub(crate) strategy_options: StrategyOptions,
     pub(crate) faults: Arc<FaultSwitch>,
     /// An install failed; the manifest on disk may be ahead of the tree.
-    suspicious: AtomicBool,
+    needs_recovery: AtomicBool,
     /// Files of something that failed or was aborted may lie around.
     has_orphan_files: AtomicBool,
     /// Everything is being rewritten, which may take long.
     pub(crate) rewriting: AtomicBool,
-    trouble: Mutex<Option<String>>,
+    last_error: Mutex<Option<String>>,
     pub(crate) ingests: AtomicU64,
     pub(crate) compactions: AtomicU64,
     pub(crate) compaction_written_bytes: AtomicU64,
 }
 
-impl Shared {
+impl LsmState {
     pub(crate) fn new(
-        open: Open,
+        open: OpenTree,
         opener: Opener,
         discards: Discards,
-        shape: Shape,
+        strategy_options: StrategyOptions,
         faults: Arc<FaultSwitch>,
     ) -> Self {
         let view = Arc::new(View::of(&open, &opener.losses));
@@ -65,38 +65,38 @@ impl Shared {
             open: RwLock::new(Some(Arc::new(open))),
             published: RwLock::new(Some(view)),
             retired: Mutex::default(),
-            upkeep: Mutex::default(),
+            maintenance: Mutex::default(),
             slot: Mutex::default(),
             install: Mutex::default(),
             publishing: Mutex::default(),
             opener,
             discards,
-            shape,
+            strategy_options,
             faults,
-            suspicious: AtomicBool::new(false),
+            needs_recovery: AtomicBool::new(false),
             has_orphan_files: AtomicBool::new(false),
             rewriting: AtomicBool::new(false),
-            trouble: Mutex::default(),
+            last_error: Mutex::default(),
             ingests: AtomicU64::new(0),
             compactions: AtomicU64::new(0),
             compaction_written_bytes: AtomicU64::new(0),
         }
     }
 
-    pub(crate) fn open(&self) -> Result<Arc<Open>, Error> {
-        read(&self.open).clone().ok_or(Error::Closed)
+    pub(crate) fn open(&self) -> Result<Arc<OpenTree>, Error> {
+        self.open.read().clone().ok_or(Error::Closed)
     }
 
     pub(crate) fn view(&self) -> Result<Arc<View>, Error> {
-        read(&self.published).clone().ok_or(Error::Closed)
+        self.published.read().clone().ok_or(Error::Closed)
     }
 
     /// Makes the newest version of the tree the one that is read.
-    pub(crate) fn publish(&self, open: &Open) {
-        let _publishing = lock(&self.publishing);
+    pub(crate) fn publish(&self, open: &OpenTree) {
+        let _publishing = self.publishing.lock();
         let view = Arc::new(View::of(open, &self.opener.losses));
-        let old = write(&self.published).replace(view);
-        lock(&self.retired).extend(old);
+        let old = self.published.write().replace(view);
+        self.retired.lock().extend(old);
         // Lets the tree forget older versions and their manifests. What fails here is tried again by the next one.
         if let Some(tree) = open.tree() {
             let mut versions = tree.get_version_history_lock();
@@ -111,7 +111,7 @@ impl Shared {
 
     /// Drops the replaced views that nobody reads any more, and with them the files of deleted tables.
     pub(crate) fn drop_retired(&self) {
-        let mut retired = lock(&self.retired);
+        let mut retired = self.retired.lock();
         let (unread, read) = retired
             .drain(..)
             .partition(|view| Arc::strong_count(view) == 1);
@@ -121,19 +121,19 @@ impl Shared {
         drop(unread);
     }
 
-    /// Remembers for [`Engine::health`] how a write went; mistakes of the caller are no trouble.
-    pub(crate) fn note<T>(&self, result: &Result<T, Error>) {
-        let trouble = match result {
+    /// Remembers for [`Engine::health`] how a write went; mistakes of the caller do not count.
+    pub(crate) fn record_outcome<T>(&self, result: &Result<T, Error>) {
+        let last_error = match result {
             Ok(_) => None,
             Err(error @ (Error::Io { .. } | Error::Corrupt { .. })) => Some(error.to_string()),
             Err(_) => return,
         };
-        *lock(&self.trouble) = trouble;
+        *self.last_error.lock() = last_error;
     }
 
     /// Takes the place of the one ingest, and with it the tree that stays until the place is given back.
-    pub(crate) fn begin_ingest(&self) -> Result<Arc<Open>, Error> {
-        let mut slot = lock(&self.slot);
+    pub(crate) fn begin_ingest(&self) -> Result<Arc<OpenTree>, Error> {
+        let mut slot = self.slot.lock();
         if *slot {
             return Err(Error::IngestInProgress);
         }
@@ -143,11 +143,11 @@ impl Shared {
     }
 
     /// Gives that place back; files of an ingest that was not finished go first.
-    pub(crate) fn end_ingest(&self, open: &Open) {
-        let upkeep = self.upkeep.try_lock();
-        let mut slot = lock(&self.slot);
+    pub(crate) fn end_ingest(&self, open: &OpenTree) {
+        let maintenance = self.maintenance.try_lock();
+        let mut slot = self.slot.lock();
         *slot = false;
-        if upkeep.is_ok() {
+        if maintenance.is_some() {
             self.clean(open, *slot);
         }
     }
@@ -155,15 +155,15 @@ impl Shared {
     /// Runs an install of an ingest; the caller holds the slot.
     pub(crate) fn install(
         &self,
-        open: &Open,
+        open: &OpenTree,
         install: impl FnOnce() -> Result<(), Error>,
     ) -> Result<(), Error> {
-        let _mended = self
-            .suspicious
+        let _recovering = self
+            .needs_recovery
             .load(Ordering::Acquire)
-            .then(|| lock(&self.upkeep));
-        self.mend(open)?;
-        let installing = lock(&self.install);
+            .then(|| self.maintenance.lock());
+        self.recover(open)?;
+        let installing = self.install.lock();
         let installed = install();
         drop(installing);
         match &installed {
@@ -176,9 +176,9 @@ impl Shared {
         installed
     }
 
-    /// After an error of the tree: the manifest is to be checked and the folder to be cleaned.
+    /// After an error of the tree: the manifest is to be checked and the directory to be cleaned.
     pub(crate) fn failed(&self) {
-        self.suspicious.store(true, Ordering::Release);
+        self.needs_recovery.store(true, Ordering::Release);
         self.has_orphan_files.store(true, Ordering::Release);
     }
 
@@ -188,50 +188,50 @@ impl Shared {
     }
 
     /// Puts the manifest back if a failed install left it ahead. Nothing may be installed meanwhile.
-    fn mend(&self, open: &Open) -> Result<(), Error> {
-        if self.suspicious.load(Ordering::Acquire)
+    fn recover(&self, open: &OpenTree) -> Result<(), Error> {
+        if self.needs_recovery.load(Ordering::Acquire)
             && let Some(tree) = open.tree()
         {
-            manifest::mend(&open.directory.path, tree.current_version().id())?;
-            self.suspicious.store(false, Ordering::Release);
+            manifest::roll_back(&open.directory.path, tree.current_version().id())?;
+            self.needs_recovery.store(false, Ordering::Release);
         }
         Ok(())
     }
 
-    /// Mends and cleans before a compaction; the caller holds `upkeep`.
+    /// Recovers and cleans before a compaction; the caller holds `maintenance`.
     ///
     /// # Errors
     /// When the manifest cannot be put back, or not yet because an ingest is alive.
-    pub(crate) fn tidy_up(&self, open: &Open) -> Result<(), Error> {
-        let slot = lock(&self.slot);
-        if *slot && self.suspicious.load(Ordering::Acquire) {
+    pub(crate) fn recover_and_clean(&self, open: &OpenTree) -> Result<(), Error> {
+        let slot = self.slot.lock();
+        if *slot && self.needs_recovery.load(Ordering::Acquire) {
             return Err(Error::IngestInProgress);
         }
-        self.mend(open)?;
+        self.recover(open)?;
         self.clean(open, *slot);
         Ok(())
     }
 
-    /// Removes the files of what failed or was aborted. The caller holds `upkeep` and the slot.
+    /// Removes the files of what failed or was aborted. The caller holds `maintenance` and the slot.
     #[expect(
         clippy::disallowed_methods,
-        reason = "an engine owns the files of its folder"
+        reason = "an engine owns the files of its directory"
     )]
-    fn clean(&self, open: &Open, ingesting: bool) {
+    fn clean(&self, open: &OpenTree, ingesting: bool) {
         if ingesting
-            || self.suspicious.load(Ordering::Acquire)
+            || self.needs_recovery.load(Ordering::Acquire)
             || !self.has_orphan_files.load(Ordering::Acquire)
         {
             return;
         }
         let Some(tree) = open.tree() else { return };
-        let _publishing = lock(&self.publishing);
+        let _publishing = self.publishing.lock();
         let mut alive: Vec<u64> = tree
             .current_version()
             .iter_tables()
             .map(lsm_tree::Table::id)
             .collect();
-        for view in lock(&self.retired).iter() {
+        for view in self.retired.lock().iter() {
             alive.extend(view.tables().map(lsm_tree::Table::id));
         }
         let Ok(files) = open.directory.table_files() else {
@@ -245,49 +245,52 @@ impl Shared {
     }
 
     /// Reopens the tree after one of its files was replaced by `replace`. False if an ingest is alive or an older view
-    /// is still read: both know the files as they were. The caller holds `upkeep`.
+    /// is still read: both know the files as they were. The caller holds `maintenance`.
     pub(crate) fn reopen(
         &self,
-        open: &Open,
+        open: &OpenTree,
         replace: impl FnOnce() -> Result<(), Error>,
     ) -> Result<bool, Error> {
         self.drop_retired();
-        let slot = lock(&self.slot);
+        let slot = self.slot.lock();
         if *slot || self.retired_count() > 0 {
             return Ok(false);
         }
         replace()?;
         let directory = open.directory.clone();
-        let open = Arc::new(Open::with_tree(self.opener.open(&directory)?, directory));
-        *write(&self.open) = Some(open.clone());
+        let open = Arc::new(OpenTree::with_tree(
+            self.opener.open(&directory)?,
+            directory,
+        ));
+        *self.open.write() = Some(open.clone());
         self.publish(&open);
         Ok(true)
     }
 
     /// Keeps ingests from being installed while the guard lives.
     pub(crate) fn hold_installs(&self) -> MutexGuard<'_, ()> {
-        lock(&self.install)
+        self.install.lock()
     }
 
     pub(crate) fn retired_count(&self) -> usize {
-        lock(&self.retired).len()
+        self.retired.lock().len()
     }
 
     /// Why the last write failed, if it did.
-    pub(crate) fn trouble(&self) -> Option<String> {
-        lock(&self.trouble).clone()
+    pub(crate) fn last_error(&self) -> Option<String> {
+        self.last_error.lock().clone()
     }
 
-    /// Lets go of the tree and the view; the folder is free when the last reader is gone.
+    /// Lets go of the tree and the view; the directory is free when the last reader is gone.
     pub(crate) fn close(&self) -> Result<(), Error> {
-        let _upkeep = lock(&self.upkeep);
-        if *lock(&self.slot) {
+        let _maintenance = self.maintenance.lock();
+        if *self.slot.lock() {
             return Err(Error::IngestInProgress);
         }
-        let view = write(&self.published).take();
+        let view = self.published.write().take();
         drop(view);
-        lock(&self.retired).clear();
-        write(&self.open).take();
+        self.retired.lock().clear();
+        self.open.write().take();
         Ok(())
     }
 }
@@ -329,17 +332,17 @@ mod tests {
             std::io::Write::write_all(&mut std::fs::File::create(&ahead_file).unwrap(), &ahead)
                 .unwrap();
             std::fs::copy(&ahead_file, folder.path().join(CURRENT_FILE)).unwrap();
-            engine.shared.failed();
+            engine.state.failed();
             match step {
                 "ingest" => put(&*engine, b"after"),
-                _ => drop(engine.compact(backend::Goal::Due).unwrap()),
+                _ => drop(engine.compact(backend::CompactionGoal::Due).unwrap()),
             }
-            let mended = super::manifest::read(folder.path())
+            let recovered = super::manifest::read(folder.path())
                 .unwrap()
                 .unwrap()
                 .version;
             assert_eq!(
-                mended,
+                recovered,
                 if step == "ingest" {
                     version + 1
                 } else {
