@@ -170,7 +170,7 @@ async fn flush_and_clean_up(node: &Node) {
     for shard in &node.shards {
         shard.replica.store().flush().await.unwrap();
     }
-    node.shared.storage.clean_up().await.unwrap();
+    node.shared.storage.purge_tombstones().await.unwrap();
     node.shared.storage.compact().await.unwrap();
 }
 

@@ -65,7 +65,7 @@ async fn work(node: &Node) -> BTreeSet<i32> {
             drop(tokio::time::timeout(Duration::from_secs(5), store.flush()).await);
         }
         if row % 20 == 19 {
-            let clean_up = node.shared.storage.clean_up();
+            let clean_up = node.shared.storage.purge_tombstones();
             drop(tokio::time::timeout(Duration::from_secs(5), clean_up).await);
         }
     }

@@ -89,7 +89,7 @@ impl Actor {
             return Ok(());
         };
         let mut pks: Vec<i32> = (0..PARTITIONS).collect();
-        node_env::chance::shuffle(&mut self.rng, &mut pks);
+        node_env::rng::shuffle(&mut self.rng, &mut pks);
         pks.truncate(1 + self.rng.index(3));
         let before = copy.before(self.now());
         let partitions = self.fetch(TABLES[table], &copy, Some(&pks), None).await?;

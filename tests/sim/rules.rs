@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use node_storage::{BrokenRules, FloorRule, HandOverRule, Slots};
+use node_env::{InjectedBug, InjectedBugs};
 
 use crate::story::{Plot, play};
 
@@ -31,10 +31,7 @@ fn with_two_merges_at_once_a_story_goes_wrong() {
         ..Plot::new(0)
     };
     some_story_goes_wrong(plot, |plot| Plot {
-        broken: BrokenRules {
-            slots: Slots::Two,
-            ..BrokenRules::NONE
-        },
+        bugs: InjectedBugs::only(InjectedBug::ConcurrentFlushes),
         ..plot
     });
 }
@@ -46,10 +43,7 @@ fn without_the_floor_a_story_goes_wrong() {
         ..Plot::new(0)
     };
     some_story_goes_wrong(plot, |plot| Plot {
-        broken: BrokenRules {
-            floor: FloorRule::Ignored,
-            ..BrokenRules::NONE
-        },
+        bugs: InjectedBugs::only(InjectedBug::IgnorePurgeWatermark),
         ..plot
     });
 }
@@ -58,10 +52,7 @@ fn without_the_floor_a_story_goes_wrong() {
 #[test]
 fn without_waiting_for_the_shard_before_a_story_goes_wrong() {
     some_story_goes_wrong(Plot::new(0), |plot| Plot {
-        broken: BrokenRules {
-            hand_over: HandOverRule::Skipped,
-            ..BrokenRules::NONE
-        },
+        bugs: InjectedBugs::only(InjectedBug::SkipMigrationWait),
         ..plot
     });
 }

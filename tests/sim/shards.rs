@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cql_types::PartitionKey;
-use node_env::Point;
+use node_env::InjectionPoint;
 use node_env::files::Crash;
 use node_env::injection::{Action, Parameters, Times};
 use node_replica::HAND_OVER_POINTS;
@@ -114,7 +114,7 @@ enum Meanwhile {
 }
 
 /// Moves the tablet of row 0 while clients on all shards write and read, and holds the hand-over up at a point.
-async fn hold_hand_over(point: Point, meanwhile: Meanwhile) {
+async fn hold_hand_over(point: InjectionPoint, meanwhile: Meanwhile) {
     let mut machine = Machine::new(1);
     let mut node = machine.boot(3).await.unwrap();
     create_table(&node).await;

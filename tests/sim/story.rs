@@ -8,8 +8,7 @@ use std::time::Duration;
 
 use backend_memory::{Fault, Operation};
 use node_env::files::{Crash, Fault as FileFault, SyncFault, WriteFault};
-use node_env::{Clock as _, Rng, SeededRng, SyncPoint, TaskGroup};
-use node_storage::BrokenRules;
+use node_env::{Clock as _, InjectedBugs, Rng, SeededRng, SyncPoint, TaskGroup};
 
 use crate::actor::{Actor, Faults, Stop};
 use crate::machine::{Machine, Node, run};
@@ -24,7 +23,7 @@ pub(crate) struct Plot {
     /// A sync that does nothing.
     pub(crate) ignored: Option<SyncPoint>,
     /// Rules that the storage does not keep.
-    pub(crate) broken: BrokenRules,
+    pub(crate) bugs: InjectedBugs,
     /// How long a wall clock that has jumped must keep to its new time until the node follows it.
     pub(crate) clock_patience: Duration,
     /// Whether clients mostly delete things and then write them with an older time.
@@ -41,7 +40,7 @@ impl Plot {
             seed,
             lives: 7,
             ignored: None,
-            broken: BrokenRules::NONE,
+            bugs: InjectedBugs::NONE,
             clock_patience: Duration::from_secs(600),
             writes_late: false,
             logs_rot: false,
@@ -122,7 +121,7 @@ pub(crate) fn play(plot: Plot) -> Result<Played, String> {
             world.is_loud = plot.is_loud;
             world.writes_late = plot.writes_late;
         }
-        story.machine.options.storage.broken = plot.broken;
+        story.machine.bugs = plot.bugs;
         story.machine.clock_patience = plot.clock_patience;
         if let Some(point) = plot.ignored {
             story.machine.sim.files.ignore_sync(point);
@@ -519,7 +518,7 @@ fn upkeep(node: &Node, world: &Rc<RefCell<World>>, rng: &mut SeededRng) -> TaskG
     let clean_ups = async move {
         loop {
             odd_moment(&mut rng, Duration::from_millis(500)).await;
-            drop(storage.clean_up().await);
+            drop(storage.purge_tombstones().await);
         }
     };
     upkeep.spawn("clean-ups", clean_ups).unwrap();

@@ -254,7 +254,7 @@ impl Actor {
         let mut text = format!("BEGIN {kind}BATCH USING TIMESTAMP ‹t{time}› ");
         let rows: Vec<i32> = if table.shape.has_rows {
             let mut rows: Vec<i32> = (0..i32::try_from(ROWS).unwrap()).collect();
-            node_env::chance::shuffle(&mut self.rng, &mut rows);
+            node_env::rng::shuffle(&mut self.rng, &mut rows);
             rows.truncate(2 + self.rng.index(3));
             rows
         } else {
@@ -286,7 +286,7 @@ impl Actor {
         let mut pks: Vec<i32> = (0..PARTITIONS)
             .filter(|pk| !table.shape.purges() || pk % clients == number)
             .collect();
-        node_env::chance::shuffle(&mut self.rng, &mut pks);
+        node_env::rng::shuffle(&mut self.rng, &mut pks);
         pks
     }
 

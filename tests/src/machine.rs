@@ -25,7 +25,7 @@ use node_config::{Authenticator, Authorizer, Config, Host, Secret, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
-use node_env::{BrokenRule, Deadline, Injections, Pause, SeededRng, SimMachine, TaskGroup};
+use node_env::{Deadline, InjectedBugs, Injections, Pause, SeededRng, SimMachine, TaskGroup};
 use node_group0::{ChangeTimeouts, Group0Options, LogLength};
 use node_query::{QueryLimits, QueryOptions};
 use node_rpc::simulation::SimNetwork;
@@ -57,7 +57,7 @@ pub struct Machine {
     /// Makes its disk hang.
     pub stall: Pause,
     /// A rule that its nodes do not keep.
-    pub broken: Option<BrokenRule>,
+    pub bugs: InjectedBugs,
     /// Those of its next node, which can be set before that has started.
     pub injections: Injections,
 }
@@ -165,7 +165,7 @@ impl Machine {
     pub fn with_delays(seed: u64, delays: SimSpawnOptions) -> Self {
         Self {
             stall: delays.stall.clone(),
-            broken: None,
+            bugs: InjectedBugs::NONE,
             injections: Injections::new(),
             sim: SimMachine::new(seed, delays),
             disk: MemoryDisk::new(),
@@ -222,9 +222,9 @@ impl Machine {
     /// None: crash the machine.
     pub async fn boot(&mut self, shards: u32) -> Result<Node, BootError> {
         let mut env = self.sim.boot();
-        env.broken = self.broken;
+        env.bugs = self.bugs;
         env.injections = std::mem::take(&mut self.injections);
-        env.clock.set_patience(self.clock_patience);
+        env.clock.set_jump_timeout(self.clock_patience);
         let honest = MemoryFactory::new(self.disk.clone());
         let factory: Box<dyn Factory> = match &self.mood {
             None => Box::new(honest),

@@ -216,15 +216,15 @@ fn write(lines: &mut MetricEncoder<'_>, metric: &Metric, format: MetricsFormat) 
     let is_counter = described(metric, format).0 != metric.name;
     match &metric.reading {
         Reading::Counter(value) | Reading::Gauge(value) => match value {
-            Value::Whole(count) if is_counter => {
+            Value::Integer(count) if is_counter => {
                 lines.encode_counter::<NoLabelSet, _, u64>(count, None)
             }
-            Value::Fraction(measured) if is_counter => {
+            Value::Float(measured) if is_counter => {
                 lines.encode_counter::<NoLabelSet, _, u64>(measured, None)
             }
             // All others are alike but for the type, which stands above them.
-            Value::Whole(count) => lines.encode_gauge(count),
-            Value::Fraction(measured) => lines.encode_gauge(measured),
+            Value::Integer(count) => lines.encode_gauge(count),
+            Value::Float(measured) => lines.encode_gauge(measured),
             Value::Unknown => Ok(()),
         },
         Reading::Histogram(histogram) => {

@@ -196,8 +196,8 @@ impl Serialize for Json<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         match self.0 {
             Reading::Counter(value) | Reading::Gauge(value) => match value {
-                Value::Whole(count) => serializer.serialize_u64(*count),
-                Value::Fraction(measured) => serializer.serialize_f64(*measured),
+                Value::Integer(count) => serializer.serialize_u64(*count),
+                Value::Float(measured) => serializer.serialize_f64(*measured),
                 Value::Unknown => serializer.serialize_none(),
             },
             Reading::Histogram(Histogram { sum, buckets }) => {

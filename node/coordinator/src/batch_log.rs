@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use cql_mutation::{CellValue, ColumnRef, Mutation};
 use cql_types::{PartitionKey, TableId, WriteTime, length_u32};
-use node_replica::{AllPinned, FloorPin};
+use node_replica::{AllPinned, WatermarkPin};
 use system_tables::Timestamp;
 use system_tables::system::batchlog_v2;
 use tokio::sync::Notify;
@@ -69,7 +69,7 @@ pub(crate) struct Entry {
     /// The write time of its cells.
     pub(crate) at: WriteTime,
     /// Tombstones that are younger than the batch.
-    _pins: Vec<FloorPin>,
+    _pins: Vec<WatermarkPin>,
 }
 
 impl Entry {
@@ -78,7 +78,7 @@ impl Entry {
         place: batchlog_v2::Clustering,
         partition: PartitionKey,
         at: WriteTime,
-        pins: Vec<FloorPin>,
+        pins: Vec<WatermarkPin>,
     ) -> Self {
         Self {
             key,

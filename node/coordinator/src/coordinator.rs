@@ -11,8 +11,8 @@ use std::time::Duration;
 use cql_schema::{Replication, Table};
 use cql_types::{Consistency, ShardId};
 use node_cluster::ClusterState;
-use node_env::shares::Scheduler;
-use node_env::{BrokenRule, Injections, NodeClock, Rng, SeededRng, Setting};
+use node_env::scheduler::Scheduler;
+use node_env::{InjectedBugs, Injections, NodeClock, Rng, SeededRng, Setting};
 use node_replica::{Answer, LogError, LogPosition, Mailbox, Replica, ShardView, Siblings, Ticket};
 
 use crate::batch_log::BatchLog;
@@ -66,7 +66,7 @@ pub struct CoordinatorParts {
     /// The node's injection points.
     pub injections: Injections,
     /// For simulations only.
-    pub broken: Option<BrokenRule>,
+    pub bugs: InjectedBugs,
 }
 
 /// Coordinates the requests that arrive on one shard.
@@ -85,7 +85,7 @@ pub struct Coordinator {
     pub(crate) hints: Hints,
     pub(crate) counters: Arc<CoordinatorCounters>,
     pub(crate) injections: Injections,
-    pub(crate) broken: Option<BrokenRule>,
+    pub(crate) bugs: InjectedBugs,
     pub(crate) virtual_tables: Box<dyn VirtualTables>,
     pub(crate) nodes: Nodes,
     /// Each trace that is being stored in the background holds a clone.
@@ -114,7 +114,7 @@ impl Coordinator {
             hint_backlog,
             counters,
             injections,
-            broken,
+            bugs,
         } = parts;
         injections.register(&points::ALL);
         let read_bytes = options.get().read_bytes;
@@ -129,7 +129,7 @@ impl Coordinator {
             hints: Hints::new(hint_backlog),
             counters,
             injections,
-            broken,
+            bugs,
             virtual_memory: ReadMemory::new(virtual_bytes, large),
             batches: BatchLog::default(),
             unstored_traces: Rc::default(),

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use cql_types::length_usize;
 use node_env::Deadline;
-use node_env::shares::{Place, Scheduler};
+use node_env::scheduler::{ReadSlot, Scheduler};
 use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 use crate::error::ReadError;
@@ -188,14 +188,14 @@ impl ReadMemory {
         scheduler: &'s Scheduler,
         page_bytes: u64,
         deadline: Deadline,
-    ) -> Result<Option<Place<'s>>, ReadError> {
+    ) -> Result<Option<ReadSlot<'s>>, ReadError> {
         if scheduler.current().is_none() {
             return Ok(None);
         }
         let reads =
             self.limit_bytes() / (self.answer_bytes(page_bytes) * ANSWERS_PER_READ).max(UNIT);
         deadline
-            .run(scheduler.place(length_usize(reads)))
+            .run(scheduler.read_slot(length_usize(reads)))
             .await
             .map_err(|_| self.full())
     }

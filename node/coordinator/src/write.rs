@@ -358,7 +358,7 @@ impl Coordinator {
     }
 
     fn why_no_room(&self) -> String {
-        match self.replica.store().why_upkeep_fails() {
+        match self.replica.store().maintenance_error() {
             Some(cause) => format!(
                 "the shard has no room for writes, and the last flush or compaction failed: {cause}; writes go on when \
                  these work"

@@ -1,4 +1,4 @@
-//! The seam to the clocks of the outside world.
+//! The interface to the clocks of the outside world.
 //!
 //! [`SystemClock`] asks the operating system, [`SimClock`] follows tokio's virtual time or is moved by hand.
 //! What the node goes by is [`crate::NodeClock`], which does not believe every jump.
@@ -27,7 +27,7 @@ impl SystemClock {
     #[must_use]
     #[expect(
         clippy::disallowed_methods,
-        reason = "this is the seam that the others are told to use"
+        reason = "this is the wrapper that other crates must use"
     )]
     pub fn new() -> Self {
         Self {
@@ -49,7 +49,7 @@ impl Clock for SystemClock {
 
     #[expect(
         clippy::disallowed_methods,
-        reason = "this is the seam that the others are told to use"
+        reason = "this is the wrapper that other crates must use"
     )]
     fn wall_micros(&self) -> i64 {
         match std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH) {
@@ -91,7 +91,7 @@ impl SimClock {
     #[must_use]
     pub fn follow_tokio(wall_micros: i64) -> Self {
         let is_inside = tokio::runtime::Handle::try_current().is_ok();
-        assert!(is_inside, "a simulated clock belongs into a paused runtime");
+        assert!(is_inside, "a simulated clock needs a paused runtime");
         Self {
             origin: Some(tokio::time::Instant::now()),
             advanced: AtomicI64::new(0),

@@ -1,6 +1,5 @@
-//! By when: every wait has one.
+//! Deadlines: every wait has one.
 
-use std::fmt;
 use std::future::Future;
 use std::time::Duration;
 
@@ -13,16 +12,9 @@ pub struct Deadline {
 }
 
 /// The deadline passed first. The work may or may not have been done.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("the operation timed out; it may still complete")]
 pub struct DeadlinePassed;
-
-impl fmt::Display for DeadlinePassed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("it did not finish in time; it may still happen")
-    }
-}
-
-impl std::error::Error for DeadlinePassed {}
 
 impl Deadline {
     /// The longest wait there is: about a century stands for ever.

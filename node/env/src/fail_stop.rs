@@ -1,9 +1,9 @@
-//! The end of a node that can no longer keep its promises.
+//! Stopping the node on a fatal error.
 //!
-//! A node is whole, or it ends with a reason: never half-dead, never serving beside a broken part. Code that finds that
-//! a promise cannot be kept any more (an agreed change that cannot be applied, a long-lived task that panicked, a log
-//! thread that died) calls [`FailStop::end`]. From that moment no answer leaves the node, and the process ends as after
-//! a crash: what was acknowledged is in the logs, and the next start finds it there.
+//! A node is healthy, or it stops with a reason: it never serves beside a broken part. Code that hits a fatal error (a
+//! committed change that cannot be applied, a long-lived task that panicked, a commit log thread that died) calls
+//! [`FailStop::end`]. From that moment no response leaves the node, and the process exits as after a crash: what was
+//! acknowledged is in the commit log, and the next start replays it.
 
 use std::fmt;
 use std::sync::{Arc, OnceLock};
@@ -13,11 +13,11 @@ use tokio_util::sync::CancellationToken;
 /// Ends the node with a reason; a clone ends the same node.
 #[derive(Clone, Default)]
 pub struct FailStop {
-    shared: Arc<Shared>,
+    state: Arc<State>,
 }
 
 #[derive(Default)]
-struct Shared {
+struct State {
     /// And whether it is a refusal.
     reason: OnceLock<(String, bool)>,
     ended: CancellationToken,
@@ -31,8 +31,8 @@ impl FailStop {
     /// # Panics
     /// It was said before.
     pub fn set_exit(&self, exit: impl Fn() + Send + Sync + 'static) {
-        let set = self.shared.exit.set(Box::new(exit));
-        assert!(set.is_ok(), "a process ends in one way");
+        let set = self.state.exit.set(Box::new(exit));
+        assert!(set.is_ok(), "the exit handler is already set");
     }
 
     /// Ends the node, and the process with it. The first reason is the one that is told; later ones are logged.
@@ -40,7 +40,7 @@ impl FailStop {
         self.end_as(&reason, false);
     }
 
-    /// As [`FailStop::end`], for a reason that a restart does not cure: the operator has to act.
+    /// As [`FailStop::end`], for a reason that a restart does not fix: the operator has to act.
     pub fn refuse(&self, reason: impl fmt::Display) {
         self.end_as(&reason, true);
     }
@@ -48,27 +48,27 @@ impl FailStop {
     /// Whether the node has ended by [`FailStop::refuse`].
     #[must_use]
     pub fn is_refusal(&self) -> bool {
-        matches!(self.shared.reason.get(), Some((_, true)))
+        matches!(self.state.reason.get(), Some((_, true)))
     }
 
     fn end_as(&self, reason: &dyn fmt::Display, is_refusal: bool) {
         // Before anything else, the log included: from here on no answer leaves.
         let is_first = self
-            .shared
+            .state
             .reason
             .set((reason.to_string(), is_refusal))
             .is_ok();
-        self.shared.ended.cancel();
+        self.state.ended.cancel();
         if !is_first {
-            tracing::error!(%reason, "another promise cannot be kept while the node ends");
+            tracing::error!(%reason, "another fatal error while the node is stopping");
             return;
         }
         if is_refusal {
-            tracing::error!("cannot go on: {reason}");
+            tracing::error!("cannot continue: {reason}");
         } else {
-            tracing::error!(%reason, "the node cannot keep its promises and ends");
+            tracing::error!(%reason, "fatal error, stopping the node");
         }
-        if let Some(exit) = self.shared.exit.get() {
+        if let Some(exit) = self.state.exit.get() {
             exit();
         }
     }
@@ -86,13 +86,13 @@ impl FailStop {
     /// Whether the node has ended. Asked before answers are sent: one load of an atomic.
     #[must_use]
     pub fn is_ended(&self) -> bool {
-        self.shared.reason.get().is_some()
+        self.state.reason.get().is_some()
     }
 
     /// Why the node has ended; `None` while it is whole.
     #[must_use]
     pub fn reason(&self) -> Option<&str> {
-        self.shared.reason.get().map(|(reason, _)| reason.as_str())
+        self.state.reason.get().map(|(reason, _)| reason.as_str())
     }
 
     /// Waits until the node has ended.
@@ -100,7 +100,7 @@ impl FailStop {
     /// # Cancel safety
     /// Safe: nothing is consumed.
     pub async fn ended(&self) {
-        self.shared.ended.cancelled().await;
+        self.state.ended.cancelled().await;
     }
 }
 

@@ -16,7 +16,7 @@
 //! 6. Every sync says why it is there, by a [`SyncPoint`]; a simulation can ignore each of them by that name,
 //!    so that a test can show what the sync protects.
 //!
-//! Calls block. Log and merger threads call them, a shard's thread never does.
+//! Calls block. Commit log and flush threads call them, a shard's thread never does.
 
 mod error;
 mod real;

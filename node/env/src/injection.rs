@@ -1,7 +1,7 @@
 //! Named points where tests and operators make things go wrong.
 //!
 //! The registry hangs on the node, not on the process: many nodes share a process when simulated.
-//! A crate declares its points as constants (`const BEFORE_SYNC: Point = Point::new("log_before_sync", "...")`) and
+//! A crate declares its points as constants (`const BEFORE_SYNC: InjectionPoint = InjectionPoint::new("log_before_sync", "...")`) and
 //! registers them at start so that the list is complete. Names are `area_step_condition`.
 //!
 //! | the code at the point | passes it with | what it can be made to do |
@@ -19,11 +19,12 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cql_suggest::did_you_mean;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use crate::deadline::{Deadline, DeadlinePassed};
@@ -32,14 +33,14 @@ pub use action::{Action, SETTINGS, Times, read_settings};
 
 /// A place in the code where something can be made to happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Point {
+pub struct InjectionPoint {
     /// `area_step_condition`.
     pub name: &'static str,
     /// What happens here, for the list.
     pub doc: &'static str,
 }
 
-impl Point {
+impl InjectionPoint {
     /// A point, for a constant.
     #[must_use]
     pub const fn new(name: &'static str, doc: &'static str) -> Self {
@@ -51,22 +52,16 @@ impl Point {
 pub type Parameters = BTreeMap<String, String>;
 
 /// The point did what it was enabled for.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("injected error `{point}`")]
 pub struct Injected {
     /// The point's name.
     pub point: &'static str,
 }
 
-impl fmt::Display for Injected {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "injected error `{}`", self.point)
-    }
-}
-
-impl std::error::Error for Injected {}
-
 /// Nobody registered a point of that name.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("there is no injection point `{name}`; {}", self.hint())]
 pub struct UnknownPoint {
     /// The name that nobody registered.
     pub name: String,
@@ -74,48 +69,45 @@ pub struct UnknownPoint {
     pub similar: Option<&'static str>,
 }
 
-impl fmt::Display for UnknownPoint {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "there is no injection point `{}`; ", self.name)?;
+impl UnknownPoint {
+    fn hint(&self) -> String {
         match self.similar {
-            Some(similar) => write!(f, "did you mean `{similar}`?"),
-            None => f.write_str("GET /v2/error_injection/points lists those of a running node"),
+            Some(similar) => format!("did you mean `{similar}`?"),
+            None => "GET /v2/error_injection/points lists those of a running node".to_owned(),
         }
     }
 }
-
-impl std::error::Error for UnknownPoint {}
 
 /// A point as listed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PointState {
     /// The point.
-    pub point: Point,
+    pub point: InjectionPoint,
     /// Its effect, if enabled.
     pub action: Option<Action>,
-    /// Passings while it was enabled, since the node started.
+    /// Activations while it was enabled, since the node started.
     pub hits: u64,
     /// Parameters, if enabled: those that it was enabled with, and those that the code has set.
     pub parameters: Parameters,
 }
 
-/// Who else takes a message that a passing takes.
+/// Who else takes a message that an activation takes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Messages {
     /// Everybody: one message lets all go on who wait, and those who come later.
     Shared,
-    /// Nobody: one message lets one passing go on. Shared messages do not count here, nor these there.
+    /// Nobody: one message lets one activation go on. Shared messages do not count here, nor these there.
     Own,
 }
 
 /// The registry of a node; a clone is the same registry.
 #[derive(Clone, Default)]
 pub struct Injections {
-    shared: Arc<Shared>,
+    registry: Arc<Registry>,
 }
 
 #[derive(Default)]
-struct Shared {
+struct Registry {
     /// How many points are enabled.
     armed: AtomicUsize,
     state: Mutex<State>,
@@ -124,31 +116,31 @@ struct Shared {
 
 #[derive(Default)]
 struct State {
-    known: BTreeSet<Point>,
+    known: BTreeSet<InjectionPoint>,
     /// By name: those of a start are enabled before anybody has registered them.
     enabled: BTreeMap<String, Enabled>,
     hits: BTreeMap<&'static str, u64>,
     /// How often any point was enabled.
-    enablings: u64,
+    generations: u64,
 }
 
 struct Enabled {
-    /// Which of all enablings this is, so that a waiter notices that his is over.
+    /// Which of all generations this is, so that a waiter notices that his is over.
     number: u64,
     action: Action,
     times: Times,
-    /// The one passing that it was enabled for has begun.
+    /// The one activation that it was enabled for has begun.
     entered: bool,
     parameters: Parameters,
     /// Since it was enabled.
     messages: u64,
-    /// Those that passings took for themselves.
+    /// Those that activations took for themselves.
     taken: u64,
 }
 
 impl Injections {
     /// How long a point that was enabled for it waits for its message.
-    pub const PATIENCE: Duration = Duration::from_secs(300);
+    pub const MESSAGE_TIMEOUT: Duration = Duration::from_secs(300);
 
     /// Nothing registered, nothing enabled.
     #[must_use]
@@ -157,8 +149,8 @@ impl Injections {
     }
 
     /// Makes points known, so that they can be listed and enabled.
-    pub fn register(&self, points: &[Point]) {
-        self.shared.lock().known.extend(points);
+    pub fn register(&self, points: &[InjectionPoint]) {
+        self.registry.lock().known.extend(points);
     }
 
     /// Enables a point, replacing what it was enabled for; its waiters resume.
@@ -172,15 +164,15 @@ impl Injections {
         times: Times,
         parameters: Parameters,
     ) -> Result<(), UnknownPoint> {
-        self.shared.lock().point(name)?;
-        self.shared.enable(name, action, times, parameters);
+        self.registry.lock().point(name)?;
+        self.registry.enable(name, action, times, parameters);
         Ok(())
     }
 
     /// As [`Injections::enable`], before the part of the node that has the point has started and registered it.
     /// When all have, [`Injections::unregistered`] tells which names were wrong.
     pub fn enable_early(&self, name: &str, action: Action, times: Times, parameters: Parameters) {
-        self.shared.enable(name, action, times, parameters);
+        self.registry.enable(name, action, times, parameters);
     }
 
     /// As [`Injections::enable`], until the guard is dropped: a test that fails leaves nothing enabled behind.
@@ -194,17 +186,17 @@ impl Injections {
         times: Times,
         parameters: Parameters,
     ) -> Result<Scope, UnknownPoint> {
-        self.shared.lock().point(name)?;
+        self.registry.lock().point(name)?;
         Ok(Scope {
-            number: self.shared.enable(name, action, times, parameters),
-            shared: Arc::clone(&self.shared),
+            number: self.registry.enable(name, action, times, parameters),
+            registry: Arc::clone(&self.registry),
         })
     }
 
     /// Points that are enabled and that nobody has registered.
     #[must_use]
     pub fn unregistered(&self) -> Vec<UnknownPoint> {
-        let state = self.shared.lock();
+        let state = self.registry.lock();
         let names = state.enabled.keys();
         names.filter_map(|name| state.point(name).err()).collect()
     }
@@ -214,14 +206,14 @@ impl Injections {
     /// # Errors
     /// [`UnknownPoint`] if nobody registered it.
     pub fn disable(&self, name: &str) -> Result<(), UnknownPoint> {
-        self.shared.lock().point(name)?;
-        self.shared.disable(|enabled, _| enabled == name);
+        self.registry.lock().point(name)?;
+        self.registry.disable(|enabled, _| enabled == name);
         Ok(())
     }
 
     /// Disables all points; their waiters resume.
     pub fn disable_all(&self) {
-        self.shared.disable(|_, _| true);
+        self.registry.disable(|_, _| true);
     }
 
     /// Sends a message to those who wait at a point, and to those who will as long as it is enabled. If it is not,
@@ -230,21 +222,21 @@ impl Injections {
     /// # Errors
     /// [`UnknownPoint`] if nobody registered it.
     pub fn message(&self, name: &str) -> Result<(), UnknownPoint> {
-        let mut state = self.shared.lock();
+        let mut state = self.registry.lock();
         state.point(name)?;
         if let Some(enabled) = state.enabled.get_mut(name) {
             enabled.messages += 1;
         }
         drop(state);
-        self.shared.changed.notify_waiters();
-        tracing::debug!(point = name, "a message for an injection point");
+        self.registry.changed.notify_waiters();
+        tracing::debug!(point = name, "message sent to injection point");
         Ok(())
     }
 
     /// All points, by name.
     #[must_use]
     pub fn list(&self) -> Vec<PointState> {
-        let state = self.shared.lock();
+        let state = self.registry.lock();
         state.known.iter().map(|point| state.of(*point)).collect()
     }
 
@@ -253,29 +245,29 @@ impl Injections {
     /// # Errors
     /// [`UnknownPoint`] if nobody registered it.
     pub fn state(&self, name: &str) -> Result<PointState, UnknownPoint> {
-        let state = self.shared.lock();
+        let state = self.registry.lock();
         Ok(state.of(state.point(name)?))
     }
 
     /// Whether a point is enabled, without passing it: for code that must know before it can wait.
     #[must_use]
-    pub fn is_enabled(&self, point: Point) -> bool {
-        self.shared.armed.load(Ordering::Relaxed) > 0
-            && self.shared.lock().enabled.contains_key(point.name)
+    pub fn is_enabled(&self, point: InjectionPoint) -> bool {
+        self.registry.armed.load(Ordering::Relaxed) > 0
+            && self.registry.lock().enabled.contains_key(point.name)
     }
 
-    /// Passings of a point while it was enabled.
+    /// Activations of a point while it was enabled.
     #[must_use]
-    pub fn hits(&self, point: Point) -> u64 {
-        self.shared.lock().of(point).hits
+    pub fn hits(&self, point: InjectionPoint) -> u64 {
+        self.registry.lock().of(point).hits
     }
 
     /// Waits until a point was passed at least `times` while enabled: "the code is there now".
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn reached(&self, point: Point, times: u64) {
-        self.shared.until(|| self.hits(point) >= times).await;
+    pub async fn reached(&self, point: InjectionPoint, times: u64) {
+        self.registry.until(|| self.hits(point) >= times).await;
     }
 
     /// Passes a point where the code cannot wait.
@@ -285,12 +277,12 @@ impl Injections {
     ///
     /// # Panics
     /// If enabled to panic.
-    pub fn check(&self, point: Point) -> Result<(), Injected> {
-        let Some(passing) = self.enter(point) else {
+    pub fn check(&self, point: InjectionPoint) -> Result<(), Injected> {
+        let Some(activation) = self.enter(point) else {
             return Ok(());
         };
-        match passing.action {
-            Action::Fail => Err(passing.injected()),
+        match activation.action {
+            Action::Fail => Err(activation.injected()),
             Action::Panic => panic!("injected panic `{}`", point.name),
             Action::Delay(_) | Action::AwaitMessage | Action::AwaitOwnMessage | Action::Custom => {
                 Ok(())
@@ -307,22 +299,22 @@ impl Injections {
     /// If enabled to panic.
     ///
     /// # Cancel safety
-    /// Safe; the passing counts.
-    pub async fn pass(&self, point: Point) -> Result<(), Injected> {
+    /// Safe; the activation counts.
+    pub async fn pass(&self, point: InjectionPoint) -> Result<(), Injected> {
         match self.enter(point) {
             None => Ok(()),
             // On the heap, so that no caller carries timers for a point that is off.
-            Some(passing) => Box::pin(self.act(point, passing)).await,
+            Some(activation) => Box::pin(self.act(point, activation)).await,
         }
     }
 
-    async fn act(&self, point: Point, mut passing: Passing) -> Result<(), Injected> {
-        let messages = match passing.action {
+    async fn act(&self, point: InjectionPoint, mut activation: Activation) -> Result<(), Injected> {
+        let messages = match activation.action {
             Action::Custom => return Ok(()),
-            Action::Fail => return Err(passing.injected()),
+            Action::Fail => return Err(activation.injected()),
             Action::Panic => panic!("injected panic `{}`", point.name),
             Action::Delay(delay) => {
-                let disabled = self.shared.until(|| passing.is_over());
+                let disabled = self.registry.until(|| activation.is_over());
                 // Most often nobody disables it, and the time is over.
                 let _ = Deadline::after(delay).run(disabled).await;
                 return Ok(());
@@ -330,19 +322,19 @@ impl Injections {
             Action::AwaitMessage => Messages::Shared,
             Action::AwaitOwnMessage => Messages::Own,
         };
-        let deadline = Deadline::after(Self::PATIENCE);
-        let waited = passing.wait_for_message(messages, deadline).await;
-        waited.map_err(|DeadlinePassed| passing.injected())
+        let deadline = Deadline::after(Self::MESSAGE_TIMEOUT);
+        let waited = activation.wait_for_message(messages, deadline).await;
+        waited.map_err(|DeadlinePassed| activation.injected())
     }
 
     /// Passes a point whose code does something of its own there, whatever action the point was enabled for.
-    /// `None` if it is not enabled, or not for this passing.
+    /// `None` if it is not enabled, or not for this activation.
     #[must_use]
-    pub fn enter(&self, point: Point) -> Option<Passing> {
-        if self.shared.armed.load(Ordering::Relaxed) == 0 {
+    pub fn enter(&self, point: InjectionPoint) -> Option<Activation> {
+        if self.registry.armed.load(Ordering::Relaxed) == 0 {
             return None;
         }
-        let mut state = self.shared.lock();
+        let mut state = self.registry.lock();
         let enabled = state.enabled.get_mut(point.name)?;
         let acts = match &mut enabled.times {
             Times::Always => true,
@@ -352,8 +344,8 @@ impl Injections {
                 false
             }
         };
-        let passing = acts.then(|| Passing {
-            shared: Arc::clone(&self.shared),
+        let activation = acts.then(|| Activation {
+            registry: Arc::clone(&self.registry),
             point,
             number: enabled.number,
             action: enabled.action,
@@ -363,37 +355,37 @@ impl Injections {
         });
         *state.hits.entry(point.name).or_default() += 1;
         drop(state);
-        self.shared.changed.notify_waiters();
+        self.registry.changed.notify_waiters();
         if acts {
-            tracing::debug!(point = point.name, "an injection point acts");
+            tracing::debug!(point = point.name, "injection point triggered");
         }
-        passing
+        activation
     }
 }
 
 impl fmt::Debug for Injections {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let state = self.shared.lock();
+        let state = self.registry.lock();
         f.debug_struct("Injections")
             .field("enabled", &state.enabled.keys().collect::<Vec<_>>())
             .finish()
     }
 }
 
-/// A passing of an enabled point, until it is dropped; then a point that was enabled for one passing is disabled.
-#[must_use = "the passing ends when this is dropped"]
-pub struct Passing {
-    shared: Arc<Shared>,
-    point: Point,
+/// An activation of an enabled point, until it is dropped; then a point that was enabled for one activation is disabled.
+#[must_use = "the activation ends when this is dropped"]
+pub struct Activation {
+    registry: Arc<Registry>,
+    point: InjectionPoint,
     number: u64,
     action: Action,
     times: Times,
     parameters: Parameters,
-    /// Shared messages that this passing took.
+    /// Shared messages that this activation took.
     taken: u64,
 }
 
-impl Passing {
+impl Activation {
     /// A parameter that the point was enabled with.
     #[must_use]
     pub fn get(&self, parameter: &str) -> Option<&str> {
@@ -402,8 +394,8 @@ impl Passing {
 
     /// Publishes a value among the parameters of the point, for whoever enabled it. It is gone when the point is disabled.
     pub fn set(&self, parameter: &str, value: impl Into<String>) {
-        let mut state = self.shared.lock();
-        if let Some(enabled) = state.enabling(self) {
+        let mut state = self.registry.lock();
+        if let Some(enabled) = state.enabled_for(self) {
             enabled
                 .parameters
                 .insert(parameter.to_owned(), value.into());
@@ -412,8 +404,8 @@ impl Passing {
 
     /// Takes a message if there is one. Once the point is disabled the answer is yes for ever, so that no loop goes on.
     pub fn poll_for_message(&mut self, messages: Messages) -> bool {
-        let mut state = self.shared.lock();
-        let Some(enabled) = state.enabling(self) else {
+        let mut state = self.registry.lock();
+        let Some(enabled) = state.enabled_for(self) else {
             return true;
         };
         let taken = match messages {
@@ -437,10 +429,12 @@ impl Passing {
         messages: Messages,
         deadline: Deadline,
     ) -> Result<(), DeadlinePassed> {
-        let (shared, point) = (Arc::clone(&self.shared), self.point.name);
-        let message = shared.until(|| self.poll_for_message(messages));
+        let (registry, point) = (Arc::clone(&self.registry), self.point.name);
+        let message = registry.until(|| self.poll_for_message(messages));
         let waited = deadline.run(message).await;
-        waited.inspect_err(|_| tracing::warn!(point, "no message came to an injection point"))
+        waited.inspect_err(|_| {
+            tracing::warn!(point, "injection point timed out waiting for a message")
+        })
     }
 
     fn injected(&self) -> Injected {
@@ -451,19 +445,19 @@ impl Passing {
 
     /// Whether the point was disabled, or enabled again.
     fn is_over(&self) -> bool {
-        self.shared.lock().enabling(self).is_none()
+        self.registry.lock().enabled_for(self).is_none()
     }
 }
 
-impl Drop for Passing {
+impl Drop for Activation {
     fn drop(&mut self) {
         if self.times != Times::Always {
-            self.shared.disable(|_, number| number == self.number);
+            self.registry.disable(|_, number| number == self.number);
         }
     }
 }
 
-impl fmt::Debug for Passing {
+impl fmt::Debug for Activation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Passing")
             .field("point", &self.point.name)
@@ -475,13 +469,13 @@ impl fmt::Debug for Passing {
 /// Keeps a point enabled until it is dropped.
 #[must_use = "the point is disabled when this is dropped"]
 pub struct Scope {
-    shared: Arc<Shared>,
+    registry: Arc<Registry>,
     number: u64,
 }
 
 impl Drop for Scope {
     fn drop(&mut self) {
-        self.shared.disable(|_, number| number == self.number);
+        self.registry.disable(|_, number| number == self.number);
     }
 }
 
@@ -491,16 +485,16 @@ impl fmt::Debug for Scope {
     }
 }
 
-impl Shared {
+impl Registry {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Enables a point and answers with the number of this enabling.
     fn enable(&self, name: &str, action: Action, times: Times, parameters: Parameters) -> u64 {
         let mut state = self.lock();
-        state.enablings += 1;
-        let number = state.enablings;
+        state.generations += 1;
+        let number = state.generations;
         let enabled = Enabled {
             number,
             action,
@@ -515,30 +509,30 @@ impl Shared {
         drop(state);
         // Whoever waits there waits for messages to the one before.
         self.changed.notify_waiters();
-        tracing::debug!(point = name, ?action, "an injection point is enabled");
+        tracing::debug!(point = name, ?action, "injection point enabled");
         number
     }
 
-    /// Disables the points that `is_meant` picks by name and number of enabling.
-    fn disable(&self, is_meant: impl Fn(&str, u64) -> bool) {
+    /// Disables the points that `selected` picks by name and number of enabling.
+    fn disable(&self, selected: impl Fn(&str, u64) -> bool) {
         let mut state = self.lock();
         let disabled = state
             .enabled
-            .extract_if(.., |name, enabled| is_meant(name, enabled.number));
+            .extract_if(.., |name, enabled| selected(name, enabled.number));
         let disabled: Vec<String> = disabled.map(|(name, _)| name).collect();
         self.armed.store(state.enabled.len(), Ordering::Release);
         drop(state);
         self.changed.notify_waiters();
         for point in disabled {
-            tracing::debug!(%point, "an injection point is disabled");
+            tracing::debug!(%point, "injection point disabled");
         }
     }
 
     /// Waits until something is so, which is looked at after every change.
-    async fn until(&self, mut is_so: impl FnMut() -> bool) {
+    async fn until(&self, mut condition: impl FnMut() -> bool) {
         loop {
             let changed = self.changed.notified();
-            if is_so() {
+            if condition() {
                 return;
             }
             changed.await;
@@ -547,7 +541,7 @@ impl Shared {
 }
 
 impl State {
-    fn point(&self, name: &str) -> Result<Point, UnknownPoint> {
+    fn point(&self, name: &str) -> Result<InjectionPoint, UnknownPoint> {
         let found = self.known.iter().find(|point| point.name == name);
         found.copied().ok_or_else(|| UnknownPoint {
             name: name.to_owned(),
@@ -555,7 +549,7 @@ impl State {
         })
     }
 
-    fn of(&self, point: Point) -> PointState {
+    fn of(&self, point: InjectionPoint) -> PointState {
         let enabled = self.enabled.get(point.name);
         PointState {
             point,
@@ -567,9 +561,9 @@ impl State {
         }
     }
 
-    /// What a passing passes, as long as that is enabled.
-    fn enabling(&mut self, passing: &Passing) -> Option<&mut Enabled> {
-        let enabled = self.enabled.get_mut(passing.point.name)?;
-        (enabled.number == passing.number).then_some(enabled)
+    /// What an activation passes, as long as that is enabled.
+    fn enabled_for(&mut self, activation: &Activation) -> Option<&mut Enabled> {
+        let enabled = self.enabled.get_mut(activation.point.name)?;
+        (enabled.number == activation.number).then_some(enabled)
     }
 }

@@ -1,5 +1,5 @@
 //! Numbers for operators. Each is declared once, beside the code that knows it: the text for Prometheus, the status page, its
-//! JSON and the table in `docs/operations/running.md` follow from the declarations.
+//! JSON and the table in `docs/reference/metrics.md` follow from the declarations.
 //!
 //! ```text
 //!   counters! { struct }   counted while the node runs          a field, its type, the metric's name
@@ -75,9 +75,9 @@ pub enum Reading {
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Value {
     /// A count.
-    Whole(u64),
+    Integer(u64),
     /// A measurement.
-    Fraction(f64),
+    Float(f64),
     /// The system did not tell.
     Unknown,
 }
@@ -93,26 +93,26 @@ pub struct Histogram {
 
 impl From<u64> for Value {
     fn from(count: u64) -> Self {
-        Self::Whole(count)
+        Self::Integer(count)
     }
 }
 
 impl From<usize> for Value {
     fn from(count: usize) -> Self {
-        Self::Whole(count as u64)
+        Self::Integer(count as u64)
     }
 }
 
 /// 1 is true.
 impl From<bool> for Value {
-    fn from(answer: bool) -> Self {
-        Self::Whole(answer.into())
+    fn from(flag: bool) -> Self {
+        Self::Integer(flag.into())
     }
 }
 
 impl From<f64> for Value {
     fn from(measured: f64) -> Self {
-        Self::Fraction(measured)
+        Self::Float(measured)
     }
 }
 
@@ -126,15 +126,15 @@ impl<T: Into<Self>> From<Option<T>> for Value {
 ///
 /// ```
 /// node_env::counters! {
-///     /// What the doors of a house did.
-///     pub struct Doors {
-///         /// Visitors who came in.
-///         visitors: node_env::Counter = "messina_visitors_total",
+///     /// Counters of a listener.
+///     pub struct ListenerCounters {
+///         /// Connections accepted.
+///         accepted: node_env::Counter = "messina_accepted_total",
 ///     }
 /// }
-/// let doors = Doors::default();
-/// doors.visitors.add(2);
-/// assert_eq!(doors.counts()[0].help, "Visitors who came in");
+/// let counters = ListenerCounters::default();
+/// counters.accepted.add(2);
+/// assert_eq!(counters.counts()[0].help, "Connections accepted");
 /// ```
 #[macro_export]
 macro_rules! counters {
@@ -163,12 +163,12 @@ macro_rules! counters {
 /// Lists metrics that are looked up now; the kinds are those of [`Reading`](crate::metrics::Reading).
 ///
 /// ```
-/// let rooms = [3, 4];
+/// let per_shard = [3, 4];
 /// let metrics = node_env::metrics! {
-///     /// Guests in the house.
-///     Gauge "messina_guests" = rooms.iter().sum::<u64>(),
+///     /// Open connections.
+///     Gauge "messina_connections" = per_shard.iter().sum::<u64>(),
 /// };
-/// assert_eq!(metrics[0].name, "messina_guests");
+/// assert_eq!(metrics[0].name, "messina_connections");
 /// ```
 #[macro_export]
 macro_rules! metrics {

@@ -11,7 +11,7 @@
 //! writes that nobody with a right clock can change for days. Nothing of that can be taken back.
 //! So steady time follows the wall clock in steps of 10 seconds at most.
 //! A larger difference is a *jump*: steady time goes on at its old pace until the wall clock has kept to its new time for a
-//! while (the *patience*), or an operator confirms it.
+//! while (the *jump timeout*), or an operator confirms it.
 //!
 //! In a cluster the other clocks have a vote ([`NodeClock::compare`]). Nothing is purged before they or an operator have spoken
 //! for this one. A jump that they contradict is not followed, and one that brings the node to their time is followed at once.
@@ -21,22 +21,23 @@
 mod peers;
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use cql_types::{Seconds, WriteTime};
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::clock::{Clock, micros};
 use peers::{Vote, vote};
 
-pub use peers::{ClockStanding, PeerClock};
+pub use peers::{ClockStatus, PeerClock};
 
 /// By how much the wall clock may be corrected without anybody asking why.
 const STEP_MAX: Duration = Duration::from_secs(10);
 
 /// How long a jumped wall clock must keep to its new time before it is followed, unless another time is set.
-const PATIENCE: Duration = Duration::from_secs(600);
+const JUMP_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Differences below this are noise.
 const MARGIN: Duration = Duration::from_secs(1);
@@ -52,7 +53,7 @@ pub struct NodeClock {
     /// Steady time minus monotonic time.
     offset: AtomicI64,
     /// Steady time stands still below this: a small step back of the wall clock is waited out.
-    floor: AtomicI64,
+    lower_bound: AtomicI64,
     /// The largest write time of a request.
     last_request: AtomicI64,
     /// The largest write time of all, also of earlier runs.
@@ -61,37 +62,37 @@ pub struct NodeClock {
     purge_limit: AtomicI64,
     /// The same, while the clock waits for other nodes to speak for it.
     unchecked_limit: AtomicI64,
-    /// The standing is [`ClockStanding::Outvoted`]: for requests, which take no lock.
+    /// The status is [`ClockStatus::Outvoted`]: for requests, which take no lock.
     is_outvoted: AtomicBool,
-    watch: Mutex<Watch>,
+    wall: Mutex<WallState>,
 }
 
 /// Knowledge of the wall clock. Offsets are wall time minus monotonic time.
 #[derive(Debug)]
-struct Watch {
-    patience: Duration,
+struct WallState {
+    jump_timeout: Duration,
     /// The offset that steady time may follow.
     trusted: i64,
     /// The offset that the wall clock has kept to since `since`.
     seen: i64,
     since: Duration,
-    standing: ClockStanding,
+    status: ClockStatus,
     /// The clocks of the other nodes that answer; `None` if there are no other nodes.
     peers: Option<Vec<PeerClock>>,
 }
 
-impl Watch {
+impl WallState {
     /// By how much the wall clock has jumped; 0 if it is trusted.
     fn jump(&self) -> i64 {
         let jump = self.seen.saturating_sub(self.trusted);
         if is_step(jump) { 0 } else { jump }
     }
 
-    /// The standing in a tie: a clock that its own wall clock contradicts has least for it.
-    fn rank(&self) -> ClockStanding {
-        match self.standing {
-            ClockStanding::Unchecked if self.jump() != 0 => ClockStanding::Outvoted,
-            standing => standing,
+    /// The status in a tie: a clock that its own wall clock contradicts has least for it.
+    fn rank(&self) -> ClockStatus {
+        match self.status {
+            ClockStatus::Unchecked if self.jump() != 0 => ClockStatus::Outvoted,
+            status => status,
         }
     }
 
@@ -101,7 +102,7 @@ impl Watch {
 
     /// Whether most clocks have this offset, this one among them.
     fn is_agreed(&self, offset: i64, peers: impl Iterator<Item = PeerClock>) -> bool {
-        vote(offset, self.standing, peers, micros(STEP_MAX)) == Vote::Agreed
+        vote(offset, self.status, peers, micros(STEP_MAX)) == Vote::Agreed
     }
 }
 
@@ -118,18 +119,18 @@ impl NodeClock {
         Self {
             clock,
             offset: AtomicI64::new(offset),
-            floor: AtomicI64::new(i64::MIN),
+            lower_bound: AtomicI64::new(i64::MIN),
             last_request: AtomicI64::new(0),
             last_own: AtomicI64::new(0),
             purge_limit: AtomicI64::new(UNLIMITED),
             unchecked_limit: AtomicI64::new(UNLIMITED),
             is_outvoted: AtomicBool::new(false),
-            watch: Mutex::new(Watch {
-                patience: PATIENCE,
+            wall: Mutex::new(WallState {
+                jump_timeout: JUMP_TIMEOUT,
                 trusted: offset,
                 seen: offset,
                 since,
-                standing: ClockStanding::Unchecked,
+                status: ClockStatus::Unchecked,
                 peers: None,
             }),
         }
@@ -142,23 +143,23 @@ impl NodeClock {
     /// purged that was alive at `newest`.
     pub fn resume(&self, WriteTime(newest): WriteTime) {
         self.last_own.fetch_max(newest, Ordering::AcqRel);
-        let mut watch = self.lock();
+        let mut wall = self.lock();
         let behind = newest.saturating_sub(self.now());
         if behind < 0 {
             let limit = if is_step(behind) { UNLIMITED } else { newest };
             self.purge_limit.store(limit, Ordering::Release);
         } else if is_step(behind) {
-            self.floor
+            self.lower_bound
                 .fetch_max(newest.saturating_add(1), Ordering::AcqRel);
-        } else if watch.standing != ClockStanding::Agreed || watch.peers.is_none() {
+        } else if wall.status != ClockStatus::Agreed || wall.peers.is_none() {
             let offset = newest
                 .saturating_add(1)
                 .saturating_sub(micros(self.clock.monotonic()));
             self.offset.store(offset, Ordering::Release);
-            watch.trusted = offset;
-            watch.standing = watch.standing.min(ClockStanding::Unchecked);
-            tell_jump(&watch);
-            self.count_votes(&mut watch);
+            wall.trusted = offset;
+            wall.status = wall.status.min(ClockStatus::Unchecked);
+            warn_of_jump(&wall);
+            self.count_votes(&mut wall);
         }
     }
 
@@ -166,38 +167,40 @@ impl NodeClock {
     pub fn follow_wall(&self) {
         let monotonic = self.clock.monotonic();
         let seen = self.clock.wall_micros().saturating_sub(micros(monotonic));
-        let mut watch = self.lock();
-        if !is_step(seen.saturating_sub(watch.seen)) {
-            (watch.seen, watch.since) = (seen, monotonic);
-            match watch.jump() {
-                0 => tracing::warn!("the wall clock is back at its old time"),
-                _ => tell_jump(&watch),
+        let mut wall = self.lock();
+        if !is_step(seen.saturating_sub(wall.seen)) {
+            (wall.seen, wall.since) = (seen, monotonic);
+            match wall.jump() {
+                0 => tracing::warn!("the wall clock has returned to its previous time"),
+                _ => warn_of_jump(&wall),
             }
         }
-        if monotonic.saturating_sub(watch.since) >= watch.patience
-            && (watch.jump() == 0 || watch.is_agreed(seen, watch.peers().map(|peer| peer.wall())))
+        if monotonic.saturating_sub(wall.since) >= wall.jump_timeout
+            && (wall.jump() == 0 || wall.is_agreed(seen, wall.peers().map(|peer| peer.wall())))
         {
-            if watch.jump() != 0 {
-                tracing::warn!("the wall clock has kept to its new time, and the node follows it");
+            if wall.jump() != 0 {
+                tracing::warn!(
+                    "the wall clock has been stable since its jump; the node now follows it"
+                );
             }
-            watch.seen = seen;
-            self.trust(&mut watch);
-        } else if is_step(seen.saturating_sub(watch.trusted)) {
+            wall.seen = seen;
+            self.trust(&mut wall);
+        } else if is_step(seen.saturating_sub(wall.trusted)) {
             self.set_offset(seen);
         }
-        self.count_votes(&mut watch);
+        self.count_votes(&mut wall);
     }
 
     /// An operator says that the wall clock is right: it is followed from now on. Other nodes may still outvote it.
     pub fn trust_wall(&self) {
         self.follow_wall();
-        let mut watch = self.lock();
-        if watch.jump() != 0 {
-            tracing::warn!("an operator has confirmed the wall clock, and the node follows it");
+        let mut wall = self.lock();
+        if wall.jump() != 0 {
+            tracing::warn!("an operator confirmed the wall clock; the node now follows it");
         }
-        self.trust(&mut watch);
-        watch.standing = watch.standing.max(ClockStanding::Confirmed);
-        self.count_votes(&mut watch);
+        self.trust(&mut wall);
+        wall.status = wall.status.max(ClockStatus::Confirmed);
+        self.count_votes(&mut wall);
     }
 
     /// For a start: nothing is purged until the node knows that it is alone, or somebody has spoken for its clock.
@@ -207,17 +210,17 @@ impl NodeClock {
     }
 
     /// The cluster has no other node, so this clock is its majority.
-    pub fn be_alone(&self) {
-        let mut watch = self.lock();
-        (watch.peers, watch.standing) = (None, ClockStanding::Agreed);
-        self.count_votes(&mut watch);
+    pub fn set_single_node(&self) {
+        let mut wall = self.lock();
+        (wall.peers, wall.status) = (None, ClockStatus::Agreed);
+        self.count_votes(&mut wall);
     }
 
-    /// Takes readings of the other nodes that answer, in place of the last ones. Without any, the standing stays.
+    /// Takes readings of the other nodes that answer, in place of the last ones. Without any, the status stays.
     pub fn compare(&self, peers: Vec<PeerClock>) {
-        let mut watch = self.lock();
-        watch.peers = Some(peers);
-        self.count_votes(&mut watch);
+        let mut wall = self.lock();
+        wall.peers = Some(peers);
+        self.count_votes(&mut wall);
     }
 
     /// By how many microseconds this clock is ahead of another at least, behind if negative.
@@ -232,9 +235,9 @@ impl NodeClock {
         is_step(skew)
     }
 
-    /// What other nodes hold against their own standing in a tie.
+    /// What other nodes hold against their own status in a tie.
     #[must_use]
-    pub fn standing(&self) -> ClockStanding {
+    pub fn status(&self) -> ClockStatus {
         self.lock().rank()
     }
 
@@ -248,17 +251,17 @@ impl NodeClock {
     /// Whether the clock is as right as the node can know. That of one which has started and hears no other is not.
     #[must_use]
     pub fn is_checked(&self) -> bool {
-        let watch = self.lock();
-        match watch.standing {
-            ClockStanding::Outvoted => false,
-            ClockStanding::Unchecked => watch.peers.as_ref().is_none_or(|peers| !peers.is_empty()),
-            ClockStanding::Confirmed | ClockStanding::Agreed => true,
+        let wall = self.lock();
+        match wall.status {
+            ClockStatus::Outvoted => false,
+            ClockStatus::Unchecked => wall.peers.as_ref().is_none_or(|peers| !peers.is_empty()),
+            ClockStatus::Confirmed | ClockStatus::Agreed => true,
         }
     }
 
     /// How long a jumped wall clock must keep to its new time before it is followed.
-    pub fn set_patience(&self, patience: Duration) {
-        self.lock().patience = patience;
+    pub fn set_jump_timeout(&self, jump_timeout: Duration) {
+        self.lock().jump_timeout = jump_timeout;
     }
 
     /// By how many microseconds the wall clock has jumped, back if negative; 0 while the node follows it.
@@ -288,7 +291,7 @@ impl NodeClock {
 
     /// Whether [`NodeClock::write_time`] is ahead of steady time, because that has gone back.
     #[must_use]
-    pub fn is_floor_ahead(&self) -> bool {
+    pub fn is_write_time_ahead(&self) -> bool {
         self.last_own.load(Ordering::Acquire) > self.now().saturating_add(micros(MARGIN))
     }
 
@@ -331,24 +334,23 @@ impl NodeClock {
         self.offset
             .load(Ordering::Acquire)
             .saturating_add(micros(self.clock.monotonic()))
-            .max(self.floor.load(Ordering::Acquire))
+            .max(self.lower_bound.load(Ordering::Acquire))
     }
 
-    /// Gives the clock the standing that the readings of the others give it.
-    fn count_votes(&self, watch: &mut Watch) {
-        if watch.peers().next().is_some() {
+    /// Gives the clock the status that the readings of the others give it.
+    fn count_votes(&self, wall: &mut WallState) {
+        if wall.peers().next().is_some() {
             let offset = || self.offset.load(Ordering::Acquire);
-            if !watch.is_agreed(offset(), watch.peers()) {
+            if !wall.is_agreed(offset(), wall.peers()) {
                 let monotonic = self.clock.monotonic();
                 let seen = self.clock.wall_micros().saturating_sub(micros(monotonic));
-                if !is_step(seen.saturating_sub(watch.trusted))
-                    && watch.is_agreed(seen, watch.peers())
+                if !is_step(seen.saturating_sub(wall.trusted)) && wall.is_agreed(seen, wall.peers())
                 {
                     tracing::warn!(
-                        "the wall clock has the time of the other nodes, and the node follows it"
+                        "the wall clock agrees with the other nodes; the node now follows it"
                     );
-                    (watch.seen, watch.since) = (seen, monotonic);
-                    self.trust(watch);
+                    (wall.seen, wall.since) = (seen, monotonic);
+                    self.trust(wall);
                 }
             }
             // A clock at the limit is not in and out with each reading.
@@ -357,62 +359,62 @@ impl NodeClock {
             } else {
                 STEP_MAX
             };
-            watch.standing = match vote(offset(), watch.rank(), watch.peers(), micros(tolerance)) {
-                Vote::Agreed => ClockStanding::Agreed,
-                Vote::Open => watch.standing.max(ClockStanding::Unchecked),
-                Vote::Outvoted => ClockStanding::Outvoted,
+            wall.status = match vote(offset(), wall.rank(), wall.peers(), micros(tolerance)) {
+                Vote::Agreed => ClockStatus::Agreed,
+                Vote::Open => wall.status.max(ClockStatus::Unchecked),
+                Vote::Outvoted => ClockStatus::Outvoted,
             };
         }
-        if watch.peers.is_none() || watch.standing >= ClockStanding::Confirmed {
+        if wall.peers.is_none() || wall.status >= ClockStatus::Confirmed {
             self.unchecked_limit.store(UNLIMITED, Ordering::Release);
         } else {
             self.unchecked_limit.fetch_min(self.now(), Ordering::AcqRel);
         }
-        let is_outvoted = watch.standing == ClockStanding::Outvoted;
+        let is_outvoted = wall.status == ClockStatus::Outvoted;
         match (
             self.is_outvoted.swap(is_outvoted, Ordering::AcqRel),
             is_outvoted,
         ) {
             (false, true) => tracing::warn!(
-                "the clock of this node is far from those of the other nodes: it coordinates no requests and purges \
-                 nothing until the clocks are synchronised"
+                "the clock of this node differs too much from the other nodes: it will not coordinate requests or purge \
+                 tombstones until the clocks are synchronised"
             ),
             (true, false) => tracing::info!(
-                "the clock is no longer outvoted, and the node coordinates requests again"
+                "the clock is no longer outvoted; the node coordinates requests again"
             ),
             _ => {}
         }
     }
 
-    fn trust(&self, watch: &mut Watch) {
-        if watch.jump() != 0 && watch.peers.is_some() {
+    fn trust(&self, wall: &mut WallState) {
+        if wall.jump() != 0 && wall.peers.is_some() {
             // Nobody has spoken for the new time yet.
-            watch.standing = watch.standing.min(ClockStanding::Unchecked);
+            wall.status = wall.status.min(ClockStatus::Unchecked);
             self.unchecked_limit.fetch_min(self.now(), Ordering::AcqRel);
         }
-        watch.trusted = watch.seen;
-        self.set_offset(watch.seen);
+        wall.trusted = wall.seen;
+        self.set_offset(wall.seen);
         self.purge_limit.store(UNLIMITED, Ordering::Release);
     }
 
-    /// Moves steady time. Only the holder of the watch does.
+    /// Moves steady time. Only the holder of the lock does.
     fn set_offset(&self, offset: i64) {
         let by = offset.saturating_sub(self.offset.load(Ordering::Acquire));
         if by < 0 && is_step(by) {
-            self.floor.fetch_max(self.now(), Ordering::AcqRel);
+            self.lower_bound.fetch_max(self.now(), Ordering::AcqRel);
         } else if by < 0 {
             // Storage has the times of requests, too.
             self.raise_above(self.newest_time());
         }
         self.offset.store(offset, Ordering::Release);
         if !is_step(by) {
-            self.floor.store(i64::MIN, Ordering::Release);
+            self.lower_bound.store(i64::MIN, Ordering::Release);
             self.last_request.store(self.now() - 1, Ordering::Release);
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Watch> {
-        self.watch.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, WallState> {
+        self.wall.lock()
     }
 }
 
@@ -428,13 +430,13 @@ fn next_above(last: &AtomicI64, now: i64) -> WriteTime {
     }
 }
 
-fn tell_jump(watch: &Watch) {
-    let jump = watch.jump();
+fn warn_of_jump(wall: &WallState) {
+    let jump = wall.jump();
     tracing::warn!(
         seconds = jump / 1_000_000,
-        patience = ?watch.patience,
-        "the wall clock has jumped: expiry, purges and write times go on at their old pace until it has kept to its new time \
-         for so long, or POST /messina/clock confirms it"
+        jump_timeout = ?wall.jump_timeout,
+        "the wall clock has jumped: expiry, purging and write timestamps ignore the jump until the clock has been stable for \
+         the jump timeout, or POST /messina/clock confirms it"
     );
 }
 

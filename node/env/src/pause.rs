@@ -2,10 +2,11 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::ready;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::{Sleep, sleep_until};
 
 use crate::deadline::Deadline;
@@ -23,17 +24,17 @@ pub struct Pause {
 impl Pause {
     /// From now on, for so long.
     pub fn hold(&self, time: Duration) {
-        *self.until.lock().unwrap_or_else(PoisonError::into_inner) = Some(Deadline::after(time));
+        *self.until.lock() = Some(Deadline::after(time));
     }
 
     /// Runs `work` whenever there is no pause. With the feature `simulation` the same goes for the tasks that it starts in a
     /// [`TaskGroup`](crate::TaskGroup), and for theirs.
-    pub fn govern<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
+    pub fn scope<F: Future>(self, work: F) -> impl Future<Output = F::Output> {
         let (mut work, mut timer) = (Box::pin(work), None::<Pin<Box<Sleep>>>);
         CURRENT.scope(
             self.clone(),
             poll_fn(move |context| {
-                let until = *self.until.lock().unwrap_or_else(PoisonError::into_inner);
+                let until = *self.until.lock();
                 if let Some(until) = until.filter(|until| !until.has_passed()) {
                     ready!(
                         timer

@@ -5,36 +5,42 @@
 //!   Reader<T>     one per shard, keeps its own Arc   load()        → one atomic load while nothing changed
 //!   Setting<T>    the same for small values          get()         → a copy
 //! ```
+//!
+//! # Why not `arc-swap` with `tokio::sync::watch`
+//! [`Reader::load`] is on the path of every request and costs one atomic load. `ArcSwap::load` and `watch::Receiver::borrow`
+//! cost atomic read-modify-writes. `arc_swap::Cache` does not, but it has no version: a load would also have to update a
+//! `watch::Receiver`, without a race between the two, so that [`Reader::changed`] knows what was seen.
 
 use std::cell::RefCell;
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// A snapshot that all can see; a clone is the same place.
 pub struct Published<T> {
-    shared: Arc<Shared<T>>,
+    slot: Arc<Slot<T>>,
 }
 
-struct Shared<T> {
+struct Slot<T> {
     /// Grows by one with each publication, after the value has changed.
     version: AtomicU64,
     value: Mutex<Arc<T>>,
     changed: Notify,
 }
 
-impl<T> Shared<T> {
+impl<T> Slot<T> {
     fn lock(&self) -> MutexGuard<'_, Arc<T>> {
-        self.value.lock().unwrap_or_else(PoisonError::into_inner)
+        self.value.lock()
     }
 }
 
 impl<T> Clone for Published<T> {
     fn clone(&self) -> Self {
         Self {
-            shared: self.shared.clone(),
+            slot: self.slot.clone(),
         }
     }
 }
@@ -54,7 +60,7 @@ impl<T> Published<T> {
     pub fn new(value: T) -> Self {
         let value = Mutex::new(Arc::new(value));
         Self {
-            shared: Arc::new(Shared {
+            slot: Arc::new(Slot {
                 version: AtomicU64::new(0),
                 value,
                 changed: Notify::new(),
@@ -70,37 +76,37 @@ impl<T> Published<T> {
 
     /// Replaces the value by one made of it, while nobody else can; returns the new version.
     pub fn publish_with(&self, make: impl FnOnce(&Arc<T>) -> Arc<T>) -> u64 {
-        let mut place = self.shared.lock();
-        let new = make(&place);
-        let old = std::mem::replace(&mut *place, new);
-        let version = self.shared.version.fetch_add(1, Ordering::AcqRel) + 1;
-        drop(place);
+        let mut guard = self.slot.lock();
+        let new = make(&guard);
+        let old = std::mem::replace(&mut *guard, new);
+        let version = self.slot.version.fetch_add(1, Ordering::AcqRel) + 1;
+        drop(guard);
         // Outside the lock: the last owner of a large value pays for freeing it.
         drop(old);
-        self.shared.changed.notify_waiters();
+        self.slot.changed.notify_waiters();
         version
     }
 
     /// The value now. Takes a lock; where it matters, use a [`Reader`].
     #[must_use]
     pub fn load(&self) -> Arc<T> {
-        self.shared.lock().clone()
+        self.slot.lock().clone()
     }
 
     /// How often it was replaced.
     #[must_use]
     pub fn version(&self) -> u64 {
-        self.shared.version.load(Ordering::Acquire)
+        self.slot.version.load(Ordering::Acquire)
     }
 
     /// A reader with its own copy of the `Arc`, that has seen what is there now.
     #[must_use]
     pub fn subscribe(&self) -> Reader<T> {
-        let place = self.shared.lock();
-        let (cached, seen) = (place.clone(), self.version());
-        drop(place);
+        let guard = self.slot.lock();
+        let (cached, seen) = (guard.clone(), self.version());
+        drop(guard);
         Reader {
-            shared: self.shared.clone(),
+            slot: self.slot.clone(),
             cached,
             seen,
         }
@@ -109,7 +115,7 @@ impl<T> Published<T> {
 
 /// One user's view of a [`Published`] value.
 pub struct Reader<T> {
-    shared: Arc<Shared<T>>,
+    slot: Arc<Slot<T>>,
     cached: Arc<T>,
     seen: u64,
 }
@@ -117,7 +123,7 @@ pub struct Reader<T> {
 impl<T> Clone for Reader<T> {
     fn clone(&self) -> Self {
         Self {
-            shared: self.shared.clone(),
+            slot: self.slot.clone(),
             cached: self.cached.clone(),
             seen: self.seen,
         }
@@ -136,11 +142,11 @@ impl<T: fmt::Debug> fmt::Debug for Reader<T> {
 impl<T> Reader<T> {
     /// The value now; one atomic load unless it was replaced since the last call.
     pub fn load(&mut self) -> &Arc<T> {
-        if self.shared.version.load(Ordering::Acquire) != self.seen {
-            let place = self.shared.lock();
-            self.seen = self.shared.version.load(Ordering::Acquire);
-            let old = std::mem::replace(&mut self.cached, place.clone());
-            drop(place);
+        if self.slot.version.load(Ordering::Acquire) != self.seen {
+            let guard = self.slot.lock();
+            self.seen = self.slot.version.load(Ordering::Acquire);
+            let old = std::mem::replace(&mut self.cached, guard.clone());
+            drop(guard);
             drop(old);
         }
         &self.cached
@@ -164,10 +170,10 @@ impl<T> Reader<T> {
     /// # Cancel safety
     /// Safe: what was not returned is still new.
     pub async fn changed(&mut self) -> &Arc<T> {
-        let shared = self.shared.clone();
+        let slot = self.slot.clone();
         loop {
-            let changed = shared.changed.notified();
-            if shared.version.load(Ordering::Acquire) != self.seen {
+            let changed = slot.changed.notified();
+            if slot.version.load(Ordering::Acquire) != self.seen {
                 return self.load();
             }
             changed.await;
@@ -205,24 +211,24 @@ mod tests {
 
     #[test]
     fn a_reader_sees_what_was_published() {
-        let place = Published::new(1);
-        let mut reader = place.subscribe();
+        let guard = Published::new(1);
+        let mut reader = guard.subscribe();
         assert_eq!(**reader.load(), 1);
-        assert_eq!(place.publish(2), 1);
+        assert_eq!(guard.publish(2), 1);
         assert_eq!((**reader.seen(), reader.version()), (1, 0));
         assert_eq!(**reader.load(), 2);
-        place.publish_with(|old| Arc::new(**old + 10));
+        guard.publish_with(|old| Arc::new(**old + 10));
         assert_eq!((**reader.load(), reader.version()), (12, 2));
-        assert_eq!(*place.load(), 12);
+        assert_eq!(*guard.load(), 12);
     }
 
     #[test]
     fn a_subscriber_wakes_and_misses_nothing() {
         run(async {
-            let place = Published::new(0);
-            let mut reader = place.subscribe();
+            let guard = Published::new(0);
+            let mut reader = guard.subscribe();
             let group = TaskGroup::new("test");
-            let writer = place.clone();
+            let writer = guard.clone();
             group
                 .spawn("writer", async move {
                     for value in 1..=5 {
@@ -242,10 +248,10 @@ mod tests {
 
     #[test]
     fn threads_see_whole_values_in_order() {
-        let place = Published::new((0_u64, 0_u64));
+        let guard = Published::new((0_u64, 0_u64));
         std::thread::scope(|scope| {
             for _ in 0..3 {
-                let mut reader = place.subscribe();
+                let mut reader = guard.subscribe();
                 scope.spawn(move || {
                     let mut last = 0;
                     while last < 2_000 {
@@ -256,7 +262,7 @@ mod tests {
                 });
             }
             for value in 1..=2_000 {
-                place.publish((value, value));
+                guard.publish((value, value));
             }
         });
     }

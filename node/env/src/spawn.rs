@@ -3,13 +3,13 @@
 //! ```text
 //!            real node                          simulation                    by hand (unit tests)
 //! shard      OS thread + LocalRuntime           task of the one runtime       -
-//! dedicated  OS thread, parks when idle         task, awaits its wake-up      turned by StepSpawn::step
+//! dedicated  OS thread, parks when idle         task, awaits its wake-up      polled by StepSpawn::step
 //! offload    small bounded pool of nice threads task after a virtual delay    run by StepSpawn::step
 //! ```
 //!
-//! [`Spawn`] is the seam. A *loop* ([`Loop`]) is the shape that serves all three columns: a body whose `turn` does one
+//! [`Spawn`] is the interface. A *loop* ([`Loop`]) is the shape that serves all three columns: a body whose `poll` does one
 //! bounded piece of work, may block on files, never awaits; code that gives it work wakes it by its [`Waker`]. Tasks on
-//! a shard's own runtime are not behind the seam: they belong to a [`crate::TaskGroup`].
+//! a shard's own runtime are not behind the interface: they belong to a [`crate::TaskGroup`].
 
 mod pool;
 mod real;
@@ -31,14 +31,14 @@ pub use sim::{SimSpawn, SimSpawnOptions};
 pub use step::StepSpawn;
 pub use wake::{LoopEnd, LoopHandle, Waker};
 
-/// How a loop goes on after a turn.
+/// How a loop goes on after a poll.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Turn {
-    /// There is more to do: turn again at once.
+pub enum LoopPoll {
+    /// There is more to do: poll again at once.
     Again,
-    /// Nothing to do: turn again when woken. In [`Phase::Stopping`] this means that the loop is done.
+    /// Nothing to do: poll again when woken. In [`Phase::Stopping`] this means that the loop is done.
     Idle,
-    /// Nothing to do: turn again when woken or when this time has passed, whichever is first.
+    /// Nothing to do: poll again when woken or when this time has passed, whichever is first.
     IdleFor(Duration),
     /// Finished for good.
     Done,
@@ -47,23 +47,23 @@ pub enum Turn {
 /// Whether the loop was asked to stop.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// Normal life.
+    /// Normal operation.
     Running,
-    /// Asked to stop: finish what was accepted; the next idle turn is the last.
+    /// Asked to stop: finish what was accepted; the next idle poll is the last.
     Stopping,
 }
 
-/// A loop with a place of its own: commit log, merger.
+/// A loop with a thread of its own: commit log, flush worker.
 ///
-/// A wake-up that comes during a turn causes another turn, so that none is lost.
+/// A wake-up that comes during a poll causes another poll, so that none is lost.
 pub trait Loop: Send {
     /// One bounded piece of work; may block on files.
-    fn turn(&mut self, phase: Phase) -> Turn;
+    fn poll(&mut self, phase: Phase) -> LoopPoll;
 }
 
-/// How urgent the work of a thread is.
+/// The priority of a thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Urgency {
+pub enum Priority {
     /// Somebody waits: the commit log, a flush.
     Foreground,
     /// It can wait for others: compaction. The thread is nice.
@@ -77,45 +77,29 @@ pub type Job = Box<dyn FnOnce() + Send>;
 pub type StartShard = Box<dyn FnOnce() -> Pin<Box<dyn Future<Output = ()>>> + Send>;
 
 /// Why a job was not run to its end.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OffloadError {
     /// The queue is full: do it later, or refuse the request.
+    #[error("{waiting} background jobs are already queued; try again later")]
     Overloaded {
         /// How many jobs were waiting.
         waiting: usize,
     },
     /// The node is going down.
+    #[error("the node is shutting down")]
     Stopped,
     /// The job panicked, and the node ends.
+    #[error("the background job `{name}` panicked; see the log")]
     Panicked {
         /// The job's name.
         name: &'static str,
     },
 }
 
-impl fmt::Display for OffloadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Overloaded { waiting } => {
-                write!(
-                    f,
-                    "{waiting} background jobs are waiting already; try again later"
-                )
-            }
-            Self::Stopped => f.write_str("the node is going down"),
-            Self::Panicked { name } => {
-                write!(f, "the background job `{name}` panicked; see the log")
-            }
-        }
-    }
-}
-
-impl std::error::Error for OffloadError {}
-
 /// Where work goes that does not run on the caller's runtime.
 pub trait Spawn: Send + Sync + fmt::Debug {
-    /// Gives a loop a place of its own until it is done. Named after what it does and its owner, as `log 2`.
-    fn dedicated(&self, name: &str, urgency: Urgency, body: Box<dyn Loop>) -> LoopHandle;
+    /// Gives a loop a thread of its own until it is done. Named after what it does and its owner, as `log 2`.
+    fn dedicated(&self, name: &str, priority: Priority, body: Box<dyn Loop>) -> LoopHandle;
 
     /// Starts a shard, which lives until its future ends. A shard never assumes that it has a thread.
     fn shard(&self, name: &str, start: StartShard) -> LoopHandle;
@@ -172,7 +156,7 @@ pub fn panic_text(payload: &(dyn std::any::Any + Send)) -> String {
         .downcast_ref::<&str>()
         .map(|text| (*text).to_owned())
         .or_else(|| payload.downcast_ref::<String>().cloned())
-        .unwrap_or_else(|| "a panic without words".to_owned())
+        .unwrap_or_else(|| "panic without a message".to_owned())
 }
 
 #[cfg(test)]

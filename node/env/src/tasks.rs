@@ -20,16 +20,9 @@ use crate::fail_stop::FailStop;
 use crate::spawn::panic_text;
 
 /// The group is closing: nothing new is begun.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("this part of the node is shutting down")]
 pub struct GroupClosed;
-
-impl fmt::Display for GroupClosed {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("this part of the node is shutting down")
-    }
-}
-
-impl std::error::Error for GroupClosed {}
 
 /// A task that panicked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -42,10 +35,10 @@ pub struct TaskPanic {
 
 /// The owner of tasks on one runtime. Dropping it drops the tasks where they wait.
 pub struct TaskGroup {
-    shared: Rc<Shared>,
+    inner: Rc<Group>,
 }
 
-struct Shared {
+struct Group {
     name: String,
     stop: CancellationToken,
     state: RefCell<State>,
@@ -82,7 +75,7 @@ impl TaskGroup {
     }
 
     fn with(name: &str, fail_stop: Option<FailStop>) -> Self {
-        let shared = Shared {
+        let inner = Group {
             name: name.to_owned(),
             stop: CancellationToken::new(),
             state: RefCell::default(),
@@ -90,7 +83,7 @@ impl TaskGroup {
             fail_stop,
         };
         Self {
-            shared: Rc::new(shared),
+            inner: Rc::new(inner),
         }
     }
 
@@ -100,7 +93,7 @@ impl TaskGroup {
     /// [`GroupClosed`] once the group is closing; the future is dropped.
     #[expect(
         clippy::disallowed_methods,
-        reason = "this is the seam that the others are told to use"
+        reason = "this is the wrapper that other crates must use"
     )]
     pub fn spawn(
         &self,
@@ -108,7 +101,7 @@ impl TaskGroup {
         future: impl Future<Output = ()> + 'static,
     ) -> Result<(), GroupClosed> {
         let number = {
-            let mut state = self.shared.state.borrow_mut();
+            let mut state = self.inner.state.borrow_mut();
             if state.closed {
                 return Err(GroupClosed);
             }
@@ -123,12 +116,12 @@ impl TaskGroup {
             );
             number
         };
-        let leave = Leave {
-            shared: self.shared.clone(),
+        let guard = TaskGuard {
+            inner: self.inner.clone(),
             number,
         };
         #[cfg(feature = "simulation")]
-        let future = crate::pause::Pause::current().govern(future);
+        let future = crate::pause::Pause::current().scope(future);
         let task = tokio::task::spawn_local(async move {
             let mut future = pin!(future);
             let ended = poll_fn(|context| {
@@ -139,11 +132,11 @@ impl TaskGroup {
                 }
             });
             if let Some(text) = ended.await {
-                leave.panicked(text);
+                guard.panicked(text);
             }
-            drop(leave);
+            drop(guard);
         });
-        if let Some(running) = self.shared.state.borrow_mut().running.get_mut(&number) {
+        if let Some(running) = self.inner.state.borrow_mut().running.get_mut(&number) {
             running.abort = Some(task.abort_handle());
         }
         Ok(())
@@ -153,13 +146,13 @@ impl TaskGroup {
     /// first.
     #[must_use]
     pub fn stop_token(&self) -> CancellationToken {
-        self.shared.stop.clone()
+        self.inner.stop.clone()
     }
 
     /// Names of the tasks that run, in the order they were started.
     #[must_use]
     pub fn running(&self) -> Vec<String> {
-        self.shared
+        self.inner
             .state
             .borrow()
             .running
@@ -174,12 +167,12 @@ impl TaskGroup {
     /// # Cancel safety
     /// Safe: asked to stop they stay.
     pub async fn close(&self, deadline: Deadline) -> Vec<String> {
-        self.shared.state.borrow_mut().closed = true;
-        self.shared.stop.cancel();
+        self.inner.state.borrow_mut().closed = true;
+        self.inner.stop.cancel();
         let all_left = async {
             loop {
-                let changed = self.shared.changed.notified();
-                if self.shared.state.borrow().running.is_empty() {
+                let changed = self.inner.changed.notified();
+                if self.inner.state.borrow().running.is_empty() {
                     return;
                 }
                 changed.await;
@@ -189,8 +182,8 @@ impl TaskGroup {
             return Vec::new();
         }
         let left = self.running();
-        tracing::warn!(group = %self.shared.name, tasks = ?left, "tasks did not stop in time");
-        self.shared.abort_all();
+        tracing::warn!(group = %self.inner.name, tasks = ?left, "tasks did not stop in time");
+        self.inner.abort_all();
         left
     }
 
@@ -200,8 +193,8 @@ impl TaskGroup {
     /// Safe; the panic is kept.
     pub async fn panicked(&self) -> TaskPanic {
         loop {
-            let changed = self.shared.changed.notified();
-            let panicked = self.shared.state.borrow().panicked.clone();
+            let changed = self.inner.changed.notified();
+            let panicked = self.inner.state.borrow().panicked.clone();
             match panicked {
                 Some(panic) => return panic,
                 None => changed.await,
@@ -213,20 +206,20 @@ impl TaskGroup {
 impl fmt::Debug for TaskGroup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TaskGroup")
-            .field("name", &self.shared.name)
+            .field("name", &self.inner.name)
             .finish_non_exhaustive()
     }
 }
 
 impl Drop for TaskGroup {
     fn drop(&mut self) {
-        self.shared.state.borrow_mut().closed = true;
-        self.shared.stop.cancel();
-        self.shared.abort_all();
+        self.inner.state.borrow_mut().closed = true;
+        self.inner.stop.cancel();
+        self.inner.abort_all();
     }
 }
 
-impl Shared {
+impl Group {
     fn abort_all(&self) {
         // Collected first: a task that is dropped leaves, which changes the map.
         let handles: Vec<AbortHandle> = self
@@ -241,20 +234,20 @@ impl Shared {
 }
 
 /// Signs a task off however it ends.
-struct Leave {
-    shared: Rc<Shared>,
+struct TaskGuard {
+    inner: Rc<Group>,
     number: u64,
 }
 
-impl Leave {
+impl TaskGuard {
     fn panicked(&self, text: String) {
-        let group = &self.shared.name;
-        let mut state = self.shared.state.borrow_mut();
+        let group = &self.inner.name;
+        let mut state = self.inner.state.borrow_mut();
         let task = state
             .running
             .get(&self.number)
             .map_or_else(String::new, |running| running.name.clone());
-        match &self.shared.fail_stop {
+        match &self.inner.fail_stop {
             Some(fail_stop) => {
                 fail_stop.end(format_args!(
                     "the task `{task}` of `{group}` panicked: {text}"
@@ -266,10 +259,10 @@ impl Leave {
     }
 }
 
-impl Drop for Leave {
+impl Drop for TaskGuard {
     fn drop(&mut self) {
-        self.shared.state.borrow_mut().running.remove(&self.number);
-        self.shared.changed.notify_waiters();
+        self.inner.state.borrow_mut().running.remove(&self.number);
+        self.inner.changed.notify_waiters();
     }
 }
 

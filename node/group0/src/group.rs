@@ -36,7 +36,7 @@ use cql_mutation::Mutation;
 use cql_schema::SchemaChange;
 use cql_types::{HostId, Space, TableId, Uuid, WriteTime};
 use node_cluster::{ClusterState, schema_events};
-use node_env::{BrokenRule, SeededRng};
+use node_env::{InjectedBugs, SeededRng, injected_bug};
 use node_local::LocalFrame;
 use node_raft::{Driver, GroupId, GroupState, LogEntry, Members, Payload, Snapshot};
 use system_tables::types::NodeState;
@@ -233,7 +233,7 @@ pub(crate) struct Group0 {
     has_skipped_entries: bool,
     served: BTreeMap<HostId, Served>,
     effects: Vec<Effect>,
-    broken: Option<BrokenRule>,
+    bugs: InjectedBugs,
 }
 
 /// The bytes of entries behind which a message or a frame takes no more: the largest command must still fit beside them.
@@ -259,7 +259,7 @@ pub(crate) struct Begin {
     pub(crate) log: KeptLog,
     pub(crate) frame_max: usize,
     pub(crate) schema_max: usize,
-    pub(crate) broken: Option<BrokenRule>,
+    pub(crate) bugs: InjectedBugs,
 }
 
 impl Group0 {
@@ -306,7 +306,7 @@ impl Group0 {
             has_skipped_entries: false,
             served: BTreeMap::new(),
             effects: Vec::new(),
-            broken: begin.broken,
+            bugs: begin.bugs,
         };
         group0.turn(now)?;
         group0.keep(Some(begin.next), begin.applied, None, now)?;
@@ -533,7 +533,7 @@ impl Group0 {
             }
         }
         // The next start goes on behind these rows, and the node's clock will not tell it where that is.
-        if at.0 > now.0 + FOREIGN_MICROS && self.broken != Some(BrokenRule::ClocksStayApart) {
+        if at.0 > now.0 + FOREIGN_MICROS && !injected_bug!(self.bugs, AdoptRemoteClock) {
             self.begun.write(clock_rows(at))?;
             self.begun.assigned = Some(now);
         }

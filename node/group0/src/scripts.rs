@@ -174,7 +174,7 @@ impl Machine {
             },
             frame_max,
             schema_max: 6 << 20,
-            broken: None,
+            bugs: node_env::InjectedBugs::NONE,
         };
         let (group0, effects) = start.begin(origin, &VERSIONS, now).unwrap();
         self.group0 = Some(group0);

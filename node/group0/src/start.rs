@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
 use node_cluster::{LocalImage, LocalNode, load, topology_key};
-use node_env::{BrokenRule, Deadline, Rng, SeededRng};
+use node_env::{Deadline, InjectedBugs, Rng, SeededRng, injected_bug};
 use node_local::{LocalFrame, LocalStore};
 use node_raft::{Driver, GroupId, GroupState, MemberId, Members, Settings};
 use system_tables::system;
@@ -71,7 +71,7 @@ pub async fn start(
         log_length: options.log_length,
         frame_max,
         schema_max: options.schema_max,
-        broken: parts.env.broken,
+        bugs: parts.env.bugs,
     };
     let (group0, effects) = start.begin(origin, versions, now)?;
     let late = group0.late("add_entry");
@@ -192,7 +192,7 @@ pub(crate) struct Start<'a> {
     pub(crate) log_length: LogLength,
     pub(crate) frame_max: usize,
     pub(crate) schema_max: usize,
-    pub(crate) broken: Option<BrokenRule>,
+    pub(crate) bugs: InjectedBugs,
 }
 
 impl Start<'_> {
@@ -258,7 +258,7 @@ impl Start<'_> {
             hosts,
         } = old;
         let member = member(self.local.host_id)?;
-        if self.broken == Some(BrokenRule::MembersAreKept) {
+        if injected_bug!(self.bugs, ForgetMembers) {
             state.members = Members::of_voters([member]);
             state.snapshot.members = state.members.clone();
         }
@@ -272,13 +272,13 @@ impl Start<'_> {
             bootstrapped,
             at,
         )?)?;
-        if self.broken == Some(BrokenRule::VotesAreKept) {
+        if injected_bug!(self.bugs, ForgetVote) {
             state.hard_state.vote = None;
         }
-        if self.broken == Some(BrokenRule::CommitIndexIsPersisted) {
+        if injected_bug!(self.bugs, ForgetCommitIndex) {
             state.hard_state.commit = state.applied;
         }
-        if self.broken == Some(BrokenRule::StartsAgree) && newest.is_some() {
+        if injected_bug!(self.bugs, WriteOutsideRaftLog) && newest.is_some() {
             frame.apply(&system::topology::set_version(&topology_key(), 1, at).try_into()?);
         }
         if kept_group(self.image)?.is_none() {
@@ -330,7 +330,7 @@ impl Start<'_> {
             log,
             frame_max: self.frame_max,
             schema_max: self.schema_max,
-            broken: self.broken,
+            bugs: self.bugs,
         };
         Ok(Group0::begin(begin, now)?)
     }
@@ -392,7 +392,7 @@ impl Start<'_> {
             log: KeptLog::after(applied, self.log_length),
             frame_max: self.frame_max,
             schema_max: self.schema_max,
-            broken: self.broken,
+            bugs: self.bugs,
         };
         Ok(Group0::begin(begin, now)?)
     }

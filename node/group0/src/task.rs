@@ -14,7 +14,7 @@ use bytes::Bytes;
 use cql_schema::SchemaChange;
 use cql_types::{HostId, Space, TableId};
 use node_cluster::{ClusterState, Drain, LocalImage, LocalNode, SpaceAssignment};
-use node_env::{Deadline, Env, Point, Published};
+use node_env::{Deadline, Env, InjectionPoint, Published};
 use node_local::{
     LocalFrame, LocalStore, LocalStoreError, SpaceAllocator, StorageWriteError as WriteError,
 };
@@ -46,19 +46,19 @@ const TICK: Duration = Duration::from_millis(100);
 const MESSAGES_BYTES: usize = 4 << 20;
 
 /// A change can still be refused.
-const BEFORE_KEEP: Point = Point::new(
+const BEFORE_KEEP: InjectionPoint = InjectionPoint::new(
     "group0_keep_before",
     "before the frame of an agreed change is written; a failure refuses the change",
 );
 
 /// A change is durable, and nobody knows.
-const AFTER_KEEP: Point = Point::new(
+const AFTER_KEEP: InjectionPoint = InjectionPoint::new(
     "group0_keep_after",
     "after the frame of an agreed change is durable, before its state is published; a failure ends the node",
 );
 
 /// Named as the tests of other systems know it.
-const DEAD_AFTER: Point = Point::new(
+const DEAD_AFTER: InjectionPoint = InjectionPoint::new(
     "raft-group-registry-fd-threshold-in-ms",
     "a member of group 0 counts as dead after a silence of `value` milliseconds",
 );
@@ -481,7 +481,7 @@ impl Group0Task {
     /// Takes an event and everything that follows from it at once.
     async fn drive(&mut self, event: Event) {
         let clock = &self.hands.env.clock;
-        self.group0.corrected = clock.is_floor_ahead().then(|| clock.newest_time());
+        self.group0.corrected = clock.is_write_time_ahead().then(|| clock.newest_time());
         let now = clock.write_time();
         let effects = self.group0.step(event, now);
         let leader = Some(self.group0.leading_host())
@@ -663,4 +663,4 @@ fn discard(spaces: SpaceAllocator, dead: DeadSpace) -> Coming {
     })
 }
 
-pub(crate) const POINTS: &[Point] = &[BEFORE_KEEP, AFTER_KEEP, DEAD_AFTER];
+pub(crate) const POINTS: &[InjectionPoint] = &[BEFORE_KEEP, AFTER_KEEP, DEAD_AFTER];

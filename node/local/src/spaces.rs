@@ -45,7 +45,7 @@ impl SpaceAllocator {
     /// # Cancel safety
     /// Safe; the space may or may not be dead.
     pub async fn kill(&self, space: Space) -> Result<(), StorageError> {
-        self.storage.kill(SpaceRange::whole(space)).await
+        self.storage.drop_range(SpaceRange::whole(space)).await
     }
 
     /// Whether a space was given up.

@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use cql_protocol::{Compression, ErrorCode, Version};
 use cql_types::length_usize;
 use node_auth::{Access, GuardrailCounters};
-use node_env::shares::Share;
-use node_env::{Env, Lane, Published, Sampling};
+use node_env::scheduler::Share;
+use node_env::{Env, Published, Sampling, SerialOffload};
 
 use crate::connected::ConnectedClients;
 use crate::counters::AccessCounters;
@@ -34,7 +34,7 @@ pub struct Clients {
     pub guardrail_counters: Arc<GuardrailCounters>,
     levels: Arc<Mutex<BTreeMap<Arc<str>, Arc<Share>>>>,
     /// Where the passwords of logins are checked.
-    pub passwords: Lane,
+    pub passwords: SerialOffload,
     pub(crate) rates: Rates,
     /// Prepared statements.
     pub statements: StatementCache,
@@ -64,7 +64,7 @@ impl Clients {
             counters: Arc::default(),
             guardrail_counters: Arc::default(),
             levels: Arc::default(),
-            passwords: Lane::new("check a password", &env.spawn),
+            passwords: SerialOffload::new("check a password", &env.spawn),
             rates: Rates::default(),
             statements: StatementCache::new(options.statement_bytes),
             connected: (0..shards).map(|_| Arc::default()).collect(),

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use cql_protocol::{Limits, Supported};
 use node_coordinator::Coordinator;
-use node_env::{BrokenRule, Env, FailStop, Reader, Sampling, Setting};
+use node_env::{Env, FailStop, InjectedBugs, Reader, Sampling, Setting};
 use node_group0::Group0Handle;
 
 use crate::client_memory::ClientMemory;
@@ -41,7 +41,7 @@ pub struct Service {
     pub(crate) sampling: Setting<Sampling>,
     pub(crate) policy: RefCell<Reader<Policy>>,
 
-    pub(crate) broken: Option<BrokenRule>,
+    pub(crate) bugs: InjectedBugs,
 }
 
 impl Service {
@@ -83,7 +83,7 @@ impl Service {
             sampling: Setting::from(&clients.sampling),
             policy: RefCell::new(clients.policy.subscribe()),
 
-            broken: env.broken,
+            bugs: env.bugs,
         }
     }
 

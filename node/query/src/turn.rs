@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use node_env::NodeClock;
-use node_env::shares::{Class, Scheduler, Waiting};
+use node_env::scheduler::{Class, Scheduler, YieldState};
 
 /// Frames that are executed in one turn.
 const FRAMES_MAX: usize = 64;
@@ -55,7 +55,7 @@ impl Turn {
         scheduler: &Scheduler,
         work: impl Future<Output = T>,
     ) -> T {
-        let (mut work, mut waiting) = (pin!(work), Waiting::default());
+        let (mut work, mut waiting) = (pin!(work), YieldState::default());
         poll_fn(|context| {
             self.start.set(self.clock.monotonic());
             self.frames.set(0);

@@ -23,7 +23,7 @@ mod siblings;
 mod view;
 
 pub use error::{ApplyError, FetchError, NoAnswer};
-pub use node_storage::floor::{AllPinned, FloorPin};
+pub use node_storage::watermark::{AllPinned, WatermarkPin};
 pub use node_storage::{
     LogError, LogPosition, StorageError, WriteBatch, WriteError as StorageWriteError,
 };

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use cql_types::{ShardId, TableId, Token};
 use node_env::Metric;
-use node_env::shares::Share;
+use node_env::scheduler::Share;
 use node_storage::{SpaceRange, UnflushedRows};
 use tokio::sync::{mpsc, oneshot};
 

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use cql_types::ShardId;
 use node_env::Deadline;
-use node_env::shares::Scheduler;
+use node_env::scheduler::Scheduler;
 use slab::Slab;
 use tokio::sync::{Notify, oneshot};
 

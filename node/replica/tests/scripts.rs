@@ -180,7 +180,11 @@ impl Machine {
                 );
             }
             Command::Kill(space) => {
-                return outcome(node.storage.kill(SpaceRange::whole(Space(*space))).await);
+                return outcome(
+                    node.storage
+                        .drop_range(SpaceRange::whole(Space(*space)))
+                        .await,
+                );
             }
             Command::Table(space) => {
                 let shards = u32::try_from(node.shards.len()).unwrap();

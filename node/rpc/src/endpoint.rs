@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::HostId;
-use node_env::{Env, Injections, Lane, NodeClock, Published, SeededRng};
+use node_env::{Env, Injections, NodeClock, Published, SeededRng, SerialOffload};
 use node_tls::NodeTls;
 use parking_lot::Mutex;
 use tokio::sync::broadcast;
@@ -57,7 +57,7 @@ pub(crate) struct EndpointInner {
     /// How many connections other nodes have opened.
     pub(crate) accepted_count: node_env::Counter,
     pub(crate) options: ConnectionOptions,
-    pub(crate) handshakes: Lane,
+    pub(crate) handshakes: SerialOffload,
     /// Where each node was last heard, and when.
     last_seen: Mutex<BTreeMap<HostId, (SocketAddr, Duration)>>,
     /// The reasons of the rejections that were logged lately, and when.
@@ -95,7 +95,7 @@ impl Endpoint {
             counters: RpcCounters::default(),
             accepted_count: node_env::Counter::default(),
             options,
-            handshakes: Lane::new("internode TLS handshake", &env.spawn),
+            handshakes: SerialOffload::new("internode TLS handshake", &env.spawn),
             last_seen: Mutex::default(),
             logged_rejections: Mutex::default(),
             disconnects,

@@ -1,6 +1,6 @@
 //! The verbs that nodes may send each other: one table, with a line per verb.
 
-use node_env::Point;
+use node_env::InjectionPoint;
 
 /// Connections of one class never wait for those of another: a heartbeat does not stand behind a page of rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -63,9 +63,9 @@ pub struct Verb {
     /// The feature that a peer must have to understand it; `None` for those that every version knows.
     pub feature: Option<&'static str>,
     /// Before it is sent.
-    pub send_point: Point,
+    pub send_point: InjectionPoint,
     /// After it has arrived, before it is done.
-    pub receive_point: Point,
+    pub receive_point: InjectionPoint,
 }
 
 /// Declares verbs, their injection points, and [`VERBS`].
@@ -88,11 +88,11 @@ macro_rules! verbs {
                 fencing: Fencing::$fencing,
                 idempotent: $idempotent,
                 feature: $feature,
-                send_point: Point::new(
+                send_point: InjectionPoint::new(
                     concat!("rpc_send_", $name),
                     concat!("before this node sends `", $name, "` to a peer"),
                 ),
-                receive_point: Point::new(
+                receive_point: InjectionPoint::new(
                     concat!("rpc_receive_", $name),
                     concat!("before this node handles `", $name, "` from a peer"),
                 ),
@@ -138,7 +138,7 @@ pub(crate) fn by_number(number: u16) -> Option<&'static Verb> {
 
 /// The injection points of all verbs, to be registered when a node starts.
 #[must_use]
-pub fn points() -> Vec<Point> {
+pub fn points() -> Vec<InjectionPoint> {
     let both = |verb: &&'static Verb| [verb.send_point, verb.receive_point];
     VERBS.iter().flat_map(both).collect()
 }

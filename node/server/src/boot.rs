@@ -138,7 +138,7 @@ pub(crate) async fn boot_with(
     );
     let agreed = agreed.await?;
     // The batch log may still bring old writes when the commit logs are done with.
-    let earlier_batches = storage.floors().pin_all();
+    let earlier_batches = storage.watermarks().pin_all();
     let replayed = shards::replay(&storage, &agreed.published, &agreed.running).await?;
     let shared = NodeShared {
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use cql_protocol::{ErrorBody, ErrorKind};
 use node_config::{Config, Limit};
-use node_env::{Deadline, Lane, Published};
+use node_env::{Deadline, Published, SerialOffload};
 use node_query::{AccessCounters, Ended, Service, serve, turn_away};
 use node_tls::{ClientTls, TLS_HANDSHAKE};
 use tokio::net::TcpStream;
@@ -27,7 +27,7 @@ const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(10);
 /// The way in for the clients of all shards.
 pub(crate) struct Door {
     tls: Option<Published<ClientTls>>,
-    handshakes: Lane,
+    handshakes: SerialOffload,
     config: Published<Config>,
     counters: Arc<AccessCounters>,
     open: Mutex<Open>,
@@ -72,7 +72,7 @@ impl Door {
                 budget.served as usize + budget.refused as usize,
             )),
             tls,
-            handshakes: Lane::new("TLS handshake with a client", &node.env.spawn),
+            handshakes: SerialOffload::new("TLS handshake with a client", &node.env.spawn),
             config: node.config.clone(),
             counters: Arc::clone(&node.clients.counters),
             open: Mutex::default(),

@@ -17,7 +17,7 @@ pub(crate) async fn look_up_hosts(config: Config, env: &Env) -> Result<Config, B
     let mut found = BTreeMap::new();
     for name in config.host_names() {
         if !found.contains_key(name) {
-            let addresses = env.look_up(name, deadline).await;
+            let addresses = env.resolve(name, deadline).await;
             found.insert(
                 name.to_owned(),
                 addresses.map_err(|error| error.to_string()),
@@ -55,7 +55,7 @@ mod tests {
             let text = missing.to_string();
             assert!(text.contains("rpc_address = db1"), "{text}");
             let address = "10.0.0.1".parse().unwrap();
-            machine.hosts.set("db1", &[address]);
+            machine.resolver.set("db1", &[address]);
             let config = look_up_hosts(config, &env).await.unwrap();
             assert_eq!(config.native(), (address, 9042));
         });

@@ -89,7 +89,7 @@ impl NodeShared {
         self.clients.policy.publish(options.query.policy);
         self.clients.limits.publish(options.query.limits);
         let patience = Duration::from_millis(new.options.clock_jump_patience_in_ms);
-        self.env.clock.set_patience(patience);
+        self.env.clock.set_jump_timeout(patience);
     }
 }
 

@@ -184,7 +184,7 @@ mod tests {
 
     use goldenscript::{Context, Runner};
     use node_config::{Bytes, Loaded, Machine, Sources, load};
-    use node_env::Point;
+    use node_env::InjectionPoint;
 
     use super::*;
 
@@ -260,7 +260,7 @@ mod tests {
 
     #[test]
     fn injections_are_there_before_their_points() {
-        let point = Point::new("begin", "the first thing");
+        let point = InjectionPoint::new("begin", "the first thing");
         let injections = Injections::new();
         let enable = |wanted: &str| {
             let config = options_with(&["--error-injections-at-startup", wanted]).config;

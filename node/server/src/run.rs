@@ -12,7 +12,7 @@ use std::time::Duration;
 use backend::Factory;
 use node_api::{Guard, Operator, Services};
 use node_config::{ClientEncryption, Config, Source};
-use node_env::{Deadline, Env, LoopHandle, Point, Published, TaskGroup};
+use node_env::{Deadline, Env, InjectionPoint, LoopHandle, Published, TaskGroup};
 use node_rpc::{Listener, TcpNetwork};
 use node_storage::{ShardStore, StorageError};
 use node_tls::ClientTls;
@@ -56,10 +56,12 @@ const LEAD_PATIENCE: Duration = Duration::from_secs(1);
 const TASK_PATIENCE: Duration = Duration::from_secs(1);
 
 /// The node looks at the wall clock, once a second, in a task that all rely on.
-const CLOCK_LOOKS: Point = Point::new("clock_looks", "the node looks at the wall clock");
+const CLOCK_LOOKS: InjectionPoint =
+    InjectionPoint::new("clock_looks", "the node looks at the wall clock");
 
 /// The node was told to stop.
-const STOP_BEGINS: Point = Point::new("stop_begins", "the node was told to stop and begins to");
+const STOP_BEGINS: InjectionPoint =
+    InjectionPoint::new("stop_begins", "the node was told to stop and begins to");
 
 /// A node that serves.
 struct Serving {
@@ -119,7 +121,7 @@ async fn start(
     env.injections
         .register(&[CLOCK_LOOKS, CONNECTION_BEGINS, STOP_BEGINS]);
     let patience = Duration::from_millis(config.options.clock_jump_patience_in_ms);
-    env.clock.set_patience(patience);
+    env.clock.set_jump_timeout(patience);
     let mut options = node_options(&config);
     options.storage.start_without = damaged_logs(&config)?;
     let (tls, renewal) = client_tls(&env, &config)?.unzip();
@@ -357,7 +359,7 @@ impl Serving {
         {
             match error {
                 // A large compaction, most often; the next start begins it again.
-                StorageError::Late { .. } => {
+                StorageError::Timeout { .. } => {
                     tracing::info!(%error, "the node does not wait for all upkeep to end");
                 }
                 _ => {

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use node_env::{Deadline, Injections, LoopHandle, Point, TaskGroup};
+use node_env::{Deadline, InjectionPoint, Injections, LoopHandle, TaskGroup};
 use node_query::{Ended, Service};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -17,7 +17,7 @@ use crate::rest_guard::AuditQueue;
 use crate::run::close;
 
 /// A connection begins, in a task that only its client relies on.
-pub(crate) const CONNECTION_BEGINS: Point = Point::new(
+pub(crate) const CONNECTION_BEGINS: InjectionPoint = InjectionPoint::new(
     "connection_begins",
     "a driver's connection is taken by its shard",
 );

@@ -5,8 +5,8 @@
 use cql_mutation::{LeftOut, LongCell, Mutation, RowBuf};
 use cql_types::{Space, WriteTime, length_u32};
 
+use crate::commitlog::frame::{SharedValue, u32_at, u64_at};
 use crate::layout::value::take_bytes;
-use crate::log::frame::{Apart, u32_at, u64_at};
 
 /// Changes that are logged together and become visible together.
 #[derive(Clone, Debug, Default)]
@@ -71,19 +71,19 @@ impl WriteBatch {
         let take = |(_, mutation): &mut (Space, Mutation)| mutation.update.take_long(row_bytes);
         let cells: Vec<Vec<LongCell>> = self.mutations.iter_mut().map(take).collect();
         let values = cells.iter().flatten().map(LongCell::value);
-        let apart = left_out.iter().zip(values);
-        let apart = apart.map(|(left_out, bytes)| Apart {
+        let shared = left_out.iter().zip(values);
+        let shared = shared.map(|(left_out, bytes)| SharedValue {
             at: left_out.at,
             bytes,
         });
         Some(SharedBody {
             bytes,
-            apart: apart.collect(),
+            shared: shared.collect(),
             cells,
         })
     }
 
-    /// `encode` appends a mutation and answers how many bytes of it lie apart.
+    /// `encode` appends a mutation and answers how many bytes of it are shared.
     fn encode_with(
         &self,
         out: &mut Vec<u8>,
@@ -96,8 +96,8 @@ impl WriteBatch {
             out.extend_from_slice(&space.0.to_le_bytes());
             let at = out.len();
             out.extend_from_slice(&[0; 4]);
-            let apart = encode(mutation, out);
-            let length = length_u32(out.len() - at - 4 + apart);
+            let shared = encode(mutation, out);
+            let length = length_u32(out.len() - at - 4 + shared);
             if let Some(field) = out.get_mut(at..at + 4) {
                 field.copy_from_slice(&length.to_le_bytes());
             }
@@ -108,7 +108,7 @@ impl WriteBatch {
 /// The body of a frame whose long values are not copied into it.
 pub(crate) struct SharedBody {
     pub(crate) bytes: Vec<u8>,
-    pub(crate) apart: Vec<Apart>,
+    pub(crate) shared: Vec<SharedValue>,
     /// The same values for the memtable, for each mutation of the batch.
     pub(crate) cells: Vec<Vec<LongCell>>,
 }
@@ -213,13 +213,13 @@ mod tests {
             body.bytes.len()
         );
         let cells: Vec<_> = body.cells.iter().flatten().collect();
-        let lengths = body.apart.iter().map(|value| value.bytes.len());
+        let lengths = body.shared.iter().map(|value| value.bytes.len());
         assert!(lengths.eq([7_000, 8_000, 9_000]));
-        for (value, cell) in body.apart.iter().zip(cells) {
+        for (value, cell) in body.shared.iter().zip(cells) {
             assert_eq!(value.bytes.as_ptr(), cell.value().as_ptr());
         }
         let mut whole = body.bytes;
-        for value in body.apart.iter().rev() {
+        for value in body.shared.iter().rev() {
             whole.splice(value.at..value.at, value.bytes.iter().copied());
         }
         assert_eq!(whole, expected);

@@ -18,10 +18,10 @@ use backend::Factory;
 use node_env::files::{Access, FileLock, read_all};
 use node_env::{FileError, FileErrorKind, Files, Rng, SyncPoint};
 
+use crate::commitlog::LogId;
+use crate::commitlog::segment::{HEADER, SegmentHeader};
 use crate::directory_id::DirectoryId;
 use crate::error::StorageError;
-use crate::log::LogId;
-use crate::log::segment::{HEADER, SegmentHeader};
 use crate::options::StorageOptions;
 
 /// The folders that a node makes for itself.
@@ -118,8 +118,8 @@ pub(crate) fn claim(
 ) -> Result<Directories, StorageError> {
     let (directory, logs) = (&*options.directory, &*options.log_directory);
     if let Owner::Nobody = owner(files, directory, logs)? {
-        refuse_inside(files, directory, logs)?;
-        refuse_inside(files, logs, directory)?;
+        reject_nested(files, directory, logs)?;
+        reject_nested(files, logs, directory)?;
     }
     files.create_dirs_all(&[directory, logs], SYNC_DIRECTORY)?;
     let mut locks = vec![files.lock(&directory.join(LOCK_FILE))?];
@@ -210,7 +210,7 @@ fn owner(files: &dyn Files, directory: &Path, logs: &Path) -> Result<Owner, Stor
 
 /// Refuses a new directory inside of another node's: with a path one level too deep, a node would start empty beside its
 /// data. Only the `other` directory of the same node may lie around it.
-fn refuse_inside(files: &dyn Files, directory: &Path, other: &Path) -> Result<(), StorageError> {
+fn reject_nested(files: &dyn Files, directory: &Path, other: &Path) -> Result<(), StorageError> {
     let outside = directory.ancestors().skip(1);
     for outer in outside.filter(|outer| *outer != other) {
         // What cannot be read, or is something else, is nobody's data.

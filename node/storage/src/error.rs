@@ -1,27 +1,33 @@
 //! Storage errors, in the caller's terms.
 
 use std::fmt;
+use std::path::PathBuf;
 
 use cql_mutation::DecodeError;
 use cql_types::Space;
 use node_env::FileError;
 use node_env::spawn::OffloadError;
 
-use crate::layout::key::parse_place;
-use crate::log::LogError;
-use crate::log::replay::ReplayError;
+use crate::commitlog::LogError;
+use crate::commitlog::reader::ReplayError;
+use crate::layout::key::parse_space_token;
 
 /// Why a write was not accepted, or is in doubt.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WriteError {
     /// The log did not take it; see there whether anything was written.
-    Log(LogError),
+    #[error(transparent)]
+    Log(#[from] LogError),
     /// The space is not one for data.
+    #[error("{space} is reserved for storage metadata and cannot hold rows")]
     NotForData {
         /// The space that the write named.
         space: Space,
     },
     /// Too much is not flushed yet and the wait for it took too long; nothing was written. Try again later.
+    #[error(
+        "{unflushed_bytes} bytes are waiting for a flush, and the limit is {limit_bytes}; try again later"
+    )]
     Overloaded {
         /// Bytes that wait for a flush.
         unflushed_bytes: u64,
@@ -45,42 +51,20 @@ impl WriteError {
     }
 }
 
-impl fmt::Display for WriteError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Log(error) => error.fmt(f),
-            Self::NotForData { space } => {
-                write!(f, "{space} takes no rows; it belongs to the store itself")
-            }
-            Self::Overloaded {
-                unflushed_bytes,
-                limit_bytes,
-            } => write!(
-                f,
-                "{unflushed_bytes} bytes wait for a flush, at most {limit_bytes} may; try again later"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for WriteError {}
-
-impl From<LogError> for WriteError {
-    fn from(error: LogError) -> Self {
-        Self::Log(error)
-    }
-}
-
 /// Why stored data could not be opened, read or merged.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum StorageError {
     /// The storage engine failed.
-    Engine(backend::Error),
+    #[error(fmt = engine_error)]
+    Engine(#[from] backend::Error),
     /// A file outside of the engine.
-    File(FileError),
+    #[error("{0}")]
+    File(#[from] FileError),
     /// An old commit log.
-    Replay(ReplayError),
+    #[error("{0}")]
+    Replay(#[from] ReplayError),
     /// Stored bytes are not what they should be.
+    #[error(fmt = corrupt_value)]
     Corrupt {
         /// The item that was being read.
         what: &'static str,
@@ -88,74 +72,94 @@ pub enum StorageError {
         why: Option<DecodeError>,
     },
     /// The directory holds other things, and no data of ours.
+    #[error("{} has no FORMAT file, but contains {}; choose an empty directory, or restore the file if this is a \
+         Messina data directory", .directory.display(), .found.display())]
     Foreign {
         /// Which directory.
-        directory: std::path::PathBuf,
+        directory: PathBuf,
         /// The first of them.
-        found: std::path::PathBuf,
+        found: PathBuf,
     },
     /// The directory lies in the data of a node.
+    #[error("{} is inside the data directory of a node (found {}); choose a directory outside of it", .directory.display(), .format.display())]
     Inside {
         /// Which directory.
-        directory: std::path::PathBuf,
+        directory: PathBuf,
         /// The format file that says so.
-        format: std::path::PathBuf,
+        format: PathBuf,
     },
     /// The data is of another version.
+    #[error("{} says {found}, which this version cannot read; choose another directory or another version", .file.display())]
     Format {
         /// The format file of the directory.
-        file: std::path::PathBuf,
+        file: PathBuf,
         /// The format that the file names.
         found: String,
     },
     /// There is data, and the directory of its commit logs is not the one that was made with it.
+    #[error("the commit logs of this data are not in {}, and acknowledged writes may exist only in them; \
+         mount or set the commit log directory that this data was written with", .directory.display())]
     LogsMissing {
         /// Where the logs should be.
-        directory: std::path::PathBuf,
+        directory: PathBuf,
     },
     /// The commit logs are those of another data directory.
+    #[error("the commit log in {} belongs to another data directory than {}; mount or set the two directories that \
+         were written together", .logs.display(), .directory.display())]
     OtherLog {
         /// The data directory.
-        directory: std::path::PathBuf,
+        directory: PathBuf,
         /// The log directory.
-        logs: std::path::PathBuf,
+        logs: PathBuf,
     },
     /// The data was written with another engine, which this one would not find.
+    #[error("the data in {} was written with the engine {found}, and the engine {wanted} cannot read it; set the \
+         option backend to {found}, or choose an empty directory", .directory.display())]
     OtherEngine {
         /// The data directory.
-        directory: std::path::PathBuf,
+        directory: PathBuf,
         /// The engine that wrote it.
         found: String,
         /// The engine that was to open it.
         wanted: &'static str,
     },
     /// The engine is empty, and the commit logs say that it was not.
+    #[error("the files of the storage engine are missing in {}, but the commit logs show that it held data; restore them", .directory.display())]
     EngineMissing {
         /// Where its files should be.
-        directory: std::path::PathBuf,
+        directory: PathBuf,
     },
     /// A read asks for a token of which the shard has no space.
-    NotHere {
+    #[error("token {token} does not belong to this shard; refresh the topology and retry")]
+    TokenNotOwned {
         /// The token.
         token: cql_types::Token,
     },
-    /// The columns that a read wants of one row have more bytes than the page allows a row. Ask again when there is room.
+    /// The columns that a read wants of one row have more bytes than the page allows a row. Ask again when there is space.
+    #[error("the selected columns of a row exceed the size limit of the page")]
     RowOutgrowsPage,
     /// Work could not be handed to another thread.
-    Offload(OffloadError),
+    #[error("{0}")]
+    Offload(#[from] OffloadError),
     /// A compaction that was asked for has failed; nothing has changed.
+    #[error("the compaction failed: {why}")]
     Compaction {
         /// The engine's words.
         why: String,
     },
     /// Something did not end in time. Nothing is lost: the next start replays what was not flushed.
-    Late {
+    #[error(
+        "timed out waiting for {what}; nothing is lost, the next start replays what is not flushed"
+    )]
+    Timeout {
         /// The work that took too long.
         what: String,
     },
-    /// The merger has ended; the node is going down.
+    /// The flush worker has ended; the node is going down.
+    #[error("the storage is shutting down")]
     Stopped,
     /// All numbers of spaces were used.
+    #[error("all 4 billion space numbers are used; move the data to a new node")]
     NoMoreSpaces,
 }
 
@@ -179,7 +183,7 @@ impl StorageError {
         )
     }
 
-    /// Whether freeing space would cure it.
+    /// Whether freeing space would fix it.
     #[must_use]
     pub fn is_no_space(&self) -> bool {
         match self {
@@ -194,164 +198,36 @@ impl StorageError {
             | Self::OtherLog { .. }
             | Self::OtherEngine { .. }
             | Self::EngineMissing { .. }
-            | Self::NotHere { .. }
+            | Self::TokenNotOwned { .. }
             | Self::RowOutgrowsPage
             | Self::Offload(_)
             | Self::Compaction { .. }
-            | Self::Late { .. }
+            | Self::Timeout { .. }
             | Self::Stopped
             | Self::NoMoreSpaces => false,
         }
     }
 }
 
-impl fmt::Display for StorageError {
-    // One thing: each error and its text.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Engine(backend::Error::Lost { keys, .. })
-                if let Some(((_, first), (_, last))) =
-                    parse_place(&keys.0).zip(parse_place(&keys.1)) =>
-            {
-                write!(
-                    f,
-                    "stored data is lost: a damaged block had rows of partitions with tokens from {first} to {last}; write \
-                     these again from a backup, then stop the node and remove the file engine/lost"
-                )
-            }
-            Self::Engine(error) => error.fmt(f),
-            Self::File(error) => error.fmt(f),
-            Self::Replay(error) => error.fmt(f),
-            Self::Corrupt { what, why: None } => {
-                write!(
-                    f,
-                    "{what} in the engine is damaged; restore it from a replica or a backup"
-                )
-            }
-            Self::Corrupt {
-                what,
-                why: Some(why),
-            } => {
-                write!(
-                    f,
-                    "{what} in the engine is damaged: {why}; restore it from a replica or a backup"
-                )
-            }
-            Self::LogsMissing { directory } => write!(
-                f,
-                "the commit logs of this data are not in {}, and acknowledged writes may be in them only; \
-                 mount or set the commit log directory that this data was written with",
-                directory.display()
-            ),
-            Self::OtherLog { directory, logs } => write!(
-                f,
-                "the commit log in {} belongs to another data directory than {}; mount or set the two that were written \
-                 together",
-                logs.display(),
-                directory.display()
-            ),
-            Self::OtherEngine {
-                directory,
-                found,
-                wanted,
-            } => write!(
-                f,
-                "the data in {} was written with the engine {found}, and the engine {wanted} would not find it; set the \
-                 option backend to {found}, or choose an empty directory",
-                directory.display()
-            ),
-            Self::EngineMissing { directory } => write!(
-                f,
-                "the files of the storage engine are missing in {}, and the commit logs say that it held data; restore them",
-                directory.display()
-            ),
-            Self::Foreign { directory, found } => write!(
-                f,
-                "{} has no file FORMAT of a data directory, but there is {}; choose an empty directory, \
-                 or bring the file back if the data is Messina's",
-                directory.display(),
-                found.display()
-            ),
-            Self::Inside { directory, format } => write!(
-                f,
-                "{} would lie inside the data of a node, which {} belongs to; choose a directory outside of it",
-                directory.display(),
-                format.display()
-            ),
-            Self::Format { file, found } => write!(
-                f,
-                "{} says {found}, which this version cannot read; choose another directory or another version",
-                file.display()
-            ),
-            Self::NotHere { token } => {
-                write!(
-                    f,
-                    "token {token} does not belong to this shard; ask for the topology again"
-                )
-            }
-            Self::RowOutgrowsPage => write!(
-                f,
-                "a row has more bytes in the columns that are asked for than the page allows"
-            ),
-            Self::Offload(error) => error.fmt(f),
-            Self::Compaction { why } => write!(f, "the compaction failed: {why}"),
-            Self::Late { what } => write!(
-                f,
-                "{what} did not end in time; nothing is lost, the next start replays what is not flushed"
-            ),
-            Self::Stopped => f.write_str("the storage is closing"),
-            Self::NoMoreSpaces => {
-                f.write_str("all 4 billion numbers of spaces are used; move the data to a new node")
-            }
-        }
+/// Names lost keys by their tokens, which an operator can look up.
+fn engine_error(error: &backend::Error, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    if let backend::Error::Lost { keys, .. } = error
+        && let Some(((_, first), (_, last))) =
+            parse_space_token(&keys.0).zip(parse_space_token(&keys.1))
+    {
+        return write!(
+            f,
+            "stored data is lost: a damaged block held rows of partitions with tokens from {first} to {last}; write \
+             these again from a backup, then stop the node and remove the file engine/lost"
+        );
     }
+    write!(f, "{error}")
 }
 
-impl std::error::Error for StorageError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Engine(error) => Some(error),
-            Self::File(error) => Some(error),
-            Self::Replay(error) => Some(error),
-            Self::Offload(error) => Some(error),
-            Self::Corrupt { .. }
-            | Self::Foreign { .. }
-            | Self::Inside { .. }
-            | Self::Format { .. }
-            | Self::LogsMissing { .. }
-            | Self::OtherLog { .. }
-            | Self::OtherEngine { .. }
-            | Self::EngineMissing { .. }
-            | Self::NotHere { .. }
-            | Self::RowOutgrowsPage
-            | Self::Compaction { .. }
-            | Self::Late { .. }
-            | Self::Stopped
-            | Self::NoMoreSpaces => None,
-        }
+fn corrupt_value(what: &str, why: &Option<DecodeError>, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    write!(f, "{what} in the engine is damaged")?;
+    if let Some(why) = why {
+        write!(f, ": {why}")?;
     }
-}
-
-impl From<backend::Error> for StorageError {
-    fn from(error: backend::Error) -> Self {
-        Self::Engine(error)
-    }
-}
-
-impl From<FileError> for StorageError {
-    fn from(error: FileError) -> Self {
-        Self::File(error)
-    }
-}
-
-impl From<ReplayError> for StorageError {
-    fn from(error: ReplayError) -> Self {
-        Self::Replay(error)
-    }
-}
-
-impl From<OffloadError> for StorageError {
-    fn from(error: OffloadError) -> Self {
-        Self::Offload(error)
-    }
+    f.write_str("; restore it from a replica or a backup")
 }

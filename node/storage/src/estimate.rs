@@ -9,8 +9,8 @@ use backend::{Direction, Engine};
 use cql_types::{Space, Token};
 
 use crate::error::StorageError;
-use crate::layout::cut::Reader;
 use crate::layout::key::{PartitionPrefix, parse_front};
+use crate::layout::long_keys::Reader;
 use crate::purge::rules::key_bounds;
 use crate::space::SpaceRange;
 

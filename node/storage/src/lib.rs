@@ -1,44 +1,59 @@
-//! One shard's data: commit log, memtable, flush, reads, purge; and the node's merger.
+//! The storage of a node: commit log, memtables, flush, compaction, reads and tombstone purging.
 //!
 //! ```text
-//!        apply                 read                                  one thread a shard
+//!        apply                 read                                  one thread per shard
 //!          │                     │
 //!          ▼                     ▼
-//!   log ─► memtable ──seal──► sealed memtables
-//!    │                               │ oldest first
-//!    ▼                               ▼
-//!   log thread: write, fdatasync    merger: older row + new row ─► ingest     one a node
-//!                                    │
-//!                                    ▼
-//!                              backend: one engine a node ◄── compaction, with hooks that drop garbage
+//!   commit log ─► memtable ──seal──► sealed memtables
+//!    │                                  │ oldest first
+//!    ▼                                  ▼
+//!   sync thread: write, fdatasync      flush worker: older row + new row ─► ingest     one per node
+//!                                       │
+//!                                       ▼
+//!                                 backend: one engine per node ◄── compaction, with a filter that drops garbage
 //! ```
 //!
-//! The engine is never written on the way of a request: a write costs a copy into the log's buffer and a search in a map.
+//! | where | what |
+//! |---|---|
+//! | `store` | the store of one shard: applies writes, serves reads, seals memtables and starts their flush |
+//! | `commitlog`, `replay` | segments, the sync thread (`commitlog/sync.rs`), replay at startup |
+//! | `memtable`, `backpressure` | rows in memory, and their memory budget |
+//! | `flush` | the flush worker, which writes memtables to the engine (`flush/memtable.rs`) and runs tombstone GC |
+//! | `compaction`, `purge` | the compaction thread, and the rules for dropping tombstones and expired data |
+//! | `read`, `layout` | merging memtables with the engine; keys and values in the engine |
+//!
+//! The engine is never written on the path of a request: a write costs a copy into the commit log's buffer and a search in a map.
 //! Flushes merge with the older row, so a read finds at most one stored version of a row.
 //!
+//! A *space* is not a keyspace. It is the number that prefixes all engine keys of one incarnation of a table. Numbers are never
+//! reused, so `DROP` and `TRUNCATE` only mark a space dead, and compaction reclaims it.
+//!
 //! # Invariants
-//! * An answer leaves when the highest log position it depends on is durable ([`ShardStore::durable`]).
-//! * A batch is one frame of the log and becomes visible in one turn.
-//! * Only the merger writes the engine, one job at a time; rows and the flushed position of their log come in together.
-//! * A tombstone goes only if it is older than the gc grace of its table and below the replay floor of its space
-//!   ([`floor`]); those of ranges and partitions also need a scan that finds nothing older.
+//! * A response leaves when the highest log position it depends on is durable ([`ShardStore::durable`]).
+//! * Positions never go back, and durable <= written <= accepted.
+//! * A batch is one frame of the commit log and becomes visible atomically.
+//! * The bytes charged to a shard's memory budget equal those of its active and sealed memtables.
+//! * Only the flush worker writes the engine, one job at a time; rows and the flushed position of their log are ingested together.
+//! * A tombstone is purged only if it is older than the gc grace of its table and below the purge watermark of its space
+//!   ([`watermark`]); range and partition tombstones also need a scan that finds nothing older.
 //!
 //! The bytes on disk are in `docs/internals/storage-format.md`.
 
+mod backpressure;
 mod batch;
-mod budget;
-mod compactor;
-mod contained;
+mod commitlog;
+mod compaction;
 mod directories;
 mod directory_id;
 mod error;
 mod estimate;
+mod flush;
+mod last_error;
 mod layout;
-mod log;
 mod memtable;
-mod merge;
 mod node;
 mod options;
+mod panic_safe;
 mod purge;
 mod read;
 mod replay;
@@ -46,28 +61,23 @@ mod space;
 mod stats;
 mod storage;
 mod store;
-mod trouble;
 mod yield_now;
 
 pub use batch::WriteBatch;
+pub use commitlog::reader::ReplayError;
+pub use commitlog::segment::LogId;
+pub use commitlog::{
+    LogError, LogOptions, LogPosition, SYNC_LOG_DIRECTORY, SYNC_LOG_FRAMES, SYNC_LOG_REMOVALS,
+    SYNC_LOG_REPLAY, SYNC_LOG_SEGMENT, SyncMode,
+};
 pub use cql_mutation::PART_BYTES;
 pub use directories::{SYNC_DIRECTORY, SYNC_FORMAT, SYNC_FORMAT_NAME};
 pub use error::{StorageError, WriteError};
 pub use estimate::{Estimate, Sample};
-pub use log::replay::ReplayError;
-pub use log::segment::LogId;
-pub use log::{
-    LogError, LogOptions, LogPosition, SYNC_LOG_DIRECTORY, SYNC_LOG_FRAMES, SYNC_LOG_REMOVALS,
-    SYNC_LOG_REPLAY, SYNC_LOG_SEGMENT, SyncMode,
-};
-#[doc(hidden)]
-pub use merge::{FloorRule, Slots};
-#[doc(hidden)]
-pub use options::{BrokenRules, HandOverRule};
 pub use options::{LOCAL_SEGMENT_BYTES, StorageOptions};
-pub use purge::floor;
 pub use purge::rules::SpaceOptions;
-pub use read::ReadAnswer;
+pub use purge::watermark;
+pub use read::ReadOutput;
 pub use replay::{Owner, ReplayReport, Replayed};
 pub use space::SpaceRange;
 pub use stats::{LogCounters, NodeCounters, ShardCounters};

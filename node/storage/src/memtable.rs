@@ -25,16 +25,16 @@ use cql_types::{PartitionKey, Space, Token, WriteTime};
 pub(crate) use partition::Partition;
 pub(crate) use row::{Row, large_row_bytes};
 
+use crate::commitlog::{LogId, LogPosition};
 use crate::error::StorageError;
-use crate::layout::cut::Reader;
 use crate::layout::key::SpaceToken;
-use crate::layout::store_keys::StoreKey;
+use crate::layout::long_keys::Reader;
+use crate::layout::metadata_keys::MetadataKey;
 use crate::layout::value::decode_number;
-use crate::log::{LogId, LogPosition};
-use crate::purge::floor::{FloorPin, Floors};
+use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
 use crate::space::SpaceRange;
 
-/// About what an entry of a map of places takes beside the partition.
+/// About what an entry of a map of positions takes beside the partition.
 const SLOT_BYTES: usize = 24;
 
 /// The rows that one shard accepted since the last seal.
@@ -52,8 +52,8 @@ pub(crate) struct Memtable {
     flush_purges: AtomicBool,
     /// The largest write time that this node assigned.
     assigned: WriteTime,
-    floors: Arc<Floors>,
-    pins: BTreeMap<Space, FloorPin>,
+    watermarks: Arc<PurgeWatermarks>,
+    pins: BTreeMap<Space, WatermarkPin>,
     /// How long the parts of large rows are.
     part_bytes: usize,
     origin: Origin,
@@ -70,7 +70,7 @@ pub(crate) enum Origin {
     Import,
 }
 
-/// The partitions of one place; more than one only if two keys have the same token.
+/// The partitions of one position; more than one only if two keys have the same token.
 #[derive(Debug)]
 enum Slot {
     One(Partition),
@@ -88,7 +88,7 @@ impl Slot {
 }
 
 impl Memtable {
-    pub(crate) fn new(floors: Arc<Floors>, part_bytes: usize, origin: Origin) -> Self {
+    pub(crate) fn new(watermarks: Arc<PurgeWatermarks>, part_bytes: usize, origin: Origin) -> Self {
         Self {
             partitions: BTreeMap::new(),
             bytes: 0,
@@ -97,7 +97,7 @@ impl Memtable {
             first_segment: AtomicU64::new(0),
             flush_purges: AtomicBool::new(false),
             assigned: WriteTime::MIN,
-            floors,
+            watermarks,
             pins: BTreeMap::new(),
             part_bytes,
             origin,
@@ -127,16 +127,21 @@ impl Memtable {
         long: Vec<LongCell>,
         position: LogPosition,
     ) {
-        // The floor comes down before anything can be read or flushed.
+        // The watermark comes down before anything can be read or flushed.
         let of_long = long.iter().filter_map(LongCell::timestamp);
         if let Some(oldest) = update.min_timestamp().into_iter().chain(of_long).min() {
             match self.pins.get(&space) {
                 Some(pin) => pin.lower(oldest),
                 None => {
-                    self.pins.insert(space, self.floors.pin(space, oldest));
+                    self.pins.insert(space, self.watermarks.pin(space, oldest));
                 }
             }
         }
+        debug_assert!(
+            self.last <= position,
+            "log position regressed from {:?} to {position:?}",
+            self.last
+        );
         self.last = self.last.max(position);
         let slot = self.partitions.entry(SpaceToken::new(space, token));
         let partition = match slot {
@@ -144,7 +149,7 @@ impl Memtable {
                 self.bytes += SLOT_BYTES + Partition::base_bytes(&key);
                 match vacant.insert(Slot::One(Partition::new(key))) {
                     Slot::One(partition) => partition,
-                    Slot::Several(_) => unreachable!("one partition was put into the place"),
+                    Slot::Several(_) => unreachable!("a new slot holds one partition"),
                 }
             }
             std::collections::btree_map::Entry::Occupied(occupied) => {
@@ -154,10 +159,10 @@ impl Memtable {
             }
         };
         let (before, after) = partition.apply(update, position, self.part_bytes);
-        self.bytes = self.bytes + after - before;
+        resize(&mut self.bytes, before, after);
         for cell in long {
             let (before, after) = partition.put(cell, self.part_bytes);
-            self.bytes = self.bytes + after - before;
+            resize(&mut self.bytes, before, after);
         }
     }
 
@@ -194,20 +199,28 @@ impl Memtable {
             None
         };
         let slots = range.into_iter().flatten();
-        slots.flat_map(|(place, slot)| slot.as_slice().iter().map(|partition| (*place, partition)))
+        slots.flat_map(|(space_token, slot)| {
+            slot.as_slice()
+                .iter()
+                .map(|partition| (*space_token, partition))
+        })
     }
 
-    /// The partition after `from` (a place and a number within it), and how to ask for the one after it.
+    /// The partition after `from` (a position and a number within it), and how to ask for the one after it.
     pub(crate) fn next_from(&self, from: Cursor) -> Option<(Cursor, SpaceToken, &Partition)> {
-        for (place, slot) in self.partitions.range(from.place..) {
-            let index = if *place == from.place { from.index } else { 0 };
+        for (space_token, slot) in self.partitions.range(from.space_token..) {
+            let index = if *space_token == from.space_token {
+                from.index
+            } else {
+                0
+            };
             if let Some(partition) = slot.as_slice().get(index) {
                 return Some((
                     Cursor {
-                        place: *place,
+                        space_token: *space_token,
                         index: index + 1,
                     },
-                    *place,
+                    *space_token,
                     partition,
                 ));
             }
@@ -240,7 +253,11 @@ impl Memtable {
     }
 
     /// Notes up to where its log is durable. The flush stores it, so that a replay knows what it must find.
-    pub(crate) fn log_is_durable(&self, position: LogPosition) {
+    pub(crate) fn set_durable(&self, position: LogPosition) {
+        debug_assert!(
+            self.durable() <= position,
+            "durable position regressed to {position:?}"
+        );
         self.durable.store(position.0, Ordering::Relaxed);
     }
 
@@ -249,7 +266,7 @@ impl Memtable {
     }
 
     /// Notes which segment its log needs first once it is flushed, for the same reason.
-    pub(crate) fn log_goes_on_in(&self, segment: u64) {
+    pub(crate) fn set_first_segment(&self, segment: u64) {
         self.first_segment.store(segment, Ordering::Relaxed);
     }
 
@@ -258,7 +275,7 @@ impl Memtable {
     }
 
     /// The position of its log that must be durable before a partition of it may be told. Positions of different logs cannot
-    /// be compared, but what another shard has handed over is durable.
+    /// be compared, but what another shard has shared is durable.
     pub(crate) fn depends_on(&self, partition: &Partition) -> LogPosition {
         let position = partition.position();
         if position <= self.durable() {
@@ -273,7 +290,7 @@ impl Memtable {
     }
 
     /// Notes, before it is installed, that its flush drops tombstones.
-    pub(crate) fn note_purge(&self) {
+    pub(crate) fn mark_purging(&self) {
         self.flush_purges.store(true, Ordering::SeqCst);
     }
 
@@ -284,18 +301,18 @@ impl Memtable {
         else {
             return Ok(false);
         };
-        let flushed = snapshot.get(&StoreKey::Flushed(log).encode())?;
+        let flushed = snapshot.get(&MetadataKey::Flushed(log).encode())?;
         Ok(flushed.as_deref().map(decode_number).transpose()? >= Some(self.last.0))
     }
 
-    /// The replay floor of a space once this memtable is flushed.
-    pub(crate) fn floor_after_flush(&self, space: Space) -> WriteTime {
+    /// The purge watermark of a space once this memtable is flushed.
+    pub(crate) fn watermark_after_flush(&self, space: Space) -> WriteTime {
         let own = match self.origin {
-            Origin::Log(_) | Origin::Import => self.pins.get(&space).map(FloorPin::id),
-            // Its logs may be replayed again, so it holds the floor down for itself too.
+            Origin::Log(_) | Origin::Import => self.pins.get(&space).map(WatermarkPin::id),
+            // Its logs may be replayed again, so it holds the watermark down for itself too.
             Origin::Replay => None,
         };
-        self.floors.floor_without(space, own)
+        self.watermarks.watermark_without(space, own)
     }
 
     /// Whether it may hold something of the space that is not younger than `time`.
@@ -305,21 +322,32 @@ impl Memtable {
     }
 
     /// Takes the pins out, to be held longer than the rows.
-    pub(crate) fn take_pins(&mut self) -> Vec<FloorPin> {
+    pub(crate) fn take_pins(&mut self) -> Vec<WatermarkPin> {
         std::mem::take(&mut self.pins).into_values().collect()
     }
 }
 
-/// A place in a walk over all partitions.
+/// Accounts for a part of a memtable that took `before` bytes and takes `after` bytes now.
+#[inline]
+fn resize(total: &mut usize, before: usize, after: usize) {
+    // One update may change a row twice, so `before` alone can exceed the total.
+    debug_assert!(
+        before <= *total + after,
+        "released {before} bytes of a memtable that holds {total} and gains {after}"
+    );
+    *total = *total + after - before;
+}
+
+/// A position in an iteration over all partitions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Cursor {
-    place: SpaceToken,
+    space_token: SpaceToken,
     index: usize,
 }
 
 impl Cursor {
     pub(crate) const START: Self = Self {
-        place: SpaceToken::new(Space::STORE, Token::MIN),
+        space_token: SpaceToken::new(Space::STORE, Token::MIN),
         index: 0,
     };
 }

@@ -1,55 +1,58 @@
-//! State shared by all stores of a node: the engine, its merger, spaces, floors, and the folder of logs.
+//! State shared by all stores of a node: the engine, its flush worker, spaces, watermarks, and the folder of logs.
 
 use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use backend::{Capability, Direction, Engine, Factory, OpenOptions};
 use cql_types::{Space, WriteTime};
 use node_env::files::FileLock;
-use node_env::{Env, FileError, Files, LoopHandle, Urgency, offload};
+use node_env::{Env, FileError, Files, LoopHandle, Priority, offload};
+use parking_lot::Mutex;
 
-use crate::budget::Backlog;
-use crate::compactor::Compactor;
-use crate::contained::{Contained, contain};
+use crate::backpressure::CompactionBacklog;
+use crate::commitlog::reader::{
+    KnownLog, ReplayError, list_logs, list_logs_aside, remove_logs, set_aside_logs,
+};
+use crate::commitlog::{LogId, LogLocation, SYNC_LOG_REMOVALS, SegmentAllocator};
+use crate::compaction::Compactor;
 use crate::directories::{self, Directories};
 use crate::directory_id::DirectoryId;
 use crate::error::StorageError;
-use crate::layout::cut::Reader;
-use crate::layout::store_keys::{RETIRED, StoreKey};
-use crate::layout::value::decode_number;
-use crate::log::replay::{
-    KnownLog, ReplayError, list_logs, list_logs_aside, remove_logs, set_aside_logs,
+use crate::flush::{
+    FlushContext, FlushLoop, FlushWorker, LocalLog, MetadataChange, TombstoneGcState,
 };
-use crate::log::{LogId, LogPlace, SYNC_LOG_REMOVALS, SegmentMaker};
+use crate::layout::long_keys::Reader;
+use crate::layout::metadata_keys::{MetadataKey, RETIRED};
+use crate::layout::value::decode_number;
 use crate::memtable::{Memtable, Origin};
-use crate::merge::{CleanupNotes, LocalLog, MergeContext, Merger, MergerLoop, StoreChange};
 use crate::options::StorageOptions;
-use crate::purge::floor::{FloorPin, Floors};
-use crate::purge::hooks::{GcParts, GcRules};
+use crate::panic_safe::{PanicSafeEngine, catch_panic};
+use crate::purge::compaction_filter::{CompactionFilter, FilterContext};
 use crate::purge::rules::{PurgeRules, key_bounds};
+use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
 use crate::space::SpaceRange;
 use crate::stats::NodeCounters;
 
 /// Numbers of spaces are made durable in blocks of this many.
-const SPACES_AT_ONCE: u32 = 64;
+const SPACE_BLOCK: u32 = 64;
 
 /// The parts that the stores of a node share.
 pub(crate) struct Node {
     pub(crate) env: Env,
     pub(crate) options: StorageOptions,
     pub(crate) engine: Arc<dyn Engine>,
-    pub(crate) backlog: Arc<Backlog>,
-    pub(crate) floors: Arc<Floors>,
+    pub(crate) backlog: Arc<CompactionBacklog>,
+    pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) counters: Arc<NodeCounters>,
-    pub(crate) merger: Merger,
-    pub(crate) merger_loop: LoopHandle,
-    /// That of the local store, for the merger.
+    pub(crate) flush_worker: FlushWorker,
+    pub(crate) flush_loop: LoopHandle,
+    /// That of the local store, for the flush worker.
     pub(crate) local_log: LocalLog,
     pub(crate) compactor: Compactor,
-    pub(crate) segments: SegmentMaker,
+    pub(crate) segments: SegmentAllocator,
     /// The identity of the directories.
     directory: DirectoryId,
     /// Of the directories.
@@ -61,7 +64,7 @@ pub(crate) struct Node {
     /// Entries of logs whose files are gone.
     stale: Mutex<Vec<LogId>>,
     /// Logs of which everything is in the engine, and that could not go yet.
-    done: Mutex<Vec<DoneLogs>>,
+    done: Mutex<Vec<RetiredLogs>>,
     /// Numbers that may be handed out, and the first that may not.
     numbers: Mutex<(u32, u32)>,
     pub(crate) assigned: Arc<AtomicI64>,
@@ -76,7 +79,7 @@ struct StoredEntries {
 }
 
 impl Node {
-    /// Takes the directories into use, opens the engine and starts merger and compactor. Blocks.
+    /// Takes the directories into use, opens the engine and starts flush worker and compactor. Blocks.
     pub(crate) fn open(
         env: &Env,
         options: StorageOptions,
@@ -88,13 +91,13 @@ impl Node {
         if !factory.capabilities().contains(&Capability::Persistent) {
             forget_logs(env, &options, factory.name())?;
         }
-        let hooks = Arc::new(GcRules::default());
+        let hooks = Arc::new(CompactionFilter::default());
         let engine_options = OpenOptions {
             directory: options.engine_directory(),
             cache_bytes: options.cache_bytes,
         };
-        let engine = contain(|| factory.open(&engine_options, Arc::clone(&hooks) as Arc<_>))?;
-        let engine: Arc<dyn Engine> = Arc::new(Contained(engine));
+        let engine = catch_panic(|| factory.open(&engine_options, Arc::clone(&hooks) as Arc<_>))?;
+        let engine: Arc<dyn Engine> = Arc::new(PanicSafeEngine(engine));
         let found = read_entries(&Reader::new(&*engine))?;
         let logs = list_logs(&*env.files, &options.log_directory)?;
         let aside = list_logs_aside(&*env.files, &options.log_directory)?;
@@ -111,8 +114,8 @@ impl Node {
 
         // The clock of an earlier run may have been ahead.
         let began = env.clock.expiry_seconds().max(found.assigned.seconds());
-        let (floors, spaces) = (
-            Arc::new(Floors::before_replay()),
+        let (watermarks, spaces) = (
+            Arc::new(PurgeWatermarks::before_replay()),
             Arc::new(PurgeRules::new(began)),
         );
         let counters = Arc::new(NodeCounters::default());
@@ -120,13 +123,13 @@ impl Node {
             spaces.mark_dead(*range);
             discard(&*engine, *range)?;
         }
-        hooks.set(GcParts {
+        hooks.set(FilterContext {
             spaces: Arc::clone(&spaces),
-            floors: Arc::clone(&floors),
+            watermarks: Arc::clone(&watermarks),
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
         });
-        let backlog = Arc::new(Backlog::default());
+        let backlog = Arc::new(CompactionBacklog::default());
         let compactor = Compactor::start(
             env,
             Arc::clone(&engine),
@@ -135,39 +138,40 @@ impl Node {
         );
         let assigned = Arc::new(AtomicI64::new(found.assigned.0));
         let local_log = LocalLog::default();
-        let context = MergeContext {
+        let context = FlushContext {
             local_log: Arc::clone(&local_log),
             engine: Arc::clone(&engine),
             backlog: Arc::clone(&backlog),
-            floors: Arc::clone(&floors),
+            watermarks: Arc::clone(&watermarks),
             spaces: Arc::clone(&spaces),
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
             compactor: compactor.thread().waker(),
             assigned: found.assigned,
             part_bytes: options.part_bytes,
-            floor_rule: options.broken.floor,
-            cleanup: CleanupNotes::default(),
+            bugs: env.bugs,
+            tombstone_gc: TombstoneGcState::default(),
         };
-        let (body, merger) = MergerLoop::new(context, options.broken.slots);
+        let (body, flush_worker) = FlushLoop::new(context);
+        // The name of the thread seeds its delays in simulations: another one would change what recorded seeds replay.
         // Writes wait for flushes when memory is short, and schema changes for numbers of spaces.
-        let merger_loop = env
+        let flush_loop = env
             .spawn
-            .dedicated("merger", Urgency::Foreground, Box::new(body));
-        let merger = merger(merger_loop.waker());
+            .dedicated("merger", Priority::Foreground, Box::new(body));
+        let flush_worker = flush_worker(flush_loop.waker());
         Ok(Self {
             env: env.clone(),
             options,
             engine,
             backlog,
-            floors,
+            watermarks,
             spaces,
             counters,
-            merger,
-            merger_loop,
+            flush_worker,
+            flush_loop,
             local_log,
             compactor,
-            segments: SegmentMaker::start(env),
+            segments: SegmentAllocator::start(env),
             directory: id,
             locks: Mutex::new(locks),
             generation,
@@ -183,24 +187,28 @@ impl Node {
     pub(crate) fn workers(&self) -> [&LoopHandle; 3] {
         [
             self.segments.thread(),
-            &self.merger_loop,
+            &self.flush_loop,
             self.compactor.thread(),
         ]
     }
 
     /// Lets another process use the directories.
     pub(crate) fn unlock(&self) {
-        lock(&self.locks).clear();
+        self.locks.lock().clear();
     }
 
     /// An empty memtable.
     pub(crate) fn memtable(&self, origin: Origin) -> Memtable {
-        Memtable::new(Arc::clone(&self.floors), self.options.part_bytes, origin)
+        Memtable::new(
+            Arc::clone(&self.watermarks),
+            self.options.part_bytes,
+            origin,
+        )
     }
 
     /// Where a log of this node lives.
-    pub(crate) fn log_place(&self, id: LogId) -> LogPlace {
-        LogPlace {
+    pub(crate) fn log_location(&self, id: LogId) -> LogLocation {
+        LogLocation {
             files: Arc::clone(&self.env.files),
             directory: self.options.log_directory.clone(),
             owner: self.directory,
@@ -209,30 +217,35 @@ impl Node {
     }
 
     /// Changes entries of the store, and removes those of logs that are gone.
-    pub(crate) async fn change(
+    pub(crate) async fn change_metadata(
         &self,
-        entries: Vec<(StoreKey, Option<u64>)>,
+        entries: Vec<(MetadataKey, Option<u64>)>,
     ) -> Result<(), StorageError> {
-        let change = self.store_change(entries);
-        self.merger.store(change).await
+        let change = self.metadata_change(entries);
+        self.flush_worker.store(change).await
     }
 
-    fn store_change(&self, entries: Vec<(StoreKey, Option<u64>)>) -> StoreChange {
-        let stale = std::mem::take(&mut *lock(&self.stale));
+    fn metadata_change(&self, entries: Vec<(MetadataKey, Option<u64>)>) -> MetadataChange {
+        let stale = std::mem::take(&mut *self.stale.lock());
         let removed = stale
             .iter()
             .flat_map(|log| {
-                [StoreKey::Flushed, StoreKey::Durable, StoreKey::FirstSegment].map(|key| key(*log))
+                [
+                    MetadataKey::Flushed,
+                    MetadataKey::Durable,
+                    MetadataKey::FirstSegment,
+                ]
+                .map(|key| key(*log))
             })
             .map(|key| (key, None));
-        StoreChange::new(entries.into_iter().chain(removed))
+        MetadataChange::new(entries.into_iter().chain(removed))
     }
 
     /// A number that no space ever had and none will have again, durably.
     pub(crate) async fn new_space(&self) -> Result<Space, StorageError> {
         loop {
             let reserved = {
-                let (next, end) = &mut *lock(&self.numbers);
+                let (next, end) = &mut *self.numbers.lock();
                 if *next < *end {
                     *next += 1;
                     return Ok(Space(*next - 1));
@@ -240,25 +253,23 @@ impl Node {
                 *end
             };
             // The largest numbers are the store's own.
-            let end = reserved
-                .saturating_add(SPACES_AT_ONCE)
-                .min(Space::DAMAGED.0);
+            let end = reserved.saturating_add(SPACE_BLOCK).min(Space::DAMAGED.0);
             if end == reserved {
                 return Err(StorageError::NoMoreSpaces);
             }
-            self.change(vec![(StoreKey::NextSpace, Some(u64::from(end)))])
+            self.change_metadata(vec![(MetadataKey::NextSpace, Some(u64::from(end)))])
                 .await?;
-            let (_, known) = &mut *lock(&self.numbers);
+            let (_, known) = &mut *self.numbers.lock();
             *known = end.max(*known);
         }
     }
 
     /// Marks tokens of a space dead, durably, and begins to reclaim them.
-    pub(crate) async fn kill(&self, range: SpaceRange) -> Result<(), StorageError> {
+    pub(crate) async fn drop_range(&self, range: SpaceRange) -> Result<(), StorageError> {
         // No merge that does not know of the mark may run after it.
         let spaces = Arc::clone(&self.spaces);
-        let change = self.store_change(vec![(StoreKey::Dead(range), Some(0))]);
-        self.merger
+        let change = self.metadata_change(vec![(MetadataKey::Dead(range), Some(0))]);
+        self.flush_worker
             .store(change.then(move || spaces.mark_dead(range)))
             .await?;
         let engine = Arc::clone(&self.engine);
@@ -271,14 +282,14 @@ impl Node {
     }
 
     /// Everything of some old logs is in the engine: they go, and so do those that could not go before.
-    pub(crate) async fn retire(&self, logs: Option<DoneLogs>) -> Result<(), StorageError> {
-        lock(&self.done).extend(logs);
+    pub(crate) async fn retire(&self, logs: Option<RetiredLogs>) -> Result<(), StorageError> {
+        self.done.lock().extend(logs);
         loop {
-            let Some(next) = lock(&self.done).pop() else {
+            let Some(next) = self.done.lock().pop() else {
                 return Ok(());
             };
             if let Err(error) = self.remove_old(&next.logs).await {
-                lock(&self.done).push(next);
+                self.done.lock().push(next);
                 return Err(error);
             }
         }
@@ -296,9 +307,9 @@ impl Node {
                 .await?;
         }
         // The mark comes first: with half of the files gone a replay would find holes.
-        self.change(
+        self.change_metadata(
             logs.iter()
-                .map(|log| (StoreKey::Flushed(*log), Some(RETIRED)))
+                .map(|log| (MetadataKey::Flushed(*log), Some(RETIRED)))
                 .collect(),
         )
         .await?;
@@ -320,15 +331,11 @@ impl Node {
     }
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// An engine that keeps nothing has forgotten what the logs of earlier runs go on from.
 fn forget_logs(env: &Env, options: &StorageOptions, engine: &str) -> Result<(), StorageError> {
     tracing::warn!(
         engine,
-        "this engine keeps nothing: all data is gone when the node ends"
+        "this storage engine is not persistent: all data is lost when the node stops"
     );
     let logs = list_logs(&*env.files, &options.log_directory)?;
     Ok(remove_logs(&*env.files, &options.log_directory, &logs)?)
@@ -379,32 +386,32 @@ fn read_entries(reader: &Reader) -> Result<StoredEntries, StorageError> {
         dead: Vec::new(),
         assigned: WriteTime::MIN,
     };
-    let (start, end) = StoreKey::all();
+    let (start, end) = MetadataKey::all();
     let mut scan = reader.scan(start, end, Direction::Forward)?;
     while let Some((key, value)) = scan.next()? {
         let number = decode_number(&value)?;
-        match StoreKey::decode(&key).ok_or(StorageError::corrupt("an entry of the store"))? {
-            StoreKey::NextSpace => {
+        match MetadataKey::decode(&key).ok_or(StorageError::corrupt("a storage metadata key"))? {
+            MetadataKey::NextSpace => {
                 found.next_space = u32::try_from(number)
-                    .map_err(|_| StorageError::corrupt("the next number of a space"))?;
+                    .map_err(|_| StorageError::corrupt("the next space number"))?;
             }
-            StoreKey::Flushed(log) => found.logs.entry(log).or_default().flushed = number,
-            StoreKey::Durable(log) => found.logs.entry(log).or_default().durable = number,
-            StoreKey::FirstSegment(log) => {
+            MetadataKey::Flushed(log) => found.logs.entry(log).or_default().flushed = number,
+            MetadataKey::Durable(log) => found.logs.entry(log).or_default().durable = number,
+            MetadataKey::FirstSegment(log) => {
                 found.logs.entry(log).or_default().first_segment = Some(number);
             }
-            StoreKey::Dead(range) => found.dead.push(range),
-            StoreKey::Assigned => found.assigned = WriteTime(number.cast_signed()),
+            MetadataKey::Dead(range) => found.dead.push(range),
+            MetadataKey::Assigned => found.assigned = WriteTime(number.cast_signed()),
         }
     }
     Ok(found)
 }
 
 /// Logs of which everything is in the engine.
-pub(crate) struct DoneLogs {
+pub(crate) struct RetiredLogs {
     logs: Vec<LogId>,
-    /// Until the engine knows that they are done with they may be replayed again, so what they hold keeps the floors down.
-    _pins: Vec<FloorPin>,
+    /// Until the engine knows that they are done with they may be replayed again, so what they hold keeps the watermarks down.
+    _pins: Vec<WatermarkPin>,
 }
 
 /// Memtables made from old logs; when all of them are flushed, the logs go.
@@ -414,7 +421,7 @@ pub(crate) struct ReplayGroup {
     /// Memtables that are not flushed, and one for a replay that is not at its end.
     left: AtomicUsize,
     /// Of what the logs hold.
-    pins: Mutex<Vec<FloorPin>>,
+    pins: Mutex<Vec<WatermarkPin>>,
 }
 
 impl ReplayGroup {
@@ -428,22 +435,27 @@ impl ReplayGroup {
     }
 
     /// One memtable more, and what it pins.
-    pub(crate) fn add(&self, pins: Vec<FloorPin>) {
+    pub(crate) fn add(&self, pins: Vec<WatermarkPin>) {
         self.left.fetch_add(1, Ordering::AcqRel);
-        lock(&self.pins).extend(pins);
+        self.pins.lock().extend(pins);
     }
 
     /// Keeps a pin until the logs are done with.
-    pub(crate) fn pin(&self, pin: FloorPin) {
-        lock(&self.pins).push(pin);
+    pub(crate) fn pin(&self, pin: WatermarkPin) {
+        self.pins.lock().push(pin);
     }
 
     /// One memtable is flushed, or the replay has ended.
     pub(crate) async fn done(&self) -> Result<(), StorageError> {
-        if self.left.fetch_sub(1, Ordering::AcqRel) == 1 {
-            let done = DoneLogs {
+        let left = self.left.fetch_sub(1, Ordering::AcqRel);
+        assert!(
+            left > 0,
+            "more memtables were flushed than the replay produced"
+        );
+        if left == 1 {
+            let done = RetiredLogs {
                 logs: self.logs.clone(),
-                _pins: std::mem::take(&mut *lock(&self.pins)),
+                _pins: std::mem::take(&mut *self.pins.lock()),
             };
             return self.node.retire(Some(done)).await;
         }

@@ -4,41 +4,11 @@ use std::path::PathBuf;
 
 use cql_mutation::PART_BYTES;
 
-use crate::log::{LogId, LogOptions, SyncMode};
-use crate::merge::{FloorRule, Slots};
+use crate::commitlog::{LogId, LogOptions, SyncMode};
 
-/// Length of a segment of the local store's log: half of it takes any agreed change twice, as an entry and as what it does.
+/// Length of a segment of the local store's log: half of it takes any group 0 change twice, as an entry and as what it does.
 /// A constant, so that what one node agrees to can be written by all.
 pub const LOCAL_SEGMENT_BYTES: u64 = 64 << 20;
-
-/// Rules that tests break to show what they protect.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct BrokenRules {
-    /// How many merges may run at once.
-    pub slots: Slots,
-    /// Whether the replay floor counts.
-    pub floor: FloorRule,
-    /// Whether a shard waits for the rows of a tablet that comes to it.
-    pub hand_over: HandOverRule,
-}
-
-/// When a shard may answer for a tablet that comes to it from another one.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HandOverRule {
-    /// When it can read what the other has accepted.
-    Awaited,
-    /// At once.
-    Skipped,
-}
-
-impl BrokenRules {
-    /// All rules hold.
-    pub const NONE: Self = Self {
-        slots: Slots::One,
-        floor: FloorRule::Respected,
-        hand_over: HandOverRule::Awaited,
-    };
-}
 
 /// Where a node keeps its data, and how much memory it may use for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -62,9 +32,6 @@ pub struct StorageOptions {
     /// Logs of earlier runs that are replayed although acknowledged writes are missing in them. Their files stay, under
     /// names that end in `.damaged`.
     pub start_without: Vec<LogId>,
-    /// Rules that are switched off, to show in tests what each of them protects.
-    #[doc(hidden)]
-    pub broken: BrokenRules,
 }
 
 impl StorageOptions {
@@ -82,7 +49,6 @@ impl StorageOptions {
             local_segment_bytes: LOCAL_SEGMENT_BYTES,
             part_bytes: PART_BYTES,
             start_without: Vec::new(),
-            broken: BrokenRules::NONE,
         }
     }
 
@@ -91,7 +57,7 @@ impl StorageOptions {
         self.directory.join("engine")
     }
 
-    /// The log of the local store: always synced before answers leave.
+    /// The log of the local store: always synced before responses leave.
     pub(crate) fn local_log(&self) -> LogOptions {
         LogOptions {
             segment_bytes: self.local_segment_bytes,

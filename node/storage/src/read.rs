@@ -3,24 +3,24 @@
 //! ```text
 //!  one turn   memtables ─► copies of heads and rows, up to a bound (copy)      highest position they depend on
 //!             engine    ─► snapshot
-//!  then       copies + scans ─► Reconciler, so much work a turn (walk)         yields between turns
+//!  then       copies + scans ─► Reconciler, so much work a turn (scan)         yields between turns
 //!  again      from the last row copied on, until the page is full
 //! ```
 //!
 //! # Invariants
 //! * What a turn copied and the snapshot it took are one state of the shard: a memtable leaves the list only when its
 //!   rows are visible in the engine, in a turn of its own.
-//! * A walk never goes past the last row copied; what follows is copied again, with a new snapshot.
-//! * An answer depends on the highest position of the partitions that were looked at in memtables; what the engine has
+//! * A scan never goes past the last row copied; what follows is copied again, with a new snapshot.
+//! * A response depends on the highest position of the partitions that were looked at in memtables; what the engine has
 //!   is durable.
 //!
 //! A read of single rows of a few partitions copies nothing and is done in its turn (single).
 
 mod copy;
-mod ranges;
+mod range_tombstones;
+mod scan;
 mod single;
 mod source;
-mod walk;
 
 use std::ops::Bound;
 
@@ -28,15 +28,15 @@ use cql_mutation::{Partitions, ReadCommand, ReadResult};
 use cql_types::{Space, Token};
 
 pub(crate) use copy::{CopyBudget, copy};
+pub(crate) use scan::{MergeScan, ScanOutput, ScanPoll};
 pub(crate) use single::{keys_of_single_rows, read_single_rows};
-pub(crate) use walk::{Walk, WalkEnd, WalkTurn};
 
-use crate::log::LogPosition;
+use crate::commitlog::LogPosition;
 use crate::space::SpaceRange;
 
 /// A result, and what must be durable before it may leave.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct ReadAnswer {
+pub struct ReadOutput {
     /// Rows, and where to go on.
     pub result: ReadResult,
     /// The highest position of the shard's log that the rows depend on.
@@ -44,15 +44,15 @@ pub struct ReadAnswer {
 }
 
 /// The space that holds a token, in a list of disjoint ranges.
-fn space_of(places: &[SpaceRange], token: Token) -> Option<Space> {
-    let place = places
+fn space_of(owned_ranges: &[SpaceRange], token: Token) -> Option<Space> {
+    let range = owned_ranges
         .iter()
-        .find(|place| place.first <= token && token <= place.last)?;
-    Some(place.space)
+        .find(|range| range.first <= token && token <= range.last)?;
+    Some(range.space)
 }
 
-/// The parts of `places` that a command wants, in token order; only for reads of token ranges.
-pub(crate) fn wanted_ranges(command: &ReadCommand, places: &[SpaceRange]) -> Vec<SpaceRange> {
+/// The parts of `owned_ranges` that a command wants, in token order; only for reads of token ranges.
+pub(crate) fn wanted_ranges(command: &ReadCommand, owned_ranges: &[SpaceRange]) -> Vec<SpaceRange> {
     let Partitions::Range { start, end } = &command.partitions else {
         return Vec::new();
     };
@@ -72,15 +72,15 @@ pub(crate) fn wanted_ranges(command: &ReadCommand, places: &[SpaceRange]) -> Vec
     if let Some(position) = &command.resume {
         first = first.max(position.token);
     }
-    let mut wanted: Vec<SpaceRange> = places
+    let mut wanted: Vec<SpaceRange> = owned_ranges
         .iter()
-        .map(|place| SpaceRange {
-            space: place.space,
-            first: place.first.max(first),
-            last: place.last.min(last),
+        .map(|range| SpaceRange {
+            space: range.space,
+            first: range.first.max(first),
+            last: range.last.min(last),
         })
-        .filter(|place| place.first <= place.last)
+        .filter(|range| range.first <= range.last)
         .collect();
-    wanted.sort_by_key(|place| place.first);
+    wanted.sort_by_key(|range| range.first);
     wanted
 }

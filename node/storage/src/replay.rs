@@ -13,17 +13,17 @@ use cql_mutation::Mutation;
 use cql_types::{ShardId, Space, TableId, Token, WriteTime, length_usize};
 
 use crate::batch::BatchReader;
+use crate::commitlog::reader::{LogReader, OnMissing, ReplayError};
+use crate::commitlog::{LogId, LogPosition};
 use crate::error::StorageError;
-use crate::layout::store_keys::RETIRED;
-use crate::log::replay::{LogReader, Missing, ReplayError};
-use crate::log::{LogId, LogPosition};
+use crate::layout::metadata_keys::RETIRED;
 use crate::memtable::{Memtable, Origin};
 use crate::node::{Node, ReplayGroup};
 use crate::purge::rules::SpaceRules;
 use crate::yield_now::yield_now;
 
 /// Frames between two chances for others to run.
-const FRAMES_PER_TURN: u64 = 256;
+const FRAMES_PER_YIELD: u64 = 256;
 
 /// The new owner of a mutation from an old log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -98,7 +98,7 @@ pub(crate) async fn replay(
     node.counters.replay_skipped_dead.add(report.skipped);
     // Without a memtable to flush, the logs can go at once; if they cannot, that is no reason not to start.
     if let Err(error) = group.done().await {
-        tracing::warn!(%error, "old logs stay for now; the next flush tries to remove them again");
+        tracing::warn!(%error, "failed to remove old commit logs, will retry after the next flush");
     }
     let replayed = sealed
         .into_iter()
@@ -135,11 +135,11 @@ impl Replay<'_> {
             return Ok(());
         }
         let missing = if self.node.options.start_without.contains(&id) {
-            Missing::LeftOut
+            OnMissing::Skip
         } else {
-            Missing::Refused
+            OnMissing::Fail
         };
-        let mut reader = LogReader::open(&self.node.log_place(id), known, missing)?;
+        let mut reader = LogReader::open(&self.node.log_location(id), known, missing)?;
         let mut frames = 0;
         while let Some(frame) = reader.next()? {
             self.frame(id, frame.sequence, frame.body)?;
@@ -148,7 +148,7 @@ impl Replay<'_> {
             if self.bytes > self.flush_above {
                 self.flush_all().await?;
             }
-            if frames % FRAMES_PER_TURN == 0 {
+            if frames % FRAMES_PER_YIELD == 0 {
                 yield_now().await;
             }
         }
@@ -163,20 +163,20 @@ impl Replay<'_> {
                 what,
             })
         };
-        let mut batch =
-            BatchReader::new(body).ok_or_else(|| unreadable("it is no batch".to_owned()))?;
+        let mut batch = BatchReader::new(body)
+            .ok_or_else(|| unreadable("it is not a write batch".to_owned()))?;
         if let Some(assigned) = batch.assigned {
             self.node.assigned.fetch_max(assigned.0, Ordering::AcqRel);
         }
         while let Some(next) = batch.next() {
-            let (space, bytes) = next.ok_or_else(|| unreadable("it ends too early".to_owned()))?;
+            let (space, bytes) = next.ok_or_else(|| unreadable("it is truncated".to_owned()))?;
             let mutation = Mutation::decode(bytes).map_err(|why| unreadable(why.to_string()))?;
             let table = mutation.table;
             match self.apply(space, mutation, batch.assigned) {
                 Owner::Shard(_) | Owner::Gone => {}
                 Owner::Foreign => {
                     return Err(unreadable(format!(
-                        "it writes table {} into the {space} of another one, so it belongs to another node",
+                        "it writes table {} into the {space} of another table, so it belongs to another node",
                         table.0
                     )));
                 }
@@ -185,7 +185,7 @@ impl Replay<'_> {
                         tracing::error!(
                             %log,
                             table = %table.0,
-                            "rows of a table without a definition are left out, as it was asked for; the log is kept"
+                            "skipping the rows of a table without a schema, as requested; the log is kept"
                         );
                     }
                 }
@@ -209,7 +209,8 @@ impl Replay<'_> {
         let owner = if self.rules.is_dead(space, mutation.token) {
             // The mark stays as long as the log: without it the next replay would not know the space.
             if self.dead.insert(space) {
-                self.group.pin(self.node.floors.pin(space, WriteTime::MAX));
+                self.group
+                    .pin(self.node.watermarks.pin(space, WriteTime::MAX));
             }
             Owner::Gone
         } else {
@@ -220,10 +221,10 @@ impl Replay<'_> {
             return owner;
         };
         let shards = self.open.len();
-        let Some(place) = self.open.get_mut(shard.index()) else {
-            unreachable!("shard {shard} of {shards} is to own a token");
+        let Some(slot) = self.open.get_mut(shard.index()) else {
+            unreachable!("shard {shard} of {shards} cannot own a token");
         };
-        let memtable = place.get_or_insert_with(|| self.node.memtable(Origin::Replay));
+        let memtable = slot.get_or_insert_with(|| self.node.memtable(Origin::Replay));
         let before = memtable.bytes();
         let Mutation {
             key, token, update, ..
@@ -254,13 +255,13 @@ impl Replay<'_> {
         }
         for memtables in &mut self.sealed {
             while let Some(memtable) = memtables.first() {
-                match self.node.merger.flush(Arc::clone(memtable)).await {
+                match self.node.flush_worker.flush(Arc::clone(memtable)).await {
                     Ok(()) => {}
                     Err(StorageError::Stopped) => return Err(StorageError::Stopped),
                     Err(error) => {
                         // The node starts all the same, and its shards go on trying. What waits is no more than what the run
                         // before held in memory.
-                        tracing::warn!(%error, "a flush failed while old logs are replayed; their rows stay in memory");
+                        tracing::warn!(%error, "flush failed during commit log replay; the rows stay in memory");
                         self.flush_above = usize::MAX;
                         return Ok(());
                     }

@@ -6,25 +6,25 @@ use node_env::{Counter, Metric, counters, metrics};
 counters! {
     /// Counts of one shard's store.
     pub struct ShardCounters {
-        /// Batches of writes accepted.
+        /// Write batches accepted.
         writes: Counter = "messina_writes_total",
-        /// Partitions changed, each counted once a batch.
+        /// Partition mutations applied, counted once per batch.
         mutations: Counter = "messina_mutations_total",
-        /// Batches refused: too large, no space, or the log has stopped.
-        refused: Counter = "messina_writes_refused_total",
-        /// Batches delayed because flushes or compactions were behind.
+        /// Write batches rejected: too large, no space, or the commit log has stopped.
+        rejected: Counter = "messina_writes_refused_total",
+        /// Write batches throttled because flushes or compactions were behind.
         delayed: Counter = "messina_writes_delayed_total",
-        /// Reads begun.
+        /// Reads started.
         reads: Counter = "messina_reads_total",
-        /// Reads of single rows answered in one turn.
-        reads_at_once: Counter = "messina_reads_at_once_total",
-        /// Rows that reads visited, live or not.
+        /// Single-row reads completed inline, without yielding.
+        inline_reads: Counter = "messina_reads_at_once_total",
+        /// Rows scanned by reads, live or dead.
         rows_visited: Counter = "messina_rows_visited_total",
-        /// Memtables sealed, to be flushed.
+        /// Memtables sealed for flushing.
         seals: Counter = "messina_memtable_seals_total",
         /// Memtables flushed.
         flushes: Counter = "messina_memtable_flushes_total",
-        /// Flushes that failed and were tried again.
+        /// Memtable flushes that failed and were retried.
         flush_failures: Counter = "messina_memtable_flush_failures_total",
     }
 }
@@ -32,59 +32,59 @@ counters! {
 counters! {
     /// Counts of one commit log.
     pub struct LogCounters {
-        /// Frames written to the log.
+        /// Frames written to the commit log.
         frames: Counter = "messina_log_frames_total",
-        /// Bytes written to the log, padding included.
+        /// Bytes written to the commit log, padding included.
         bytes: Counter = "messina_log_written_bytes_total",
-        /// Syncs of the log.
+        /// Commit log syncs.
         syncs: Counter = "messina_log_syncs_total",
-        /// Answers that waited for a sync.
+        /// Responses that waited for a commit log sync.
         waits: Counter = "messina_log_waits_total",
-        /// Segments made new.
-        segments_made: Counter = "messina_log_segments_made_total",
-        /// Segments used again.
+        /// Commit log segments created.
+        segments_created: Counter = "messina_log_segments_made_total",
+        /// Commit log segments recycled.
         segments_recycled: Counter = "messina_log_segments_recycled_total",
-        /// Segments removed.
+        /// Commit log segments removed.
         segments_removed: Counter = "messina_log_segments_removed_total",
     }
 }
 
 counters! {
-    /// Counts of the merger, of compactions and of the replay.
+    /// Counts of the flush worker, of compactions and of the replay.
     pub struct NodeCounters {
         /// Flushes and imports merged into the engine.
         merges: Counter = "messina_merger_jobs_total",
         /// Rows merged into the engine.
         rows_merged: Counter = "messina_merger_rows_total",
-        /// Rows among them that had an older version.
+        /// Flushed rows that were merged with an older version.
         rows_with_older: Counter = "messina_merger_rows_with_older_total",
-        /// Rows of which nothing was left to write.
+        /// Rows that flushes dropped because they were entirely deleted or expired.
         rows_dropped: Counter = "messina_merger_rows_dropped_total",
         /// Older rows that a range or partition tombstone removed or trimmed.
         rows_shadowed: Counter = "messina_merger_rows_shadowed_total",
         /// Partition and range tombstones purged.
         tombstones_purged: Counter = "messina_merger_tombstones_purged_total",
-        /// Rows and partitions that the clean-up of tombstones looked at.
-        cleanup_rows: Counter = "messina_merger_cleanup_rows_total",
-        /// Stored values that merges found damaged; the log names their keys.
+        /// Rows and partitions scanned by tombstone GC.
+        tombstone_gc_rows: Counter = "messina_merger_cleanup_rows_total",
+        /// Stored values that flushes or tombstone GC found damaged; the log names their keys.
         damaged: Counter = "messina_merger_damaged_total",
-        /// Bytes of keys and values handed to the engine.
+        /// Bytes of keys and values written to the engine.
         bytes_written: Counter = "messina_merger_written_bytes_total",
-        /// Partitions not flushed because their table is gone.
+        /// Partitions not flushed because their table was dropped or truncated.
         flush_skipped_dead: Counter = "messina_merger_skipped_dead_total",
         /// Compaction steps.
         compactions: Counter = "messina_compaction_steps_total",
-        /// Compaction steps that failed and are tried again.
+        /// Compaction steps that failed and were retried.
         compaction_failures: Counter = "messina_compaction_failures_total",
         /// Rows that compactions purged, whole or in part.
         rows_purged_by_compaction: Counter = "messina_compaction_rows_purged_total",
-        /// Entries that compactions dropped because their table is gone.
+        /// Entries that compactions removed because their table was dropped or truncated.
         reclaimed_entries: Counter = "messina_compaction_reclaimed_entries_total",
-        /// Frames of old logs applied at start.
+        /// Commit log frames replayed at startup.
         replayed_frames: Counter = "messina_replay_frames_total",
-        /// Bytes of those frames.
+        /// Commit log bytes replayed at startup.
         replayed_bytes: Counter = "messina_replay_bytes_total",
-        /// Mutations of old logs skipped because their table is gone.
+        /// Mutations skipped by commit log replay because their table was dropped or truncated.
         replay_skipped_dead: Counter = "messina_replay_skipped_dead_total",
     }
 }
@@ -97,11 +97,11 @@ pub(crate) fn engine_metrics(engine: &dyn Engine) -> Vec<Metric> {
         Gauge "messina_engine_writable" = engine.health() == Health::Ok,
         /// Bytes of the engine's files.
         Gauge "messina_engine_disk_bytes" = stats.disk_bytes,
-        /// The engine's files.
+        /// Number of engine files.
         Gauge "messina_engine_files" = stats.files,
-        /// Entries in them, every version and tombstone counted.
+        /// Entries in the engine, including old versions and tombstones.
         Gauge "messina_engine_entries" = stats.entries,
-        /// Sorted runs that a look-up may have to visit.
+        /// Sorted runs that a lookup may have to visit.
         Gauge "messina_engine_runs" = stats.runs,
         /// Bytes in the block cache.
         Gauge "messina_engine_cache_bytes" = stats.cache_bytes,
@@ -109,9 +109,9 @@ pub(crate) fn engine_metrics(engine: &dyn Engine) -> Vec<Metric> {
         Gauge "messina_engine_pinned_bytes" = stats.pinned_bytes,
         /// Discarded ranges that may still take space.
         Gauge "messina_engine_pending_discards" = stats.pending_discards,
-        /// Ingests finished.
+        /// Ingests completed.
         Counter "messina_engine_ingests_total" = stats.ingests,
-        /// Compactions done.
+        /// Compactions completed.
         Counter "messina_engine_compactions_total" = stats.compactions,
         /// Bytes written by compactions.
         Counter "messina_engine_compaction_written_bytes_total" = stats.compaction_written_bytes,

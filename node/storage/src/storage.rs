@@ -9,14 +9,14 @@ use cql_types::{ShardId, Space, TableId, Token, WriteTime};
 use node_env::spawn::LoopEnd;
 use node_env::{Deadline, Env, Metric};
 
+use crate::commitlog::{LogId, LogPosition};
 use crate::error::StorageError;
 use crate::estimate::{Sample, sample};
-use crate::log::{LogId, LogPosition};
 use crate::memtable::Origin;
 use crate::node::Node;
 use crate::options::StorageOptions;
-use crate::purge::floor::Floors;
 use crate::purge::rules::SpaceOptions;
+use crate::purge::watermark::PurgeWatermarks;
 use crate::replay::{Owner, ReplayReport, Replayed, replay};
 use crate::space::SpaceRange;
 use crate::stats::{NodeCounters, engine_metrics};
@@ -33,7 +33,7 @@ pub struct Storage {
 }
 
 impl Storage {
-    /// Takes the directories into use, opens the engine and starts the merger. Blocks.
+    /// Takes the directories into use, opens the engine and starts the flush worker. Blocks.
     ///
     /// # Errors
     /// [`StorageError::Foreign`], [`StorageError::Format`], [`StorageError::OtherEngine`], [`StorageError::OtherLog`],
@@ -68,7 +68,7 @@ impl Storage {
         Ok((store, report))
     }
 
-    /// Replays the logs of all shards of older runs; `owner` says who gets a mutation of a table in a space. The answer has one
+    /// Replays the logs of all shards of older runs; `owner` says who gets a mutation of a table in a space. The result has one
     /// entry a shard.
     ///
     /// Mutations of dead spaces are skipped without asking. Until this has returned nothing is purged anywhere.
@@ -85,8 +85,8 @@ impl Storage {
         let logs = self.old_logs(|log| log.shard != LogId::LOCAL);
         let shards = self.node.options.shards as usize;
         let replayed = replay(&self.node, logs, shards, owner).await?;
-        // Those of the local store came first, so from here on the floors know of everything.
-        self.node.floors.replayed();
+        // Those of the local store came first, so from here on the watermarks know of everything.
+        self.node.watermarks.replayed();
         Ok(replayed)
     }
 
@@ -122,8 +122,8 @@ impl Storage {
     ///
     /// # Cancel safety
     /// Safe; the mark may or may not be there.
-    pub async fn kill(&self, range: SpaceRange) -> Result<(), StorageError> {
-        self.node.kill(range).await
+    pub async fn drop_range(&self, range: SpaceRange) -> Result<(), StorageError> {
+        self.node.drop_range(range).await
     }
 
     /// Whether a token of a space is dead.
@@ -143,10 +143,10 @@ impl Storage {
         self.node.spaces.set_options(options);
     }
 
-    /// Where others pin the replay floor, for writes that they hold back.
+    /// Where others pin the purge watermark, for writes that they hold back.
     #[must_use]
-    pub fn floors(&self) -> &Arc<Floors> {
-        &self.node.floors
+    pub fn watermarks(&self) -> &Arc<PurgeWatermarks> {
+        &self.node.watermarks
     }
 
     /// Merges mutations that no log has, from a stream or a repair, into the engine; durable and visible when it returns.
@@ -167,7 +167,7 @@ impl Storage {
         {
             memtable.apply(space, token, key, update, LogPosition::NONE);
         }
-        self.node.merger.flush(Arc::new(memtable)).await
+        self.node.flush_worker.flush(Arc::new(memtable)).await
     }
 
     /// Purges range and partition tombstones whose time has come, and forgets dead spaces of which nothing is left.
@@ -178,8 +178,8 @@ impl Storage {
     ///
     /// # Cancel safety
     /// Safe; it goes on.
-    pub async fn clean_up(&self) -> Result<(), StorageError> {
-        self.node.merger.clean_up().await
+    pub async fn purge_tombstones(&self) -> Result<(), StorageError> {
+        self.node.flush_worker.purge_tombstones().await
     }
 
     /// The largest write time that this node's clock ever assigned, as far as the engine and the logs that were replayed know.
@@ -189,7 +189,7 @@ impl Storage {
         (assigned != i64::MIN).then_some(WriteTime(assigned))
     }
 
-    /// Counters of the merger, replay and compactions.
+    /// Counters of the flush worker, replay and compactions.
     #[must_use]
     pub fn counters(&self) -> &NodeCounters {
         &self.node.counters
@@ -201,7 +201,7 @@ impl Storage {
         [engine_metrics(&*self.node.engine), self.counters().counts()].concat()
     }
 
-    /// The engine, for statistics, checkpoints and verification. Only the merger writes it.
+    /// The engine, for statistics, checkpoints and verification. Only the flush worker writes it.
     #[must_use]
     pub fn engine(&self) -> &Arc<dyn Engine> {
         &self.node.engine
@@ -215,7 +215,7 @@ impl Storage {
         sample(&*self.node.engine, space, bytes_max)
     }
 
-    /// Rewrites everything that is stored, so that what is dead gives back its room. One such compaction runs at a
+    /// Rewrites everything that is stored, so that what is dead gives back its disk space. One such compaction runs at a
     /// time, on the thread of compactions; a caller that asks meanwhile waits for the next.
     ///
     /// # Errors
@@ -227,11 +227,11 @@ impl Storage {
         self.node.compactor.compact_everything().await
     }
 
-    /// Stops merger and compactor after the work they have begun, closes the engine and lets go of the directories. Close the
+    /// Stops flush worker and compactor after the work they have begun, closes the engine and lets go of the directories. Close the
     /// stores first.
     ///
     /// # Errors
-    /// The engine's; [`StorageError::Late`] when the deadline passes first: then the process may end all the same, and
+    /// The engine's; [`StorageError::Timeout`] when the deadline passes first: then the process may end all the same, and
     /// nothing is lost.
     ///
     /// # Cancel safety
@@ -242,10 +242,10 @@ impl Storage {
             match deadline.run(worker.ended()).await {
                 Ok(LoopEnd::Done | LoopEnd::Killed) => {}
                 Ok(LoopEnd::Panicked(text)) => {
-                    tracing::error!(worker = worker.name(), panic = %text, "a worker had panicked")
+                    tracing::error!(worker = worker.name(), panic = %text, "a storage worker panicked")
                 }
                 Err(_) => {
-                    return Err(StorageError::Late {
+                    return Err(StorageError::Timeout {
                         what: worker.name().to_owned(),
                     });
                 }

@@ -2,17 +2,18 @@
 //!
 //! ```text
 //!  apply: encode ─► log (one frame) ─► memtable, all in one turn ─► position
-//!  answers wait for: durable(position)
-//!  run:   pump (wakes waiters), length of the log, flushes (oldest sealed memtable first)
+//!  responses wait for: durable(position)
+//!  run:   wake waiters, limit the size of the log, flushes (oldest sealed memtable first)
 //! ```
 //!
 //! The local store of a node is the same thing with a log of its own.
 
-mod hand_over;
+mod flush;
+mod maintenance;
+mod migration;
 mod shard;
-mod upkeep;
 
-pub use hand_over::UnflushedRows;
+pub use migration::UnflushedRows;
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -27,17 +28,17 @@ use backend::Health;
 use cql_mutation::{ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
 use cql_types::{ShardId, Space, WriteTime};
-use node_env::{Deadline, Metric, Urgency, metrics};
+use node_env::{Deadline, Metric, Priority, metrics};
 use tokio::sync::Notify;
 
+use crate::backpressure::{ADMISSION_TIMEOUT, Admission, MemtableBudget};
 use crate::batch::WriteBatch;
-use crate::budget::{Admission, Budget, PATIENCE};
+use crate::commitlog::{LogError, LogId, LogOptions, LogPosition, SharedLog, SyncLoop, Waiters};
 use crate::error::{StorageError, WriteError};
-use crate::log::{LogError, LogId, LogLoop, LogOptions, LogPosition, SharedLog, Waiters};
 use crate::memtable::Origin;
 use crate::node::Node;
-use crate::purge::floor::FloorPin;
-use crate::read::{self, ReadAnswer, WalkEnd};
+use crate::purge::watermark::WatermarkPin;
+use crate::read::{self, ReadOutput, ScanOutput};
 use crate::replay::Replayed;
 use crate::space::SpaceRange;
 use crate::stats::{LogCounters, ShardCounters};
@@ -56,17 +57,17 @@ pub struct ShardStore {
 /// How a store is doing at one moment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoreStatus {
-    /// Bytes of rows that are not in the engine yet.
+    /// Bytes in memtables that are not flushed yet.
     pub unflushed_bytes: u64,
-    /// Memtables that wait for their flush.
+    /// Sealed memtables waiting to be flushed.
     pub sealed_memtables: usize,
-    /// Bytes of log segments that hold frames.
+    /// Bytes of commit log segments in use.
     pub log_bytes: u64,
     /// The last accepted position.
     pub accepted: LogPosition,
     /// Up to where everything survives a crash.
     pub durable: LogPosition,
-    /// Answers that wait for a sync right now.
+    /// Responses that wait for a sync right now.
     pub waiting: usize,
     /// Why writes are refused until a restart, if they are.
     pub failure: Option<String>,
@@ -89,7 +90,7 @@ impl ShardStore {
         let name = format!("log {id}");
         let log_counters = Arc::new(LogCounters::default());
         let log = Arc::new(SharedLog::new(
-            node.log_place(id),
+            node.log_location(id),
             options,
             node.env.rng(&name),
             Arc::clone(&log_counters),
@@ -100,11 +101,11 @@ impl ShardStore {
             assert!(opened.is_ok(), "the local store is open already");
         }
         node.segments.serve(&log);
-        let body = LogLoop::new(Arc::clone(&log), Arc::clone(&node.env.clock));
-        let log_loop = node
+        let body = SyncLoop::new(Arc::clone(&log), Arc::clone(&node.env.clock));
+        let sync_loop = node
             .env
             .spawn
-            .dedicated(&name, Urgency::Foreground, Box::new(body));
+            .dedicated(&name, Priority::Foreground, Box::new(body));
         let mut sealed = VecDeque::new();
         if let Some(Replayed { memtables, group }) = replayed {
             sealed.extend(memtables.into_iter().map(|memtable| Sealed {
@@ -115,16 +116,16 @@ impl ShardStore {
         let sealed_bytes = sealed.iter().map(|one| one.memtable.bytes() as u64).sum();
         let shard = Shard {
             node: Arc::clone(node),
-            log_waker: log_loop.waker(),
-            log_loop,
+            sync_waker: sync_loop.waker(),
+            sync_loop,
             sync: options.sync,
-            budget: Budget {
+            budget: MemtableBudget {
                 limit_bytes: limit_bytes.max(1),
             },
             active: RefCell::new(node.memtable(Origin::Log(id))),
             sealed: RefCell::new(sealed),
             sealed_bytes: Cell::new(sealed_bytes),
-            taken_over: RefCell::default(),
+            attached: RefCell::default(),
             flushed: Cell::new(LogPosition::NONE),
             waiters: Waiters::default(),
             to_flush: Notify::new(),
@@ -138,7 +139,7 @@ impl ShardStore {
         }
     }
 
-    /// The upkeep of the store: wakes who waits for durability, keeps the log short, flushes. Its owner runs it as a task
+    /// The maintenance of the store: wakes who waits for durability, keeps the log short, flushes. Its owner runs it as a task
     /// for as long as the store is used; without it nothing is flushed and nobody is woken.
     ///
     /// # Cancel safety
@@ -146,8 +147,8 @@ impl ShardStore {
     pub fn run(&self) -> impl Future<Output = ()> + 'static {
         type Task = Pin<Box<dyn Future<Output = ()>>>;
         let mut tasks: [Task; 3] = [
-            Box::pin(Rc::clone(&self.shard).pump()),
-            Box::pin(Rc::clone(&self.shard).keep_log_short()),
+            Box::pin(Rc::clone(&self.shard).wake_waiters()),
+            Box::pin(Rc::clone(&self.shard).limit_log_size()),
             Box::pin(Rc::clone(&self.shard).flush_sealed()),
         ];
         poll_fn(move |context| {
@@ -159,7 +160,7 @@ impl ShardStore {
         })
     }
 
-    /// Waits until there is room for a batch of about so many bytes: in memory and in the log.
+    /// Waits until there is space for a batch of about so many bytes: in memory and in the log.
     ///
     /// Writes are delayed the longer the more waits to be flushed or compacted. Call it before [`ShardStore::apply`], which refuses what does
     /// not fit.
@@ -170,19 +171,19 @@ impl ShardStore {
     /// # Cancel safety
     /// Safe; the batch counts as refused.
     pub async fn admit(&self, bytes: usize) -> Result<(), WriteError> {
-        let refused = CountedAsRefused(&self.shard.counters);
-        self.wait_for_room(bytes).await?;
-        std::mem::forget(refused);
+        let rejected = RejectionGuard(&self.shard.counters);
+        self.wait_for_capacity(bytes).await?;
+        std::mem::forget(rejected);
         Ok(())
     }
 
     /// Whether [`ShardStore::admit`] would not wait.
     #[must_use]
-    pub fn has_room(&self, bytes: usize) -> bool {
+    pub fn can_admit(&self, bytes: usize) -> bool {
         self.shard.admission() == Admission::Now && self.shard.log.check_space(bytes).is_ok()
     }
 
-    async fn wait_for_room(&self, bytes: usize) -> Result<(), WriteError> {
+    async fn wait_for_capacity(&self, bytes: usize) -> Result<(), WriteError> {
         match self.shard.admission() {
             Admission::Now => {}
             Admission::After(delay) => {
@@ -192,7 +193,7 @@ impl ShardStore {
             Admission::Wait => {
                 self.shard.counters.delayed.add(1);
                 let wait = self.shard.wait_for_flush();
-                if tokio::time::timeout(PATIENCE, wait).await.is_err() {
+                if tokio::time::timeout(ADMISSION_TIMEOUT, wait).await.is_err() {
                     return Err(WriteError::Overloaded {
                         unflushed_bytes: self.shard.unflushed_bytes(),
                         limit_bytes: self.shard.budget.limit_bytes,
@@ -204,7 +205,7 @@ impl ShardStore {
             return Ok(());
         }
         let wait = self.shard.wait_for_log(bytes);
-        match tokio::time::timeout(PATIENCE, wait).await {
+        match tokio::time::timeout(ADMISSION_TIMEOUT, wait).await {
             Ok(result) => Ok(result?),
             Err(_) => Ok(self.shard.log.check_space(bytes)?),
         }
@@ -216,10 +217,10 @@ impl ShardStore {
         self.shard.log.body_max()
     }
 
-    /// Keeps tombstones of a space that are not older than `time` (µs) until the pin is dropped; see [`crate::purge::floor`].
+    /// Keeps tombstones of a space that are not older than `time` (µs) until the pin is dropped; see [`crate::purge::watermark`].
     #[must_use]
-    pub fn pin_floor(&self, space: Space, time: WriteTime) -> FloorPin {
-        self.shard.node.floors.pin(space, time)
+    pub fn pin_watermark(&self, space: Space, time: WriteTime) -> WatermarkPin {
+        self.shard.node.watermarks.pin(space, time)
     }
 
     /// Logs a batch as one frame and makes it visible, all in this turn. It survives a crash once the position is durable.
@@ -229,7 +230,7 @@ impl ShardStore {
     pub fn apply(&self, batch: WriteBatch) -> Result<LogPosition, WriteError> {
         let applied = self.shard.apply(batch);
         if applied.is_err() {
-            self.shard.counters.refused.add(1);
+            self.shard.counters.rejected.add(1);
         }
         applied
     }
@@ -257,7 +258,7 @@ impl ShardStore {
         .await
     }
 
-    /// Whether an answer that depends on a position may leave now; what [`ShardStore::durable`] waits for.
+    /// Whether a response that depends on a position may leave now; what [`ShardStore::durable`] waits for.
     #[must_use]
     pub fn is_durable(&self, position: LogPosition) -> bool {
         matches!(self.shard.is_durable(position), Some(Ok(())))
@@ -265,32 +266,32 @@ impl ShardStore {
 
     /// Answers a read of a few single rows in this turn; `None` if the command asks for more.
     ///
-    /// `places` are the disjoint token ranges of the table that the shard holds, and the spaces they are in.
+    /// `owned_ranges` are the disjoint token ranges of the table that the shard holds, and the spaces they are in.
     ///
     /// # Errors
-    /// The engine's; [`StorageError::NotHere`] for a key outside of `places`.
+    /// The engine's; [`StorageError::TokenNotOwned`] for a key outside of `owned_ranges`.
     pub fn read_now(
         &self,
         table: &Table,
         command: &ReadCommand,
-        places: &[SpaceRange],
-    ) -> Result<Option<ReadAnswer>, StorageError> {
+        owned_ranges: &[SpaceRange],
+    ) -> Result<Option<ReadOutput>, StorageError> {
         let Some(keys) = read::keys_of_single_rows(command) else {
             return Ok(None);
         };
         let shard = &self.shard;
-        let answer = shard.with_memtables(|memtables, reader| {
-            read::read_single_rows(table, command, keys, places, memtables, reader)
+        let output = shard.with_memtables(|memtables, reader| {
+            read::read_single_rows(table, command, keys, owned_ranges, memtables, reader)
         })?;
-        if let Some(answer) = &answer {
+        if let Some(output) = &output {
             shard.counters.reads.add(1);
-            shard.counters.reads_at_once.add(1);
+            shard.counters.inline_reads.add(1);
             shard
                 .counters
                 .rows_visited
-                .add(answer.result.stats.rows_scanned);
+                .add(output.result.stats.rows_scanned);
         }
-        Ok(answer)
+        Ok(output)
     }
 
     /// Answers a read, a page at most. The rows of a partition in one turn are one state; a page may take several turns if
@@ -305,19 +306,22 @@ impl ShardStore {
         &self,
         table: &Arc<Table>,
         command: &ReadCommand,
-        places: &[SpaceRange],
-    ) -> Result<ReadAnswer, StorageError> {
-        if let Some(answer) = self.read_now(table, command, places)? {
-            return Ok(answer);
+        owned_ranges: &[SpaceRange],
+    ) -> Result<ReadOutput, StorageError> {
+        if let Some(output) = self.read_now(table, command, owned_ranges)? {
+            return Ok(output);
         }
         self.shard.counters.reads.add(1);
         let mut command = command.clone();
-        let mut turn = 0;
+        let mut round = 0;
         let mut parts = Vec::with_capacity(1);
         let mut depends_on = LogPosition::NONE;
         loop {
-            let (end, position) = self.shard.read_turn(table, &command, places, turn).await?;
-            let WalkEnd { result, again } = end;
+            let (end, position) = self
+                .shard
+                .read_round(table, &command, owned_ranges, round)
+                .await?;
+            let ScanOutput { result, again } = end;
             self.shard
                 .counters
                 .rows_visited
@@ -326,11 +330,11 @@ impl ShardStore {
             depends_on = depends_on.max(position);
             let Some((position, page_left)) = again else {
                 let result = ReadResult::whole(parts);
-                return Ok(ReadAnswer { result, depends_on });
+                return Ok(ReadOutput { result, depends_on });
             };
             command.resume = Some(position);
             command.page = page_left;
-            turn += 1;
+            round += 1;
             yield_now().await;
         }
     }
@@ -347,15 +351,15 @@ impl ShardStore {
         &self,
         table: &Table,
         command: &ReadCommand,
-        places: &[SpaceRange],
+        owned_ranges: &[SpaceRange],
     ) -> Result<(ReplicaRows, LogPosition), StorageError> {
         self.shard.counters.reads.add(1);
-        self.shard.read_rows(table, command, places).await
+        self.shard.read_rows(table, command, owned_ranges).await
     }
 
     /// The engine's words when its last flush or compaction has failed, most often that the disk is full.
     #[must_use]
-    pub fn why_upkeep_fails(&self) -> Option<String> {
+    pub fn maintenance_error(&self) -> Option<String> {
         match self.shard.node.engine.health() {
             Health::Ok => None,
             Health::ReadOnly { reason } | Health::Failed { reason } => Some(reason),
@@ -389,7 +393,7 @@ impl ShardStore {
             if !waits {
                 return Ok(());
             }
-            if self.shard.node.merger_loop.end().is_some() {
+            if self.shard.node.flush_loop.end().is_some() {
                 return Err(StorageError::Stopped);
             }
             flushed.await;
@@ -399,7 +403,7 @@ impl ShardStore {
     /// Flushes, then ends the log after everything accepted is durable; nothing may be applied afterwards.
     ///
     /// # Errors
-    /// [`StorageError::Late`] when the deadline passes first, as it does on a full disk: the next start replays what is not
+    /// [`StorageError::Timeout`] when the deadline passes first, as it does on a full disk: the next start replays what is not
     /// flushed. [`StorageError::Stopped`].
     ///
     /// # Cancel safety
@@ -407,18 +411,18 @@ impl ShardStore {
     pub async fn close(&self, deadline: Deadline) -> Result<(), StorageError> {
         let flushed = match deadline.run(self.flush()).await {
             Ok(flushed) => flushed,
-            Err(_) => Err(StorageError::Late {
+            Err(_) => Err(StorageError::Timeout {
                 what: "a flush".to_owned(),
             }),
         };
-        let log = &self.shard.log_loop;
+        let log = &self.shard.sync_loop;
         log.stop();
         let last_sync = deadline.or_later(Deadline::after(LAST_SYNC));
         let ended = last_sync.run(log.ended()).await;
         self.shard.waiters.wake_up_to(LogPosition(u64::MAX - 1));
         match ended {
             Ok(_) => flushed,
-            Err(_) => Err(StorageError::Late {
+            Err(_) => Err(StorageError::Timeout {
                 what: log.name().to_owned(),
             }),
         }
@@ -457,29 +461,29 @@ impl ShardStore {
     pub fn metrics(&self) -> Vec<Metric> {
         let (counters, status) = (self.counters(), self.status());
         let now = metrics! {
-            /// 1 if the shard takes writes, 0 if it needs a restart.
+            /// 1 if the shard accepts writes, 0 if it needs a restart.
             Gauge "messina_shard_writable" = status.failure.is_none(),
-            /// Bytes of rows that are not in the engine yet.
+            /// Bytes in memtables that are not flushed yet.
             Gauge "messina_memtable_bytes" = status.unflushed_bytes,
-            /// Memtables that wait for their flush.
+            /// Sealed memtables waiting to be flushed.
             Gauge "messina_memtables_sealed" = status.sealed_memtables,
-            /// Answers that wait for a sync now.
+            /// Responses waiting for a commit log sync.
             Gauge "messina_log_waiting" = status.waiting,
-            /// Bytes of log segments that hold frames.
+            /// Bytes of commit log segments in use.
             Gauge "messina_log_disk_bytes" = status.log_bytes,
-            /// The last accepted frame of this run.
+            /// Commit log position of the last accepted write since startup.
             Gauge "messina_log_accepted_position" = status.accepted.0,
-            /// The last frame of this run that survives a crash.
+            /// Commit log position of the last durable write since startup.
             Gauge "messina_log_durable_position" = status.durable.0,
         };
         let for_dashboards = metrics! {
-            /// Batches of writes, accepted or refused.
-            Counter "scylla_database_total_writes" = counters.writes.get() + counters.refused.get(),
-            /// Batches of writes refused.
-            Counter "scylla_database_total_writes_failed" = counters.refused.get(),
-            /// Reads begun.
+            /// Write batches, accepted or rejected.
+            Counter "scylla_database_total_writes" = counters.writes.get() + counters.rejected.get(),
+            /// Write batches rejected.
+            Counter "scylla_database_total_writes_failed" = counters.rejected.get(),
+            /// Reads started.
             Counter "scylla_database_total_reads" = counters.reads.get(),
-            /// Bytes of log segments that hold frames.
+            /// Bytes of commit log segments in use.
             Gauge "scylla_commitlog_disk_total_bytes" = status.log_bytes,
         };
         let counts = [counters.counts(), self.log_counters().counts()];
@@ -487,12 +491,12 @@ impl ShardStore {
     }
 }
 
-/// Counts a batch that waits for room, unless it is forgotten because there was some: a writer that gives up has
+/// Counts a batch that waits for space, unless it is forgotten because there was some: a writer that gives up has
 /// written nothing.
-struct CountedAsRefused<'a>(&'a ShardCounters);
+struct RejectionGuard<'a>(&'a ShardCounters);
 
-impl Drop for CountedAsRefused<'_> {
+impl Drop for RejectionGuard<'_> {
     fn drop(&mut self) {
-        self.0.refused.add(1);
+        self.0.rejected.add(1);
     }
 }

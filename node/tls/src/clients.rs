@@ -3,7 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
-use node_env::Lane;
+use node_env::SerialOffload;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
@@ -94,7 +94,7 @@ impl ClientTls {
     pub async fn accept<S: AsyncRead + AsyncWrite + Send + Unpin + 'static>(
         &self,
         socket: S,
-        lane: &Lane,
+        lane: &SerialOffload,
     ) -> io::Result<(TlsStream<S>, Encrypted)> {
         let stream = offloaded(lane, self.0.accept(socket)).await?;
         let (_, agreed) = stream.get_ref();

@@ -4,7 +4,7 @@ use std::io;
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
-use node_env::Lane;
+use node_env::SerialOffload;
 use tokio::sync::Notify;
 
 use crate::errors::explained;
@@ -16,7 +16,7 @@ pub const TLS_REFUSAL: [u8; 7] = [0x15, 3, 3, 0, 2, 2, 40];
 
 /// Polls a handshake on the offload pool, and waits for its socket here.
 pub(crate) async fn offloaded<T: Send + 'static>(
-    lane: &Lane,
+    lane: &SerialOffload,
     handshake: impl Future<Output = io::Result<T>> + Send + 'static,
 ) -> io::Result<T> {
     struct Readiness(Notify);

@@ -4,7 +4,7 @@ use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use node_env::Lane;
+use node_env::SerialOffload;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::rustls::ClientConfig;
 use tokio_rustls::{TlsAcceptor, TlsConnector, TlsStream};
@@ -74,7 +74,7 @@ impl NodeTls {
         &self,
         dialed: Option<IpAddr>,
         socket: S,
-        lane: &Lane,
+        lane: &SerialOffload,
     ) -> io::Result<TlsStream<S>> {
         let (connector, acceptor) = (self.connector.clone(), self.acceptor.clone());
         offloaded(lane, async move {

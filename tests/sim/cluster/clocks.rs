@@ -104,7 +104,7 @@ fn a_jump_that_the_others_contradict_is_not_followed_or_stops_the_node() {
         let clock = |member: &Member| member.node.shared.env.clock.clone();
         members
             .iter()
-            .for_each(|member| clock(member).set_patience(Duration::ZERO));
+            .for_each(|member| clock(member).set_jump_timeout(Duration::ZERO));
         let first = &members[0];
         first.machine.sim.clock.jump_wall_micros(-DAY);
         clock(first).follow_wall();
@@ -275,6 +275,6 @@ fn a_batch_from_the_future_is_finished_and_moves_no_clock() {
         assert_eq!(members[1].keys("k.t").await, [1, 2]);
         assert_eq!(members[1].own_rows("batchlog_v2").await, 0);
         let keeper = members.remove(1).start_after_jump(0).await;
-        assert!(!keeper.node.shared.env.clock.is_floor_ahead());
+        assert!(!keeper.node.shared.env.clock.is_write_time_ahead());
     });
 }

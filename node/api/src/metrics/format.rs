@@ -68,7 +68,7 @@ impl MetricsFormat {
 
 #[cfg(test)]
 mod tests {
-    use node_env::chance::shuffle;
+    use node_env::rng::shuffle;
     use node_env::{Rng as _, SeededRng};
 
     use super::MetricsFormat::{self, OpenMetrics, Prometheus};

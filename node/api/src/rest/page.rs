@@ -223,11 +223,11 @@ fn shown(metric: &Metric) -> String {
     let unit = metric.name.strip_suffix("_total").unwrap_or(metric.name);
     match &metric.reading {
         Reading::Counter(value) | Reading::Gauge(value) => match value {
-            Value::Whole(count) if unit.ends_with("_bytes") => bytes(*count),
-            Value::Whole(count) if unit.ends_with("_seconds") => format!("{count} s"),
-            Value::Whole(count) => count.to_string(),
-            Value::Fraction(measured) if unit.ends_with("_seconds") => format!("{measured:.1} s"),
-            Value::Fraction(measured) => format!("{measured:.1}"),
+            Value::Integer(count) if unit.ends_with("_bytes") => bytes(*count),
+            Value::Integer(count) if unit.ends_with("_seconds") => format!("{count} s"),
+            Value::Integer(count) => count.to_string(),
+            Value::Float(measured) if unit.ends_with("_seconds") => format!("{measured:.1} s"),
+            Value::Float(measured) => format!("{measured:.1}"),
             Value::Unknown => "unknown".to_owned(),
         },
         Reading::Histogram(times) => quantiles(times),

@@ -13,7 +13,7 @@ use node_api::{
     Loggers, Mode, NodeStatus, Operator, OperatorError, OptionKind, OptionRow, Placement, Services,
     ShardStatus, Tablet, TabletMove, Target, UnknownLogger,
 };
-use node_env::injection::Point;
+use node_env::injection::InjectionPoint;
 use node_env::metrics::Histogram;
 use node_env::{Injections, Published, Sampling, metrics};
 
@@ -393,11 +393,11 @@ impl LogLevels for FakeLoggers {
 pub(crate) fn services(node: Arc<FakeNode>) -> Services {
     let injections = Injections::new();
     injections.register(&[
-        Point::new(
+        InjectionPoint::new(
             "flush_before_ingest",
             "before a flush hands rows to the engine",
         ),
-        Point::new("log_before_sync", "before frames of the log are synced"),
+        InjectionPoint::new("log_before_sync", "before frames of the log are synced"),
     ]);
     Services {
         operator: Arc::new(tokio::sync::SetOnce::from(node as Arc<dyn Operator>)),

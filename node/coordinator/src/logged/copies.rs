@@ -45,7 +45,7 @@ impl Coordinator {
             self.check_size(&group.mutations)?;
         }
         let keepers = self.keepers(level)?;
-        if self.clock.is_floor_ahead() && keepers.contains(&self.state().local.host_id) {
+        if self.clock.is_write_time_ahead() && keepers.contains(&self.state().local.host_id) {
             // As in `set_late_entry_aside`.
             key.stage = BatchStage::FailedReplay;
         }

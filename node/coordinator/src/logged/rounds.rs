@@ -155,7 +155,7 @@ impl Coordinator {
         if let [entry] = mutations
             && entry.table == TABLE.schema().id
             && let Some(time) = entry.update.min_timestamp()
-            && (self.age(time.into()) > Some(LATE) || self.clock.is_floor_ahead())
+            && (self.age(time.into()) > Some(LATE) || self.clock.is_write_time_ahead())
             && let Some(key) = keys(BatchStage::Initial)
                 .find(|key| TABLE.key(key).is_ok_and(|key| key == entry.key))
             && let Ok(aside) = TABLE.key(&batchlog_v2::Key {

@@ -17,7 +17,7 @@ use cql_mutation::{
     Narrowing, ReadCommand, ReadResult, ReadStats, Reconciled, ReplicaRows, reconcile_narrowed,
 };
 use cql_types::HostId;
-use node_env::BrokenRule;
+use node_env::injected_bug;
 
 use super::read::ReplicatedRead;
 use crate::coordinator::Coordinator;
@@ -115,7 +115,7 @@ impl Coordinator {
         });
         let (hosts, mut answers): (Vec<HostId>, Vec<ReplicaRows>) =
             answers.await?.into_iter().unzip();
-        if self.broken == Some(BrokenRule::TombstonesAreCompared) {
+        if injected_bug!(self.bugs, ReconcileWithoutTombstones) {
             for partition in answers.iter_mut().flat_map(|answer| &mut answer.partitions) {
                 partition.update.deletion = None;
             }
@@ -124,7 +124,7 @@ impl Coordinator {
             reconcile_narrowed(command, table, &mut answers);
         self.nodes.tracer.note_read(self.shard(), &result);
         let mut repairs = Vec::new();
-        if table.options.read_repair == "BLOCKING" && self.broken != Some(BrokenRule::ReadsRepair) {
+        if table.options.read_repair == "BLOCKING" && !injected_bug!(self.bugs, SkipReadRepair) {
             let bytes = REPAIR_BYTES.min(self.replica.store().batch_max() / 2);
             let missing = answers
                 .iter()

@@ -17,7 +17,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_mutation::Mutation;
 use cql_types::{Consistency, HostId, WriteTime};
-use node_env::{BrokenRule, Deadline};
+use node_env::{Deadline, injected_bug};
 use node_replica::{ApplyError, Letter, Origin, Permit, ShardView, Write};
 use node_rpc::{CallError, Peer, ResponseCallback, verb};
 use tokio::sync::oneshot;
@@ -85,7 +85,7 @@ impl Coordinator {
         slots.open.borrow_mut().insert(number, slot);
         slots.has_open.notify_one();
 
-        if self.broken == Some(BrokenRule::OnlyReplicasCount)
+        if injected_bug!(self.bugs, CountNonReplica)
             && quorum.hosts().all(|host| host != state.local.host_id)
             && let Some(host) = quorum.hosts().next()
         {
@@ -186,7 +186,7 @@ impl Coordinator {
             return;
         };
         slot.quorum.count(host, written.is_ok());
-        if self.broken == Some(BrokenRule::AnswersCountOnce) && written.is_ok() {
+        if injected_bug!(self.bugs, CountAckTwice) && written.is_ok() {
             let other = slot.quorum.awaited().next();
             slot.quorum.count(other.unwrap_or(host), true);
         }

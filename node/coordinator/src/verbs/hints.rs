@@ -11,7 +11,7 @@ use std::rc::Rc;
 
 use cql_mutation::Mutation;
 use cql_types::{HostId, WriteTime, length_u32};
-use node_env::{BrokenRule, Deadline};
+use node_env::{Deadline, injected_bug};
 use node_replica::{Fence, WriteBatch};
 use node_rpc::{HandlerResult, Request, verb};
 
@@ -99,7 +99,7 @@ impl Coordinator {
             }
             if fits
                 && (truncation == state.last_truncation([mutation.table])
-                    || self.broken == Some(BrokenRule::HintsHeedTruncations))
+                    || injected_bug!(self.bugs, ReplayTruncatedHints))
             {
                 wanted.push(mutation);
             } else {

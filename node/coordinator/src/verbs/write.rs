@@ -5,7 +5,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use cql_mutation::Mutation;
 use cql_types::HostId;
-use node_env::{BrokenRule, Deadline};
+use node_env::{Deadline, injected_bug};
 use node_replica::{ApplyError, Fence};
 use node_rpc::{CallError, Reply, Request, Verb, verb};
 
@@ -105,7 +105,7 @@ pub(super) fn serve(
     coordinator.set_late_entry_aside(&mut mutations);
     let logged = tables_in_entry(&mutations);
     let state = coordinator.state();
-    if coordinator.broken == Some(BrokenRule::WritesAreFenced) {
+    if injected_bug!(coordinator.bugs, SkipWriteFence) {
         fence = fence_of(&state, tables_of(&mutations));
     }
     if owner_here(&state, &mutations) == Some(coordinator.shard())

@@ -30,7 +30,7 @@ pub enum FileOperation {
     /// `create_dir_all`
     CreateDirectory,
     /// `available_space`
-    AskSpace,
+    FreeSpace,
     /// `lock`
     Lock,
 }
@@ -48,7 +48,7 @@ impl fmt::Display for FileOperation {
             Self::Remove => "remove",
             Self::List => "list",
             Self::CreateDirectory => "create the directory",
-            Self::AskSpace => "ask for the free space of",
+            Self::FreeSpace => "get the free space of",
             Self::Lock => "lock",
         })
     }
@@ -79,8 +79,27 @@ pub enum FileErrorKind {
     Device,
 }
 
+impl FileErrorKind {
+    /// What the operator can do about it, as a suffix of the message.
+    fn hint(self) -> &'static str {
+        match self {
+            Self::Full => "; free some space on this file system",
+            Self::TooManyOpen => "; raise the limit of open files (ulimit -n, LimitNOFILE)",
+            Self::Denied => "; check its owner and mode",
+            Self::Locked => "; another process uses this directory",
+            Self::NotFound
+            | Self::Exists
+            | Self::TooLarge
+            | Self::Unsupported
+            | Self::Down
+            | Self::Device => "",
+        }
+    }
+}
+
 /// A failed call on [`super::Files`] or [`super::File`]; cheap to clone, so that all waiters can be told.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("cannot {operation} {}: {text}{}", .path.display(), .kind.hint())]
 pub struct FileError {
     /// The file operation that failed.
     pub operation: FileOperation,
@@ -137,40 +156,12 @@ impl FileError {
         }
     }
 
-    /// Whether freeing space would cure it.
+    /// Whether freeing space would fix it.
     #[must_use]
     pub fn is_full(&self) -> bool {
         self.kind == FileErrorKind::Full
     }
 }
-
-impl fmt::Display for FileError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "cannot {} {}: {}",
-            self.operation,
-            self.path.display(),
-            self.text
-        )?;
-        match self.kind {
-            FileErrorKind::Full => f.write_str("; free some space on this file system"),
-            FileErrorKind::TooManyOpen => {
-                f.write_str("; raise the limit of open files (ulimit -n, LimitNOFILE)")
-            }
-            FileErrorKind::Denied => f.write_str("; check its owner and mode"),
-            FileErrorKind::Locked => f.write_str("; another process uses this directory"),
-            FileErrorKind::NotFound
-            | FileErrorKind::Exists
-            | FileErrorKind::TooLarge
-            | FileErrorKind::Unsupported
-            | FileErrorKind::Down
-            | FileErrorKind::Device => Ok(()),
-        }
-    }
-}
-
-impl std::error::Error for FileError {}
 
 #[cfg(test)]
 mod tests {

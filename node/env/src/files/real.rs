@@ -121,7 +121,7 @@ fn directory_of(path: &Path) -> &Path {
 impl Files for RealFiles {
     #[expect(
         clippy::disallowed_methods,
-        reason = "this is the seam that the others are told to use"
+        reason = "this is the wrapper that other crates must use"
     )]
     fn create(&self, path: &Path, len: u64, _why: SyncPoint) -> Result<Arc<dyn File>, FileError> {
         let file = fs::OpenOptions::new()
@@ -159,7 +159,7 @@ impl Files for RealFiles {
 
     #[expect(
         clippy::disallowed_methods,
-        reason = "this is the seam that the others are told to use"
+        reason = "this is the wrapper that other crates must use"
     )]
     fn rename(&self, from: &Path, to: &Path) -> Result<(), FileError> {
         if directory_of(from) != directory_of(to) {
@@ -175,7 +175,7 @@ impl Files for RealFiles {
 
     #[expect(
         clippy::disallowed_methods,
-        reason = "this is the seam that the others are told to use"
+        reason = "this is the wrapper that other crates must use"
     )]
     fn remove(&self, path: &Path) -> Result<(), FileError> {
         fs::remove_file(path).map_err(failed(FileOperation::Remove, path))
@@ -192,7 +192,7 @@ impl Files for RealFiles {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
                 Err(error) => return Err(failed(error)),
             };
-            entries.push(described(
+            entries.push(entry_of(
                 entry.file_name().to_string_lossy().into_owned(),
                 &metadata,
             ));
@@ -205,7 +205,7 @@ impl Files for RealFiles {
         match fs::metadata(path) {
             Ok(metadata) => {
                 let name = path.file_name().unwrap_or(path.as_os_str());
-                Ok(Some(described(
+                Ok(Some(entry_of(
                     name.to_string_lossy().into_owned(),
                     &metadata,
                 )))
@@ -224,9 +224,11 @@ impl Files for RealFiles {
                 .take_while(|path| !path.as_os_str().is_empty() && !path.is_dir())
                 .collect();
             // The deepest that is there already: whoever made it may have died before its name was durable.
-            let there = missing.last().map_or(Some(*dir), |path| path.parent());
-            if let Some(there) = there.filter(|path| path.file_name().is_some()) {
-                changed.entry(directory_of(there)).or_insert(Changed::Maybe);
+            let existing = missing.last().map_or(Some(*dir), |path| path.parent());
+            if let Some(existing) = existing.filter(|path| path.file_name().is_some()) {
+                changed
+                    .entry(directory_of(existing))
+                    .or_insert(Changed::Maybe);
             }
             for path in missing.into_iter().rev() {
                 match fs::create_dir(path) {
@@ -260,7 +262,7 @@ impl Files for RealFiles {
 
     fn available_space(&self, dir: &Path) -> Result<u64, FileError> {
         let space = rustix::fs::statvfs(dir)
-            .map_err(|error| FileError::os(FileOperation::AskSpace, dir, &error.into()))?;
+            .map_err(|error| FileError::os(FileOperation::FreeSpace, dir, &error.into()))?;
         Ok(space.f_bavail.saturating_mul(space.f_frsize))
     }
 
@@ -278,7 +280,7 @@ impl Files for RealFiles {
                 FileOperation::Lock,
                 path,
                 FileErrorKind::Locked,
-                "it is locked",
+                "the file is locked",
             )),
             Err(fs::TryLockError::Error(error)) => {
                 Err(FileError::os(FileOperation::Lock, path, &error))
@@ -287,7 +289,7 @@ impl Files for RealFiles {
     }
 }
 
-fn described(name: String, metadata: &fs::Metadata) -> Entry {
+fn entry_of(name: String, metadata: &fs::Metadata) -> Entry {
     if metadata.is_dir() {
         Entry {
             name,

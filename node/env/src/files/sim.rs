@@ -9,7 +9,9 @@ mod faults;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::{
     Access, Entry, EntryKind, File, FileError, FileErrorKind, FileLock, FileOperation, Files,
@@ -43,8 +45,8 @@ pub struct SimFiles {
 struct Machine {
     disk: Disk,
     faults: Faults,
-    /// Grows with each crash: open files and locks of an earlier life are dead.
-    life: u64,
+    /// Grows with each crash: open files and locks of an earlier run are dead.
+    epoch: u64,
     locks: BTreeMap<PathBuf, u64>,
     quota: Option<u64>,
 }
@@ -71,7 +73,7 @@ impl SimFiles {
         let machine = Machine {
             disk: Disk::new(),
             faults: Faults::default(),
-            life: 0,
+            epoch: 0,
             locks: BTreeMap::new(),
             quota: None,
         };
@@ -92,7 +94,7 @@ impl SimFiles {
     /// synced is lost in parts. Injected faults that have not fired are forgotten; ignored syncs stay ignored.
     pub fn crash(&self, how: Crash) {
         let mut machine = self.lock_machine();
-        machine.life += 1;
+        machine.epoch += 1;
         machine.locks.clear();
         machine.faults.restart();
         match how {
@@ -160,14 +162,14 @@ impl SimFiles {
     }
 
     fn lock_machine(&self) -> MutexGuard<'_, Machine> {
-        self.machine.lock().unwrap_or_else(PoisonError::into_inner)
+        self.machine.lock()
     }
 
-    /// Opens an inode for the current life of the machine.
+    /// Opens an inode for the current run of the machine.
     fn handle(&self, machine: &Machine, inode: u64, path: &Path, access: Access) -> Arc<dyn File> {
         Arc::new(SimFile {
             machine: self.machine.clone(),
-            life: machine.life,
+            epoch: machine.epoch,
             inode,
             path: path.to_path_buf(),
             access,
@@ -199,7 +201,12 @@ impl Machine {
     }
 
     /// Refuses what would exceed the quota.
-    fn room(&self, operation: FileOperation, path: &Path, more: u64) -> Result<(), FileError> {
+    fn check_quota(
+        &self,
+        operation: FileOperation,
+        path: &Path,
+        more: u64,
+    ) -> Result<(), FileError> {
         match self.quota {
             Some(quota) if more > 0 && self.disk.used().saturating_add(more) > quota => Err(
                 FileError::plain(operation, path, FileErrorKind::Full, "no space left"),
@@ -230,7 +237,7 @@ fn device(operation: FileOperation, path: &Path) -> FileError {
 #[derive(Debug)]
 struct SimFile {
     machine: Arc<Mutex<Machine>>,
-    life: u64,
+    epoch: u64,
     inode: u64,
     path: PathBuf,
     access: Access,
@@ -239,15 +246,15 @@ struct SimFile {
 impl std::fmt::Debug for Machine {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Machine")
-            .field("life", &self.life)
+            .field("life", &self.epoch)
             .finish_non_exhaustive()
     }
 }
 
 impl SimFile {
     fn machine(&self, operation: FileOperation) -> Result<MutexGuard<'_, Machine>, FileError> {
-        let machine = self.machine.lock().unwrap_or_else(PoisonError::into_inner);
-        if machine.life != self.life {
+        let machine = self.machine.lock();
+        if machine.epoch != self.epoch {
             return Err(down(operation, &self.path));
         }
         machine.up(operation, &self.path)?;
@@ -291,7 +298,7 @@ impl File for SimFile {
         }
         let end = offset.saturating_add(bytes.len() as u64);
         let more = end.saturating_sub(machine.disk.len(self.inode));
-        machine.room(FileOperation::Write, &self.path, more)?;
+        machine.check_quota(FileOperation::Write, &self.path, more)?;
         machine.disk.write(self.inode, offset, bytes);
         Ok(())
     }
@@ -331,7 +338,7 @@ impl File for SimFile {
             .faults
             .record("resize", &self.path, 0, len, None, &[]);
         let more = len.saturating_sub(machine.disk.len(self.inode));
-        machine.room(FileOperation::Resize, &self.path, more)?;
+        machine.check_quota(FileOperation::Resize, &self.path, more)?;
         machine.disk.resize(self.inode, len);
         Ok(())
     }
@@ -345,7 +352,7 @@ impl Files for SimFiles {
         machine
             .faults
             .record("create", path, 0, len, Some(why), &[]);
-        machine.room(operation, path, len)?;
+        machine.check_quota(operation, path, len)?;
         let inode = machine.disk.create(operation, path)?;
         machine.disk.resize(inode, len);
         match machine.faults.sync_verdict(why) {
@@ -439,10 +446,10 @@ impl Files for SimFiles {
                 .filter(|path| path.file_name().is_some())
                 .collect();
             // The deepest that is there already: whoever made it may have died before its name was durable.
-            let there = steps
+            let existing = steps
                 .iter()
                 .find(|path| matches!(machine.disk.find(path), Some(Node::Directory(_))));
-            changed.extend(there.map(|path| parent(path)));
+            changed.extend(existing.map(|path| parent(path)));
             for path in steps.into_iter().rev() {
                 match machine.disk.find(path) {
                     Some(Node::Directory(_)) => continue,
@@ -478,12 +485,12 @@ impl Files for SimFiles {
 
     fn available_space(&self, dir: &Path) -> Result<u64, FileError> {
         let machine = self.lock_machine();
-        machine.up(FileOperation::AskSpace, dir)?;
+        machine.up(FileOperation::FreeSpace, dir)?;
         match machine.disk.find(dir) {
             Some(_) => Ok(machine
                 .quota
                 .map_or(1 << 50, |quota| quota.saturating_sub(machine.disk.used()))),
-            None => Err(not_found(FileOperation::AskSpace, dir)),
+            None => Err(not_found(FileOperation::FreeSpace, dir)),
         }
     }
 
@@ -495,19 +502,19 @@ impl Files for SimFiles {
             machine.change(operation, path)?;
             machine.disk.create(operation, path)?;
         }
-        let life = machine.life;
-        if machine.locks.insert(path.to_path_buf(), life).is_some() {
+        let epoch = machine.epoch;
+        if machine.locks.insert(path.to_path_buf(), epoch).is_some() {
             return Err(FileError::plain(
                 operation,
                 path,
                 FileErrorKind::Locked,
-                "it is locked",
+                "the file is locked",
             ));
         }
         Ok(Box::new(SimLock {
             files: self.clone(),
             path: path.to_path_buf(),
-            life,
+            epoch,
         }))
     }
 }
@@ -525,7 +532,7 @@ fn not_found(operation: FileOperation, path: &Path) -> FileError {
 struct SimLock {
     files: SimFiles,
     path: PathBuf,
-    life: u64,
+    epoch: u64,
 }
 
 impl FileLock for SimLock {}
@@ -533,7 +540,7 @@ impl FileLock for SimLock {}
 impl Drop for SimLock {
     fn drop(&mut self) {
         let mut machine = self.files.lock_machine();
-        if machine.life == self.life {
+        if machine.epoch == self.epoch {
             machine.locks.remove(&self.path);
         }
     }

@@ -14,9 +14,9 @@ pub enum Action {
     /// It goes on after that time, or when the point is disabled. Only where the code can wait, elsewhere nothing.
     Delay(Duration),
     /// It goes on when a message comes or has come since the point was enabled, and fails after
-    /// [`Injections::PATIENCE`](super::Injections::PATIENCE). Only where the code can wait, elsewhere nothing.
+    /// [`Injections::MESSAGE_TIMEOUT`](super::Injections::MESSAGE_TIMEOUT). Only where the code can wait, elsewhere nothing.
     AwaitMessage,
-    /// As [`Action::AwaitMessage`], but each passing needs a message of its own.
+    /// As [`Action::AwaitMessage`], but each activation needs a message of its own.
     AwaitOwnMessage,
     /// Nothing by itself: the code there has something of its own to do.
     Custom,
@@ -25,11 +25,11 @@ pub enum Action {
 /// When an enabled point acts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Times {
-    /// At every passing.
+    /// At every activation.
     Always,
-    /// At one passing, after `skip` others; when that has ended, the point is disabled.
+    /// At one activation, after `skip` others; when that has ended, the point is disabled.
     Once {
-        /// Passings that go by.
+        /// Activations that go by.
         skip: u64,
     },
 }
@@ -52,7 +52,7 @@ impl Action {
 /// What [`read_settings`] asks for; whatever else an operator writes is a parameter of the point.
 pub const SETTINGS: [&str; 4] = ["action", "delay_ms", "one_shot", "skip"];
 
-/// Reads what a point shall be enabled for. Each setting may be absent: without any, every passing fails.
+/// Reads what a point shall be enabled for. Each setting may be absent: without any, every activation fails.
 ///
 /// # Errors
 /// Which setting cannot be so, and what to write, for the operator.
@@ -63,13 +63,13 @@ pub fn read_settings<'s>(
     let times = match (parsed("one_shot", setting("one_shot"), false)?, skip) {
         (true, skip) => Times::Once { skip },
         (false, 0) => Times::Always,
-        (false, _) => return Err("`skip` goes with `one_shot=true`".to_owned()),
+        (false, _) => return Err("`skip` requires `one_shot=true`".to_owned()),
     };
     let delay_ms: u64 = parsed("delay_ms", setting("delay_ms"), 0)?;
     let action = match (setting("action").unwrap_or("fail"), delay_ms) {
         ("delay", 1..) => Action::Delay(Duration::from_millis(delay_ms)),
         ("delay", 0) => return Err("`action=delay` needs `delay_ms`".to_owned()),
-        (_, 1..) => return Err("`delay_ms` goes with `action=delay`".to_owned()),
+        (_, 1..) => return Err("`delay_ms` requires `action=delay`".to_owned()),
         ("fail", _) => Action::Fail,
         ("panic", _) => Action::Panic,
         ("await_message", _) => Action::AwaitMessage,

@@ -10,7 +10,7 @@ use super::*;
 use crate::simulation::run;
 use crate::tasks::TaskGroup;
 
-const SYNC: Point = Point::new("log_before_sync", "before a frame is synced");
+const SYNC: InjectionPoint = InjectionPoint::new("log_before_sync", "before a frame is synced");
 const ONCE: Times = Times::Once { skip: 0 };
 
 fn registry() -> Injections {
@@ -112,17 +112,17 @@ fn code_at_a_point_reads_and_publishes_parameters() {
     one.enable(SYNC.name, Action::Fail, ONCE, parameters("bytes", "7"))
         .unwrap();
     assert!(other.enter(SYNC).is_none(), "registries do not share");
-    let passing = one.enter(SYNC).unwrap();
+    let activation = one.enter(SYNC).unwrap();
     assert_eq!(
-        (passing.get("bytes"), passing.get("rows")),
+        (activation.get("bytes"), activation.get("rows")),
         (Some("7"), None)
     );
-    passing.set("written", "3");
+    activation.set("written", "3");
     let seen = one.state(SYNC.name).unwrap();
     assert_eq!(seen.parameters.get("written").unwrap(), "3");
-    // While it lasts, the one passing that the point was enabled for is the only one that acts.
+    // While it lasts, the one activation that the point was enabled for is the only one that acts.
     assert!(one.is_enabled(SYNC) && one.enter(SYNC).is_none());
-    drop(passing);
+    drop(activation);
     assert!(!one.is_enabled(SYNC));
 }
 
@@ -150,9 +150,9 @@ fn a_message_that_does_not_come_is_an_error() {
         let injections = enabled(Action::AwaitMessage, Times::Always);
         let start = Instant::now();
         assert!(injections.pass(SYNC).await.is_err());
-        assert_eq!(start.elapsed(), Injections::PATIENCE);
-        let mut passing = injections.enter(SYNC).unwrap();
-        let waited = passing.wait_for_message(Messages::Own, Deadline::after(Duration::ZERO));
+        assert_eq!(start.elapsed(), Injections::MESSAGE_TIMEOUT);
+        let mut activation = injections.enter(SYNC).unwrap();
+        let waited = activation.wait_for_message(Messages::Own, Deadline::after(Duration::ZERO));
         assert_eq!(waited.await, Err(DeadlinePassed));
     });
 }
@@ -209,8 +209,8 @@ fn a_disabled_point_holds_up_nobody(#[case] action: Action) {
     run(async {
         let injections = enabled(action, Times::Always);
         let waiters = Waiters::new();
-        let passing = injections.clone();
-        waiters.add(async move { passing.pass(SYNC).await.unwrap() });
+        let activation = injections.clone();
+        waiters.add(async move { activation.pass(SYNC).await.unwrap() });
         let mut polling = injections.enter(SYNC).unwrap();
         assert!(!polling.poll_for_message(Messages::Own));
         assert_eq!(waiters.gone_on().await, 0);

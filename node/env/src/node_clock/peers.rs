@@ -1,4 +1,4 @@
-//! Whose clock is right when the clocks of a cluster differ: the majority's, and in a tie the one with the better standing.
+//! Whose clock is right when the clocks of a cluster differ: the majority's, and in a tie the one with the better status.
 
 use std::cmp::Ordering;
 use std::time::Duration;
@@ -7,7 +7,7 @@ use crate::clock::micros;
 
 /// What speaks for a node's clock, worst first. A jump that the node follows makes it `Unchecked` again.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum ClockStanding {
+pub enum ClockStatus {
     /// Other nodes have outvoted it.
     Outvoted,
     /// Nothing.
@@ -26,18 +26,18 @@ pub struct PeerClock {
     /// By how much its wall clock is ahead of that, if it has jumped.
     pub jump: i64,
     /// What speaks for it.
-    pub standing: ClockStanding,
+    pub status: ClockStatus,
     /// It had that time no earlier than this, by the monotonic clock of this node.
-    pub asked: Duration,
+    pub sent: Duration,
     /// And no later than this.
-    pub answered: Duration,
+    pub received: Duration,
 }
 
 impl PeerClock {
     /// By how much a clock with this offset from monotonic time is ahead at least: latency is never taken for skew.
     pub(super) fn skew(&self, offset: i64) -> i64 {
-        let least = self.time.saturating_sub(micros(self.answered));
-        let most = self.time.saturating_sub(micros(self.asked));
+        let least = self.time.saturating_sub(micros(self.received));
+        let most = self.time.saturating_sub(micros(self.sent));
         offset.saturating_sub(offset.max(least).min(most))
     }
 
@@ -64,23 +64,23 @@ pub(super) enum Vote {
 /// The vote on a clock with this offset from monotonic time. Clocks that differ by `tolerance` µs at most agree.
 pub(super) fn vote(
     offset: i64,
-    standing: ClockStanding,
+    status: ClockStatus,
     peers: impl IntoIterator<Item = PeerClock>,
     tolerance: i64,
 ) -> Vote {
-    // How many clocks there are on each side, and the best standing among them.
-    let none = (0_usize, ClockStanding::Outvoted);
-    let (mut earlier, mut same, mut later) = (none, (1, standing), none);
+    // How many clocks there are on each side, and the best status among them.
+    let none = (0_usize, ClockStatus::Outvoted);
+    let (mut earlier, mut same, mut later) = (none, (1, status), none);
     for peer in peers {
         let side = match peer.skew(offset) {
             skew if skew > tolerance => &mut earlier,
             skew if skew < -tolerance => &mut later,
             _ => &mut same,
         };
-        *side = (side.0 + 1, side.1.max(peer.standing));
+        *side = (side.0 + 1, side.1.max(peer.status));
     }
     let all = earlier.0 + same.0 + later.0;
-    let wins = |(count, best): (usize, ClockStanding), wins_draw| {
+    let wins = |(count, best): (usize, ClockStatus), wins_draw| {
         let order = (2 * count).cmp(&all).then(best.cmp(&same.1));
         order == Ordering::Greater || order == Ordering::Equal && wins_draw
     };
@@ -96,21 +96,21 @@ pub(super) fn vote(
 
 #[cfg(test)]
 mod tests {
-    use super::ClockStanding::{Agreed, Confirmed, Outvoted, Unchecked};
+    use super::ClockStatus::{Agreed, Confirmed, Outvoted, Unchecked};
     use super::*;
 
     /// The vote on each of these clocks, by its first letter.
-    fn votes(clocks: &[(i64, ClockStanding)]) -> String {
-        let on = |(place, &(time, standing))| {
+    fn votes(clocks: &[(i64, ClockStatus)]) -> String {
+        let on = |(place, &(time, status))| {
             let others = clocks.iter().enumerate().filter(|(at, _)| *at != place);
-            let peers = others.map(|(_, &(time, standing))| PeerClock {
+            let peers = others.map(|(_, &(time, status))| PeerClock {
                 time,
                 jump: 0,
-                standing,
-                asked: Duration::ZERO,
-                answered: Duration::ZERO,
+                status,
+                sent: Duration::ZERO,
+                received: Duration::ZERO,
             });
-            match vote(time, standing, peers, 10) {
+            match vote(time, status, peers, 10) {
                 Vote::Agreed => 'A',
                 Vote::Open => '-',
                 Vote::Outvoted => 'O',
@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn the_majority_wins_whatever_the_standing() {
+    fn the_majority_wins_whatever_the_status() {
         assert_eq!(votes(&[(0, Unchecked), (9, Outvoted), (99, Agreed)]), "AAO");
         assert_eq!(votes(&[(0, Agreed), (-99, Agreed), (0, Agreed)]), "AOA");
         assert_eq!(votes(&[(0, Agreed), (-99, Agreed), (99, Agreed)]), "-OO");
@@ -150,9 +150,9 @@ mod tests {
         let slow = PeerClock {
             time: 1_000,
             jump: 0,
-            standing: Agreed,
-            asked: Duration::from_micros(100),
-            answered: Duration::from_micros(900),
+            status: Agreed,
+            sent: Duration::from_micros(100),
+            received: Duration::from_micros(900),
         };
         let skews = [50, 100, 500, 900, 930].map(|offset| slow.skew(offset));
         assert_eq!(skews, [-50, 0, 0, 0, 30]);

@@ -77,7 +77,7 @@ fn a_jump_that_lasts_is_followed() {
         let (sim, node) = node();
         sim.jump_wall_micros(jump);
         node.follow_wall();
-        pass(&sim, &node, PATIENCE - Duration::from_secs(1));
+        pass(&sim, &node, JUMP_TIMEOUT - Duration::from_secs(1));
         assert_eq!(node.request_time().0, sim.wall_micros() - jump);
         pass(&sim, &node, Duration::from_secs(1));
         assert_eq!(node.request_time().0, sim.wall_micros());
@@ -96,7 +96,7 @@ fn an_operator_confirms_a_jump_at_once() {
     assert_eq!((node.jump(), node.request_time().0), (0, START + 11 * DAY));
     let (sim, node) = self::node();
     sim.jump_wall_micros(11 * DAY);
-    node.set_patience(Duration::ZERO);
+    node.set_jump_timeout(Duration::ZERO);
     node.follow_wall();
     assert_eq!(node.expiry_seconds().0, (START + 11 * DAY) / SECOND);
 }
@@ -116,7 +116,7 @@ fn a_restart_goes_on_behind_the_newest_write() {
     // It may as well have been wrong before: what lives by the wall clock must stay.
     assert_eq!(node.purge_seconds().0, START / SECOND);
     assert_eq!(node.request_time().0, START + 11 * DAY + 1);
-    pass(&sim, &node, PATIENCE);
+    pass(&sim, &node, JUMP_TIMEOUT);
     assert_eq!(node.request_time().0, sim.wall_micros());
     assert!(node.write_time().0 > START + 11 * DAY);
 }
@@ -131,7 +131,7 @@ fn nothing_is_purged_by_a_clock_that_has_not_proved_stable() {
     // The clock had been wrong at the start: nothing was lost by it.
     sim.jump_wall_micros(-11 * DAY);
     node.follow_wall();
-    pass(&sim, &node, PATIENCE - Duration::from_secs(1));
+    pass(&sim, &node, JUMP_TIMEOUT - Duration::from_secs(1));
     assert_eq!(node.purge_seconds().0, newest / SECOND);
     pass(&sim, &node, Duration::from_secs(1));
     assert_eq!(node.purge_seconds().0, sim.wall_micros() / SECOND);

@@ -2,18 +2,20 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use super::real::be_nice;
+use parking_lot::{Condvar, Mutex, MutexGuard};
+
+use super::real::lower_priority;
 use super::{Job, OffloadError, run_job};
 use crate::fail_stop::FailStop;
 
 #[derive(Debug)]
 pub(super) struct Pool {
-    shared: Arc<Shared>,
+    workers: Arc<Workers>,
 }
 
-struct Shared {
+struct Workers {
     queue: Mutex<Queue>,
     work: Condvar,
     /// Jobs that may wait.
@@ -21,7 +23,7 @@ struct Shared {
     fail_stop: FailStop,
 }
 
-impl std::fmt::Debug for Shared {
+impl std::fmt::Debug for Workers {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         f.debug_struct("Pool")
             .field("waiting", &self.lock().jobs.len())
@@ -38,67 +40,64 @@ struct Queue {
 impl Pool {
     /// Starts `threads` threads (at least one).
     pub(super) fn start(threads: usize, limit: usize, fail_stop: &FailStop) -> io::Result<Self> {
-        let shared = Arc::new(Shared {
+        let workers = Arc::new(Workers {
             queue: Mutex::default(),
             work: Condvar::new(),
             limit: limit.max(1),
             fail_stop: fail_stop.clone(),
         });
         let pool = Self {
-            shared: shared.clone(),
+            workers: workers.clone(),
         };
         for number in 0..threads.max(1) {
-            let shared = shared.clone();
+            let workers = workers.clone();
             std::thread::Builder::new()
                 .name(format!("offload {number}"))
                 .spawn(move || {
-                    be_nice();
-                    shared.work();
+                    lower_priority();
+                    workers.work();
                 })?;
         }
         Ok(pool)
     }
 
     pub(super) fn push(&self, name: &'static str, job: Job) -> Result<(), OffloadError> {
-        let mut queue = self.shared.lock();
+        let mut queue = self.workers.lock();
         if queue.stopped {
             return Err(OffloadError::Stopped);
         }
-        if queue.jobs.len() >= self.shared.limit {
+        if queue.jobs.len() >= self.workers.limit {
             return Err(OffloadError::Overloaded {
                 waiting: queue.jobs.len(),
             });
         }
         queue.jobs.push_back((name, job));
         drop(queue);
-        self.shared.work.notify_one();
+        self.workers.work.notify_one();
         Ok(())
     }
 }
 
 impl Drop for Pool {
     fn drop(&mut self) {
-        let mut queue = self.shared.lock();
+        let mut queue = self.workers.lock();
         queue.stopped = true;
         queue.jobs.clear();
         drop(queue);
-        self.shared.work.notify_all();
+        self.workers.work.notify_all();
     }
 }
 
-impl Shared {
+impl Workers {
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 
     fn work(&self) {
         let mut queue = self.lock();
         while !queue.stopped {
             let Some((name, job)) = queue.jobs.pop_front() else {
-                queue = self
-                    .work
-                    .wait(queue)
-                    .unwrap_or_else(PoisonError::into_inner);
+                self.work.wait(&mut queue);
                 continue;
             };
             drop(queue);

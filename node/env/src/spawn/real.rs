@@ -10,7 +10,7 @@ use tokio::runtime::{Builder, LocalOptions, LocalRuntime};
 use super::pool::Pool;
 use super::wake::{EndGuard, Signal};
 use super::{
-    Job, Loop, LoopEnd, LoopHandle, OffloadError, Phase, Spawn, StartShard, Turn, Urgency,
+    Job, Loop, LoopEnd, LoopHandle, LoopPoll, OffloadError, Phase, Priority, Spawn, StartShard,
     panic_text,
 };
 use crate::fail_stop::FailStop;
@@ -33,9 +33,9 @@ impl Default for RealSpawnOptions {
     }
 }
 
-/// Tasks that run between two looks at the sockets while tasks are ready: as many turns of connections are one wait of a new
+/// Tasks that run between two looks at the sockets while tasks are ready: as many polls of connections are one wait of a new
 /// request at most.
-const TASKS_PER_LOOK: u32 = 8;
+const EVENT_INTERVAL: u32 = 8;
 
 /// A runtime of one thread, as shards and control have one.
 ///
@@ -44,7 +44,7 @@ const TASKS_PER_LOOK: u32 = 8;
 pub fn local_runtime() -> io::Result<LocalRuntime> {
     Builder::new_current_thread()
         .enable_all()
-        .event_interval(TASKS_PER_LOOK)
+        .event_interval(EVENT_INTERVAL)
         .build_local(LocalOptions::default())
 }
 
@@ -70,12 +70,12 @@ impl RealSpawn {
 }
 
 impl Spawn for RealSpawn {
-    fn dedicated(&self, name: &str, urgency: Urgency, body: Box<dyn Loop>) -> LoopHandle {
+    fn dedicated(&self, name: &str, priority: Priority, body: Box<dyn Loop>) -> LoopHandle {
         let signal = Signal::new(name, &self.fail_stop);
         start_thread(&signal, move |signal| {
-            match urgency {
-                Urgency::Background => be_nice(),
-                Urgency::Foreground => {}
+            match priority {
+                Priority::Background => lower_priority(),
+                Priority::Foreground => {}
             }
             run_loop(signal, body);
             LoopEnd::Done
@@ -91,7 +91,7 @@ impl Spawn for RealSpawn {
                 LoopEnd::Done
             }
             Err(error) => {
-                signal.never_ran(&error);
+                signal.failed_to_start(&error);
                 LoopEnd::Killed
             }
         });
@@ -113,48 +113,50 @@ fn start_thread(signal: &Arc<Signal>, work: impl FnOnce(&Arc<Signal>) -> LoopEnd
     let started = std::thread::Builder::new()
         .name(signal.name().to_owned())
         .spawn(move || {
-            guard.0.runs_here();
+            guard.0.bind_thread();
             let end = catch_unwind(AssertUnwindSafe(|| work(&guard.0)))
                 .unwrap_or_else(|payload| LoopEnd::Panicked(panic_text(&*payload)));
             guard.0.finish(end);
         });
     if let Err(error) = started {
-        signal.never_ran(&error);
+        signal.failed_to_start(&error);
     }
 }
 
 fn run_loop(signal: &Signal, mut body: Box<dyn Loop>) {
     loop {
-        // Taken before the turn: what comes during it causes another one.
+        // Taken before the poll: what comes during it causes another one.
         signal.take();
         let phase = signal.phase();
-        let patience = match (body.turn(phase), phase) {
-            (Turn::Again, _) => continue,
-            (Turn::Done, _) | (Turn::Idle | Turn::IdleFor(_), Phase::Stopping) => return,
-            (Turn::Idle, Phase::Running) => None,
-            (Turn::IdleFor(patience), Phase::Running) => Some(patience),
+        let timeout = match (body.poll(phase), phase) {
+            (LoopPoll::Again, _) => continue,
+            (LoopPoll::Done, _) | (LoopPoll::Idle | LoopPoll::IdleFor(_), Phase::Stopping) => {
+                return;
+            }
+            (LoopPoll::Idle, Phase::Running) => None,
+            (LoopPoll::IdleFor(timeout), Phase::Running) => Some(timeout),
         };
-        park(signal, patience);
+        park(signal, timeout);
     }
 }
 
-/// Parks until woken or out of patience. Does not take the wake-up.
-fn park(signal: &Signal, patience: Option<Duration>) {
-    let Some(patience) = patience else {
+/// Parks until woken or timed out. Does not take the wake-up.
+fn park(signal: &Signal, timeout: Option<Duration>) {
+    let Some(timeout) = timeout else {
         while !signal.is_pending() {
             std::thread::park();
         }
         return;
     };
-    // Without a look at the clock: an early return is only a turn that finds nothing to do.
+    // Without a look at the clock: an early return is only a poll that finds nothing to do.
     if !signal.is_pending() {
-        std::thread::park_timeout(patience);
+        std::thread::park_timeout(timeout);
     }
 }
 
 /// Makes the calling thread yield to others; an operating system that refuses is not worth stopping for.
-pub(super) fn be_nice() {
+pub(super) fn lower_priority() {
     if let Err(error) = rustix::process::setpriority_process(None, 10) {
-        tracing::debug!(%error, "this thread stays as urgent as the others");
+        tracing::debug!(%error, "failed to lower the thread priority");
     }
 }

@@ -1,29 +1,30 @@
 //! A simulated node: every loop, shard and job is a task of the one runtime, with a seeded virtual delay before
-//! each turn, so that the order of events is explored and repeatable.
+//! each poll, so that the order of events is explored and repeatable.
 
 use std::ops::Range;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::task::AbortHandle;
 
 use super::wake::{EndGuard, Signal};
 use super::{
-    Job, Loop, LoopEnd, LoopHandle, OffloadError, Phase, Spawn, StartShard, Turn, Urgency,
+    Job, Loop, LoopEnd, LoopHandle, LoopPoll, OffloadError, Phase, Priority, Spawn, StartShard,
     panic_text, run_job,
 };
-use crate::chance::{Rng, SeededRng};
 use crate::fail_stop::FailStop;
 use crate::pause::Pause;
+use crate::rng::{Rng, SeededRng};
 
 /// How slow a simulated node is.
 #[derive(Clone, Debug)]
 pub struct SimSpawnOptions {
-    /// Virtual time before each turn of a foreground loop.
+    /// Virtual time before each poll of a foreground loop.
     pub foreground: Range<Duration>,
-    /// Virtual time before each turn of a background loop and before each offloaded job.
+    /// Virtual time before each poll of a background loop and before each offloaded job.
     pub background: Range<Duration>,
     /// Jobs that may wait.
     pub offload_queue: usize,
@@ -79,7 +80,7 @@ impl SimSpawn {
         }
     }
 
-    /// The machine crashes: everything started here is dropped where it waits, without a last turn.
+    /// The machine crashes: everything started here is dropped where it waits, without a last poll.
     /// What is started from now on never runs.
     pub fn kill(&self) {
         let mut state = self.lock();
@@ -90,23 +91,23 @@ impl SimSpawn {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
-    fn delays(&self, name: &str, urgency: Urgency) -> Delays {
+    fn delays(&self, name: &str, priority: Priority) -> Delays {
         let mut state = self.lock();
         state.started += 1;
         let rng = state.rng.fork(&format!("{name} {}", state.started));
-        let range = match urgency {
-            Urgency::Foreground => self.options.foreground.clone(),
-            Urgency::Background => self.options.background.clone(),
+        let range = match priority {
+            Priority::Foreground => self.options.foreground.clone(),
+            Priority::Background => self.options.background.clone(),
         };
         Delays { rng, range }
     }
 
     #[expect(
         clippy::disallowed_methods,
-        reason = "this is the seam that the others are told to use"
+        reason = "this is the wrapper that other crates must use"
     )]
     fn start(&self, future: impl Future<Output = ()> + 'static) {
         let mut state = self.lock();
@@ -115,7 +116,7 @@ impl SimSpawn {
         }
         state.tasks.retain(|task| !task.is_finished());
         state.tasks.push(
-            tokio::task::spawn_local(self.options.stall.clone().govern(future)).abort_handle(),
+            tokio::task::spawn_local(self.options.stall.clone().scope(future)).abort_handle(),
         );
     }
 }
@@ -140,10 +141,10 @@ impl Delays {
 }
 
 impl Spawn for SimSpawn {
-    fn dedicated(&self, name: &str, urgency: Urgency, body: Box<dyn Loop>) -> LoopHandle {
+    fn dedicated(&self, name: &str, priority: Priority, body: Box<dyn Loop>) -> LoopHandle {
         let signal = Signal::new(name, &self.fail_stop);
         let guard = EndGuard(signal.clone());
-        let delays = self.delays(name, urgency);
+        let delays = self.delays(name, priority);
         self.start(async move {
             let end = run_loop(&guard.0, body, delays).await;
             guard.0.finish(end);
@@ -170,7 +171,10 @@ impl Spawn for SimSpawn {
             return Err(OffloadError::Overloaded { waiting });
         }
         self.waiting.fetch_add(1, Ordering::Relaxed);
-        let (mut delays, counter) = (self.delays(name, Urgency::Background), self.waiting.clone());
+        let (mut delays, counter) = (
+            self.delays(name, Priority::Background),
+            self.waiting.clone(),
+        );
         let fail_stop = self.fail_stop.clone();
         self.start(async move {
             delays.pass().await;
@@ -188,22 +192,22 @@ impl Spawn for SimSpawn {
 async fn run_loop(signal: &Signal, mut body: Box<dyn Loop>, mut delays: Delays) -> LoopEnd {
     loop {
         delays.pass().await;
-        // Taken before the turn: what comes during it causes another one.
+        // Taken before the poll: what comes during it causes another one.
         signal.take();
         let phase = signal.phase();
-        let turn = match catch_unwind(AssertUnwindSafe(|| body.turn(phase))) {
-            Ok(turn) => turn,
+        let polled = match catch_unwind(AssertUnwindSafe(|| body.poll(phase))) {
+            Ok(polled) => polled,
             Err(payload) => return LoopEnd::Panicked(panic_text(&*payload)),
         };
-        match (turn, phase) {
-            (Turn::Again, _) => {}
-            (Turn::Done, _) | (Turn::Idle | Turn::IdleFor(_), Phase::Stopping) => {
+        match (polled, phase) {
+            (LoopPoll::Again, _) => {}
+            (LoopPoll::Done, _) | (LoopPoll::Idle | LoopPoll::IdleFor(_), Phase::Stopping) => {
                 return LoopEnd::Done;
             }
-            (Turn::Idle, Phase::Running) => signal.woken().await,
-            (Turn::IdleFor(patience), Phase::Running) => {
-                // Out of patience or woken: both cause a turn.
-                drop(tokio::time::timeout(patience, signal.woken()).await);
+            (LoopPoll::Idle, Phase::Running) => signal.woken().await,
+            (LoopPoll::IdleFor(timeout), Phase::Running) => {
+                // Timed out or woken: both cause a poll.
+                drop(tokio::time::timeout(timeout, signal.woken()).await);
             }
         }
     }

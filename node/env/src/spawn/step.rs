@@ -1,19 +1,21 @@
-//! Loops and jobs turned by hand, one at a time: unit tests without a runtime.
+//! Loops and jobs polled by hand, one at a time: unit tests without a runtime.
 
 use std::collections::VecDeque;
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
+
+use parking_lot::{Mutex, MutexGuard};
 
 use super::wake::Signal;
 use super::{
-    Job, Loop, LoopEnd, LoopHandle, OffloadError, Phase, Spawn, StartShard, Turn, Urgency,
+    Job, Loop, LoopEnd, LoopHandle, LoopPoll, OffloadError, Phase, Priority, Spawn, StartShard,
     panic_text, run_job,
 };
-use crate::chance::{Rng, SeededRng};
 use crate::fail_stop::FailStop;
+use crate::rng::{Rng, SeededRng};
 
-/// Runs nothing by itself: [`StepSpawn::step`] turns one loop or runs one job, chosen by the seed.
+/// Runs nothing by itself: [`StepSpawn::step`] polls one loop or runs one job, chosen by the seed.
 pub struct StepSpawn {
     state: Mutex<State>,
     fail_stop: FailStop,
@@ -27,14 +29,14 @@ struct State {
 
 struct Stepped {
     signal: Arc<Signal>,
-    /// Out while it is being turned.
+    /// Out while it is being polled.
     body: Option<Box<dyn Loop>>,
-    rest: Rest,
+    sleep: Sleep,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Rest {
-    /// Wants another turn at once.
+enum Sleep {
+    /// Wants another poll at once.
     None,
     UntilWoken,
     UntilTimeOrWoken,
@@ -69,7 +71,7 @@ impl StepSpawn {
         }
     }
 
-    /// Turns one loop that wants it, or runs one job. False if there is nothing to do.
+    /// Polls one loop that wants it, or runs one job. False if there is nothing to do.
     pub fn step(&self) -> bool {
         let mut state = self.lock();
         let ready: Vec<usize> = state
@@ -78,14 +80,14 @@ impl StepSpawn {
             .enumerate()
             .filter(|(_, stepped)| {
                 stepped.body.is_some()
-                    && (stepped.rest == Rest::None || stepped.signal.is_pending())
+                    && (stepped.sleep == Sleep::None || stepped.signal.is_pending())
             })
             .map(|(number, _)| number)
             .collect();
         let choice = ready.len() + usize::from(!state.jobs.is_empty());
         let chosen = state.rng.index(choice);
         if let Some(&number) = ready.get(chosen) {
-            self.turn(state, number);
+            self.poll_loop(state, number);
             return true;
         }
         let Some((name, job)) = state.jobs.pop_front() else {
@@ -101,16 +103,16 @@ impl StepSpawn {
         (0..limit).any(|_| !self.step())
     }
 
-    /// The patience of every resting loop runs out: each wants a turn.
+    /// The timeout of every sleeping loop runs out: each wants a poll.
     pub fn pass_time(&self) {
         for stepped in &mut self.lock().loops {
-            if stepped.rest == Rest::UntilTimeOrWoken {
-                stepped.rest = Rest::None;
+            if stepped.sleep == Sleep::UntilTimeOrWoken {
+                stepped.sleep = Sleep::None;
             }
         }
     }
 
-    /// The machine crashes: loops and jobs are dropped without a last turn.
+    /// The machine crashes: loops and jobs are dropped without a last poll.
     pub fn kill(&self) {
         let (loops, jobs) = {
             let mut state = self.lock();
@@ -125,7 +127,7 @@ impl StepSpawn {
         }
     }
 
-    fn turn(&self, mut state: MutexGuard<'_, State>, number: usize) {
+    fn poll_loop(&self, mut state: MutexGuard<'_, State>, number: usize) {
         let Some(stepped) = state.loops.get_mut(number) else {
             return;
         };
@@ -133,29 +135,28 @@ impl StepSpawn {
             return;
         };
         let signal = stepped.signal.clone();
-        // The turn may give work to others, so the state is free meanwhile.
+        // The poll may give work to others, so the state is free meanwhile.
         drop(state);
         signal.take();
         let phase = signal.phase();
-        let turn = catch_unwind(AssertUnwindSafe(|| body.turn(phase)));
-        let rest = match (turn, phase) {
+        let polled = catch_unwind(AssertUnwindSafe(|| body.poll(phase)));
+        let sleep = match (polled, phase) {
             (Err(payload), _) => Err(LoopEnd::Panicked(panic_text(&*payload))),
-            (Ok(Turn::Again), _) => Ok(Rest::None),
-            (Ok(Turn::Done), _) | (Ok(Turn::Idle | Turn::IdleFor(_)), Phase::Stopping) => {
-                Err(LoopEnd::Done)
-            }
-            (Ok(Turn::Idle), Phase::Running) => Ok(Rest::UntilWoken),
-            (Ok(Turn::IdleFor(_)), Phase::Running) => Ok(Rest::UntilTimeOrWoken),
+            (Ok(LoopPoll::Again), _) => Ok(Sleep::None),
+            (Ok(LoopPoll::Done), _)
+            | (Ok(LoopPoll::Idle | LoopPoll::IdleFor(_)), Phase::Stopping) => Err(LoopEnd::Done),
+            (Ok(LoopPoll::Idle), Phase::Running) => Ok(Sleep::UntilWoken),
+            (Ok(LoopPoll::IdleFor(_)), Phase::Running) => Ok(Sleep::UntilTimeOrWoken),
         };
         let mut state = self.lock();
-        let place = state
+        let entry = state
             .loops
             .iter_mut()
             .find(|stepped| Arc::ptr_eq(&stepped.signal, &signal));
-        match (rest, place) {
-            (Ok(rest), Some(stepped)) => {
+        match (sleep, entry) {
+            (Ok(sleep), Some(stepped)) => {
                 stepped.body = Some(body);
-                stepped.rest = rest;
+                stepped.sleep = sleep;
             }
             (Ok(_), None) => {}
             (Err(end), _) => {
@@ -170,17 +171,17 @@ impl StepSpawn {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
 impl Spawn for StepSpawn {
-    fn dedicated(&self, name: &str, _urgency: Urgency, body: Box<dyn Loop>) -> LoopHandle {
+    fn dedicated(&self, name: &str, _urgency: Priority, body: Box<dyn Loop>) -> LoopHandle {
         let signal = Signal::new(name, &self.fail_stop);
         self.lock().loops.push(Stepped {
             signal: signal.clone(),
             body: Some(body),
-            rest: Rest::None,
+            sleep: Sleep::None,
         });
         LoopHandle(signal)
     }

@@ -1,11 +1,13 @@
 //! What every spawner must do, and what each does in its own way.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use parking_lot::Mutex;
+
 use super::*;
-use crate::chance::SeededRng;
+use crate::rng::SeededRng;
 use crate::simulation::run;
 
 /// Takes numbers from an inbox and adds them up; the way a log loop takes frames.
@@ -16,15 +18,15 @@ struct Adder {
 }
 
 impl Loop for Adder {
-    fn turn(&mut self, _phase: Phase) -> Turn {
+    fn poll(&mut self, _phase: Phase) -> LoopPoll {
         self.turns.fetch_add(1, Ordering::SeqCst);
-        let Some(number) = self.inbox.lock().unwrap().pop() else {
-            return Turn::Idle;
+        let Some(number) = self.inbox.lock().pop() else {
+            return LoopPoll::Idle;
         };
         assert_ne!(number, 13, "unlucky");
         self.sum
             .fetch_add(usize::try_from(number).unwrap(), Ordering::SeqCst);
-        Turn::Again
+        LoopPoll::Again
     }
 }
 
@@ -42,11 +44,11 @@ impl Probe {
             sum: self.sum.clone(),
             turns: self.turns.clone(),
         };
-        spawn.dedicated("adder", Urgency::Foreground, Box::new(body))
+        spawn.dedicated("adder", Priority::Foreground, Box::new(body))
     }
 
     fn give(&self, handle: &LoopHandle, number: u64) {
-        self.inbox.lock().unwrap().push(number);
+        self.inbox.lock().push(number);
         handle.waker().wake();
     }
 
@@ -181,9 +183,9 @@ fn a_simulated_loop_takes_virtual_time_and_dies_with_its_machine() {
 fn a_loop_that_idles_for_a_while_turns_again() {
     struct Ticker(Arc<AtomicUsize>);
     impl Loop for Ticker {
-        fn turn(&mut self, _phase: Phase) -> Turn {
+        fn poll(&mut self, _phase: Phase) -> LoopPoll {
             self.0.fetch_add(1, Ordering::SeqCst);
-            Turn::IdleFor(Duration::from_secs(1))
+            LoopPoll::IdleFor(Duration::from_secs(1))
         }
     }
     let turns = Arc::new(AtomicUsize::new(0));
@@ -191,7 +193,7 @@ fn a_loop_that_idles_for_a_while_turns_again() {
         let spawn = SimSpawn::new(SeededRng::new(1), SimSpawnOptions::default());
         spawn.dedicated(
             "ticker",
-            Urgency::Background,
+            Priority::Background,
             Box::new(Ticker(turns.clone())),
         );
         tokio::time::sleep(Duration::from_millis(10_500)).await;

@@ -3,8 +3,9 @@
 use std::fmt;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use super::Phase;
@@ -17,7 +18,7 @@ pub enum LoopEnd {
     Done,
     /// It panicked, and the node ends.
     Panicked(String),
-    /// It was dropped without a last turn: the simulated machine crashed, or its runtime went away.
+    /// It was dropped without a last poll: the simulated machine crashed, or its runtime went away.
     Killed,
 }
 
@@ -64,8 +65,8 @@ impl Signal {
         &self.name
     }
 
-    /// To be called on the loop's own thread before its first turn.
-    pub(super) fn runs_here(&self) {
+    /// To be called on the loop's own thread before its first poll.
+    pub(super) fn bind_thread(&self) {
         // Set once by construction; a second call would name the same thread.
         self.thread.get_or_init(std::thread::current);
     }
@@ -115,15 +116,15 @@ impl Signal {
     }
 
     /// The operating system gives no thread or no runtime: what others count on will never run.
-    pub(super) fn never_ran(&self, error: &io::Error) {
+    pub(super) fn failed_to_start(&self, error: &io::Error) {
         self.fail_stop.end(format_args!(
-            "there is no thread for `{}`: {error}",
+            "failed to start thread `{}`: {error}",
             self.name
         ));
     }
 
     fn lock_end(&self) -> MutexGuard<'_, Option<LoopEnd>> {
-        self.end.lock().unwrap_or_else(PoisonError::into_inner)
+        self.end.lock()
     }
 }
 
@@ -141,7 +142,7 @@ impl Drop for EndGuard {
 pub struct Waker(pub(super) Arc<Signal>);
 
 impl Waker {
-    /// Causes at least one turn that begins after this call.
+    /// Causes at least one poll that begins after this call.
     pub fn wake(&self) {
         self.0.wake();
     }

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use bytes::Bytes;
 use cql_types::WriteTime;
-use node_env::BrokenRule;
+use node_env::injected_bug;
 use node_raft::Payload;
 
 use super::{Effect, Group0, Next};
@@ -84,7 +84,7 @@ impl Group0 {
             }
             Err(error) => return Err(cannot_apply(index, &error)),
         };
-        let newest = if self.broken == Some(BrokenRule::StatesAreChecked) {
+        let newest = if injected_bug!(self.bugs, SkipStateIdCheck) {
             command.prev_state_id
         } else {
             self.newest

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use cql_mutation::Mutation;
 use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_cluster::TabletMap;
-use node_env::BrokenRule;
+use node_env::injected_bug;
 use node_raft::{LogPosition, MemberId, RaftError, RequestId, Role, Wait};
 use system_tables::AgreedRows;
 
@@ -253,7 +253,7 @@ impl Group0 {
         }
         check_growth(claim, &self.state.image, frame.image(), self.schema_max)?;
         let mut frame_bytes = frame.bytes() + bytes.len() + ENTRY_ROOM;
-        if self.broken == Some(BrokenRule::CommandsFit) {
+        if injected_bug!(self.bugs, SkipCommandSizeCheck) {
             frame_bytes = frame_bytes.min(self.frame_max);
         }
         if frame_bytes > self.frame_max {
@@ -325,7 +325,7 @@ impl Group0 {
         };
         self.has_skipped_entries = false;
         self.submit(&submitted.command);
-        if self.broken == Some(BrokenRule::AnswersWait) {
+        if injected_bug!(self.bugs, RespondBeforeCommit) {
             self.answer(asked.asker, Ok(submitted.agreed));
         } else {
             self.wait(asked, until, Stage::Decision(submitted));

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use cql_types::{HostId, Uuid, WriteTime};
-use node_env::BrokenRule;
+use node_env::injected_bug;
 use node_raft::{GroupId, MembersChange, Role};
 use system_tables::types::NodeState;
 
@@ -130,7 +130,7 @@ impl Group0 {
             tracing::debug!(%from, %group, "a message of another group is dropped");
             return Ok(());
         }
-        let is_wary = self.broken != Some(BrokenRule::OldDisksAreRefused);
+        let is_wary = !injected_bug!(self.bugs, AcceptStaleDataDirectory);
         if group == self.group && group.0 != 0 {
             if let Some(absent) = &mut self.absent {
                 // The snapshot that it waits for must make up for what it has forgotten.

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use cql_types::{HostId, Space, WriteTime};
 use node_cluster::{LocalImage, load};
-use node_env::BrokenRule;
+use node_env::injected_bug;
 use node_raft::{GroupState, HardState, IncomingSnapshot, Snapshot};
 use system_tables::AgreedRows;
 
@@ -188,7 +188,7 @@ impl Group0 {
         }
         // Above everything that is here: this node has seen less.
         let at = newest.map_or_else(|| self.clock.next(now), write_time);
-        let pieces = if self.broken == Some(BrokenRule::TablesAreReplaced) {
+        let pieces = if injected_bug!(self.bugs, KeepRowsMissingInSnapshot) {
             LocalImage::default().difference(rows, at)
         } else {
             self.begun.image().agreed().difference(rows, at)
@@ -230,7 +230,7 @@ impl Group0 {
         {
             return Ok(Some((Some(next), installing.place.snapshot.index)));
         }
-        if !installing.is_marked && self.broken != Some(BrokenRule::HalvesAreMarked) {
+        if !installing.is_marked && !injected_bug!(self.bugs, SkipPartialSnapshotMark) {
             let rows = mark_rows(installing.place.snapshot.index, at);
             self.begun.write(rows)?;
             installing.is_marked = true;
@@ -254,7 +254,7 @@ impl Group0 {
             schema_version,
             digest,
         } = &installing.place;
-        if self.begun.image().agreed().digest() != *digest && self.broken.is_none() {
+        if self.begun.image().agreed().digest() != *digest && !self.bugs.any() {
             return Err(Broken(
                 "the agreed tables of this node do not become those that it was given; \
                  remove it from the cluster, and let it join with an empty data directory"

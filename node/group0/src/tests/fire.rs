@@ -2,8 +2,8 @@
 
 use std::panic::catch_unwind;
 
-use node_env::chance::shuffle;
-use node_env::{BrokenRule, Rng};
+use node_env::rng::shuffle;
+use node_env::{InjectedBug, InjectedBugs, Rng};
 use node_raft::Role;
 use rstest::rstest;
 
@@ -34,15 +34,15 @@ struct Fire {
 
 impl Fire {
     /// A cluster whose nodes have all joined.
-    fn new(seed: u64, broken: Option<BrokenRule>) -> Self {
+    fn new(seed: u64, bugs: InjectedBugs) -> Self {
         let nodes = if seed.is_multiple_of(4) { 5 } else { 3 };
-        Self::of(nodes, 4 + seed % 12, seed, broken)
+        Self::of(nodes, 4 + seed % 12, seed, bugs)
     }
 
     /// The same with so many nodes, which take a snapshot after so many entries.
-    fn of(nodes: u64, log_entries: u64, seed: u64, broken: Option<BrokenRule>) -> Self {
+    fn of(nodes: u64, log_entries: u64, seed: u64, bugs: InjectedBugs) -> Self {
         let mut world = World::new(seed);
-        world.broken = broken;
+        world.bugs = bugs;
         world.log_entries = log_entries;
         // Tables that are given do not always fit into one frame.
         world.frame_max = if seed.is_multiple_of(3) {
@@ -224,7 +224,7 @@ fn survive(mut fire: Fire) -> Fire {
 fn nodes_agree_under_fire() {
     let (mut done, count) = (0, seeds(12));
     for seed in 0..count {
-        done += survive(Fire::new(seed, None)).count(&Fate::Done);
+        done += survive(Fire::new(seed, InjectedBugs::NONE)).count(&Fate::Done);
     }
     // The fire must not be so hot that nothing is tested.
     assert!(done as u64 > 10 * count, "{done}");
@@ -234,7 +234,7 @@ fn nodes_agree_under_fire() {
 #[test]
 fn a_sole_voter_and_its_learner_change_the_schema_at_once() {
     for seed in 0..seeds(6) {
-        let mut fire = Fire::of(2, 4 + seed % 12, seed, None);
+        let mut fire = Fire::of(2, 4 + seed % 12, seed, InjectedBugs::NONE);
         for _ in 0..STEPS / 4 {
             if fire.world.rng.one_in(4) {
                 let at = fire.world.rng.between(1, 3);
@@ -243,14 +243,14 @@ fn a_sole_voter_and_its_learner_change_the_schema_at_once() {
             fire.world.step();
         }
         fire.settle();
-        survive(Fire::of(2, 4 + seed % 12, seed, None));
+        survive(Fire::of(2, 4 + seed % 12, seed, InjectedBugs::NONE));
     }
 }
 
 /// A voter is replaced while it is down, crashes with both entries of that change persisted and not applied, and then
 /// meets a majority of the former voters alone.
-fn replace_voter(seed: u64, broken: Option<BrokenRule>) {
-    let mut fire = Fire::of(4, 1_000, seed, broken);
+fn replace_voter(seed: u64, bugs: InjectedBugs) {
+    let mut fire = Fire::of(4, 1_000, seed, bugs);
     let world = &mut fire.world;
     let status = |world: &World, id| world.nodes[&id].group0.as_ref().unwrap().status().unwrap();
     let before = status(world, 1);
@@ -277,7 +277,7 @@ fn replace_voter(seed: u64, broken: Option<BrokenRule>) {
 /// The leader has never heard the new node, and has run for longer than a node may be silent while it joins.
 #[test]
 fn a_node_joins_an_old_cluster_through_a_follower() {
-    let mut world = Fire::of(2, 1_000, 1, None).world;
+    let mut world = Fire::of(2, 1_000, 1, InjectedBugs::NONE).world;
     world.run(9_100 * TICK);
     world.seed_node = Some(2);
     world.add(3, 0);
@@ -288,7 +288,7 @@ fn a_node_joins_an_old_cluster_through_a_follower() {
 /// The first change after an hour removes the last state from the history.
 #[test]
 fn changes_that_race_after_an_idle_hour_are_both_made() {
-    let mut world = Fire::of(3, 1_000, 1, None).world;
+    let mut world = Fire::of(3, 1_000, 1, InjectedBugs::NONE).world;
     world.now += 2 * 36_000 * TICK;
     let asked = [2, 3].map(|id| world.change(id, create_keyspace(&format!("k{id}")), 60));
     world.run(50 * TICK);
@@ -298,8 +298,8 @@ fn changes_that_race_after_an_idle_hour_are_both_made() {
 }
 
 /// Leaders die soon, and so does whoever has just voted, while messages take long.
-fn elect(seed: u64, broken: Option<BrokenRule>) {
-    let mut world = Fire::new(seed, broken).world;
+fn elect(seed: u64, bugs: InjectedBugs) {
+    let mut world = Fire::new(seed, bugs).world;
     (world.delay, world.sync_time) = (40, 1);
     let mut terms = std::collections::BTreeMap::new();
     for _ in 0..STEPS {
@@ -317,8 +317,8 @@ fn elect(seed: u64, broken: Option<BrokenRule>) {
 }
 
 /// A node comes back with a disk from before some changes: it must end, and say why.
-fn restore(seed: u64, broken: Option<BrokenRule>) {
-    let mut fire = Fire::new(seed, broken);
+fn restore(seed: u64, bugs: InjectedBugs) {
+    let mut fire = Fire::new(seed, bugs);
     let id = fire.any().unwrap();
     let disk = fire.world.nodes[&id].disk.clone();
     fire.create(1, 20);
@@ -338,13 +338,13 @@ fn restore(seed: u64, broken: Option<BrokenRule>) {
 
 /// The other rules are broken in whole nodes, by the program `sim`.
 #[rstest]
-#[case(BrokenRule::VotesAreKept, elect)]
-#[case(BrokenRule::CommitIndexIsPersisted, replace_voter)]
-#[case(BrokenRule::OldDisksAreRefused, restore)]
-fn a_broken_rule_is_missed(#[case] rule: BrokenRule, #[case] story: fn(u64, Option<BrokenRule>)) {
+#[case(InjectedBug::ForgetVote, elect)]
+#[case(InjectedBug::ForgetCommitIndex, replace_voter)]
+#[case(InjectedBug::AcceptStaleDataDirectory, restore)]
+fn a_broken_rule_is_missed(#[case] rule: InjectedBug, #[case] story: fn(u64, InjectedBugs)) {
     let found = (0..1_000).find(|seed| {
-        story(*seed, None);
-        catch_unwind(|| story(*seed, Some(rule))).is_err()
+        story(*seed, InjectedBugs::NONE);
+        catch_unwind(|| story(*seed, InjectedBugs::only(rule))).is_err()
     });
     println!("{rule:?}: {} seeds", found.unwrap() + 1);
 }

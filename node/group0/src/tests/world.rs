@@ -11,7 +11,7 @@ use bytes::Bytes;
 use cql_schema::Change;
 use cql_types::{HostId, Space, Uuid, WriteTime, timeuuid_micros};
 use node_cluster::{ClusterState, LocalImage, LocalNode};
-use node_env::{BrokenRule, Rng, SeededRng};
+use node_env::{InjectedBugs, Rng, SeededRng};
 use node_local::LocalFrame;
 use node_raft::Role;
 use system_tables::system;
@@ -93,7 +93,7 @@ pub(super) struct World {
     pub(super) refusals: u64,
     pub(super) frame_max: usize,
     pub(super) log_entries: u64,
-    pub(super) broken: Option<BrokenRule>,
+    pub(super) bugs: InjectedBugs,
     /// The only node that joining ones ask, if not all.
     pub(super) seed_node: Option<u64>,
     /// The features of nodes from their next start on, if they are not the usual ones.
@@ -134,7 +134,7 @@ impl World {
             refusals: 0,
             frame_max: 10 << 20,
             log_entries: 1_000,
-            broken: None,
+            bugs: InjectedBugs::NONE,
             seed_node: None,
             features: BTreeMap::new(),
             digests: BTreeMap::new(),
@@ -215,7 +215,7 @@ impl World {
             },
             frame_max: self.frame_max,
             schema_max: usize::MAX,
-            broken: self.broken,
+            bugs: self.bugs,
         };
         let versions = self.versions(id);
         let (group0, effects) = start.begin(origin, &versions, now).unwrap_or_else(|error| {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cql_protocol::{ErrorBody, ErrorKind, Frame, Opcode};
 use node_auth::User;
-use node_env::{BrokenRule, Deadline};
+use node_env::{Deadline, injected_bug};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::Connection;
@@ -29,7 +29,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         let state = executor.coordinator().state();
         let seen = (state.version, is_control);
         if self.followed.replace(seen) == Some(seen)
-            || self.service.broken == Some(BrokenRule::RightsAreCurrent)
+            || injected_bug!(self.service.bugs, KeepStalePermissions)
         {
             return;
         }

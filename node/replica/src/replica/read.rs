@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cql_mutation::{ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
 use node_cluster::SpaceAssignment;
-use node_storage::{ReadAnswer, SpaceRange};
+use node_storage::{ReadOutput, SpaceRange};
 
 use super::Replica;
 use crate::error::FetchError;
@@ -23,7 +23,7 @@ impl Replica {
         table: &Arc<Table>,
         command: &ReadCommand,
         moves: u64,
-    ) -> Result<Option<ReadAnswer>, FetchError> {
+    ) -> Result<Option<ReadOutput>, FetchError> {
         let state = self.state();
         if state.tablets.moves() != moves || self.holding.borrow().awaits_some() {
             return Ok(None);
@@ -53,7 +53,7 @@ impl Replica {
         table: &Arc<Table>,
         command: &ReadCommand,
         moves: u64,
-    ) -> Result<ReadAnswer, FetchError> {
+    ) -> Result<ReadOutput, FetchError> {
         let places = self.arrived_places(table, command, moves).await?;
         Ok(self.store.read(table, command, &places).await?)
     }

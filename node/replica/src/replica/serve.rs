@@ -235,7 +235,7 @@ impl Serving {
             None => self.tasks.spawn(name, work),
             Some(share) => self
                 .tasks
-                .spawn(name, Rc::clone(scheduler).govern(share, work)),
+                .spawn(name, Rc::clone(scheduler).scope(share, work)),
         };
     }
 }

@@ -5,32 +5,33 @@ use std::sync::Arc;
 
 use cql_types::{TableId, Token};
 use futures_util::future::join_all;
-use node_env::Point;
-use node_storage::{HandOverRule, SpaceRange};
+use node_env::InjectionPoint;
+use node_env::injected_bug;
+use node_storage::SpaceRange;
 
 use super::Replica;
 use crate::shards::HandedOver;
 use crate::siblings::Siblings;
 
-const ASKS: Point = Point::new(
+const ASKS: InjectionPoint = InjectionPoint::new(
     "hand_over_asks",
     "the new owner of tablets is about to ask the other shards for them",
 );
-const SEALS: Point = Point::new(
+const SEALS: InjectionPoint = InjectionPoint::new(
     "hand_over_seals",
     "a shard is about to seal the rows of tablets that have left it",
 );
-const ANSWERS: Point = Point::new(
+const ANSWERS: InjectionPoint = InjectionPoint::new(
     "hand_over_answers",
     "the rows of tablets that have left are durable, and their new owner is about to get them",
 );
-const ENDS: Point = Point::new(
+const ENDS: InjectionPoint = InjectionPoint::new(
     "hand_over_ends",
     "the new owner of tablets has their rows, and is about to serve them",
 );
 
 /// The places where a hand-over can be held up, one at each of its waits. It cannot be made to fail.
-pub const HAND_OVER_POINTS: [Point; 4] = [ASKS, SEALS, ANSWERS, ENDS];
+pub const HAND_OVER_POINTS: [InjectionPoint; 4] = [ASKS, SEALS, ANSWERS, ENDS];
 
 impl Replica {
     /// Takes over the tablets that come to this shard; never ends.
@@ -60,14 +61,14 @@ impl Replica {
         drop(state);
         let _ = self.injections.pass(ASKS).await;
         let mut have_seen_the_same = true;
-        if self.store.hand_over_rule() == HandOverRule::Awaited {
+        if !injected_bug!(self.store.bugs(), SkipMigrationWait) {
             for answer in join_all(siblings.others().map(|shard| shard.hand_over(&coming))).await {
                 let Some(handed) = answer else {
                     // A shard has stopped, or its log has failed: the node ends, and until then nobody may answer.
                     return std::future::pending().await;
                 };
                 have_seen_the_same &= handed.moves == moves;
-                self.store.take_over(handed.rows);
+                self.store.attach_unflushed(handed.rows);
             }
         }
         let _ = self.injections.pass(ENDS).await;
@@ -100,7 +101,7 @@ impl Replica {
     /// Waits until the tablet with this token could leave at once, or belongs to another shard.
     pub(super) async fn departure(&self, table: TableId, token: Token) {
         self.arrival(table, token).await;
-        self.store.can_hand_over().await;
+        self.store.ready_for_migration().await;
     }
 
     /// Takes no more writes for tablets that have left, and makes what was written readable for their new owner, who names
@@ -108,7 +109,7 @@ impl Replica {
     pub(super) async fn hand_over(&self, ranges: &[SpaceRange]) -> Option<HandedOver> {
         let moves = self.state().tablets.moves();
         let _ = self.injections.pass(SEALS).await;
-        let rows = self.store.hand_over(ranges).await.ok()?;
+        let rows = self.store.share_unflushed(ranges).await.ok()?;
         let _ = self.injections.pass(ANSWERS).await;
         Some(HandedOver { moves, rows })
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use cql_mutation::Mutation;
 use cql_types::{Space, WriteTime};
-use node_storage::floor::FloorPin;
+use node_storage::watermark::WatermarkPin;
 use node_storage::{LogPosition, WriteBatch};
 
 use super::Replica;
@@ -77,7 +77,8 @@ impl Replica {
     /// Whether a write of these mutations need not wait.
     #[must_use]
     pub fn has_room(&self, mutations: &[Mutation]) -> bool {
-        !self.holding.borrow().awaits_some() && self.store.has_room(WriteBatch::bytes_of(mutations))
+        !self.holding.borrow().awaits_some()
+            && self.store.can_admit(WriteBatch::bytes_of(mutations))
     }
 
     /// Applies mutations as soon as there is room for them and their tablets have arrived.
@@ -115,7 +116,7 @@ impl Replica {
     /// Keeps tombstones that are younger than these mutations until the pins are dropped: a caller that may bring the
     /// mutations again holds them.
     #[must_use]
-    pub fn pin_tombstones(&self, mutations: &[Mutation]) -> Vec<FloorPin> {
+    pub fn pin_tombstones(&self, mutations: &[Mutation]) -> Vec<WatermarkPin> {
         let view = self.state();
         let mut oldest: BTreeMap<Space, WriteTime> = BTreeMap::new();
         for mutation in mutations {
@@ -126,7 +127,7 @@ impl Replica {
             }
         }
         let pins = oldest.into_iter();
-        pins.map(|(space, time)| self.store.pin_floor(space, time))
+        pins.map(|(space, time)| self.store.pin_watermark(space, time))
             .collect()
     }
 

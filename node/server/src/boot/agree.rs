@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cql_protocol::Event;
 use node_cluster::{ClusterState, LocalNode};
-use node_env::{Env, Point, Published};
+use node_env::{Env, InjectionPoint, Published};
 use node_group0::{
     Group0Deps, Group0Handle, Group0Options, Group0Task, OtherNodes, SchemaListener, Versions,
 };
@@ -73,7 +73,7 @@ pub(super) fn check_not_ended(env: &Env) -> Result<(), BootError> {
 
 /// What this node says that it can do.
 pub(super) fn versions(env: &Env) -> Versions {
-    const SUPPRESS: Point = Point::new(
+    const SUPPRESS: InjectionPoint = InjectionPoint::new(
         "suppress_features",
         "at the start; the node acts as an older one without the features in `value`, with `;` between them",
     );

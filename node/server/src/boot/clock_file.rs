@@ -90,7 +90,7 @@ impl ClockFile {
         // Whoever holds the lock is writing it, and may wait for the disk.
         let is_due = self.written.try_lock().is_ok_and(|written| match *written {
             Some(at) => self.env.clock.monotonic().saturating_sub(at) >= REFRESH,
-            None => self.env.clock.is_floor_ahead(),
+            None => self.env.clock.is_write_time_ahead(),
         });
         if is_due { self.store().await } else { Ok(()) }
     }
@@ -106,7 +106,7 @@ impl ClockFile {
         let (files, clock) = (&*self.env.files, &self.env.clock);
         let path = |name| -> PathBuf { self.directory.join(name) };
         let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
-        if !clock.is_floor_ahead() {
+        if !clock.is_write_time_ahead() {
             if written.is_some() {
                 remove(files, &path(FILE))?;
                 files.sync_dir(&self.directory, SYNC)?;

@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_types::HostId;
 use node_cluster::Topology;
-use node_env::{ClockStanding, NodeClock, PeerClock};
+use node_env::{ClockStatus, NodeClock, PeerClock};
 use node_rpc::{Hello, body};
 use serde::{Deserialize, Serialize};
 
@@ -30,16 +30,16 @@ struct Time {
     standing: usize,
 }
 
-const STANDINGS: [ClockStanding; 4] = [
-    ClockStanding::Outvoted,
-    ClockStanding::Unchecked,
-    ClockStanding::Confirmed,
-    ClockStanding::Agreed,
+const STANDINGS: [ClockStatus; 4] = [
+    ClockStatus::Outvoted,
+    ClockStatus::Unchecked,
+    ClockStatus::Confirmed,
+    ClockStatus::Agreed,
 ];
 
 /// What this node responds to a heartbeat.
 pub(super) fn tell_time(clock: &NodeClock) -> Bytes {
-    let standing = clock.standing();
+    let standing = clock.status();
     let time = Time {
         time: clock.newest_time().0,
         jump: clock.jump(),
@@ -54,9 +54,9 @@ pub(super) fn read_time(response: &[u8], asked: Duration, answered: Duration) ->
     Some(PeerClock {
         time: told.time,
         jump: told.jump,
-        standing: *STANDINGS.get(told.standing)?,
-        asked,
-        answered,
+        status: *STANDINGS.get(told.standing)?,
+        sent: asked,
+        received: answered,
     })
 }
 
@@ -84,9 +84,9 @@ impl Hellos {
                 time: hello.time,
                 jump: 0,
                 // It never yields, so this node has to.
-                standing: ClockStanding::Agreed,
-                asked: now.saturating_sub(HELLO_AGE),
-                answered: now,
+                status: ClockStatus::Agreed,
+                sent: now.saturating_sub(HELLO_AGE),
+                received: now,
             };
             hellos.insert(hello.host_id, (hello.incarnation, reading));
         }
@@ -163,7 +163,7 @@ mod tests {
             };
             hellos.note(&hello, &Topology::default(), Duration::from_secs(now));
             let reading = hellos.reading(hello.host_id).unwrap();
-            (reading.time, reading.answered.as_secs())
+            (reading.time, reading.received.as_secs())
         };
         assert_eq!(note(1, 100, 10), (100, 10));
         assert_eq!(note(1, 200, 20), (200, 20));

@@ -91,7 +91,7 @@ pub(super) async fn check_at_start(node: &NodeShared, is_old: bool) {
         node.clock_file.resume(assigned);
     }
     if members(&node.published.load()).next().is_none() {
-        return node.env.clock.be_alone();
+        return node.env.clock.set_single_node();
     }
     let mut skews = node.clock_skews.subscribe();
     while skews.load().is_none() {

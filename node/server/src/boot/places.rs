@@ -212,7 +212,7 @@ impl Search {
             let port = seed.port.unwrap_or(self.places.storage_port);
             let addresses = match &seed.host {
                 Host::Address(address) => Ok(vec![*address]),
-                Host::Name(name) => env.look_up(name, Deadline::after(ANSWER)).await,
+                Host::Name(name) => env.resolve(name, Deadline::after(ANSWER)).await,
             };
             match addresses {
                 Ok(addresses) => {

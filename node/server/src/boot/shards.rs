@@ -260,7 +260,7 @@ impl ShardSeed {
             large: shared.large_answers,
             hint_backlog: shared.hint_backlog,
             counters: shared.coordinator_counters,
-            broken: env.broken,
+            bugs: env.bugs,
             injections: env.injections.clone(),
             virtual_tables,
         }));
@@ -294,12 +294,12 @@ impl ShardSeed {
         spawn_until_stopped(
             &tasks,
             "logged batches",
-            scheduler().govern(Arc::default(), Rc::clone(&coordinator).keep_batches()),
+            scheduler().scope(Arc::default(), Rc::clone(&coordinator).keep_batches()),
         )?;
         spawn_until_stopped(
             &tasks,
             "hints",
-            scheduler().govern(Arc::default(), Rc::clone(&coordinator).keep_hints()),
+            scheduler().scope(Arc::default(), Rc::clone(&coordinator).keep_hints()),
         )?;
         Ok(Shard {
             service: Rc::new(service),

@@ -67,9 +67,9 @@ mod tests {
             _ => None,
         };
         let readings = [
-            Reading::Gauge(Value::Whole(62_914_560)),
-            Reading::Counter(Value::Fraction(1.75)),
-            Reading::Gauge(Value::Whole(9)),
+            Reading::Gauge(Value::Integer(62_914_560)),
+            Reading::Counter(Value::Float(1.75)),
+            Reading::Gauge(Value::Integer(9)),
         ];
         assert_eq!(readings_of(read), readings);
     }

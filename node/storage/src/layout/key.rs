@@ -78,7 +78,7 @@ impl SpaceToken {
         Token::from_unsigned(self.0 as u64)
     }
 
-    /// The place after the last one of the space.
+    /// The position after the last one of the space.
     pub(crate) const fn after(space: Space) -> Self {
         Self((space.0 as u128 + 1) << 64)
     }
@@ -182,7 +182,7 @@ impl PartitionPrefix {
         (self.row_position(start), end)
     }
 
-    /// The place of a clustering position among the rows. The zero byte behind every position keeps their order.
+    /// The key of a clustering position among the rows. The zero byte behind every position keeps their order.
     pub(crate) fn row_position(&self, position: &[u8]) -> Vec<u8> {
         self.with(Kind::Row.byte(), position, &[SUB_ROW])
     }
@@ -211,19 +211,19 @@ impl PartitionPrefix {
     }
 }
 
-/// The first key of a place.
-pub(crate) fn place_start(place: SpaceToken) -> Vec<u8> {
+/// The first key of a position.
+pub(crate) fn first_key(space_token: SpaceToken) -> Vec<u8> {
     let mut out = Vec::with_capacity(FRONT);
-    // A place past the last space starts after every key.
-    let space = u32::try_from(place.0 >> 64).unwrap_or(u32::MAX);
+    // A position past the last space starts after every key.
+    let space = u32::try_from(space_token.0 >> 64).unwrap_or(u32::MAX);
     out.extend_from_slice(&space.to_be_bytes());
-    out.extend_from_slice(&encode_token(place.token()));
+    out.extend_from_slice(&encode_token(space_token.token()));
     out
 }
 
 /// Reads space, token and partition key at the front of a key of user data.
 pub(crate) fn parse_front(key: &[u8]) -> Option<(Space, Token, PartitionKey, PartitionPrefix)> {
-    let (space, token) = parse_place(key)?;
+    let (space, token) = parse_space_token(key)?;
     let (pk, rest) = cql_types::decode_partition_key(key.get(FRONT..)?).ok()?;
     let prefix = key.get(..key.len().checked_sub(rest.len())?)?;
     let key = PartitionKey::from_bytes(bytes::Bytes::from(pk)).ok()?;
@@ -237,7 +237,7 @@ pub(crate) fn prefix_len(key: &[u8]) -> Option<usize> {
 }
 
 /// Reads space and token at the front of a key.
-pub(crate) fn parse_place(key: &[u8]) -> Option<(Space, Token)> {
+pub(crate) fn parse_space_token(key: &[u8]) -> Option<(Space, Token)> {
     let (space, rest) = key.split_first_chunk::<4>()?;
     let token = rest.first_chunk::<8>()?;
     Some((

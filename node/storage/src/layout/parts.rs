@@ -24,8 +24,8 @@ use bytes::Bytes;
 use cql_mutation::{CellPlace, LongValue, RowPart};
 use cql_types::length_u32;
 
-use super::cut::{CutScan, Reader};
 use super::key::PartitionPrefix;
+use super::long_keys::{KeyScan, Reader};
 use crate::error::StorageError;
 
 /// Goes from part to part. Neighbours are read on; any other place costs a search.
@@ -37,7 +37,7 @@ pub(crate) struct StoredParts {
     /// The common prefix of the keys of pieces.
     pieces: Vec<u8>,
     /// Stands behind `next`.
-    scan: Option<CutScan>,
+    scan: Option<KeyScan>,
     current: Option<(CellPlace, Bytes)>,
     next: Option<(CellPlace, Bytes)>,
 }

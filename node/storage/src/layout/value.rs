@@ -4,8 +4,8 @@
 
 use cql_types::length_u32;
 
+use crate::commitlog::frame::{u32_at, u64_at};
 use crate::error::StorageError;
-use crate::log::frame::{u32_at, u64_at};
 
 /// The format byte of a cut list.
 pub(crate) const CUT_LIST: u8 = 65;
@@ -39,7 +39,7 @@ pub(crate) fn encode_number(number: u64) -> [u8; 9] {
 pub(crate) fn decode_number(value: &[u8]) -> Result<u64, StorageError> {
     match (value.first(), u64_at(value, 1), value.len()) {
         (Some(&NUMBER), Some(number), 9) => Ok(number),
-        _ => Err(StorageError::corrupt("a number of the store")),
+        _ => Err(StorageError::corrupt("a storage metadata value")),
     }
 }
 

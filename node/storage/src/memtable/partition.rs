@@ -7,7 +7,7 @@ use cql_types::PartitionKey;
 
 use super::row::Row;
 use super::rows::Rows;
-use crate::log::LogPosition;
+use crate::commitlog::LogPosition;
 
 /// Rows of one partition, and what shadows them.
 #[derive(Debug)]

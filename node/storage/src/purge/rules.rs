@@ -3,13 +3,14 @@
 //! The rules are an immutable value, replaced whole; merges and compactions load them once and use them to their end.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use cql_mutation::PurgePolicy;
 use cql_schema::ColumnNumber;
 use cql_types::{Seconds, Space, Token, WriteTime};
+use parking_lot::{Mutex, MutexGuard};
 
-use crate::layout::key::{SpaceToken, place_start};
+use crate::layout::key::{SpaceToken, first_key};
 use crate::space::SpaceRange;
 
 /// A read that began this many seconds ago still sees what had not expired then.
@@ -96,14 +97,14 @@ impl SpaceRules {
 
     /// Whether a deletion cannot have been purged by anybody until second `now`. Nobody knows what grace its table had
     /// in earlier runs of the process, so an older one may always have been.
-    pub(crate) fn is_standing(&self, space: Space, deleted_at: Seconds, now: Seconds) -> bool {
+    pub(crate) fn is_unpurgeable(&self, space: Space, deleted_at: Seconds, now: Seconds) -> bool {
         self.grace(space).is_some_and(|grace| {
             deleted_at > self.began.after(SKEW_S) && deleted_at > now.before(grace.shortest_s)
         })
     }
 
-    /// What may be purged in a space at second `now`, with this replay floor. Nothing, if nobody said what its table wants.
-    pub(crate) fn policy(&self, space: Space, now: Seconds, floor: WriteTime) -> PurgePolicy {
+    /// What may be purged in a space at second `now`, with this purge watermark. Nothing, if nobody said what its table wants.
+    pub(crate) fn policy(&self, space: Space, now: Seconds, watermark: WriteTime) -> PurgePolicy {
         let gc_before = match self.gc_grace_s(space) {
             // Nobody else needs to see the tombstone, not even within its own second.
             Some(0) => now.after(1),
@@ -112,7 +113,7 @@ impl SpaceRules {
         };
         PurgePolicy {
             gc_before,
-            floor,
+            floor: watermark,
             now: now.before(OLDEST_READ_S),
         }
     }
@@ -190,7 +191,7 @@ impl PurgeRules {
     }
 
     fn lock(&self) -> MutexGuard<'_, Arc<SpaceRules>> {
-        self.rules.lock().unwrap_or_else(PoisonError::into_inner)
+        self.rules.lock()
     }
 }
 
@@ -201,8 +202,8 @@ pub(crate) fn key_bounds(range: SpaceRange) -> (Vec<u8>, Vec<u8>) {
         None => SpaceToken::after(range.space),
     };
     (
-        place_start(SpaceToken::new(range.space, range.first)),
-        place_start(end),
+        first_key(SpaceToken::new(range.space, range.first)),
+        first_key(end),
     )
 }
 
@@ -266,7 +267,7 @@ mod tests {
     fn a_deletion_stands_while_no_grace_of_this_run_has_passed() {
         let grace = |gc_grace_s| [(Space(1024), SpaceOptions::with_grace(gc_grace_s))];
         let spaces = PurgeRules::new(Seconds(1_000));
-        let stands = |deleted_at, now| spaces.rules().is_standing(Space(1024), deleted_at, now);
+        let stands = |deleted_at, now| spaces.rules().is_unpurgeable(Space(1024), deleted_at, now);
         assert!(
             !stands(Seconds(2_000), Seconds(2_001)),
             "nobody knows the table"

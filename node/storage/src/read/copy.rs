@@ -8,9 +8,9 @@ use cql_schema::Table;
 use cql_types::{PartitionKey, Space, Token, length_usize};
 
 use super::{space_of, wanted_ranges};
+use crate::commitlog::LogPosition;
 use crate::error::StorageError;
 use crate::layout::key::{PartitionPrefix, SpaceToken};
-use crate::log::LogPosition;
 use crate::memtable::{Memtable, Partition, Row};
 use crate::space::SpaceRange;
 
@@ -18,7 +18,7 @@ use crate::space::SpaceRange;
 const ROWS_MAX: usize = 8192;
 /// The most bytes that one turn copies.
 const BYTES_MAX: usize = 1 << 20;
-/// Rows for which there is room at once, if the partition has so many.
+/// Rows for which there is space at once, if the partition has so many.
 const ROWS_EXPECTED: usize = 128;
 /// Partitions that one turn looks at; each costs a microsecond or two, mostly for allocations.
 const PARTITIONS_MAX: usize = 256;
@@ -36,11 +36,11 @@ pub(crate) struct CopyBudget {
 impl CopyBudget {
     /// Enough for what is left of a page, and never more bytes than the page may hold; twice as many rows in each later
     /// turn of the same page.
-    pub(crate) fn for_turn(command: &ReadCommand, turn: u32) -> Self {
+    pub(crate) fn for_round(command: &ReadCommand, round: u32) -> Self {
         let wanted = command.page.rows.min(command.rows_left()).saturating_add(1);
         let wanted = length_usize(wanted).clamp(16, ROWS_MAX);
         // Beyond this many turns there are as many as one may have anyway.
-        let doublings = turn.min(ROWS_MAX.ilog2());
+        let doublings = round.min(ROWS_MAX.ilog2());
         Self {
             rows: (wanted << doublings).min(ROWS_MAX),
             bytes: length_usize(command.page.bytes).min(BYTES_MAX),
@@ -105,7 +105,7 @@ pub(crate) struct Copied {
 pub(crate) fn copy(
     table: &Table,
     command: &ReadCommand,
-    places: &[SpaceRange],
+    owned_ranges: &[SpaceRange],
     memtables: &[&Memtable],
     budget: CopyBudget,
 ) -> Result<Copied, StorageError> {
@@ -118,11 +118,11 @@ pub(crate) fn copy(
     };
     let (partitions, ranges, extent) = match &command.partitions {
         Partitions::Keys(keys) => {
-            let (partitions, extent) = copier.keys(keys, places)?;
+            let (partitions, extent) = copier.keys(keys, owned_ranges)?;
             (partitions, Vec::new(), extent)
         }
         Partitions::Range { .. } => {
-            let ranges = wanted_ranges(command, places);
+            let ranges = wanted_ranges(command, owned_ranges);
             let (partitions, extent) = copier.ranges(&ranges);
             (partitions, ranges, extent)
         }
@@ -147,7 +147,7 @@ impl Copier<'_> {
     fn keys(
         &mut self,
         keys: &[PartitionKey],
-        places: &[SpaceRange],
+        owned_ranges: &[SpaceRange],
     ) -> Result<(Vec<CopiedPartition>, Extent), StorageError> {
         let mut partitions = Vec::with_capacity(keys.len().min(PARTITIONS_MAX));
         let resumed = self.command.resume.as_ref();
@@ -157,7 +157,8 @@ impl Copier<'_> {
                 return Ok((partitions, Extent::Cut));
             }
             let token = self.table.token(key);
-            let space = space_of(places, token).ok_or(StorageError::NotHere { token })?;
+            let space =
+                space_of(owned_ranges, token).ok_or(StorageError::TokenNotOwned { token })?;
             let depends_on = &mut self.depends_on;
             let found = self.memtables.iter().filter_map(|memtable| {
                 let partition = memtable.partition(space, token, key)?;
@@ -188,8 +189,8 @@ impl Copier<'_> {
                 .collect();
             loop {
                 let heads = walks.iter_mut().filter_map(|walk| walk.peek());
-                let Some((place, key)) = heads
-                    .map(|(place, partition)| (*place, partition.key()))
+                let Some((space_token, key)) = heads
+                    .map(|(space_token, partition)| (*space_token, partition.key()))
                     .min()
                 else {
                     break;
@@ -199,15 +200,15 @@ impl Copier<'_> {
                 let found = walks.iter_mut().zip(self.memtables);
                 let found = found.filter_map(|(walk, memtable)| {
                     let (_, partition) =
-                        walk.next_if(|(at, one)| *at == place && *one.key() == key)?;
+                        walk.next_if(|(at, one)| *at == space_token && *one.key() == key)?;
                     *depends_on = memtable.depends_on(partition).max(*depends_on);
                     Some(partition)
                 });
                 let found: Vec<&Partition> = found.collect();
-                if self.is_done(place.token(), &key) {
+                if self.is_done(space_token.token(), &key) {
                     continue;
                 }
-                partitions.push(self.partition(range.space, place.token(), &key, &found));
+                partitions.push(self.partition(range.space, space_token.token(), &key, &found));
                 if self.budget.is_used_up() {
                     return (partitions, Extent::Cut);
                 }
@@ -346,7 +347,7 @@ mod tests {
 
     use super::*;
     use crate::memtable::Origin;
-    use crate::purge::floor::Floors;
+    use crate::purge::watermark::PurgeWatermarks;
 
     #[test]
     fn copies_take_no_more_than_a_page_may_hold() {
@@ -357,7 +358,7 @@ mod tests {
             .build()
             .unwrap();
         let mut memtable = Memtable::new(
-            Arc::new(Floors::before_replay()),
+            Arc::new(PurgeWatermarks::before_replay()),
             PART_BYTES,
             Origin::Import,
         );
@@ -382,9 +383,9 @@ mod tests {
             bytes: PAGE as u64,
             ..PageLimit::NONE
         };
-        let budget = CopyBudget::for_turn(&command, 0);
-        let places = [SpaceRange::whole(space)];
-        let copied = copy(&table, &command, &places, &[&memtable], budget).unwrap();
+        let budget = CopyBudget::for_round(&command, 0);
+        let owned_ranges = [SpaceRange::whole(space)];
+        let copied = copy(&table, &command, &owned_ranges, &[&memtable], budget).unwrap();
         let bytes = copied.partitions.iter().map(|partition| {
             let rows = partition.rows.iter().map(|rows| rows.rows.heap_bytes());
             PARTITION_BYTES + rows.sum::<usize>()
@@ -406,8 +407,8 @@ mod tests {
         let space = Space(1025);
         let key = PartitionKey::from_components(&[&[0, 0, 0, 1]]).unwrap();
         let memtables = [0, 1, 2].map(|_| {
-            let floors = Arc::new(Floors::before_replay());
-            let mut memtable = Memtable::new(floors, PART_BYTES, Origin::Import);
+            let watermarks = Arc::new(PurgeWatermarks::before_replay());
+            let mut memtable = Memtable::new(watermarks, PART_BYTES, Origin::Import);
             for ck in 0..10_000_u32 {
                 let mut row = RowBuilder::new();
                 let row = row.liveness(Liveness::lasting(WriteTime(1))).take();
@@ -423,17 +424,17 @@ mod tests {
             memtable
         });
         let command = ReadCommand::all_of(&table, Partitions::Keys(vec![key]), Seconds(0));
-        let places = [SpaceRange::whole(space)];
+        let owned_ranges = [SpaceRange::whole(space)];
         let memtables: Vec<&Memtable> = memtables.iter().collect();
         // However many turns a page has had.
-        for turn in [0, 5, 51, 63, 64, u32::MAX] {
-            let budget = CopyBudget::for_turn(&command, turn);
-            let copied = copy(&table, &command, &places, &memtables, budget).unwrap();
+        for round in [0, 5, 51, 63, 64, u32::MAX] {
+            let budget = CopyBudget::for_round(&command, round);
+            let copied = copy(&table, &command, &owned_ranges, &memtables, budget).unwrap();
             let rows = &copied.partitions[0].rows;
             let least = rows.iter().map(|rows| rows.rows.heap_bytes()).min();
             let most = rows.iter().map(|rows| rows.rows.heap_bytes()).max();
             assert_eq!((rows.len(), least), (3, most));
-            assert!(least > Some(10_000), "{least:?} in turn {turn}");
+            assert!(least > Some(10_000), "{least:?} in turn {round}");
         }
     }
 }

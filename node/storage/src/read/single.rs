@@ -1,5 +1,5 @@
 //! Reads of single rows: nothing is copied, everything happens in one turn. Large rows, and several that are large
-//! together, are left to the walk.
+//! together, are left to the scan.
 
 use std::borrow::Cow;
 
@@ -11,12 +11,12 @@ use cql_schema::Table;
 use cql_types::PartitionKey;
 use smallvec::SmallVec;
 
-use super::ranges::{add_header, stored_deletion};
-use super::{ReadAnswer, space_of};
+use super::range_tombstones::{add_header, stored_deletion};
+use super::{ReadOutput, space_of};
+use crate::commitlog::LogPosition;
 use crate::error::StorageError;
-use crate::layout::cut::Reader;
 use crate::layout::key::PartitionPrefix;
-use crate::log::LogPosition;
+use crate::layout::long_keys::Reader;
 use crate::memtable::{Memtable, Partition, Row};
 use crate::space::SpaceRange;
 
@@ -43,10 +43,10 @@ pub(crate) fn read_single_rows(
     table: &Table,
     command: &ReadCommand,
     keys: &[PartitionKey],
-    places: &[SpaceRange],
+    owned_ranges: &[SpaceRange],
     memtables: &[&Memtable],
     reader: Reader,
-) -> Result<Option<ReadAnswer>, StorageError> {
+) -> Result<Option<ReadOutput>, StorageError> {
     let slices = command.slices.as_slice();
     let mut read = SingleRows {
         table,
@@ -58,13 +58,13 @@ pub(crate) fn read_single_rows(
         scratch: [Vec::new(), Vec::new()],
     };
     for key in keys {
-        match read.partition(key, places, slices)? {
+        match read.partition(key, owned_ranges, slices)? {
             None => return Ok(None),
             Some(Progress::Stop) => break,
             Some(_) => {}
         }
     }
-    Ok(Some(ReadAnswer {
+    Ok(Some(ReadOutput {
         result: read.reconciler.finish(),
         depends_on: read.depends_on,
     }))
@@ -84,11 +84,11 @@ impl<'a> SingleRows<'a> {
     fn partition(
         &mut self,
         key: &'a PartitionKey,
-        places: &[SpaceRange],
+        owned_ranges: &[SpaceRange],
         slices: &[Slice],
     ) -> Result<Option<Progress>, StorageError> {
         let token = self.table.token(key);
-        let space = space_of(places, token).ok_or(StorageError::NotHere { token })?;
+        let space = space_of(owned_ranges, token).ok_or(StorageError::TokenNotOwned { token })?;
         let depends_on = &mut self.depends_on;
         let found = self.memtables.iter().filter_map(|memtable| {
             let partition = memtable.partition(space, token, key)?;

@@ -7,10 +7,10 @@ use cql_mutation::{
     Deletion, FirstRanges, Order, RowPart, RowRef, RowSource, Slice, SortedRows, SourceEnd,
 };
 
-use super::ranges::StoredRanges;
+use super::range_tombstones::StoredRanges;
 use crate::error::StorageError;
-use crate::layout::cut::{CutScan, Reader};
 use crate::layout::key::PartitionPrefix;
+use crate::layout::long_keys::{KeyScan, Reader};
 use crate::layout::parts::StoredParts;
 
 /// Entries that a seek steps over before it reopens the scan.
@@ -19,7 +19,7 @@ const STEPS_MAX: usize = 16;
 /// A scan with one entry of look-ahead, that can go forward to a key.
 pub(super) struct Cursor {
     reader: Reader,
-    scan: CutScan,
+    scan: KeyScan,
     current: Option<Entry>,
     start: Vec<u8>,
     end: Vec<u8>,

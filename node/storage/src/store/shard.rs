@@ -10,14 +10,14 @@ use node_env::{LoopHandle, Waker};
 use smallvec::SmallVec;
 use tokio::sync::Notify;
 
+use crate::backpressure::{Admission, MemtableBudget};
 use crate::batch::WriteBatch;
-use crate::budget::{Admission, Budget};
+use crate::commitlog::{LogError, LogPosition, SharedLog, SyncMode, Waiters};
 use crate::error::{StorageError, WriteError};
-use crate::layout::cut::Reader;
-use crate::log::{LogError, LogPosition, SharedLog, SyncMode, Waiters};
+use crate::layout::long_keys::Reader;
 use crate::memtable::{Memtable, large_row_bytes};
 use crate::node::{Node, ReplayGroup};
-use crate::read::{self, CopyBudget, Walk, WalkEnd, WalkTurn};
+use crate::read::{self, CopyBudget, MergeScan, ScanOutput, ScanPoll};
 use crate::space::SpaceRange;
 use crate::stats::{LogCounters, ShardCounters};
 use crate::yield_now::yield_now;
@@ -34,16 +34,16 @@ pub(super) struct Sealed {
 pub(super) struct Shard {
     pub(super) node: Arc<Node>,
     pub(super) log: Arc<SharedLog>,
-    pub(super) log_loop: LoopHandle,
-    pub(super) log_waker: Waker,
+    pub(super) sync_loop: LoopHandle,
+    pub(super) sync_waker: Waker,
     pub(super) sync: SyncMode,
-    pub(super) budget: Budget,
+    pub(super) budget: MemtableBudget,
     pub(super) active: RefCell<Memtable>,
     /// Oldest first.
     pub(super) sealed: RefCell<VecDeque<Sealed>>,
     pub(super) sealed_bytes: Cell<u64>,
     /// What other shards had accepted for tablets that are here now. Who made a memtable flushes it, and then it is gone.
-    pub(super) taken_over: RefCell<Vec<Weak<Memtable>>>,
+    pub(super) attached: RefCell<Vec<Weak<Memtable>>>,
     /// Everything up to here is in the engine.
     pub(super) flushed: Cell<LogPosition>,
     pub(super) waiters: Waiters,
@@ -74,12 +74,12 @@ impl Shard {
             Some(body) => {
                 long = body.cells;
                 let write = |out: &mut Vec<u8>| out.extend_from_slice(&body.bytes);
-                self.log.append(most, body.apart, write)?
+                self.log.append(most, body.shared, write)?
             }
         };
         let mut long = long.into_iter();
         if wake {
-            self.log_waker.wake();
+            self.sync_waker.wake();
         }
         let is_full = {
             let mut active = self.active.borrow_mut();
@@ -129,7 +129,7 @@ impl Shard {
     }
 
     pub(super) fn admission(&self) -> Admission {
-        let backlog = self.node.backlog.thousandths();
+        let backlog = self.node.backlog.permille();
         self.budget.admission(self.unflushed_bytes(), backlog)
     }
 
@@ -172,7 +172,7 @@ impl Shard {
         &self,
         body: impl FnOnce(&[&Memtable], Reader) -> Result<T, StorageError>,
     ) -> Result<T, StorageError> {
-        let taken_over = self.alive();
+        let attached = self.attached_memtables();
         let done = {
             let snapshot = Reader::new(&*self.node.engine);
             let (active, sealed) = (self.active.borrow(), self.sealed.borrow());
@@ -182,7 +182,7 @@ impl Shard {
                 .iter()
                 .rev()
                 .map(|one| &one.memtable)
-                .chain(&taken_over)
+                .chain(&attached)
             {
                 if !memtable.is_outdated_by(&snapshot)? {
                     memtables.push(memtable);
@@ -190,7 +190,7 @@ impl Shard {
             }
             body(&memtables, snapshot)
         };
-        for memtable in taken_over {
+        for memtable in attached {
             // The last holder frees it, and that takes long.
             if let Some(memtable) = Arc::into_inner(memtable) {
                 self.free(memtable);
@@ -201,11 +201,11 @@ impl Shard {
 
     /// The memtables of other shards that are not flushed yet. What is flushed is found in the engine by a snapshot that is
     /// taken after this.
-    fn alive(&self) -> Vec<Arc<Memtable>> {
-        let mut taken_over = self.taken_over.borrow_mut();
-        let alive: Vec<_> = taken_over.iter().filter_map(Weak::upgrade).collect();
-        if alive.len() < taken_over.len() {
-            taken_over.retain(|one| one.strong_count() > 0);
+    fn attached_memtables(&self) -> Vec<Arc<Memtable>> {
+        let mut attached = self.attached.borrow_mut();
+        let alive: Vec<_> = attached.iter().filter_map(Weak::upgrade).collect();
+        if alive.len() < attached.len() {
+            attached.retain(|one| one.strong_count() > 0);
         }
         alive
     }
@@ -215,22 +215,22 @@ impl Shard {
         let job = Box::new(move || drop(memtable));
         let spawn = &self.node.env.spawn;
         if let Err(error) = spawn.offload_job("drop a flushed memtable", job) {
-            tracing::debug!(error = %error, "a flushed memtable is dropped on its shard");
+            tracing::debug!(error = %error, "failed to offload; freeing a flushed memtable on its shard");
         }
     }
 
     /// One turn of a read: memtables, then the snapshot, and only then anything that may wait.
-    pub(super) async fn read_turn(
+    pub(super) async fn read_round(
         &self,
         table: &Table,
         command: &ReadCommand,
-        places: &[SpaceRange],
-        turn: u32,
-    ) -> Result<(WalkEnd, LogPosition), StorageError> {
+        owned_ranges: &[SpaceRange],
+        round: u32,
+    ) -> Result<(ScanOutput, LogPosition), StorageError> {
         let reconciler = Reconciler::new(command, table);
-        let walk = self.walk(table, command, places, turn, reconciler);
-        let (walk, depends_on) = walk.await?;
-        Ok((walk.finish(), depends_on))
+        let scan = self.scan(table, command, owned_ranges, round, reconciler);
+        let (scan, depends_on) = scan.await?;
+        Ok((scan.finish(), depends_on))
     }
 
     /// The same, with all that is dead.
@@ -238,34 +238,34 @@ impl Shard {
         &self,
         table: &Table,
         command: &ReadCommand,
-        places: &[SpaceRange],
+        owned_ranges: &[SpaceRange],
     ) -> Result<(ReplicaRows, LogPosition), StorageError> {
         let reconciler = Reconciler::keeping(command, table);
-        let walk = self.walk(table, command, places, 0, reconciler);
-        let (walk, depends_on) = walk.await?;
-        Ok((walk.finish_rows(), depends_on))
+        let scan = self.scan(table, command, owned_ranges, 0, reconciler);
+        let (scan, depends_on) = scan.await?;
+        Ok((scan.finish_rows(), depends_on))
     }
 
-    async fn walk<'c>(
+    async fn scan<'c>(
         &self,
         table: &Table,
         command: &'c ReadCommand,
-        places: &[SpaceRange],
-        turn: u32,
+        owned_ranges: &[SpaceRange],
+        round: u32,
         reconciler: Reconciler<'c>,
-    ) -> Result<(Walk<'c>, LogPosition), StorageError> {
-        let budget = CopyBudget::for_turn(command, turn);
+    ) -> Result<(MergeScan<'c>, LogPosition), StorageError> {
+        let budget = CopyBudget::for_round(command, round);
         let (copied, reader) = self.with_memtables(|memtables, reader| {
             Ok((
-                read::copy(table, command, places, memtables, budget)?,
+                read::copy(table, command, owned_ranges, memtables, budget)?,
                 reader,
             ))
         })?;
         let depends_on = copied.depends_on;
-        let mut walk = Walk::new(command, reconciler, copied, reader);
-        while walk.turn()? == WalkTurn::Over {
+        let mut scan = MergeScan::new(command, reconciler, copied, reader);
+        while scan.poll()? == ScanPoll::Pending {
             yield_now().await;
         }
-        Ok((walk, depends_on))
+        Ok((scan, depends_on))
     }
 }

@@ -7,11 +7,11 @@ use std::time::Duration;
 use backend_memory::{Fault, Operation};
 use cql_mutation::{Order, PageLimit};
 use node_env::simulation::run;
-use node_env::{Rng, SeededRng, SyncPoint};
-use node_storage::{BrokenRules, LogPosition, PART_BYTES, StorageError, SyncMode};
+use node_env::{InjectedBugs, Rng, SeededRng, SyncPoint};
+use node_storage::{LogPosition, PART_BYTES, StorageError, SyncMode};
 
 use crate::model::{Batch, Col, Write, partition};
-use crate::world::{Life, World, write_batch};
+use crate::world::{Instance, World, write_batch};
 
 /// Partitions that the writes go to.
 pub(crate) const PARTITIONS: i32 = 6;
@@ -29,13 +29,13 @@ struct Accepted {
     certain: bool,
 }
 
-/// How a story is told.
+/// How a scenario is told.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Plot {
+pub(crate) struct ScenarioConfig {
     pub(crate) seed: u64,
-    pub(crate) lives: u32,
+    pub(crate) restarts: u32,
     pub(crate) ignored: Option<SyncPoint>,
-    pub(crate) broken: BrokenRules,
+    pub(crate) bugs: InjectedBugs,
     /// Whether the engine crashes in the middle of its work too.
     pub(crate) engine_crashes: bool,
     pub(crate) gc_grace_s: u32,
@@ -46,13 +46,13 @@ pub(crate) struct Plot {
     pub(crate) long_values: bool,
 }
 
-impl Plot {
+impl ScenarioConfig {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             seed,
-            lives: 5,
+            restarts: 5,
             ignored: None,
-            broken: BrokenRules::NONE,
+            bugs: InjectedBugs::NONE,
             engine_crashes: true,
             gc_grace_s: 864_000,
             late_writes: true,
@@ -66,7 +66,7 @@ impl Plot {
     }
 }
 
-struct Story {
+struct Scenario {
     rng: SeededRng,
     accepted: Vec<Accepted>,
     clock: i64,
@@ -76,70 +76,70 @@ struct Story {
     shards: u32,
 }
 
-/// Tells a story; an error says what was lost or broken.
-pub(crate) fn tell(plot: Plot) -> Result<(), String> {
+/// Tells a scenario; an error says what was lost or broken.
+pub(crate) fn run_scenario(config: ScenarioConfig) -> Result<(), String> {
     run(async {
-        let mut world = World::new(plot.seed);
-        world.broken = plot.broken;
-        world.gc_grace_s = plot.gc_grace_s;
-        world.part_bytes = plot.part_bytes;
-        if plot.long_values {
+        let mut world = World::new(config.seed);
+        world.bugs = config.bugs;
+        world.gc_grace_s = config.gc_grace_s;
+        world.part_bytes = config.part_bytes;
+        if config.long_values {
             (world.memtable_bytes, world.segment_bytes) = (16 << 20, 8 << 20);
         }
-        if let Some(point) = plot.ignored {
+        if let Some(point) = config.ignored {
             world.machine.files.ignore_sync(point);
         }
         let rng = world.rng.fork("story");
-        let mut story = Story {
+        let mut scenario = Scenario {
             rng,
             accepted: Vec::new(),
             clock: 1_000,
-            late_writes: plot.late_writes,
-            long_values: plot.long_values,
+            late_writes: config.late_writes,
+            long_values: config.long_values,
             shards: 1,
         };
-        for number in 0..plot.lives {
-            let shards = 1 + story.rng.below(3) as u32;
+        for number in 0..config.restarts {
+            let shards = 1 + scenario.rng.below(3) as u32;
             // A crash may also strike while the node starts.
-            if story.rng.one_in(4) {
+            if scenario.rng.one_in(4) {
                 let files = &world.machine.files;
-                files.go_down_after(story.rng.below(30));
-                let life = world.boot(shards).await;
-                world.cut_power(life.ok());
+                files.go_down_after(scenario.rng.below(30));
+                let instance = world.boot(shards).await;
+                world.cut_power(instance.ok());
             }
-            let life = world
+            let instance = world
                 .boot(shards)
                 .await
                 .map_err(|error| format!("life {number}: {error}"))?;
-            story
-                .check_all(&life)
+            scenario
+                .check_all(&instance)
                 .await
                 .map_err(|what| format!("life {number}: {what}"))?;
-            story.shards = shards;
-            if plot.engine_crashes && story.rng.one_in(3) {
-                let (skip, seed) = (story.rng.below(3), story.rng.next_u64());
+            scenario.shards = shards;
+            if config.engine_crashes && scenario.rng.one_in(3) {
+                let (skip, seed) = (scenario.rng.below(3), scenario.rng.next_u64());
                 world
                     .disk
                     .inject(Operation::Install, skip, Fault::Crash { seed });
             }
-            if story.rng.one_in(2) {
-                let changes = story.rng.below(80);
+            if scenario.rng.one_in(2) {
+                let changes = scenario.rng.below(80);
                 world.machine.files.go_down_after(changes);
             }
-            let steps = 20 + story.rng.below(60);
+            let steps = 20 + scenario.rng.below(60);
             for _ in 0..steps {
-                story
-                    .step(&life)
+                scenario
+                    .step(&instance)
                     .await
                     .map_err(|what| format!("life {number}: {what}"))?;
             }
-            world.cut_power(Some(life));
+            world.cut_power(Some(instance));
         }
         Ok(())
     })
 }
 
-impl Story {
+impl Scenario {
     fn write(&mut self) -> Write {
         let ck = self.rng.below(ROWS) as i32;
         // Mostly short ones, some of hundreds of kilobytes.
@@ -176,7 +176,7 @@ impl Story {
         }
     }
 
-    fn batch(&mut self, life: &Life) -> (Batch, usize) {
+    fn batch(&mut self, instance: &Instance) -> (Batch, usize) {
         self.clock += 1;
         // Where tombstones are purged at once, a late write may rightly come too late to be shadowed.
         let back = if self.late_writes {
@@ -185,11 +185,11 @@ impl Story {
             0
         };
         let pk = self.rng.below(PARTITIONS as u64) as i32;
-        let shard = life.owner(pk);
+        let shard = instance.owner(pk);
         let mut writes = vec![(pk, self.write())];
         if self.rng.one_in(4) {
             let others: Vec<i32> = (0..PARTITIONS)
-                .filter(|pk| life.owner(*pk) == shard)
+                .filter(|pk| instance.owner(*pk) == shard)
                 .collect();
             for _ in 0..=self.rng.below(3) {
                 let pk = others[self.rng.index(others.len())];
@@ -199,7 +199,7 @@ impl Story {
         // A row that nobody touches again tells whether the batch survived.
         let witness = WITNESSES
             .clone()
-            .find(|pk| life.owner(*pk) == shard)
+            .find(|pk| instance.owner(*pk) == shard)
             .unwrap();
         let ck = self.clock as i32;
         writes.push((
@@ -213,28 +213,28 @@ impl Story {
         (Batch { time, writes }, shard)
     }
 
-    async fn step(&mut self, life: &Life) -> Result<(), String> {
+    async fn step(&mut self, instance: &Instance) -> Result<(), String> {
         match self.rng.below(40) {
-            0..24 => self.one_write(life).await,
-            24..30 => self.one_read(life).await?,
+            0..24 => self.one_write(instance).await,
+            24..30 => self.one_read(instance).await?,
             30..33 => tokio::time::sleep(Duration::from_micros(self.rng.below(3_000))).await,
             33 => {
-                let shard = self.rng.index(life.shards.len());
-                let flush = life.shards[shard].flush();
+                let shard = self.rng.index(instance.shards.len());
+                let flush = instance.shards[shard].flush();
                 // It may be that the machine is down already.
                 drop(tokio::time::timeout(Duration::from_millis(200), flush).await);
             }
-            34 => drop(life.storage.clean_up().await),
+            34 => drop(instance.storage.purge_tombstones().await),
             _ => tokio::time::sleep(Duration::from_micros(20)).await,
         }
         Ok(())
     }
 
-    async fn one_write(&mut self, life: &Life) {
-        let (batch, shard) = self.batch(life);
-        let store = &life.shards[shard];
-        let deleted_at = life.env.clock.expiry_seconds();
-        let bytes = write_batch(&life.table, &batch, deleted_at.0);
+    async fn one_write(&mut self, instance: &Instance) {
+        let (batch, shard) = self.batch(instance);
+        let store = &instance.shards[shard];
+        let deleted_at = instance.env.clock.expiry_seconds();
+        let bytes = write_batch(&instance.table, &batch, deleted_at.0);
         let admitted =
             tokio::time::timeout(Duration::from_millis(100), store.admit(bytes.encoded_len()))
                 .await;
@@ -266,7 +266,7 @@ impl Story {
         }
     }
 
-    async fn one_read(&mut self, life: &Life) -> Result<(), String> {
+    async fn one_read(&mut self, instance: &Instance) -> Result<(), String> {
         let pk = self.rng.below(PARTITIONS as u64) as i32;
         // Each kind of bound ends some page, or none.
         let page = PageLimit {
@@ -281,8 +281,8 @@ impl Story {
         } else {
             Order::Reverse
         };
-        let (seen, depends_on) = match life.partition_in_pages(pk, order, page).await {
-            Ok(answer) => answer,
+        let (seen, depends_on) = match instance.partition_in_pages(pk, order, page).await {
+            Ok(output) => output,
             Err(StorageError::Engine(_)) => return Ok(()), // the machine is down
             Err(error) => return Err(format!("reading {pk}: {error}")),
         };
@@ -292,8 +292,8 @@ impl Story {
                 "partition {pk} reads {seen:?}, expected {expected:?}"
             ));
         }
-        let shard = life.owner(pk);
-        let durable = life.shards[shard].durable(depends_on);
+        let shard = instance.owner(pk);
+        let durable = instance.shards[shard].durable(depends_on);
         if matches!(
             tokio::time::timeout(Duration::from_millis(50), durable).await,
             Ok(Ok(()))
@@ -307,16 +307,16 @@ impl Story {
     }
 
     /// After a restart: all that is certain is there, and of the rest of each old shard the first so many batches.
-    async fn check_all(&mut self, life: &Life) -> Result<(), String> {
+    async fn check_all(&mut self, instance: &Instance) -> Result<(), String> {
         let mut found = Vec::new();
         for pk in 0..PARTITIONS {
-            let (seen, _) = life
+            let (seen, _) = instance
                 .partition(pk)
                 .await
                 .map_err(|error| error.to_string())?;
             found.push(seen);
         }
-        let scanned = life.scan().await.map_err(|error| error.to_string())?;
+        let scanned = instance.scan().await.map_err(|error| error.to_string())?;
         for (pk, seen) in (0..).zip(&found) {
             let by_scan = scanned.get(&pk).cloned().unwrap_or_default();
             if by_scan != *seen {
@@ -370,7 +370,7 @@ impl Story {
 #[test]
 fn nothing_acknowledged_is_lost() {
     for seed in 0..60 {
-        if let Err(what) = tell(Plot::new(seed)) {
+        if let Err(what) = run_scenario(ScenarioConfig::new(seed)) {
             panic!("seed {seed}: {what}");
         }
     }
@@ -379,10 +379,10 @@ fn nothing_acknowledged_is_lost() {
 #[test]
 fn rows_of_any_size_are_there_in_every_page() {
     for seed in 200..212 {
-        if let Err(what) = tell(Plot {
+        if let Err(what) = run_scenario(ScenarioConfig {
             long_values: true,
             part_bytes: PART_BYTES,
-            ..Plot::new(seed)
+            ..ScenarioConfig::new(seed)
         }) {
             panic!("seed {seed}: {:.1000}", what);
         }
@@ -392,10 +392,10 @@ fn rows_of_any_size_are_there_in_every_page() {
 #[test]
 fn tombstones_that_go_at_once_leave_nothing_behind() {
     for seed in 100..130 {
-        if let Err(what) = tell(Plot {
+        if let Err(what) = run_scenario(ScenarioConfig {
             gc_grace_s: 0,
             late_writes: false,
-            ..Plot::new(seed)
+            ..ScenarioConfig::new(seed)
         }) {
             panic!("seed {seed}: {what}");
         }
@@ -403,13 +403,13 @@ fn tombstones_that_go_at_once_leave_nothing_behind() {
 }
 
 #[test]
-fn the_same_seed_tells_the_same_story() {
+fn the_same_seed_gives_the_same_run() {
     let trace = |seed| {
         run(async move {
             let mut world = World::new(seed);
-            let life = world.boot(2).await.unwrap();
+            let instance = world.boot(2).await.unwrap();
             let rng = world.rng.fork("story");
-            let mut story = Story {
+            let mut scenario = Scenario {
                 rng,
                 accepted: Vec::new(),
                 clock: 0,
@@ -418,9 +418,9 @@ fn the_same_seed_tells_the_same_story() {
                 shards: 2,
             };
             for _ in 0..100 {
-                story.step(&life).await.unwrap();
+                scenario.step(&instance).await.unwrap();
             }
-            (world.machine.files.trace_hash(), life.storage.metrics())
+            (world.machine.files.trace_hash(), instance.storage.metrics())
         })
     };
     assert_eq!(trace(3), trace(3));
@@ -432,8 +432,8 @@ fn periodic_mode_answers_at_once_and_loses_only_the_last_moments() {
     run(async {
         let mut world = World::new(5);
         world.sync = SyncMode::Periodic(Duration::from_millis(100));
-        let life = world.boot(1).await.unwrap();
-        let store = &life.shards[0];
+        let instance = world.boot(1).await.unwrap();
+        let store = &instance.shards[0];
         let write = |time: i64| Batch {
             time,
             writes: vec![(
@@ -444,15 +444,19 @@ fn periodic_mode_answers_at_once_and_loses_only_the_last_moments() {
                 },
             )],
         };
-        let first = store.apply(write_batch(&life.table, &write(1), 0)).unwrap();
+        let first = store
+            .apply(write_batch(&instance.table, &write(1), 0))
+            .unwrap();
         assert!(store.is_durable(first), "nobody waits");
-        assert_eq!(life.shards[0].log_counters().syncs.get(), 0);
+        assert_eq!(instance.shards[0].log_counters().syncs.get(), 0);
         tokio::time::sleep(Duration::from_millis(300)).await;
-        assert!(life.shards[0].log_counters().syncs.get() >= 1);
-        store.apply(write_batch(&life.table, &write(2), 0)).unwrap();
-        world.cut_power(Some(life));
-        let life = world.boot(1).await.unwrap();
-        let (seen, _) = life.partition(1).await.unwrap();
+        assert!(instance.shards[0].log_counters().syncs.get() >= 1);
+        store
+            .apply(write_batch(&instance.table, &write(2), 0))
+            .unwrap();
+        world.cut_power(Some(instance));
+        let instance = world.boot(1).await.unwrap();
+        let (seen, _) = instance.partition(1).await.unwrap();
         assert!(seen.rows.contains_key(&1));
     });
 }

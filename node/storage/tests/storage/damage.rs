@@ -10,26 +10,26 @@ use node_env::{Files, SyncPoint};
 use node_storage::{LogId, ReplayError, StorageError, StorageOptions};
 use rstest::rstest;
 
+use crate::injected_bugs::both;
 use crate::model::{Batch, Write};
-use crate::rules::both;
-use crate::world::{Life, World, write_batch};
+use crate::world::{Instance, World, write_batch};
 
 const SEGMENT: &str = "/node/log/0000000001-0000-0000000001.log";
 
-async fn insert(life: &Life, cks: std::ops::Range<i32>) {
+async fn insert(instance: &Instance, cks: std::ops::Range<i32>) {
     for ck in cks {
         let cells = Vec::new();
         let batch = Batch {
             time: i64::from(ck),
             writes: vec![(1, Write::Insert { ck, cells })],
         };
-        let position = life.shards[0].apply(write_batch(&life.table, &batch, 0));
-        life.shards[0].durable(position.unwrap()).await.unwrap();
+        let position = instance.shards[0].apply(write_batch(&instance.table, &batch, 0));
+        instance.shards[0].durable(position.unwrap()).await.unwrap();
     }
 }
 
-async fn keys(life: &Life) -> Vec<i32> {
-    let (seen, _) = life.partition(1).await.unwrap();
+async fn keys(instance: &Instance) -> Vec<i32> {
+    let (seen, _) = instance.partition(1).await.unwrap();
     seen.rows.into_keys().collect()
 }
 
@@ -76,9 +76,9 @@ fn a_damaged_segment_is_named_and_replayed_without_only_when_asked(
 ) {
     run(async {
         let mut world = World::new(1);
-        let life = world.boot(1).await.unwrap();
-        insert(&life, 0..20).await;
-        world.cut_power(Some(life));
+        let instance = world.boot(1).await.unwrap();
+        insert(&instance, 0..20).await;
+        world.cut_power(Some(instance));
         let files = world.machine.files.clone();
         let file = files.open(Path::new(SEGMENT), Access::ReadWrite).unwrap();
         match damage {
@@ -98,18 +98,18 @@ fn a_damaged_segment_is_named_and_replayed_without_only_when_asked(
             start_without: vec![log],
             ..world.options(1)
         };
-        let life = world.boot_with(options).await.unwrap();
-        let found = keys(&life).await;
+        let instance = world.boot_with(options).await.unwrap();
+        let found = keys(&instance).await;
         assert!(found.len() < 20 && found.iter().copied().eq(0..found.len() as i32));
-        insert(&life, 100..101).await;
-        life.shards[0].flush().await.unwrap();
+        insert(&instance, 100..101).await;
+        instance.shards[0].flush().await.unwrap();
         tokio::time::sleep(Duration::from_secs(2)).await;
         let aside = "0000000001-0000-0000000001.log.damaged".to_owned();
         assert!(names(&world).contains(&aside), "{:?}", names(&world));
-        world.cut_power(Some(life));
+        world.cut_power(Some(instance));
         // From here on the node starts as ever.
-        let life = world.boot(1).await.unwrap();
-        assert_eq!(keys(&life).await.len(), found.len() + 1);
+        let instance = world.boot(1).await.unwrap();
+        assert_eq!(keys(&instance).await.len(), found.len() + 1);
         assert!(names(&world).contains(&aside));
     });
 }
@@ -118,12 +118,12 @@ fn a_damaged_segment_is_named_and_replayed_without_only_when_asked(
 fn a_damaged_header_costs_nothing_while_its_frames_are_whole() {
     run(async {
         let mut world = World::new(1);
-        let life = world.boot(1).await.unwrap();
-        insert(&life, 0..20).await;
-        world.cut_power(Some(life));
+        let instance = world.boot(1).await.unwrap();
+        insert(&instance, 0..20).await;
+        world.cut_power(Some(instance));
         assert!(world.machine.files.flip(Path::new(SEGMENT), 25, 1));
-        let life = world.boot(1).await.unwrap();
-        assert_eq!(keys(&life).await, (0..20).collect::<Vec<_>>());
+        let instance = world.boot(1).await.unwrap();
+        assert_eq!(keys(&instance).await, (0..20).collect::<Vec<_>>());
     });
 }
 
@@ -133,10 +133,10 @@ fn a_damaged_frame_is_named_wherever_it_is() {
     for place in [0, 10, 19] {
         run(async {
             let mut world = World::new(2);
-            let life = world.boot(1).await.unwrap();
-            insert(&life, 0..20).await;
+            let instance = world.boot(1).await.unwrap();
+            insert(&instance, 0..20).await;
             tokio::time::sleep(Duration::from_millis(10)).await;
-            drop(life);
+            drop(instance);
             world.machine.crash(Crash::Process);
             world.disk.crash(0);
             let files = world.machine.files.clone();
@@ -157,9 +157,9 @@ fn a_damaged_frame_is_named_wherever_it_is() {
 fn frames_behind_a_hole_are_replayed_when_asked() {
     run(async {
         let mut world = World::new(2);
-        let life = world.boot(1).await.unwrap();
-        insert(&life, 0..20).await;
-        world.cut_power(Some(life));
+        let instance = world.boot(1).await.unwrap();
+        insert(&instance, 0..20).await;
+        world.cut_power(Some(instance));
         assert!(world.machine.files.flip(Path::new(SEGMENT), 500, 1));
         let error = refused(&mut world).await;
         assert!(matches!(error, ReplayError::Hole { .. }), "{error}");
@@ -167,24 +167,24 @@ fn frames_behind_a_hole_are_replayed_when_asked() {
             start_without: vec![LogId::parse("0000000001-0000").unwrap()],
             ..world.options(1)
         };
-        let life = world.boot_with(options).await.unwrap();
-        assert_eq!(keys(&life).await.len(), 19, "one frame is damaged");
+        let instance = world.boot_with(options).await.unwrap();
+        assert_eq!(keys(&instance).await.len(), 19, "one frame is damaged");
     });
 }
 
 /// Writes until the engine knows that more was durable than it has.
 async fn flush_behind(world: &mut World) {
-    let life = world.boot(1).await.unwrap();
-    insert(&life, 0..10).await;
+    let instance = world.boot(1).await.unwrap();
+    insert(&instance, 0..10).await;
     world.disk.inject(Operation::Install, 0, Fault::Io);
     let more = async {
         tokio::time::sleep(Duration::from_millis(100)).await;
-        insert(&life, 10..20).await;
+        insert(&instance, 10..20).await;
     };
-    let (flushed, ()) = both(life.shards[0].flush(), more).await;
+    let (flushed, ()) = both(instance.shards[0].flush(), more).await;
     flushed.unwrap();
-    assert_eq!(life.shards[0].counters().flush_failures.get(), 1);
-    world.cut_power(Some(life));
+    assert_eq!(instance.shards[0].counters().flush_failures.get(), 1);
+    world.cut_power(Some(instance));
 }
 
 #[test]
@@ -222,8 +222,8 @@ fn a_log_without_files_is_named() {
             start_without: vec![LogId::parse("0000000001-0000").unwrap()],
             ..world.options(1)
         };
-        let life = world.boot_with(options).await.unwrap();
-        assert_eq!(keys(&life).await, (0..10).collect::<Vec<_>>());
+        let instance = world.boot_with(options).await.unwrap();
+        assert_eq!(keys(&instance).await, (0..10).collect::<Vec<_>>());
     });
 }
 
@@ -233,18 +233,18 @@ fn a_damaged_value_costs_what_it_damages() {
     for seed in 0..12 {
         run(async {
             let mut world = World::new(seed);
-            let life = world.boot(1).await.unwrap();
-            insert(&life, 0..20).await;
-            life.shards[0].flush().await.unwrap();
-            world.cut_power(Some(life));
+            let instance = world.boot(1).await.unwrap();
+            insert(&instance, 0..20).await;
+            instance.shards[0].flush().await.unwrap();
+            world.cut_power(Some(instance));
             assert!(world.disk.damage(Path::new("/node/engine"), seed));
-            let Ok(life) = world.boot(1).await else {
+            let Ok(instance) = world.boot(1).await else {
                 return; // It was an entry of the store itself.
             };
-            failed_reads += u32::from(life.partition(1).await.is_err());
-            insert(&life, 0..20).await;
-            life.shards[0].flush().await.unwrap();
-            assert_eq!(keys(&life).await.len(), 20, "seed {seed}");
+            failed_reads += u32::from(instance.partition(1).await.is_err());
+            insert(&instance, 0..20).await;
+            instance.shards[0].flush().await.unwrap();
+            assert_eq!(keys(&instance).await.len(), 20, "seed {seed}");
         });
     }
     assert!(failed_reads > 5, "{failed_reads}");
@@ -254,11 +254,11 @@ fn a_damaged_value_costs_what_it_damages() {
 async fn killed_with_segments_in_reserve() -> World {
     let mut world = World::new(5);
     world.memtable_bytes = 64 << 20;
-    let life = world.boot(1).await.unwrap();
+    let instance = world.boot(1).await.unwrap();
     // More than half of the first segment, so that there are others in reserve.
-    insert(&life, 0..60).await;
+    insert(&instance, 0..60).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
-    drop(life);
+    drop(instance);
     world.machine.crash(Crash::Process);
     world.disk.crash(0);
     world
@@ -290,8 +290,8 @@ fn a_spare_with_a_damaged_header_is_no_loss() {
         assert!(!spare.ends_with("0000000001.log"));
         let spare = Path::new("/node/log").join(spare);
         assert!(world.machine.files.flip(&spare, 25, 1));
-        let life = world.boot(1).await.unwrap();
-        assert_eq!(keys(&life).await, (0..60).collect::<Vec<_>>());
+        let instance = world.boot(1).await.unwrap();
+        assert_eq!(keys(&instance).await, (0..60).collect::<Vec<_>>());
     });
 }
 
@@ -320,8 +320,8 @@ fn a_missing_segment_is_named_though_only_empty_ones_are_left() {
             start_without: vec![LogId::parse("0000000001-0000").unwrap()],
             ..world.options(1)
         };
-        let life = world.boot_with(options).await.unwrap();
-        assert!(keys(&life).await.is_empty());
+        let instance = world.boot_with(options).await.unwrap();
+        assert!(keys(&instance).await.is_empty());
     });
 }
 
@@ -330,24 +330,24 @@ fn a_missing_segment_is_named_though_only_empty_ones_are_left() {
 async fn starts_without_segment(flushes: i32, more: i32, victim: usize) -> Option<bool> {
     let mut world = World::new(6);
     world.memtable_bytes = 64 << 20;
-    let life = world.boot(1).await.unwrap();
+    let instance = world.boot(1).await.unwrap();
     for round in 0..flushes {
-        insert(&life, round * 200..(round + 1) * 200).await;
-        life.shards[0].flush().await.unwrap();
+        insert(&instance, round * 200..(round + 1) * 200).await;
+        instance.shards[0].flush().await.unwrap();
     }
     let all = flushes * 200 + more;
-    insert(&life, flushes * 200..all).await;
+    insert(&instance, flushes * 200..all).await;
     tokio::time::sleep(Duration::from_millis(100)).await;
-    drop(life);
+    drop(instance);
     world.machine.crash(Crash::Process);
     world.disk.crash(0);
     let segments = segments(&world);
     let victim = segments.get(victim)?;
     world.machine.files.remove(victim).unwrap();
-    let Ok(life) = world.boot(1).await else {
+    let Ok(instance) = world.boot(1).await else {
         return Some(false);
     };
-    let found = keys(&life).await;
+    let found = keys(&instance).await;
     assert!(
         found.into_iter().eq(0..all),
         "{victim:?} of {segments:?} was not missed"
@@ -381,10 +381,10 @@ fn no_segment_that_is_needed_is_missing_without_a_word() {
 fn a_log_without_files_is_named_before_its_first_flush() {
     run(async {
         let mut world = World::new(7);
-        let life = world.boot(1).await.unwrap();
-        insert(&life, 0..10).await;
+        let instance = world.boot(1).await.unwrap();
+        insert(&instance, 0..10).await;
         tokio::time::sleep(Duration::from_millis(100)).await;
-        world.cut_power(Some(life));
+        world.cut_power(Some(instance));
         for segment in segments(&world) {
             world.machine.files.remove(&segment).unwrap();
         }

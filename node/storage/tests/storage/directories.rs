@@ -11,7 +11,7 @@ use node_env::{FileErrorKind, Files, SimFiles, SyncPoint};
 use node_storage::{ReplayError, Storage, StorageError, StorageOptions};
 
 use crate::model::{Batch, Write};
-use crate::world::{Life, World, write_batch};
+use crate::world::{Instance, World, write_batch};
 
 const TEST: SyncPoint = SyncPoint("test");
 
@@ -23,7 +23,7 @@ async fn refused(world: &mut World, options: StorageOptions) -> StorageError {
     }
 }
 
-async fn insert(life: &Life, ck: i32) {
+async fn insert(instance: &Instance, ck: i32) {
     let write = Write::Insert {
         ck,
         cells: Vec::new(),
@@ -32,12 +32,12 @@ async fn insert(life: &Life, ck: i32) {
         time: i64::from(ck),
         writes: vec![(1, write)],
     };
-    let position = life.shards[0].apply(write_batch(&life.table, &batch, 0));
-    life.shards[0].durable(position.unwrap()).await.unwrap();
+    let position = instance.shards[0].apply(write_batch(&instance.table, &batch, 0));
+    instance.shards[0].durable(position.unwrap()).await.unwrap();
 }
 
-async fn keys(life: &Life) -> Vec<i32> {
-    let (seen, _) = life.partition(1).await.unwrap();
+async fn keys(instance: &Instance) -> Vec<i32> {
+    let (seen, _) = instance.partition(1).await.unwrap();
     seen.rows.into_keys().collect()
 }
 
@@ -93,8 +93,8 @@ fn a_directory_of_somebody_else_is_refused_and_stays_as_it_is() {
 fn a_directory_inside_of_another_nodes_data_is_refused() {
     run(async {
         let mut world = World::new(9);
-        let life = world.boot(1).await.unwrap();
-        world.cut_power(Some(life));
+        let instance = world.boot(1).await.unwrap();
+        world.cut_power(Some(instance));
         let files = world.machine.files.clone();
         let before = content(&files, Path::new("/node"));
         let options = StorageOptions {
@@ -113,8 +113,8 @@ fn a_directory_inside_of_another_nodes_data_is_refused() {
 fn a_foreign_format_is_refused() {
     run(async {
         let mut world = World::new(9);
-        let life = world.boot(1).await.unwrap();
-        world.cut_power(Some(life));
+        let instance = world.boot(1).await.unwrap();
+        world.cut_power(Some(instance));
         let files = world.machine.files.clone();
         let path = Path::new("/node/FORMAT");
         let file = files.open(path, Access::ReadWrite).unwrap();
@@ -136,8 +136,8 @@ fn a_foreign_format_is_refused() {
 fn data_does_not_start_without_its_logs() {
     run(async {
         let mut world = World::new(9);
-        let life = world.boot(1).await.unwrap();
-        world.cut_power(Some(life));
+        let instance = world.boot(1).await.unwrap();
+        world.cut_power(Some(instance));
         let format = Path::new("/node/log/FORMAT");
         world.machine.files.remove(format).unwrap();
         let options = world.options(1);
@@ -162,9 +162,9 @@ fn the_log_of_another_node_is_refused_and_stays_as_it_is() {
         let mut world = World::new(3);
         let (mine, other) = (world.options(1), other_node(&world));
         for options in [&mine, &other] {
-            let life = world.boot_with(options.clone()).await.unwrap();
-            insert(&life, 1).await;
-            world.cut_power(Some(life));
+            let instance = world.boot_with(options.clone()).await.unwrap();
+            insert(&instance, 1).await;
+            world.cut_power(Some(instance));
         }
         let files = world.machine.files.clone();
         let before = content(&files, Path::new("/"));
@@ -202,8 +202,8 @@ fn the_log_of_another_node_is_refused_and_stays_as_it_is() {
         world.disk.crash(0);
         let here = files.open(&mine.log_directory.join(segment), Access::ReadWrite);
         here.unwrap().write_at(0, &own).unwrap();
-        let life = world.boot_with(mine).await.unwrap();
-        assert_eq!(keys(&life).await, [1]);
+        let instance = world.boot_with(mine).await.unwrap();
+        assert_eq!(keys(&instance).await, [1]);
     });
 }
 
@@ -211,7 +211,7 @@ fn the_log_of_another_node_is_refused_and_stays_as_it_is() {
 fn two_processes_never_share_a_directory() {
     run(async {
         let mut world = World::new(4);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let env = world.machine.boot();
         let factory = MemoryFactory::new(MemoryDisk::new());
         let Err(error) = Storage::open(&env, world.options(1), &factory) else {
@@ -224,7 +224,7 @@ fn two_processes_never_share_a_directory() {
         // The log has a lock of its own, for a process that has other data.
         let lock = world.machine.files.lock(Path::new("/node/log/LOCK"));
         assert_eq!(lock.unwrap_err().kind, FileErrorKind::Locked);
-        drop(life);
+        drop(instance);
     });
 }
 
@@ -253,9 +253,9 @@ impl Factory for Renamed {
 fn data_of_another_engine_is_refused_and_stays_as_it_is() {
     run(async {
         let mut world = World::new(5);
-        let life = world.boot(1).await.unwrap();
-        insert(&life, 1).await;
-        world.cut_power(Some(life));
+        let instance = world.boot(1).await.unwrap();
+        insert(&instance, 1).await;
+        world.cut_power(Some(instance));
         let before = content(&world.machine.files, Path::new("/node"));
         let env = world.machine.boot();
         let factory = Renamed("another", MemoryFactory::default());
@@ -266,8 +266,8 @@ fn data_of_another_engine_is_refused_and_stays_as_it_is() {
         assert!(error.to_string().contains("memory"), "{error}");
         assert_eq!(content(&world.machine.files, Path::new("/node")), before);
         world.machine.crash(Crash::Process);
-        let life = world.boot(1).await.unwrap();
-        assert_eq!(keys(&life).await, [1]);
+        let instance = world.boot(1).await.unwrap();
+        assert_eq!(keys(&instance).await, [1]);
     });
 }
 
@@ -275,8 +275,8 @@ fn data_of_another_engine_is_refused_and_stays_as_it_is() {
 fn what_was_called_fjall_once_is_not_opened_by_the_engine_of_that_name() {
     run(async {
         let mut world = World::new(5);
-        let life = world.boot(1).await.unwrap();
-        world.cut_power(Some(life));
+        let instance = world.boot(1).await.unwrap();
+        world.cut_power(Some(instance));
         let files = &world.machine.files;
         for folder in ["/node", "/node/log"] {
             let path = Path::new(folder).join("FORMAT");
@@ -303,8 +303,8 @@ fn what_was_called_fjall_once_is_not_opened_by_the_engine_of_that_name() {
 fn a_directory_that_names_no_engine_belongs_to_the_first_one() {
     run(async {
         let mut world = World::new(5);
-        let life = world.boot(1).await.unwrap();
-        world.cut_power(Some(life));
+        let instance = world.boot(1).await.unwrap();
+        world.cut_power(Some(instance));
         make_old(&world.machine.files);
         // That engine had files of its own, and this one keeps none.
         let files = &world.machine.files;
@@ -325,10 +325,10 @@ fn an_engine_that_has_lost_its_files_is_refused() {
     run(async {
         let mut world = World::new(6);
         for ck in 0..2 {
-            let life = world.boot(1).await.unwrap();
-            insert(&life, ck).await;
-            life.shards[0].flush().await.unwrap();
-            world.cut_power(Some(life));
+            let instance = world.boot(1).await.unwrap();
+            insert(&instance, ck).await;
+            instance.shards[0].flush().await.unwrap();
+            world.cut_power(Some(instance));
         }
         // The logs of the first run went when the engine had their rows.
         let kept = std::mem::replace(&mut world.disk, MemoryDisk::new());
@@ -340,8 +340,8 @@ fn an_engine_that_has_lost_its_files_is_refused() {
         );
         world.machine.crash(Crash::Process);
         world.disk = kept;
-        let life = world.boot(1).await.unwrap();
-        assert_eq!(keys(&life).await, [0, 1]);
+        let instance = world.boot(1).await.unwrap();
+        assert_eq!(keys(&instance).await, [0, 1]);
     });
 }
 
@@ -373,17 +373,17 @@ fn a_directory_from_before_identities_opens_and_gets_one_however_often_it_is_cut
     for step in 0..16 {
         run(async {
             let mut world = World::new(step);
-            let life = world.boot(1).await.unwrap();
-            insert(&life, 1).await;
-            life.shards[0].flush().await.unwrap();
-            insert(&life, 2).await;
-            world.cut_power(Some(life));
+            let instance = world.boot(1).await.unwrap();
+            insert(&instance, 1).await;
+            instance.shards[0].flush().await.unwrap();
+            insert(&instance, 2).await;
+            world.cut_power(Some(instance));
             make_old(&world.machine.files);
             world.machine.files.go_down_after(step);
-            let life = world.boot(1).await.ok();
-            world.cut_power(life);
-            let life = world.boot(1).await.unwrap();
-            assert_eq!(keys(&life).await, [1, 2], "step {step}");
+            let instance = world.boot(1).await.ok();
+            world.cut_power(instance);
+            let instance = world.boot(1).await.unwrap();
+            assert_eq!(keys(&instance).await, [1, 2], "step {step}");
             let texts = ["/node/FORMAT", "/node/log/FORMAT"].map(|path| {
                 let file = world.machine.files.open(Path::new(path), Access::Read);
                 read_all(&*file.unwrap(), 100).unwrap()
@@ -398,9 +398,9 @@ fn a_directory_from_before_identities_opens_and_gets_one_however_often_it_is_cut
 fn a_mutation_of_another_table_ends_the_replay() {
     run(async {
         let mut world = World::new(7);
-        let life = world.boot(1).await.unwrap();
-        insert(&life, 1).await;
-        world.cut_power(Some(life));
+        let instance = world.boot(1).await.unwrap();
+        insert(&instance, 1).await;
+        world.cut_power(Some(instance));
         let other = cql_schema::Table::builder("ks", "other")
             .partition_key("pk", cql_types::CqlType::Int)
             .build()
@@ -416,7 +416,7 @@ fn a_mutation_of_another_table_ends_the_replay() {
         world.machine.crash(Crash::Process);
         world.disk.crash(0);
         world.table = table;
-        let life = world.boot(1).await.unwrap();
-        assert_eq!(keys(&life).await, [1]);
+        let instance = world.boot(1).await.unwrap();
+        assert_eq!(keys(&instance).await, [1]);
     });
 }

@@ -19,7 +19,7 @@ use node_env::simulation::run;
 use node_storage::{SpaceRange, WriteBatch};
 
 use crate::model::{Batch, Col, Write};
-use crate::world::{Life, SPACE, World, clustering, write_batch};
+use crate::world::{Instance, SPACE, World, clustering, write_batch};
 
 fn hex(bytes: &[u8]) -> String {
     bytes.iter().fold(String::new(), |mut out, byte| {
@@ -28,15 +28,15 @@ fn hex(bytes: &[u8]) -> String {
     })
 }
 
-fn entries(life: &Life) -> Vec<(Bytes, Bytes)> {
-    let snapshot = life.storage.engine().snapshot();
+fn entries(instance: &Instance) -> Vec<(Bytes, Bytes)> {
+    let snapshot = instance.storage.engine().snapshot();
     let mut scan = snapshot
         .scan(Bound::Unbounded, Bound::Unbounded, Direction::Forward)
         .unwrap();
     std::iter::from_fn(|| scan.next().unwrap()).collect()
 }
 
-fn story() -> Vec<Batch> {
+fn scenario() -> Vec<Batch> {
     let cells = vec![(Col::V, Some("x".to_owned()))];
     let batch = |time: i64, write| Batch {
         time: 1_600_000_000_000_000 + time,
@@ -55,11 +55,11 @@ fn story() -> Vec<Batch> {
     ]
 }
 
-async fn write(life: &Life) {
-    for batch in story() {
-        let batch = write_batch(&life.table, &batch, 1_600_000_000);
-        let position = life.shards[0].apply(batch).unwrap();
-        life.shards[0].durable(position).await.unwrap();
+async fn write(instance: &Instance) {
+    for batch in scenario() {
+        let batch = write_batch(&instance.table, &batch, 1_600_000_000);
+        let position = instance.shards[0].apply(batch).unwrap();
+        instance.shards[0].durable(position).await.unwrap();
     }
 }
 
@@ -104,8 +104,8 @@ fn the_directory() {
 fn the_log() {
     run(async {
         let mut world = World::new(1);
-        let life = world.boot(1).await.unwrap();
-        write(&life).await;
+        let instance = world.boot(1).await.unwrap();
+        write(&instance).await;
         let path = Path::new("/node/log/0000000001-0000-0000000001.log");
         let bytes = read_all(
             &*world.machine.files.open(path, Access::Read).unwrap(),
@@ -145,13 +145,13 @@ fn the_log() {
         );
         let mutation = u32::from_le_bytes(body[16..20].try_into().unwrap()) as usize;
         assert_eq!(mutation, body.len() - 20);
-        assert_eq!(hex(&body[20..]), golden_mutation(&life));
+        assert_eq!(hex(&body[20..]), golden_mutation(&instance));
     });
 }
 
 /// The bytes of a mutation belong to `docs/internals/row-format.md`; here it only matters that they are inside.
-fn golden_mutation(life: &Life) -> String {
-    let batch = write_batch(&life.table, &story()[1], 1_600_000_000);
+fn golden_mutation(instance: &Instance) -> String {
+    let batch = write_batch(&instance.table, &scenario()[1], 1_600_000_000);
     let mut out = Vec::new();
     batch.mutations[0].1.encode(&mut out);
     hex(&out)
@@ -161,12 +161,13 @@ fn golden_mutation(life: &Life) -> String {
 fn the_engine() {
     run(async {
         let mut world = World::new(1);
-        let life = world.boot(1).await.unwrap();
-        write(&life).await;
-        life.shards[0].flush().await.unwrap();
-        assert_eq!(life.storage.new_space().await.unwrap(), Space(1024));
-        life.storage
-            .kill(SpaceRange {
+        let instance = world.boot(1).await.unwrap();
+        write(&instance).await;
+        instance.shards[0].flush().await.unwrap();
+        assert_eq!(instance.storage.new_space().await.unwrap(), Space(1024));
+        instance
+            .storage
+            .drop_range(SpaceRange {
                 space: Space(1024),
                 first: Token::MIN,
                 last: Token(-1),
@@ -204,13 +205,13 @@ fn the_engine() {
                 format!("00000401{partition}02408000000238") + "00",
                 "01".to_owned(),
             ),
-            // The clean-up index: second 1,600,000,000 and ten days.
+            // Tombstone GC index: second 1,600,000,000 and ten days.
             (
                 format!("ffffffff800000005f6b3f0000000401{partition}"),
                 "420000000000000000".to_owned(),
             ),
         ];
-        let found: Vec<(String, String)> = entries(&life)
+        let found: Vec<(String, String)> = entries(&instance)
             .iter()
             .map(|(key, value)| (hex(key), hex(value)))
             .collect();
@@ -228,7 +229,7 @@ fn a_large_row_is_a_head_and_parts() {
     run(async {
         let mut world = World::new(1);
         world.part_bytes = 30;
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let cells = vec![
             (Col::V, Some("v".repeat(200))),
             (Col::W, Some("w".to_owned())),
@@ -237,10 +238,10 @@ fn a_large_row_is_a_head_and_parts() {
             time: 1_600_000_000_000_000,
             writes: vec![(1, Write::Insert { ck: 2, cells })],
         };
-        let batch = write_batch(&life.table, &batch, 1_600_000_000);
-        life.shards[0].apply(batch).unwrap();
-        life.shards[0].flush().await.unwrap();
-        let found: Vec<(String, String)> = entries(&life)
+        let batch = write_batch(&instance.table, &batch, 1_600_000_000);
+        instance.shards[0].apply(batch).unwrap();
+        instance.shards[0].flush().await.unwrap();
+        let found: Vec<(String, String)> = entries(&instance)
             .iter()
             .filter(|(key, _)| key[..4] == SPACE.0.to_be_bytes())
             .map(|(key, value)| (hex(key), hex(&value[..2])))
@@ -278,7 +279,7 @@ fn keys_above_32_kib_share_an_entry() {
         let mut options = world.options(1);
         options.log.segment_bytes = 1 << 20;
         options.log.first_segment_bytes = 1 << 20;
-        let life = world.boot_with(options).await.unwrap();
+        let instance = world.boot_with(options).await.unwrap();
         let long = |last: u8| {
             let mut key = vec![b'k'; 40_000];
             key[39_999] = last;
@@ -298,19 +299,19 @@ fn keys_above_32_kib_share_an_entry() {
             update.finish()
         };
         let apply = |key: PartitionKey, update| {
-            life.shards[0]
+            instance.shards[0]
                 .apply(WriteBatch::of(
                     SPACE,
-                    Mutation::new(&life.table, key, update),
+                    Mutation::new(&instance.table, key, update),
                 ))
                 .unwrap();
         };
         let mut rows = 0;
         for ck in 0..3 {
             apply(long(b'a'), update(ck));
-            life.shards[0].flush().await.unwrap();
+            instance.shards[0].flush().await.unwrap();
             rows += 1;
-            let data: Vec<_> = entries(&life)
+            let data: Vec<_> = entries(&instance)
                 .into_iter()
                 .filter(|(key, _)| key[..4] == [0, 0, 4, 1])
                 .collect();
@@ -323,8 +324,8 @@ fn keys_above_32_kib_share_an_entry() {
                 "the header and the rows"
             );
         }
-        let read = |partitions| ReadCommand::all_of(&life.table, partitions, Seconds(0));
-        let one = life
+        let read = |partitions| ReadCommand::all_of(&instance.table, partitions, Seconds(0));
+        let one = instance
             .read(0, &read(Partitions::Keys(vec![long(b'a'), long(b'b')])))
             .await
             .unwrap();
@@ -334,7 +335,8 @@ fn keys_above_32_kib_share_an_entry() {
         };
         assert_eq!(one.result.row_count(), 3);
         assert_eq!(
-            life.read(0, &read(all.clone()))
+            instance
+                .read(0, &read(all.clone()))
                 .await
                 .unwrap()
                 .result
@@ -347,9 +349,14 @@ fn keys_above_32_kib_share_an_entry() {
             deleted_at: Seconds(0),
         });
         apply(long(b'a'), delete.finish());
-        life.shards[0].flush().await.unwrap();
+        instance.shards[0].flush().await.unwrap();
         assert_eq!(
-            life.read(0, &read(all)).await.unwrap().result.row_count(),
+            instance
+                .read(0, &read(all))
+                .await
+                .unwrap()
+                .result
+                .row_count(),
             0
         );
     });

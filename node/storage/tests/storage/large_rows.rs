@@ -20,9 +20,9 @@ use cql_schema::{ColumnNumber, Table};
 use cql_types::{BoundKind, ComponentOrder, CqlType, Seconds, WriteTime};
 use node_env::Rng;
 use node_env::simulation::run;
-use node_storage::{PART_BYTES, ReadAnswer, StorageError, WriteBatch};
+use node_storage::{PART_BYTES, ReadOutput, StorageError, WriteBatch};
 
-use crate::world::{Life, SPACE, World, bound, clustering, key};
+use crate::world::{Instance, SPACE, World, bound, clustering, key};
 
 const FIXED: ColumnNumber = ColumnNumber(0);
 const MAP: ColumnNumber = ColumnNumber(1);
@@ -72,37 +72,42 @@ fn elements(time: i64, column: ColumnNumber, elements: &[(i32, &[u8])]) -> Parti
     update.finish()
 }
 
-fn deletion(life: &Life, time: i64) -> Deletion {
+fn deletion(instance: &Instance, time: i64) -> Deletion {
     Deletion {
         timestamp: WriteTime(time),
-        deleted_at: life.env.clock.expiry_seconds(),
+        deleted_at: instance.env.clock.expiry_seconds(),
     }
 }
 
-async fn apply(life: &Life, update: PartitionUpdate) {
-    let batch = WriteBatch::of(SPACE, Mutation::new(&life.table, key(1), update));
-    life.shards[0].admit(batch.encoded_len()).await.unwrap();
-    life.shards[0].apply(batch).unwrap();
+async fn apply(instance: &Instance, update: PartitionUpdate) {
+    let batch = WriteBatch::of(SPACE, Mutation::new(&instance.table, key(1), update));
+    instance.shards[0].admit(batch.encoded_len()).await.unwrap();
+    instance.shards[0].apply(batch).unwrap();
 }
 
 /// More than the log of these tests takes at once.
-async fn import(life: &Life, update: PartitionUpdate) {
-    let mutation = Mutation::new(&life.table, key(1), update);
-    life.storage.import(vec![(SPACE, mutation)]).await.unwrap();
+async fn import(instance: &Instance, update: PartitionUpdate) {
+    let mutation = Mutation::new(&instance.table, key(1), update);
+    instance
+        .storage
+        .import(vec![(SPACE, mutation)])
+        .await
+        .unwrap();
 }
 
-async fn flush(life: &Life) {
-    life.shards[0].flush().await.unwrap();
+async fn flush(instance: &Instance) {
+    instance.shards[0].flush().await.unwrap();
 }
 
-async fn read(life: &Life, columns: Option<ColumnSet>) -> Result<ReadAnswer, StorageError> {
-    let mut command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), Seconds(0));
+async fn read(instance: &Instance, columns: Option<ColumnSet>) -> Result<ReadOutput, StorageError> {
+    let mut command =
+        ReadCommand::all_of(&instance.table, Partitions::Keys(vec![key(1)]), Seconds(0));
     command.columns = columns.unwrap_or(command.columns);
-    life.read(0, &command).await
+    instance.read(0, &command).await
 }
 
-fn seen(answer: &ReadAnswer, column: ColumnNumber) -> BTreeMap<i32, Vec<u8>> {
-    let rows = answer.result.iter();
+fn seen(output: &ReadOutput, column: ColumnNumber) -> BTreeMap<i32, Vec<u8>> {
+    let rows = output.result.iter();
     let rows = rows.filter_map(|row| {
         if column == FIXED {
             row.partition.static_row
@@ -124,10 +129,10 @@ fn seen(answer: &ReadAnswer, column: ColumnNumber) -> BTreeMap<i32, Vec<u8>> {
 }
 
 /// What the engine has of the table.
-fn stored(life: &Life) -> Vec<(Bytes, Bytes)> {
+fn stored(instance: &Instance) -> Vec<(Bytes, Bytes)> {
     let (start, end) = (SPACE.0.to_be_bytes(), (SPACE.0 + 1).to_be_bytes());
     let bounds = (Bound::Included(&start[..]), Bound::Excluded(&end[..]));
-    let snapshot = life.storage.engine().snapshot();
+    let snapshot = instance.storage.engine().snapshot();
     let mut scan = snapshot
         .scan(bounds.0, bounds.1, Direction::Forward)
         .unwrap();
@@ -135,28 +140,28 @@ fn stored(life: &Life) -> Vec<(Bytes, Bytes)> {
 }
 
 /// Fills both maps with so many elements of 500 bytes.
-async fn fill(life: &Life, count: i32) -> BTreeMap<i32, Vec<u8>> {
+async fn fill(instance: &Instance, count: i32) -> BTreeMap<i32, Vec<u8>> {
     let mut all = BTreeMap::new();
     for number in 0..count {
         // Neighbours come at different times.
         let element = number * 37 % count;
         let value = vec![u8::try_from(element % 251).unwrap(); 500];
         for column in [FIXED, MAP] {
-            apply(life, elements(1, column, &[(element, &value)])).await;
+            apply(instance, elements(1, column, &[(element, &value)])).await;
         }
         all.insert(element, value);
         if number % 50 == 49 {
-            flush(life).await;
+            flush(instance).await;
         }
     }
-    flush(life).await;
+    flush(instance).await;
     all
 }
 
-async fn assert_maps(life: &Life, expected: &BTreeMap<i32, Vec<u8>>) {
-    let answer = read(life, None).await.unwrap();
+async fn assert_maps(instance: &Instance, expected: &BTreeMap<i32, Vec<u8>>) {
+    let output = read(instance, None).await.unwrap();
     for column in [FIXED, MAP] {
-        assert!(seen(&answer, column) == *expected, "{column:?}");
+        assert!(seen(&output, column) == *expected, "{column:?}");
     }
 }
 
@@ -164,26 +169,26 @@ async fn assert_maps(life: &Life, expected: &BTreeMap<i32, Vec<u8>>) {
 fn a_row_grows_without_end_and_a_change_costs_its_part() {
     run(async {
         let mut world = world(1, 4_000);
-        let life = world.boot(1).await.unwrap();
-        let mut all = fill(&life, 400).await;
-        let longest = stored(&life).iter().map(|(_, value)| value.len()).max();
+        let instance = world.boot(1).await.unwrap();
+        let mut all = fill(&instance, 400).await;
+        let longest = stored(&instance).iter().map(|(_, value)| value.len()).max();
         assert!(longest < Some(3 * 4_000), "{longest:?}");
-        assert_maps(&life, &all).await;
+        assert_maps(&instance, &all).await;
 
-        let before = life.storage.counters().bytes_written.get();
+        let before = instance.storage.counters().bytes_written.get();
         for column in [FIXED, MAP] {
-            apply(&life, elements(2, column, &[(200, b"new")])).await;
+            apply(&instance, elements(2, column, &[(200, b"new")])).await;
         }
         all.insert(200, b"new".to_vec());
-        assert_maps(&life, &all).await;
-        flush(&life).await;
-        let written = life.storage.counters().bytes_written.get() - before;
+        assert_maps(&instance, &all).await;
+        flush(&instance).await;
+        let written = instance.storage.counters().bytes_written.get() - before;
         assert!(written < 6 * 4_000, "{written} bytes for two elements");
-        assert_maps(&life, &all).await;
-        let kept = stored(&life).len();
-        life.storage.compact().await.unwrap();
-        assert_eq!(stored(&life).len(), kept);
-        assert_maps(&life, &all).await;
+        assert_maps(&instance, &all).await;
+        let kept = stored(&instance).len();
+        instance.storage.compact().await.unwrap();
+        assert_eq!(stored(&instance).len(), kept);
+        assert_maps(&instance, &all).await;
     });
 }
 
@@ -191,26 +196,26 @@ fn a_row_grows_without_end_and_a_change_costs_its_part() {
 fn the_log_of_a_process_that_never_flushed_a_large_row_is_replayed() {
     run(async {
         let mut world = world(2, 4_000);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let mut all = BTreeMap::new();
         for number in 0..20 {
             let value = vec![7; 5_000];
             for column in [FIXED, MAP] {
-                apply(&life, elements(1, column, &[(number, &value)])).await;
+                apply(&instance, elements(1, column, &[(number, &value)])).await;
             }
             all.insert(number, value);
         }
-        let last = life.shards[0].status().accepted;
-        life.shards[0].durable(last).await.unwrap();
-        world.cut_power(Some(life));
+        let last = instance.shards[0].status().accepted;
+        instance.shards[0].durable(last).await.unwrap();
+        world.cut_power(Some(instance));
         world.memtable_bytes = 40_000;
-        let life = world.boot(2).await.unwrap();
-        assert_maps(&life, &all).await;
-        for store in &life.shards {
+        let instance = world.boot(2).await.unwrap();
+        assert_maps(&instance, &all).await;
+        for store in &instance.shards {
             store.flush().await.unwrap();
         }
-        assert_maps(&life, &all).await;
-        let longest = stored(&life).iter().map(|(_, value)| value.len()).max();
+        assert_maps(&instance, &all).await;
+        let longest = stored(&instance).iter().map(|(_, value)| value.len()).max();
         assert!(longest < Some(3 * 4_000), "{longest:?}");
     });
 }
@@ -219,12 +224,12 @@ fn the_log_of_a_process_that_never_flushed_a_large_row_is_replayed() {
 fn a_row_that_has_become_small_is_whole_again() {
     run(async {
         let mut world = world(3, 1_000);
-        let life = world.boot(1).await.unwrap();
-        fill(&life, 60).await;
-        assert!(stored(&life).len() > 20);
+        let instance = world.boot(1).await.unwrap();
+        fill(&instance, 60).await;
+        assert!(stored(&instance).len() > 20);
         // A whole map is rewritten: what was in it goes.
         let mut row = RowBuilder::new();
-        let older = deletion(&life, 4);
+        let older = deletion(&instance, 4);
         row.collection_deletion(MAP, older);
         row.element(MAP, &1_i32.to_be_bytes(), CellRef::live(WriteTime(5), b"x"));
         let mut fixed = RowBuilder::new();
@@ -238,12 +243,12 @@ fn a_row_that_has_become_small_is_whole_again() {
         update
             .row(ClusteringKey::new(&clustering(1)), row.take())
             .static_row(fixed.take());
-        apply(&life, update.finish()).await;
+        apply(&instance, update.finish()).await;
         let all = BTreeMap::from([(1, b"x".to_vec())]);
-        assert_maps(&life, &all).await;
-        flush(&life).await;
-        assert_eq!(stored(&life).len(), 2, "the header and the row");
-        assert_maps(&life, &all).await;
+        assert_maps(&instance, &all).await;
+        flush(&instance).await;
+        assert_eq!(stored(&instance).len(), 2, "the header and the row");
+        assert_maps(&instance, &all).await;
     });
 }
 
@@ -259,18 +264,18 @@ fn deletions_take_every_part_along() {
     for what in [Delete::Row, Delete::Range, Delete::Partition] {
         run(async {
             let mut world = world(4, 1_000);
-            let life = world.boot(1).await.unwrap();
-            let mut all = fill(&life, 60).await;
+            let instance = world.boot(1).await.unwrap();
+            let mut all = fill(&instance, 60).await;
             // This one lies in pieces.
             let long = vec![1; 5_000];
             for column in [FIXED, MAP] {
-                apply(&life, elements(1, column, &[(100, &long)])).await;
+                apply(&instance, elements(1, column, &[(100, &long)])).await;
             }
             all.insert(100, long);
-            flush(&life).await;
-            assert_maps(&life, &all).await;
+            flush(&instance).await;
+            assert_maps(&instance, &all).await;
             let mut update = PartitionUpdateBuilder::new();
-            let now = deletion(&life, 5);
+            let now = deletion(&instance, 5);
             match what {
                 Delete::Row => {
                     let row = RowBuilder::new().delete_row(now).take();
@@ -288,21 +293,21 @@ fn deletions_take_every_part_along() {
                     all.clear();
                 }
             }
-            apply(&life, update.finish()).await;
+            apply(&instance, update.finish()).await;
             // Younger than the deletion.
-            apply(&life, elements(6, MAP, &[(7, b"new")])).await;
-            flush(&life).await;
-            let answer = read(&life, None).await.unwrap();
+            apply(&instance, elements(6, MAP, &[(7, b"new")])).await;
+            flush(&instance).await;
+            let output = read(&instance, None).await.unwrap();
             let new = BTreeMap::from([(7, b"new".to_vec())]);
-            assert_eq!(seen(&answer, MAP), new, "{what:?}");
-            assert_eq!(seen(&answer, FIXED), all, "{what:?}");
-            let now = deletion(&life, 7);
+            assert_eq!(seen(&output, MAP), new, "{what:?}");
+            assert_eq!(seen(&output, FIXED), all, "{what:?}");
+            let now = deletion(&instance, 7);
             let mut update = PartitionUpdateBuilder::new();
             update.delete_partition(now);
-            apply(&life, update.finish()).await;
-            flush(&life).await;
+            apply(&instance, update.finish()).await;
+            flush(&instance).await;
             tokio::time::sleep(Duration::from_secs(400)).await;
-            assert_eq!(stored(&life).len(), 0, "{what:?}");
+            assert_eq!(stored(&instance).len(), 0, "{what:?}");
         });
     }
 }
@@ -311,21 +316,21 @@ fn deletions_take_every_part_along() {
 fn a_large_static_row_is_read_in_turns() {
     run(async {
         let mut world = world(5, PART_BYTES);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let value = vec![1; 100_000];
         let all: Vec<(i32, &[u8])> = (0..50).map(|key| (key, &value[..])).collect();
-        import(&life, elements(1, FIXED, &all)).await;
-        let mut read = Box::pin(read(&life, None));
+        import(&instance, elements(1, FIXED, &all)).await;
+        let mut read = Box::pin(read(&instance, None));
         let mut turns = 0;
-        let answer = std::future::poll_fn(|context| match read.as_mut().poll(context) {
-            Poll::Ready(answer) => Poll::Ready(answer.unwrap()),
+        let output = std::future::poll_fn(|context| match read.as_mut().poll(context) {
+            Poll::Ready(output) => Poll::Ready(output.unwrap()),
             Poll::Pending => {
                 turns += 1;
                 Poll::Pending
             }
         })
         .await;
-        assert_eq!(seen(&answer, FIXED).len(), 50);
+        assert_eq!(seen(&output, FIXED).len(), 50);
         assert!(turns >= 8, "5 MB in {turns} turns");
     });
 }
@@ -334,19 +339,19 @@ fn a_large_static_row_is_read_in_turns() {
 fn a_row_that_outgrows_its_page_is_not_put_together() {
     run(async {
         let mut world = world(8, PART_BYTES);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let value = vec![1; 100_000];
         let all: Vec<(i32, &[u8])> = (0..50).map(|key| (key, &value[..])).collect();
         for column in [FIXED, MAP] {
             let mut command =
-                ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), Seconds(0));
+                ReadCommand::all_of(&instance.table, Partitions::Keys(vec![key(1)]), Seconds(0));
             command.page.row_bytes = 1 << 20;
-            import(&life, elements(1, column, &all)).await;
-            let error = life.read(0, &command).await.unwrap_err();
+            import(&instance, elements(1, column, &all)).await;
+            let error = instance.read(0, &command).await.unwrap_err();
             assert!(matches!(error, StorageError::RowOutgrowsPage), "{error}");
             command.page.row_bytes = 6 << 20;
-            let answer = life.read(0, &command).await.unwrap();
-            assert_eq!(seen(&answer, column).len(), 50);
+            let output = instance.read(0, &command).await.unwrap();
+            assert_eq!(seen(&output, column).len(), 50);
         }
     });
 }
@@ -355,25 +360,25 @@ fn a_row_that_outgrows_its_page_is_not_put_together() {
 fn a_row_that_no_page_can_hold_is_read_by_its_elements() {
     run(async {
         let mut world = world(6, PART_BYTES);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let value = vec![1; 7 << 20];
         for key in 0..10 {
             for column in [FIXED, MAP] {
-                import(&life, elements(1, column, &[(key, &value)])).await;
+                import(&instance, elements(1, column, &[(key, &value)])).await;
             }
         }
         let mut command =
-            ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), Seconds(0));
+            ReadCommand::all_of(&instance.table, Partitions::Keys(vec![key(1)]), Seconds(0));
         command.page.row_bytes = 64 << 20;
-        let error = life.read(0, &command).await.unwrap_err();
+        let error = instance.read(0, &command).await.unwrap_err();
         assert!(matches!(error, StorageError::RowOutgrowsPage), "{error}");
         let mut columns = ColumnSet::new();
         for column in [FIXED, MAP] {
             columns.insert_element(column, &3_i32.to_be_bytes());
         }
-        let answer = read(&life, Some(columns)).await.unwrap();
+        let output = read(&instance, Some(columns)).await.unwrap();
         for column in [FIXED, MAP] {
-            let found = seen(&answer, column);
+            let found = seen(&output, column);
             assert_eq!(found.keys().copied().collect::<Vec<_>>(), [3]);
         }
     });
@@ -383,7 +388,7 @@ fn a_row_that_no_page_can_hold_is_read_by_its_elements() {
 fn a_cell_that_the_engine_refuses_is_set_aside_and_holds_up_nobody() {
     run(async {
         let mut world = world(7, PART_BYTES);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         // Values lie in pieces, but the key of an element does not. No log takes this one, but one of an older version may.
         let mut row = RowBuilder::new();
         row.element(
@@ -393,16 +398,16 @@ fn a_cell_that_the_engine_refuses_is_set_aside_and_holds_up_nobody() {
         );
         row.element(MAP, &vec![1; 256 << 20], CellRef::live(WriteTime(1), b""));
         let row = PartitionUpdate::of_row(ClusteringKey::new(&clustering(1)), row.finish());
-        import(&life, row).await;
-        assert_eq!(life.storage.counters().damaged.get(), 1);
-        let answer = read(&life, None).await.unwrap();
-        assert_eq!(seen(&answer, MAP), BTreeMap::from([(2, b"small".to_vec())]));
+        import(&instance, row).await;
+        assert_eq!(instance.storage.counters().damaged.get(), 1);
+        let output = read(&instance, None).await.unwrap();
+        assert_eq!(seen(&output, MAP), BTreeMap::from([(2, b"small".to_vec())]));
     });
 }
 
 /// How many entries of the table there are; none is much longer than a part.
-fn entries(life: &Life) -> usize {
-    let stored = stored(life);
+fn entries(instance: &Instance) -> usize {
+    let stored = stored(instance);
     let longest = stored.iter().map(|(_, value)| value.len()).max();
     assert!(longest < Some(5 * PART_BYTES), "{longest:?}");
     stored.len()
@@ -412,7 +417,7 @@ fn entries(life: &Life) -> usize {
 fn a_value_of_megabytes_lies_in_pieces_that_come_and_go_with_it() {
     run(async {
         let mut world = world(9, PART_BYTES);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let mut all = BTreeMap::new();
         let mut time = 0;
         // Longer, shorter, short, gone, and others beside it.
@@ -430,27 +435,27 @@ fn a_value_of_megabytes_lies_in_pieces_that_come_and_go_with_it() {
             time += 1;
             let value = vec![time as u8; bytes];
             for column in [FIXED, MAP] {
-                import(&life, elements(time, column, &[(key, &value)])).await;
+                import(&instance, elements(time, column, &[(key, &value)])).await;
             }
             all.insert(key, value);
-            assert_maps(&life, &all).await;
+            assert_maps(&instance, &all).await;
             let pieces: usize = all.values().map(|value| value.len() / PART_BYTES).sum();
-            let others = entries(&life) - 2 * pieces;
+            let others = entries(&instance) - 2 * pieces;
             assert!(others < 20, "{others} entries beside {pieces} pieces");
         }
-        life.storage.compact().await.unwrap();
-        assert_maps(&life, &all).await;
+        instance.storage.compact().await.unwrap();
+        assert_maps(&instance, &all).await;
         // The same once more, as a log that is replayed brings it.
         let value = all[&5].clone();
-        let before = entries(&life);
+        let before = entries(&instance);
         for column in [FIXED, MAP] {
-            import(&life, elements(time, column, &[(5, &value)])).await;
+            import(&instance, elements(time, column, &[(5, &value)])).await;
         }
-        assert_eq!(entries(&life), before);
-        assert_maps(&life, &all).await;
+        assert_eq!(entries(&instance), before);
+        assert_maps(&instance, &all).await;
         for column in [FIXED, MAP] {
             let mut row = RowBuilder::new();
-            let older = deletion(&life, time + 1);
+            let older = deletion(&instance, time + 1);
             row.collection_deletion(column, older);
             row.element(
                 column,
@@ -463,10 +468,10 @@ fn a_value_of_megabytes_lies_in_pieces_that_come_and_go_with_it() {
             } else {
                 update.row(ClusteringKey::new(&clustering(1)), row.take())
             };
-            import(&life, update.finish()).await;
+            import(&instance, update.finish()).await;
         }
-        assert_maps(&life, &BTreeMap::from([(1, b"x".to_vec())])).await;
-        assert_eq!(entries(&life), 2, "the header and the row");
+        assert_maps(&instance, &BTreeMap::from([(1, b"x".to_vec())])).await;
+        assert_eq!(entries(&instance), 2, "the header and the row");
     });
 }
 
@@ -474,10 +479,10 @@ fn a_value_of_megabytes_lies_in_pieces_that_come_and_go_with_it() {
 fn a_merge_reads_no_long_value_beside_the_new_one() {
     run(async {
         let mut world = world(10, PART_BYTES);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let value = vec![1; 2 << 20];
         for key in [10, 20, 30] {
-            import(&life, elements(1, MAP, &[(key, &value)])).await;
+            import(&instance, elements(1, MAP, &[(key, &value)])).await;
         }
         let reads = Arc::new(AtomicU64::new(0));
         let counted = Arc::clone(&reads);
@@ -486,13 +491,13 @@ fn a_merge_reads_no_long_value_beside_the_new_one() {
                 counted.fetch_add(1, Ordering::Relaxed);
             }
         });
-        let written = life.storage.counters().bytes_written.get();
+        let written = instance.storage.counters().bytes_written.get();
         for key in [15, 25, 35, 20] {
-            import(&life, elements(2, MAP, &[(key, b"new")])).await;
+            import(&instance, elements(2, MAP, &[(key, b"new")])).await;
             let reads = reads.swap(0, Ordering::Relaxed);
             assert!(reads < 32, "{reads} reads, and a value has 32 pieces");
         }
-        let written = life.storage.counters().bytes_written.get() - written;
+        let written = instance.storage.counters().bytes_written.get() - written;
         assert!(written < 40_000, "{written} bytes for a few short values");
     });
 }
@@ -501,23 +506,23 @@ fn a_merge_reads_no_long_value_beside_the_new_one() {
 fn the_pieces_of_an_expired_value_go_with_a_compaction() {
     run(async {
         let mut world = world(11, PART_BYTES);
-        let life = world.boot(1).await.unwrap();
-        let now = life.env.clock.expiry_seconds();
+        let instance = world.boot(1).await.unwrap();
+        let now = instance.env.clock.expiry_seconds();
         let mut row = RowBuilder::new();
         let value = vec![1; 2 << 20];
         let cell = CellRef::expiring(WriteTime(now.0 * 1_000_000), 10, now.after(10), &value);
         row.element(MAP, &1_i32.to_be_bytes(), cell);
         let row = PartitionUpdate::of_row(ClusteringKey::new(&clustering(1)), row.finish());
-        import(&life, row).await;
-        assert!(entries(&life) > 32);
+        import(&instance, row).await;
+        assert!(entries(&instance) > 32);
         for (seconds, left) in [(100, 34), (1_000, 1)] {
             tokio::time::sleep(Duration::from_secs(seconds)).await;
-            life.storage.compact().await.unwrap();
-            assert!(entries(&life) <= left, "{}", entries(&life));
-            let bytes: usize = stored(&life).iter().map(|(_, value)| value.len()).sum();
+            instance.storage.compact().await.unwrap();
+            assert!(entries(&instance) <= left, "{}", entries(&instance));
+            let bytes: usize = stored(&instance).iter().map(|(_, value)| value.len()).sum();
             assert!(bytes < 2_000, "{bytes} bytes are left");
-            let answer = read(&life, None).await.unwrap();
-            assert_eq!(seen(&answer, MAP), BTreeMap::new());
+            let output = read(&instance, None).await.unwrap();
+            assert_eq!(seen(&output, MAP), BTreeMap::new());
         }
     });
 }
@@ -527,27 +532,31 @@ fn a_value_that_an_older_version_stored_whole_is_divided_when_its_part_is_writte
     run(async {
         // With parts of megabytes nothing is divided.
         let mut world = world(12, 4 << 20);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let value = vec![1; 7 << 20];
         let mut all = BTreeMap::new();
         for key in [1, 3, 5] {
-            import(&life, elements(1, MAP, &[(key, &value)])).await;
-            import(&life, elements(1, FIXED, &[(key, &value)])).await;
+            import(&instance, elements(1, MAP, &[(key, &value)])).await;
+            import(&instance, elements(1, FIXED, &[(key, &value)])).await;
             all.insert(key, value.clone());
         }
-        assert!(stored(&life).iter().any(|(_, value)| value.len() > 7 << 20));
-        world.cut_power(Some(life));
+        assert!(
+            stored(&instance)
+                .iter()
+                .any(|(_, value)| value.len() > 7 << 20)
+        );
+        world.cut_power(Some(instance));
         world.part_bytes = PART_BYTES;
-        let life = world.boot(1).await.unwrap();
-        assert_maps(&life, &all).await;
+        let instance = world.boot(1).await.unwrap();
+        assert_maps(&instance, &all).await;
         for key in [2, 4, 6] {
             for column in [FIXED, MAP] {
-                import(&life, elements(2, column, &[(key, b"new")])).await;
+                import(&instance, elements(2, column, &[(key, b"new")])).await;
             }
             all.insert(key, b"new".to_vec());
         }
-        assert_maps(&life, &all).await;
-        entries(&life);
+        assert_maps(&instance, &all).await;
+        entries(&instance);
     });
 }
 
@@ -557,18 +566,18 @@ fn a_damaged_piece_costs_its_value() {
     for seed in 0..8 {
         run(async {
             let mut world = world(seed, PART_BYTES);
-            let life = world.boot(1).await.unwrap();
+            let instance = world.boot(1).await.unwrap();
             let value = vec![1; 1 << 20];
             for key in 0..4 {
-                import(&life, elements(1, MAP, &[(key, &value)])).await;
+                import(&instance, elements(1, MAP, &[(key, &value)])).await;
             }
-            let before = stored(&life);
-            world.cut_power(Some(life));
+            let before = stored(&instance);
+            world.cut_power(Some(instance));
             assert!(world.disk.damage(Path::new("/node/engine"), seed));
-            let Ok(life) = world.boot(1).await else {
+            let Ok(instance) = world.boot(1).await else {
                 return; // It was an entry of the store itself.
             };
-            let engine = life.storage.engine().snapshot();
+            let engine = instance.storage.engine().snapshot();
             let damaged = before.iter().find(|(key, _)| engine.get(key).is_err());
             if damaged.is_none_or(|(_, value)| value.len() < PART_BYTES) {
                 return; // It was no piece.
@@ -577,8 +586,8 @@ fn a_damaged_piece_costs_its_value() {
             for key in 0..4_i32 {
                 let mut columns = ColumnSet::new();
                 columns.insert_element(MAP, &key.to_be_bytes());
-                match read(&life, Some(columns)).await {
-                    Ok(answer) => assert_eq!(seen(&answer, MAP)[&key], value),
+                match read(&instance, Some(columns)).await {
+                    Ok(output) => assert_eq!(seen(&output, MAP)[&key], value),
                     Err(error) => {
                         assert!(error.to_string().contains("damaged"), "{error}");
                         failed += 1;
@@ -617,14 +626,14 @@ fn elements_that_change_at_random_are_those_of_the_model() {
         run(async {
             let mut world = world(seed, [9, 40, 200][seed as usize % 3]);
             world.gc_grace_s = [0, 1_000][seed as usize % 2];
-            let mut life = world.boot(1).await.unwrap();
+            let mut instance = world.boot(1).await.unwrap();
             let mut rng = world.rng.fork("elements");
             let mut models = [Model::default(), Model::default()];
             for time in 1..300 {
                 let which = rng.index(2);
                 let (column, model) = ([FIXED, MAP][which], &mut models[which]);
                 let mut row = RowBuilder::new();
-                let now = deletion(&life, time);
+                let now = deletion(&instance, time);
                 if rng.one_in(40) {
                     model.deleted = time - 1;
                     row.collection_deletion(
@@ -653,23 +662,23 @@ fn elements_that_change_at_random_are_those_of_the_model() {
                 } else {
                     update.row(ClusteringKey::new(&clustering(1)), row.take())
                 };
-                apply(&life, update.finish()).await;
+                apply(&instance, update.finish()).await;
                 match rng.below(30) {
-                    0..4 => flush(&life).await,
-                    4 => life.storage.compact().await.unwrap(),
+                    0..4 => flush(&instance).await,
+                    4 => instance.storage.compact().await.unwrap(),
                     5 => tokio::time::sleep(Duration::from_secs(1_000)).await,
                     6 => {
-                        let last = life.shards[0].status().accepted;
-                        life.shards[0].durable(last).await.unwrap();
-                        world.cut_power(Some(life));
-                        life = world.boot(1).await.unwrap();
+                        let last = instance.shards[0].status().accepted;
+                        instance.shards[0].durable(last).await.unwrap();
+                        world.cut_power(Some(instance));
+                        instance = world.boot(1).await.unwrap();
                     }
                     _ => {}
                 }
-                let answer = read(&life, None).await.unwrap();
+                let output = read(&instance, None).await.unwrap();
                 for (column, model) in [FIXED, MAP].into_iter().zip(&models) {
                     assert_eq!(
-                        seen(&answer, column),
+                        seen(&output, column),
                         model.seen(),
                         "seed {seed}, write {time}, {column:?}"
                     );

@@ -8,22 +8,22 @@
 )]
 
 mod backlog;
-mod cleanup;
+mod commitlog_faults;
 mod crash;
-mod cut_keys;
 mod damage;
 mod directories;
 mod estimates;
 mod golden;
-mod hand_over;
+mod injected_bugs;
 mod large_rows;
-mod log_faults;
+mod long_keys;
 mod memory;
+mod migration;
 mod model;
 mod ranges;
 mod reads;
-mod rules;
 mod spaces;
 mod start;
 mod syncs;
+mod tombstone_gc;
 mod world;

@@ -7,19 +7,19 @@ use backend_memory::Operation;
 use node_env::simulation::run;
 
 use crate::model::{Batch, Col, Write};
-use crate::world::{Life, World, write_batch};
+use crate::world::{Instance, World, write_batch};
 
 const ROWS: i32 = 2_000;
 
-async fn update_all(life: &Life, time: i64, col: Col, text: &str) {
-    let store = &life.shards[0];
+async fn update_all(instance: &Instance, time: i64, col: Col, text: &str) {
+    let store = &instance.shards[0];
     for ck in 0..ROWS {
         let cells = vec![(col, Some(text.to_owned()))];
         let batch = Batch {
             time,
             writes: vec![(1, Write::Update { ck, cells })],
         };
-        let batch = write_batch(&life.table, &batch, 0);
+        let batch = write_batch(&instance.table, &batch, 0);
         store.admit(batch.encoded_len()).await.unwrap();
         store.apply(batch).unwrap();
     }
@@ -31,8 +31,8 @@ fn what_a_flush_has_merged_goes_to_the_engine_before_it_reads_on() {
     run(async {
         let mut world = World::new(1);
         world.memtable_bytes = 64 << 20;
-        let life = world.boot(1).await.unwrap();
-        update_all(&life, 1, Col::V, &"v".repeat(1_000)).await;
+        let instance = world.boot(1).await.unwrap();
+        update_all(&instance, 1, Col::V, &"v".repeat(1_000)).await;
 
         let waiting = Arc::new(AtomicU64::new(0));
         let most = Arc::new(AtomicU64::new(0));
@@ -45,8 +45,11 @@ fn what_a_flush_has_merged_goes_to_the_engine_before_it_reads_on() {
             Operation::Put => now.store(0, Ordering::Relaxed),
             _ => {}
         });
-        update_all(&life, 2, Col::W, "w").await;
-        assert_eq!(life.storage.counters().rows_with_older.get(), ROWS as u64);
+        update_all(&instance, 2, Col::W, "w").await;
+        assert_eq!(
+            instance.storage.counters().rows_with_older.get(),
+            ROWS as u64
+        );
         let most = most.load(Ordering::Relaxed);
         assert!(
             most <= 2,

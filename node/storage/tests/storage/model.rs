@@ -118,13 +118,13 @@ fn row(ck: i32, writes: &[(i64, &Write)]) -> Option<Row> {
         })
         .map(|(time, _)| *time)
         .max();
-    let lives = |time: i64| deleted.is_none_or(|deleted| time > deleted);
+    let restarts = |time: i64| deleted.is_none_or(|deleted| time > deleted);
     let mut marker = false;
     let mut best: BTreeMap<Col, (i64, bool, Option<String>)> = BTreeMap::new();
     for (time, write) in writes {
         let (found, cells) = match write {
             Write::Insert { ck: found, cells } => {
-                marker |= *found == ck && lives(*time);
+                marker |= *found == ck && restarts(*time);
                 (*found, cells)
             }
             Write::Update { ck: found, cells } => (*found, cells),
@@ -135,7 +135,7 @@ fn row(ck: i32, writes: &[(i64, &Write)]) -> Option<Row> {
                 continue;
             }
         };
-        if found != ck || !lives(*time) {
+        if found != ck || !restarts(*time) {
             continue;
         }
         for (col, value) in cells {

@@ -9,74 +9,74 @@ use cql_types::Seconds;
 use node_env::simulation::run;
 
 use crate::model::{Batch, Write};
-use crate::world::{Life, World, clustering, key, write_batch};
+use crate::world::{Instance, World, clustering, key, write_batch};
 
 /// Enough for dozens of stored chunks.
 const RANGES: i32 = 3_000;
 
-async fn apply(life: &Life, time: i64, writes: impl Iterator<Item = Write>) {
+async fn apply(instance: &Instance, time: i64, writes: impl Iterator<Item = Write>) {
     let mut writes = writes.map(|write| (1, write)).peekable();
     while writes.peek().is_some() {
         let writes = writes.by_ref().take(50).collect();
-        let batch = write_batch(&life.table, &Batch { time, writes }, 0);
-        life.shards[0].admit(batch.encoded_len()).await.unwrap();
-        life.shards[0].apply(batch).unwrap();
+        let batch = write_batch(&instance.table, &Batch { time, writes }, 0);
+        instance.shards[0].admit(batch.encoded_len()).await.unwrap();
+        instance.shards[0].apply(batch).unwrap();
     }
 }
 
 /// Deletes every third row.
-async fn delete_ranges(life: &Life, time: i64) {
+async fn delete_ranges(instance: &Instance, time: i64) {
     let range = |n| Write::DeleteRange {
         from: n * 3,
         to: n * 3,
     };
-    apply(life, time, (0..RANGES).map(range)).await;
+    apply(instance, time, (0..RANGES).map(range)).await;
 }
 
-async fn insert(life: &Life, time: i64, rows: impl Iterator<Item = i32>) {
+async fn insert(instance: &Instance, time: i64, rows: impl Iterator<Item = i32>) {
     let row = |ck| Write::Insert {
         ck,
         cells: Vec::new(),
     };
-    apply(life, time, rows.map(row)).await;
+    apply(instance, time, rows.map(row)).await;
 }
 
-async fn boot() -> (World, Life) {
+async fn boot() -> (World, Instance) {
     let mut world = World::new(1);
     world.memtable_bytes = 64 << 20;
-    let life = world.boot(1).await.unwrap();
-    (world, life)
+    let instance = world.boot(1).await.unwrap();
+    (world, instance)
 }
 
-fn row(life: &Life, ck: i32) -> ReadCommand {
+fn row(instance: &Instance, ck: i32) -> ReadCommand {
     ReadCommand {
         slices: Slices::new(vec![Slice::row(&clustering(ck))]),
         statics: Statics::Skip,
-        ..partition(life)
+        ..partition(instance)
     }
 }
 
-fn partition(life: &Life) -> ReadCommand {
-    ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), Seconds(0))
+fn partition(instance: &Instance) -> ReadCommand {
+    ReadCommand::all_of(&instance.table, Partitions::Keys(vec![key(1)]), Seconds(0))
 }
 
 #[test]
 fn a_point_read_does_not_pay_for_tombstones_elsewhere() {
     run(async {
-        let (world, life) = boot().await;
-        insert(&life, 1, -1..0).await;
-        delete_ranges(&life, 2).await;
-        life.shards[0].flush().await.unwrap();
+        let (world, instance) = boot().await;
+        insert(&instance, 1, -1..0).await;
+        delete_ranges(&instance, 2).await;
+        instance.shards[0].flush().await.unwrap();
         // More of them in the memtable.
-        delete_ranges(&life, 3).await;
+        delete_ranges(&instance, 3).await;
         let reads = Arc::new(AtomicU64::new(0));
         let counter = Arc::clone(&reads);
         world.disk.observe(move |operation| {
             counter.fetch_add(u64::from(operation == Operation::Read), Ordering::Relaxed);
         });
-        let answer = life.read(0, &row(&life, -1)).await.unwrap();
-        assert_eq!(answer.result.row_count(), 1);
-        assert_eq!(answer.result.stats.tombstones, 0);
+        let output = instance.read(0, &row(&instance, -1)).await.unwrap();
+        assert_eq!(output.result.row_count(), 1);
+        assert_eq!(output.result.stats.tombstones, 0);
         let reads = reads.load(Ordering::Relaxed);
         assert!(reads <= 4, "{reads} reads of the engine");
     });
@@ -85,15 +85,15 @@ fn a_point_read_does_not_pay_for_tombstones_elsewhere() {
 #[test]
 fn stored_ranges_shadow_older_rows_wherever_their_chunk_is() {
     run(async {
-        let (_world, life) = boot().await;
-        delete_ranges(&life, 100).await;
-        life.shards[0].flush().await.unwrap();
+        let (_world, instance) = boot().await;
+        delete_ranges(&instance, 100).await;
+        instance.shards[0].flush().await.unwrap();
         // They come late, so that only the stored ranges can hide them.
-        insert(&life, 50, 0..RANGES * 3).await;
+        insert(&instance, 50, 0..RANGES * 3).await;
         let left = |ck: &i32| ck % 3 != 0;
         for ck in (0..RANGES * 3).step_by(97) {
-            let answer = life.read(0, &row(&life, ck)).await.unwrap();
-            assert_eq!(answer.result.row_count(), u64::from(left(&ck)), "row {ck}");
+            let output = instance.read(0, &row(&instance, ck)).await.unwrap();
+            assert_eq!(output.result.row_count(), u64::from(left(&ck)), "row {ck}");
         }
         for (order, rows) in [(Order::Forward, 1_000), (Order::Reverse, 700)] {
             let mut command = ReadCommand {
@@ -102,16 +102,16 @@ fn stored_ranges_shadow_older_rows_wherever_their_chunk_is() {
                     rows,
                     ..PageLimit::NONE
                 },
-                ..partition(&life)
+                ..partition(&instance)
             };
             let mut found = Vec::new();
             let mut pages = 0;
             loop {
-                let answer = life.read(0, &command).await.unwrap();
-                let keys = answer.result.iter().filter_map(|row| row.clustering);
+                let output = instance.read(0, &command).await.unwrap();
+                let keys = output.result.iter().filter_map(|row| row.clustering);
                 found.extend(keys.map(<[u8]>::to_vec));
                 pages += 1;
-                match answer.result.more {
+                match output.result.more {
                     None => break,
                     more => command.resume = more,
                 }

@@ -10,10 +10,10 @@ use node_env::{Rng, SeededRng};
 use node_storage::{LogPosition, StorageError};
 
 use crate::model::{Batch, Col, Seen, Write, partition};
-use crate::world::{Life, World, bound, clustering, key, seen, token, write_batch};
+use crate::world::{Instance, World, bound, clustering, key, seen, token, write_batch};
 
 /// Writes partitions in parts, with flushes between them; what was written.
-async fn fill(life: &Life, rng: &mut SeededRng, partitions: i32, rows: i32) -> Vec<Batch> {
+async fn fill(instance: &Instance, rng: &mut SeededRng, partitions: i32, rows: i32) -> Vec<Batch> {
     let mut batches = Vec::new();
     for time in 1..400_i64 {
         let pk = rng.below(partitions as u64) as i32;
@@ -37,13 +37,13 @@ async fn fill(life: &Life, rng: &mut SeededRng, partitions: i32, rows: i32) -> V
             time,
             writes: vec![(pk, write)],
         };
-        let store = &life.shards[life.owner(pk)];
-        let bytes = write_batch(&life.table, &batch, 0);
+        let store = &instance.shards[instance.owner(pk)];
+        let bytes = write_batch(&instance.table, &batch, 0);
         store.admit(bytes.encoded_len()).await.unwrap();
         store.apply(bytes).unwrap();
         batches.push(batch);
         if rng.one_in(90) {
-            for store in &life.shards {
+            for store in &instance.shards {
                 store.flush().await.unwrap();
             }
         }
@@ -53,15 +53,15 @@ async fn fill(life: &Life, rng: &mut SeededRng, partitions: i32, rows: i32) -> V
 
 /// All pages of a read.
 async fn all_pages(
-    life: &Life,
+    instance: &Instance,
     shard: usize,
     mut command: ReadCommand,
 ) -> (Vec<(i32, Option<i32>)>, u32) {
     let mut rows = Vec::new();
     let mut pages = 0;
     loop {
-        let answer = life.read(shard, &command).await.unwrap();
-        for row in answer.result.iter() {
+        let output = instance.read(shard, &command).await.unwrap();
+        for row in output.result.iter() {
             let pk = i32::from_be_bytes(row.partition.key.try_into().unwrap());
             let ck = row.clustering.map(|ck| {
                 let types = [(cql_types::CqlType::Int, cql_types::ComponentOrder::Asc)];
@@ -71,9 +71,9 @@ async fn all_pages(
             rows.push((pk, ck));
         }
         pages += 1;
-        assert!(answer.result.row_count() <= command.page.rows);
+        assert!(output.result.row_count() <= command.page.rows);
         assert!(pages < 2_000, "a read that never ends");
-        match answer.result.more {
+        match output.result.more {
             None => return (rows, pages),
             some => command.resume = some,
         }
@@ -104,9 +104,9 @@ fn slices_both_ways_in_pages_of_every_size() {
         for seed in 0..6 {
             let mut world = World::new(seed);
             world.memtable_bytes = 1 << 20;
-            let life = world.boot(1).await.unwrap();
+            let instance = world.boot(1).await.unwrap();
             let mut rng = world.rng.fork("reads");
-            let batches = fill(&life, &mut rng, 3, 60).await;
+            let batches = fill(&instance, &mut rng, 3, 60).await;
             for _ in 0..60 {
                 let pk = rng.below(3) as i32;
                 let (low, high) = (rng.below(60) as i32, rng.below(70) as i32);
@@ -137,13 +137,17 @@ fn slices_both_ways_in_pages_of_every_size() {
                     page,
                     row_limit: limit,
                     statics: Statics::Fetch,
-                    ..ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(pk)]), Seconds(0))
+                    ..ReadCommand::all_of(
+                        &instance.table,
+                        Partitions::Keys(vec![key(pk)]),
+                        Seconds(0),
+                    )
                 };
                 let mut expected = expected_rows(&batches, pk, order, |ck| {
                     (low..high).contains(&ck) || ck == single
                 });
                 expected.truncate(limit.unwrap_or(u64::MAX).min(1_000) as usize);
-                let (found, _) = all_pages(&life, 0, command).await;
+                let (found, _) = all_pages(&instance, 0, command).await;
                 assert_eq!(found, expected, "seed {seed}");
             }
         }
@@ -156,11 +160,12 @@ fn whole_tables_by_token_in_pages() {
         for seed in 0..4 {
             let mut world = World::new(seed);
             world.memtable_bytes = 1 << 20;
-            let life = world.boot(2).await.unwrap();
+            let instance = world.boot(2).await.unwrap();
             let mut rng = world.rng.fork("reads");
-            let batches = fill(&life, &mut rng, 40, 6).await;
+            let batches = fill(&instance, &mut rng, 40, 6).await;
             for shard in 0..2 {
-                let mut keys: Vec<i32> = (0..40).filter(|pk| life.owner(*pk) == shard).collect();
+                let mut keys: Vec<i32> =
+                    (0..40).filter(|pk| instance.owner(*pk) == shard).collect();
                 keys.sort_by_key(|pk| token(*pk));
                 let middle = token(keys[keys.len() / 2]);
                 for (start, end) in [
@@ -186,7 +191,7 @@ fn whole_tables_by_token_in_pages() {
                             },
                             statics: Statics::Fetch,
                             ..ReadCommand::all_of(
-                                &life.table,
+                                &instance.table,
                                 Partitions::Range { start, end },
                                 Seconds(0),
                             )
@@ -195,7 +200,7 @@ fn whole_tables_by_token_in_pages() {
                         let expected: Vec<_> = keys
                             .flat_map(|pk| expected_rows(&batches, pk, order, |_| true))
                             .collect();
-                        let (found, _) = all_pages(&life, shard, command).await;
+                        let (found, _) = all_pages(&instance, shard, command).await;
                         assert_eq!(found, expected, "seed {seed}, {order:?}, pages of {rows}");
                     }
                 }
@@ -206,7 +211,7 @@ fn whole_tables_by_token_in_pages() {
                         ..PageLimit::NONE
                     },
                     ..ReadCommand::all_of(
-                        &life.table,
+                        &instance.table,
                         Partitions::Range {
                             start: Bound::Unbounded,
                             end: Bound::Unbounded,
@@ -219,7 +224,7 @@ fn whole_tables_by_token_in_pages() {
                     .filter(|pk| !partition(**pk, batches.iter()).is_empty())
                     .map(|pk| (*pk, None))
                     .collect();
-                assert_eq!(all_pages(&life, shard, distinct).await.0, live);
+                assert_eq!(all_pages(&instance, shard, distinct).await.0, live);
             }
         }
     });
@@ -230,9 +235,9 @@ fn many_keys_at_once_come_in_the_order_asked() {
     run(async {
         let mut world = World::new(3);
         world.memtable_bytes = 1 << 20;
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let mut rng = world.rng.fork("reads");
-        let batches = fill(&life, &mut rng, 12, 8).await;
+        let batches = fill(&instance, &mut rng, 12, 8).await;
         let keys: Vec<i32> = vec![7, 3, 11, 0, 99, 5];
         let command = ReadCommand {
             page: PageLimit {
@@ -242,7 +247,7 @@ fn many_keys_at_once_come_in_the_order_asked() {
             statics: Statics::Fetch,
             per_partition_limit: Some(3),
             ..ReadCommand::all_of(
-                &life.table,
+                &instance.table,
                 Partitions::Keys(keys.iter().map(|pk| key(*pk)).collect()),
                 Seconds(0),
             )
@@ -255,22 +260,22 @@ fn many_keys_at_once_come_in_the_order_asked() {
                     .take(3)
             })
             .collect();
-        assert_eq!(all_pages(&life, 0, command).await.0, expected);
+        assert_eq!(all_pages(&instance, 0, command).await.0, expected);
         // Single rows of a few keys are answered in one turn.
         let single = ReadCommand {
             slices: Slices::new(vec![Slice::row(&clustering(2)), Slice::row(&clustering(5))]),
             statics: Statics::Fetch,
             ..ReadCommand::all_of(
-                &life.table,
+                &instance.table,
                 Partitions::Keys(keys.iter().map(|pk| key(*pk)).collect()),
                 Seconds(0),
             )
         };
-        let answer = life.shards[0]
-            .read_now(&life.table, &single, &life.places(0))
+        let output = instance.shards[0]
+            .read_now(&instance.table, &single, &instance.owned_ranges(0))
             .unwrap()
             .unwrap();
-        let found: BTreeMap<i32, Seen> = seen(&answer.result);
+        let found: BTreeMap<i32, Seen> = seen(&output.result);
         for pk in &keys {
             let mut expected = partition(*pk, batches.iter());
             expected.rows.retain(|ck, _| [2, 5].contains(ck));
@@ -286,11 +291,11 @@ fn many_keys_at_once_come_in_the_order_asked() {
             statics: Statics::StandAlone,
             ..single
         };
-        let answer = life.shards[0]
-            .read_now(&life.table, &fixed, &life.places(0))
+        let output = instance.shards[0]
+            .read_now(&instance.table, &fixed, &instance.owned_ranges(0))
             .unwrap()
             .unwrap();
-        let found: BTreeMap<i32, Seen> = seen(&answer.result);
+        let found: BTreeMap<i32, Seen> = seen(&output.result);
         assert!(!found.is_empty());
         for pk in &keys {
             let expected = partition(*pk, batches.iter()).fixed;
@@ -301,11 +306,11 @@ fn many_keys_at_once_come_in_the_order_asked() {
 }
 
 #[test]
-fn a_page_larger_than_a_turn_is_one_answer() {
+fn a_page_larger_than_a_turn_is_one_response() {
     run(async {
         let mut world = World::new(4);
         world.memtable_bytes = 64 << 20;
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let mut all = 0;
         for chunk in 0..240 {
             let writes = (0..50)
@@ -319,17 +324,17 @@ fn a_page_larger_than_a_turn_is_one_answer() {
                     )
                 })
                 .collect();
-            let batch = write_batch(&life.table, &Batch { time: 1, writes }, 0);
-            life.shards[0].admit(batch.encoded_len()).await.unwrap();
-            life.shards[0].apply(batch).unwrap();
+            let batch = write_batch(&instance.table, &Batch { time: 1, writes }, 0);
+            instance.shards[0].admit(batch.encoded_len()).await.unwrap();
+            instance.shards[0].apply(batch).unwrap();
             all += 50;
             if chunk == 120 {
-                life.shards[0].flush().await.unwrap();
+                instance.shards[0].flush().await.unwrap();
             }
         }
-        let (seen, answer) = life.partition(1).await.unwrap();
+        let (seen, output) = instance.partition(1).await.unwrap();
         assert_eq!(seen.rows.len(), all);
-        assert_eq!(answer.result.more, None);
+        assert_eq!(output.result.more, None);
     });
 }
 
@@ -341,19 +346,19 @@ fn rows_that_fill_a_turn_each_are_all_there() {
         let mut options = world.options(1);
         options.memtable_bytes = 64 << 20;
         options.log.segment_bytes = 4 << 20;
-        let life = world.boot_with(options).await.unwrap();
+        let instance = world.boot_with(options).await.unwrap();
         for size in [60_i32, 100, 180, 400, 1_200] {
             let value = "x".repeat((size as usize) << 10);
             for ck in 0..20 {
                 let cells = vec![(Col::V, Some(value.clone()))];
                 let writes = vec![(size, Write::Insert { ck, cells })];
-                let batch = write_batch(&life.table, &Batch { time: 1, writes }, 0);
-                life.shards[0].admit(batch.encoded_len()).await.unwrap();
-                life.shards[0].apply(batch).unwrap();
+                let batch = write_batch(&instance.table, &Batch { time: 1, writes }, 0);
+                instance.shards[0].admit(batch.encoded_len()).await.unwrap();
+                instance.shards[0].apply(batch).unwrap();
             }
-            let (seen, answer) = life.partition(size).await.unwrap();
+            let (seen, output) = instance.partition(size).await.unwrap();
             assert_eq!(
-                (seen.rows.len(), answer.result.more),
+                (seen.rows.len(), output.result.more),
                 (20, None),
                 "{size} KiB"
             );
@@ -362,10 +367,10 @@ fn rows_that_fill_a_turn_each_are_all_there() {
 }
 
 #[test]
-fn an_answer_depends_on_what_its_partitions_had_last() {
+fn a_response_depends_on_what_its_partitions_had_last() {
     run(async {
         let mut world = World::new(5);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let write = |pk: i32| {
             let batch = Batch {
                 time: 1,
@@ -377,21 +382,21 @@ fn an_answer_depends_on_what_its_partitions_had_last() {
                     },
                 )],
             };
-            life.shards[0]
-                .apply(write_batch(&life.table, &batch, 0))
+            instance.shards[0]
+                .apply(write_batch(&instance.table, &batch, 0))
                 .unwrap()
         };
         let (first, second) = (write(1), write(2));
         assert!(first < second);
-        assert_eq!(life.partition(1).await.unwrap().1.depends_on, first);
-        assert_eq!(life.partition(2).await.unwrap().1.depends_on, second);
+        assert_eq!(instance.partition(1).await.unwrap().1.depends_on, first);
+        assert_eq!(instance.partition(2).await.unwrap().1.depends_on, second);
         assert_eq!(
-            life.partition(3).await.unwrap().1.depends_on,
+            instance.partition(3).await.unwrap().1.depends_on,
             LogPosition::NONE
         );
-        life.shards[0].flush().await.unwrap();
+        instance.shards[0].flush().await.unwrap();
         assert_eq!(
-            life.partition(2).await.unwrap().1.depends_on,
+            instance.partition(2).await.unwrap().1.depends_on,
             LogPosition::NONE
         );
     });
@@ -401,12 +406,13 @@ fn an_answer_depends_on_what_its_partitions_had_last() {
 fn a_token_of_another_shard_is_refused() {
     run(async {
         let mut world = World::new(6);
-        let life = world.boot(2).await.unwrap();
-        let pk = (0..).find(|pk| life.owner(*pk) == 1).unwrap();
-        let command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(pk)]), Seconds(0));
+        let instance = world.boot(2).await.unwrap();
+        let pk = (0..).find(|pk| instance.owner(*pk) == 1).unwrap();
+        let command =
+            ReadCommand::all_of(&instance.table, Partitions::Keys(vec![key(pk)]), Seconds(0));
         assert!(matches!(
-            life.read(0, &command).await,
-            Err(StorageError::NotHere { .. })
+            instance.read(0, &command).await,
+            Err(StorageError::TokenNotOwned { .. })
         ));
     });
 }
@@ -417,7 +423,7 @@ fn a_write_after_a_read_has_begun_is_not_in_its_page() {
         let mut world = World::new(7);
         world.memtable_bytes = 64 << 20;
         world.segment_bytes = 64 << 10;
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let batch = |time, from: i32, to: i32| {
             let writes = (from..to)
                 .map(|ck| {
@@ -430,25 +436,26 @@ fn a_write_after_a_read_has_begun_is_not_in_its_page() {
                     )
                 })
                 .collect();
-            write_batch(&life.table, &Batch { time, writes }, 0)
+            write_batch(&instance.table, &Batch { time, writes }, 0)
         };
         for part in 0..3 {
-            life.shards[0]
+            instance.shards[0]
                 .apply(batch(1, part * 50, part * 50 + 50))
                 .unwrap();
         }
-        life.shards[0].flush().await.unwrap();
-        life.shards[0].apply(batch(2, 150, 200)).unwrap();
-        let command = ReadCommand::all_of(&life.table, Partitions::Keys(vec![key(1)]), Seconds(0));
-        let mut read = Box::pin(life.read(0, &command));
+        instance.shards[0].flush().await.unwrap();
+        instance.shards[0].apply(batch(2, 150, 200)).unwrap();
+        let command =
+            ReadCommand::all_of(&instance.table, Partitions::Keys(vec![key(1)]), Seconds(0));
+        let mut read = Box::pin(instance.read(0, &command));
         // One poll takes the copies and the snapshot, and merges the first rows.
         let polled = std::future::poll_fn(|context| {
             std::task::Poll::Ready(read.as_mut().poll(context).is_pending())
         })
         .await;
         assert!(polled);
-        life.shards[0].apply(batch(3, 200, 250)).unwrap();
-        let answer = read.await.unwrap();
-        assert_eq!(answer.result.row_count(), 200);
+        instance.shards[0].apply(batch(3, 200, 250)).unwrap();
+        let output = read.await.unwrap();
+        assert_eq!(output.result.row_count(), 200);
     });
 }

@@ -1,4 +1,4 @@
-//! Spaces: numbers that never come back, dead ranges, reclaim; imports and clean-up of tombstones.
+//! Spaces: numbers that never come back, dead ranges, reclaim; imports and tombstone GC of tombstones.
 
 use std::collections::BTreeSet;
 use std::ops::Bound;
@@ -12,7 +12,7 @@ use node_env::{Deadline, TaskGroup};
 use node_storage::{Owner, SpaceOptions, SpaceRange, Storage, WriteBatch, WriteError};
 
 use crate::model::{Batch, Col, Write};
-use crate::world::{Life, SPACE, World, token, write_batch};
+use crate::world::{Instance, SPACE, World, token, write_batch};
 
 fn insert(pk: i32, ck: i32, time: i64) -> Batch {
     Batch {
@@ -27,10 +27,14 @@ fn insert(pk: i32, ck: i32, time: i64) -> Batch {
     }
 }
 
-async fn apply(life: &Life, batch: &Batch) {
+async fn apply(instance: &Instance, batch: &Batch) {
     let pk = batch.writes[0].0;
-    let store = &life.shards[life.owner(pk)];
-    let bytes = write_batch(&life.table, batch, life.env.clock.expiry_seconds().0);
+    let store = &instance.shards[instance.owner(pk)];
+    let bytes = write_batch(
+        &instance.table,
+        batch,
+        instance.env.clock.expiry_seconds().0,
+    );
     store.admit(bytes.encoded_len()).await.unwrap();
     let position = store.apply(bytes).unwrap();
     store.durable(position).await.unwrap();
@@ -41,9 +45,9 @@ async fn settle() {
 }
 
 /// Keys of the engine that belong to a space.
-fn stored(life: &Life, space: Space) -> usize {
+fn stored(instance: &Instance, space: Space) -> usize {
     let (start, end) = (space.0.to_be_bytes(), (space.0 + 1).to_be_bytes());
-    let snapshot = life.storage.engine().snapshot();
+    let snapshot = instance.storage.engine().snapshot();
     let mut scan = snapshot
         .scan(
             Bound::Included(&start[..]),
@@ -60,13 +64,13 @@ fn numbers_are_never_given_twice() {
         let mut world = World::new(1);
         let mut given = BTreeSet::new();
         for _ in 0..4 {
-            let life = world.boot(1).await.unwrap();
+            let instance = world.boot(1).await.unwrap();
             for _ in 0..100 {
-                let space = life.storage.new_space().await.unwrap();
+                let space = instance.storage.new_space().await.unwrap();
                 assert!(space >= Space::FIRST_DYNAMIC && space.is_for_data());
                 assert!(given.insert(space), "{space} twice");
             }
-            world.cut_power(Some(life));
+            world.cut_power(Some(instance));
         }
     });
 }
@@ -75,11 +79,11 @@ fn numbers_are_never_given_twice() {
 fn the_spaces_of_the_store_take_no_rows() {
     run(async {
         let mut world = World::new(2);
-        let life = world.boot(1).await.unwrap();
-        let batch = write_batch(&life.table, &insert(1, 1, 1), 0);
+        let instance = world.boot(1).await.unwrap();
+        let batch = write_batch(&instance.table, &insert(1, 1, 1), 0);
         for space in [Space::STORE, Space::CLEANUP] {
             let (_, mutation) = batch.mutations[0].clone();
-            let refused = life.shards[0]
+            let refused = instance.shards[0]
                 .apply(WriteBatch::of(space, mutation))
                 .unwrap_err();
             assert_eq!(refused, WriteError::NotForData { space });
@@ -91,40 +95,50 @@ fn the_spaces_of_the_store_take_no_rows() {
 fn a_dead_space_is_reclaimed_and_its_frames_are_skipped() {
     run(async {
         let mut world = World::new(3);
-        let life = world.boot(2).await.unwrap();
+        let instance = world.boot(2).await.unwrap();
         for pk in 0..50 {
-            apply(&life, &insert(pk, 1, 1)).await;
+            apply(&instance, &insert(pk, 1, 1)).await;
         }
-        for store in &life.shards {
+        for store in &instance.shards {
             store.flush().await.unwrap();
         }
-        assert_eq!(stored(&life, SPACE), 50);
+        assert_eq!(stored(&instance, SPACE), 50);
         // These stay in the logs.
         for pk in 50..70 {
-            apply(&life, &insert(pk, 1, 2)).await;
+            apply(&instance, &insert(pk, 1, 2)).await;
         }
-        life.storage.kill(SpaceRange::whole(SPACE)).await.unwrap();
+        instance
+            .storage
+            .drop_range(SpaceRange::whole(SPACE))
+            .await
+            .unwrap();
         settle().await;
-        assert_eq!(stored(&life, SPACE), 0);
-        life.storage.clean_up().await.unwrap();
+        assert_eq!(stored(&instance, SPACE), 0);
+        instance.storage.purge_tombstones().await.unwrap();
         assert_eq!(
-            life.storage.dead_ranges(),
+            instance.storage.dead_ranges(),
             [SpaceRange::whole(SPACE)],
             "memtables still have rows of it"
         );
-        world.cut_power(Some(life));
+        world.cut_power(Some(instance));
 
-        let life = world.boot(3).await.unwrap();
-        assert!(life.storage.is_dead(SPACE, Token(0)));
-        assert_eq!((life.report.skipped, life.report.mutations), (20, 0));
+        let instance = world.boot(3).await.unwrap();
+        assert!(instance.storage.is_dead(SPACE, Token(0)));
+        assert_eq!(
+            (instance.report.skipped, instance.report.mutations),
+            (20, 0)
+        );
         settle().await;
-        assert_eq!(stored(&life, SPACE), 0);
-        life.storage.clean_up().await.unwrap();
-        assert!(life.storage.dead_ranges().is_empty());
-        world.cut_power(Some(life));
+        assert_eq!(stored(&instance, SPACE), 0);
+        instance.storage.purge_tombstones().await.unwrap();
+        assert!(instance.storage.dead_ranges().is_empty());
+        world.cut_power(Some(instance));
 
-        let life = world.boot(1).await.unwrap();
-        assert!(life.storage.dead_ranges().is_empty(), "the mark is back");
+        let instance = world.boot(1).await.unwrap();
+        assert!(
+            instance.storage.dead_ranges().is_empty(),
+            "the mark is back"
+        );
     });
 }
 
@@ -133,17 +147,21 @@ fn a_dead_space_is_reclaimed_and_its_frames_are_skipped() {
 fn a_dead_space_is_known_as_long_as_a_log_names_it() {
     run(async {
         let mut world = World::new(5);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let dropped = Space(1_030);
         for space in [SPACE, dropped] {
-            let batch = write_batch(&life.table, &insert(1, 1, 1), 0);
+            let batch = write_batch(&instance.table, &insert(1, 1, 1), 0);
             let (_, mutation) = batch.mutations[0].clone();
             let batch = WriteBatch::of(space, mutation);
-            let position = life.shards[0].apply(batch).unwrap();
-            life.shards[0].durable(position).await.unwrap();
+            let position = instance.shards[0].apply(batch).unwrap();
+            instance.shards[0].durable(position).await.unwrap();
         }
-        life.storage.kill(SpaceRange::whole(dropped)).await.unwrap();
-        world.cut_power(Some(life));
+        instance
+            .storage
+            .drop_range(SpaceRange::whole(dropped))
+            .await
+            .unwrap();
+        world.cut_power(Some(instance));
 
         let env = world.machine.boot();
         let factory = MemoryFactory::new(world.disk.clone());
@@ -156,13 +174,13 @@ fn a_dead_space_is_known_as_long_as_a_log_names_it() {
             .await
             .unwrap();
         assert_eq!((report.skipped, report.mutations), (1, 1));
-        storage.clean_up().await.unwrap();
+        storage.purge_tombstones().await.unwrap();
         assert!(storage.is_dead(dropped, Token(0)), "the log is still there");
         let shard = storage.open_shard(ShardId(0), replayed.remove(0));
         tasks.spawn("shard", shard.run()).unwrap();
         shard.flush().await.unwrap();
         settle().await;
-        storage.clean_up().await.unwrap();
+        storage.purge_tombstones().await.unwrap();
         assert!(!storage.is_dead(dropped, Token(0)));
     });
 }
@@ -171,25 +189,26 @@ fn a_dead_space_is_known_as_long_as_a_log_names_it() {
 fn a_flush_leaves_dead_rows_out() {
     run(async {
         let mut world = World::new(4);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let mut keys: Vec<i32> = (0..20).collect();
         keys.sort_by_key(|pk| token(*pk));
         for pk in &keys {
-            apply(&life, &insert(*pk, 1, 1)).await;
+            apply(&instance, &insert(*pk, 1, 1)).await;
         }
         // The lower half of the tokens has moved away.
         let last = token(keys[9]);
-        life.storage
-            .kill(SpaceRange {
+        instance
+            .storage
+            .drop_range(SpaceRange {
                 space: SPACE,
                 first: Token::MIN,
                 last,
             })
             .await
             .unwrap();
-        life.shards[0].flush().await.unwrap();
-        assert_eq!(stored(&life, SPACE), 10);
-        assert_eq!(life.storage.counters().flush_skipped_dead.get(), 10);
+        instance.shards[0].flush().await.unwrap();
+        assert_eq!(stored(&instance, SPACE), 10);
+        assert_eq!(instance.storage.counters().flush_skipped_dead.get(), 10);
     });
 }
 
@@ -197,9 +216,9 @@ fn a_flush_leaves_dead_rows_out() {
 fn imports_merge_with_what_is_there() {
     run(async {
         let mut world = World::new(5);
-        let life = world.boot(1).await.unwrap();
-        apply(&life, &insert(1, 1, 10)).await;
-        life.shards[0].flush().await.unwrap();
+        let instance = world.boot(1).await.unwrap();
+        apply(&instance, &insert(1, 1, 10)).await;
+        instance.shards[0].flush().await.unwrap();
         let delete = Batch {
             time: 5,
             writes: vec![
@@ -213,11 +232,12 @@ fn imports_merge_with_what_is_there() {
                 ),
             ],
         };
-        life.storage
-            .import(write_batch(&life.table, &delete, 0).mutations)
+        instance
+            .storage
+            .import(write_batch(&instance.table, &delete, 0).mutations)
             .await
             .unwrap();
-        let (seen, _) = life.partition(1).await.unwrap();
+        let (seen, _) = instance.partition(1).await.unwrap();
         assert_eq!(seen.rows.into_keys().collect::<Vec<_>>(), [1, 2]);
     });
 }
@@ -228,13 +248,13 @@ fn range_and_partition_tombstones_go_after_their_grace_and_what_they_shadow_befo
         let mut world = World::new(6);
         world.gc_grace_s = 100;
         world.memtable_bytes = 16 << 20;
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         for ck in 0..300 {
-            apply(&life, &insert(1, ck, 1)).await;
+            apply(&instance, &insert(1, ck, 1)).await;
         }
-        apply(&life, &insert(2, 1, 1)).await;
-        life.shards[0].flush().await.unwrap();
-        assert_eq!(stored(&life, SPACE), 301);
+        apply(&instance, &insert(2, 1, 1)).await;
+        instance.shards[0].flush().await.unwrap();
+        assert_eq!(stored(&instance, SPACE), 301);
         let delete = Batch {
             time: 5,
             writes: vec![
@@ -248,18 +268,18 @@ fn range_and_partition_tombstones_go_after_their_grace_and_what_they_shadow_befo
                 (2, Write::DeletePartition),
             ],
         };
-        apply(&life, &delete).await;
-        life.shards[0].flush().await.unwrap();
+        apply(&instance, &delete).await;
+        instance.shards[0].flush().await.unwrap();
         // Ten rows, a header and a chunk; the header of the other partition.
-        assert_eq!(stored(&life, SPACE), 10 + 2 + 1);
-        life.storage.clean_up().await.unwrap();
-        assert_eq!(life.storage.counters().tombstones_purged.get(), 0);
+        assert_eq!(stored(&instance, SPACE), 10 + 2 + 1);
+        instance.storage.purge_tombstones().await.unwrap();
+        assert_eq!(instance.storage.counters().tombstones_purged.get(), 0);
         tokio::time::sleep(Duration::from_secs(200)).await;
-        life.storage.clean_up().await.unwrap();
-        assert_eq!(life.storage.counters().tombstones_purged.get(), 2);
-        assert_eq!(stored(&life, SPACE), 10);
-        assert_eq!(stored(&life, Space(u32::MAX - 1)), 0);
-        let (seen, _) = life.partition(1).await.unwrap();
+        instance.storage.purge_tombstones().await.unwrap();
+        assert_eq!(instance.storage.counters().tombstones_purged.get(), 2);
+        assert_eq!(stored(&instance, SPACE), 10);
+        assert_eq!(stored(&instance, Space(u32::MAX - 1)), 0);
+        let (seen, _) = instance.partition(1).await.unwrap();
         assert_eq!(
             seen.rows.into_keys().collect::<Vec<_>>(),
             (0..10).collect::<Vec<_>>()
@@ -272,30 +292,30 @@ fn a_range_tombstone_waits_for_older_writes_in_memory() {
     run(async {
         let mut world = World::new(7);
         world.gc_grace_s = 0;
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         apply(
-            &life,
+            &instance,
             &Batch {
                 time: 10,
                 writes: vec![(1, Write::DeleteRange { from: 0, to: 9 })],
             },
         )
         .await;
-        life.shards[0].flush().await.unwrap();
-        apply(&life, &insert(1, 5, 3)).await;
+        instance.shards[0].flush().await.unwrap();
+        apply(&instance, &insert(1, 5, 3)).await;
         tokio::time::sleep(Duration::from_secs(5)).await;
-        life.storage.clean_up().await.unwrap();
-        assert_eq!(life.storage.counters().tombstones_purged.get(), 0);
-        assert!(life.partition(1).await.unwrap().0.is_empty());
-        life.shards[0].flush().await.unwrap();
-        assert!(life.partition(1).await.unwrap().0.is_empty());
+        instance.storage.purge_tombstones().await.unwrap();
+        assert_eq!(instance.storage.counters().tombstones_purged.get(), 0);
+        assert!(instance.partition(1).await.unwrap().0.is_empty());
+        instance.shards[0].flush().await.unwrap();
+        assert!(instance.partition(1).await.unwrap().0.is_empty());
         tokio::time::sleep(Duration::from_secs(200)).await;
         assert_eq!(
-            life.storage.counters().tombstones_purged.get(),
+            instance.storage.counters().tombstones_purged.get(),
             1,
             "the clean-up comes by itself"
         );
-        assert_eq!(stored(&life, SPACE), 0);
+        assert_eq!(stored(&instance, SPACE), 0);
     });
 }
 
@@ -304,7 +324,7 @@ fn large_deletes_are_carried_out_in_parts() {
     run(async {
         let mut world = World::new(8);
         world.memtable_bytes = 64 << 20;
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         for chunk in 0..120 {
             let writes = (0..100)
                 .map(|ck| {
@@ -317,26 +337,26 @@ fn large_deletes_are_carried_out_in_parts() {
                     )
                 })
                 .collect();
-            apply(&life, &Batch { time: 1, writes }).await;
+            apply(&instance, &Batch { time: 1, writes }).await;
         }
-        life.shards[0].flush().await.unwrap();
+        instance.shards[0].flush().await.unwrap();
         apply(
-            &life,
+            &instance,
             &Batch {
                 time: 5,
                 writes: vec![(1, Write::DeletePartition)],
             },
         )
         .await;
-        life.shards[0].flush().await.unwrap();
-        let left = stored(&life, SPACE);
+        instance.shards[0].flush().await.unwrap();
+        let left = stored(&instance, SPACE);
         assert!(
             left > 1_000,
             "{left} rows: the flush did everything at once"
         );
-        assert!(life.partition(1).await.unwrap().0.is_empty());
-        life.storage.clean_up().await.unwrap();
-        assert_eq!(stored(&life, SPACE), 1, "only the header is left");
+        assert!(instance.partition(1).await.unwrap().0.is_empty());
+        instance.storage.purge_tombstones().await.unwrap();
+        assert_eq!(stored(&instance, SPACE), 1, "only the header is left");
     });
 }
 
@@ -345,11 +365,11 @@ fn a_row_that_lives_and_dies_in_memory_costs_nothing_at_flush() {
     run(async {
         let mut world = World::new(9);
         world.gc_grace_s = 0;
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         for ck in 0..100 {
-            apply(&life, &insert(1, ck, 1)).await;
+            apply(&instance, &insert(1, ck, 1)).await;
             apply(
-                &life,
+                &instance,
                 &Batch {
                     time: 2,
                     writes: vec![(1, Write::DeleteRow { ck })],
@@ -357,9 +377,9 @@ fn a_row_that_lives_and_dies_in_memory_costs_nothing_at_flush() {
             )
             .await;
         }
-        life.shards[0].flush().await.unwrap();
-        assert_eq!(stored(&life, SPACE), 0);
-        assert_eq!(life.storage.counters().rows_dropped.get(), 100);
+        instance.shards[0].flush().await.unwrap();
+        assert_eq!(stored(&instance, SPACE), 0);
+        assert_eq!(instance.storage.counters().rows_dropped.get(), 100);
     });
 }
 
@@ -368,24 +388,28 @@ fn compactions_purge_what_flushes_could_not() {
     run(async {
         let mut world = World::new(10);
         world.gc_grace_s = 100;
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         apply(
-            &life,
+            &instance,
             &Batch {
                 time: 2,
                 writes: vec![(1, Write::DeleteRow { ck: 1 })],
             },
         )
         .await;
-        life.shards[0].flush().await.unwrap();
-        assert_eq!(stored(&life, SPACE), 1);
+        instance.shards[0].flush().await.unwrap();
+        assert_eq!(stored(&instance, SPACE), 1);
         tokio::time::sleep(Duration::from_secs(300)).await;
-        life.storage
+        instance
+            .storage
             .engine()
-            .compact(backend::Goal::Everything)
+            .compact(backend::CompactionGoal::Everything)
             .unwrap();
-        assert_eq!(stored(&life, SPACE), 0);
-        assert_eq!(life.storage.counters().rows_purged_by_compaction.get(), 1);
+        assert_eq!(stored(&instance, SPACE), 0);
+        assert_eq!(
+            instance.storage.counters().rows_purged_by_compaction.get(),
+            1
+        );
     });
 }
 
@@ -393,9 +417,9 @@ fn compactions_purge_what_flushes_could_not() {
 fn the_owner_may_say_that_a_table_is_gone() {
     run(async {
         let mut world = World::new(11);
-        let life = world.boot(1).await.unwrap();
-        apply(&life, &insert(1, 1, 77)).await;
-        world.cut_power(Some(life));
+        let instance = world.boot(1).await.unwrap();
+        apply(&instance, &insert(1, 1, 77)).await;
+        world.cut_power(Some(instance));
         let env = world.machine.boot();
         let factory = MemoryFactory::new(world.disk.clone());
         let storage = Storage::open(&env, world.options(1), &factory).unwrap();
@@ -416,17 +440,17 @@ fn everything_closes_in_order() {
     run(async {
         let mut world = World::new(12);
         let soon = || Deadline::after(Duration::from_secs(10));
-        let life = world.boot(2).await.unwrap();
-        apply(&life, &insert(1, 1, 5)).await;
-        for store in life.shards.iter().chain([&life.local]) {
+        let instance = world.boot(2).await.unwrap();
+        apply(&instance, &insert(1, 1, 5)).await;
+        for store in instance.shards.iter().chain([&instance.local]) {
             store.close(soon()).await.unwrap();
         }
-        life.storage.close(soon()).await.unwrap();
-        drop(life);
+        instance.storage.close(soon()).await.unwrap();
+        drop(instance);
         world.machine.crash(node_env::files::Crash::Process);
-        let life = world.boot(1).await.unwrap();
-        assert_eq!(life.report.frames, 0, "everything was flushed");
-        assert_eq!(life.storage.largest_assigned(), Some(WriteTime(5)));
-        assert_eq!(life.partition(1).await.unwrap().0.rows.len(), 1);
+        let instance = world.boot(1).await.unwrap();
+        assert_eq!(instance.report.frames, 0, "everything was flushed");
+        assert_eq!(instance.storage.largest_assigned(), Some(WriteTime(5)));
+        assert_eq!(instance.partition(1).await.unwrap().0.rows.len(), 1);
     });
 }

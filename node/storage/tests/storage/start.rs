@@ -11,20 +11,20 @@ use node_env::simulation::run;
 use node_storage::{LogOptions, Owner, Storage, StorageError, StorageOptions};
 
 use crate::model::{Batch, Col, Write};
-use crate::world::{Life, World, write_batch};
+use crate::world::{Instance, World, write_batch};
 
-fn insert(life: &Life, ck: i32, bytes: usize) -> node_storage::WriteBatch {
+fn insert(instance: &Instance, ck: i32, bytes: usize) -> node_storage::WriteBatch {
     let cells = vec![(Col::V, Some("x".repeat(bytes)))];
     let batch = Batch {
         time: i64::from(ck),
         writes: vec![(1, Write::Insert { ck, cells })],
     };
-    write_batch(&life.table, &batch, 0)
+    write_batch(&instance.table, &batch, 0)
 }
 
-async fn write(life: &Life, ck: i32, bytes: usize) {
-    let batch = insert(life, ck, bytes);
-    let store = &life.shards[0];
+async fn write(instance: &Instance, ck: i32, bytes: usize) {
+    let batch = insert(instance, ck, bytes);
+    let store = &instance.shards[0];
     store.admit(batch.encoded_len()).await.unwrap();
     store.durable(store.apply(batch).unwrap()).await.unwrap();
 }
@@ -66,7 +66,7 @@ fn a_first_start_syncs_little_and_takes_nothing_of_the_disk() {
         with_local.extend([("log.segment", 1), ("log.directory", 1)]);
         assert_eq!(files.sync_counts(), with_local);
         assert!(files.used() < 2 << 20, "{} bytes", files.used());
-        // A frame of the largest size finds room all the same.
+        // A frame of the largest size finds space all the same.
         let largest = LogOptions::default().body_max();
         shards[0].admit(largest).await.unwrap();
         assert!(files.used() < 40 << 20, "{} bytes", files.used());
@@ -77,23 +77,30 @@ fn a_first_start_syncs_little_and_takes_nothing_of_the_disk() {
 fn a_full_disk_does_not_keep_a_node_from_stopping() {
     run(async {
         let mut world = World::new(2);
-        let life = world.boot(1).await.unwrap();
-        write(&life, 1, 100).await;
+        let instance = world.boot(1).await.unwrap();
+        write(&instance, 1, 100).await;
         world.disk.refuse_writes(Some(Fault::NoSpace));
         let files = world.machine.files.clone();
         files.set_quota(Some(files.used()));
-        let patience = Duration::from_secs(10);
+        let timeout = Duration::from_secs(10);
         let begun = tokio::time::Instant::now();
-        let late = life.shards[0].close(Deadline::after(patience)).await;
-        assert!(matches!(late, Err(StorageError::Late { .. })), "{late:?}");
-        life.storage.close(Deadline::after(patience)).await.unwrap();
-        assert!(begun.elapsed() <= 2 * patience, "{:?}", begun.elapsed());
-        drop(life);
+        let late = instance.shards[0].close(Deadline::after(timeout)).await;
+        assert!(
+            matches!(late, Err(StorageError::Timeout { .. })),
+            "{late:?}"
+        );
+        instance
+            .storage
+            .close(Deadline::after(timeout))
+            .await
+            .unwrap();
+        assert!(begun.elapsed() <= 2 * timeout, "{:?}", begun.elapsed());
+        drop(instance);
         world.machine.crash(Crash::Process);
         world.disk.refuse_writes(None);
         files.set_quota(None);
-        let life = world.boot(1).await.unwrap();
-        assert_eq!(life.partition(1).await.unwrap().0.rows.len(), 1);
+        let instance = world.boot(1).await.unwrap();
+        assert_eq!(instance.partition(1).await.unwrap().0.rows.len(), 1);
     });
 }
 
@@ -102,21 +109,21 @@ fn an_engine_that_refuses_writes_does_not_keep_a_node_from_starting() {
     run(async {
         let mut world = World::new(3);
         world.memtable_bytes = 1 << 20;
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         for ck in 0..600 {
-            write(&life, ck, 100).await;
+            write(&instance, ck, 100).await;
         }
-        world.cut_power(Some(life));
+        world.cut_power(Some(instance));
         // So little memory that replay must flush on its way.
         world.memtable_bytes = 16 << 10;
         world.disk.refuse_writes(Some(Fault::Io));
-        let life = world.boot(1).await.unwrap();
-        assert_eq!(life.report.frames, 600);
-        assert_eq!(life.partition(1).await.unwrap().0.rows.len(), 600);
+        let instance = world.boot(1).await.unwrap();
+        assert_eq!(instance.report.frames, 600);
+        assert_eq!(instance.partition(1).await.unwrap().0.rows.len(), 600);
         world.disk.refuse_writes(None);
         tokio::time::sleep(Duration::from_secs(1)).await;
-        write(&life, 600, 100).await;
-        assert_eq!(life.partition(1).await.unwrap().0.rows.len(), 601);
+        write(&instance, 600, 100).await;
+        assert_eq!(instance.partition(1).await.unwrap().0.rows.len(), 601);
     });
 }
 
@@ -124,17 +131,17 @@ fn an_engine_that_refuses_writes_does_not_keep_a_node_from_starting() {
 fn compactions_that_operators_ask_for_share_a_run() {
     run(async {
         let mut world = World::new(4);
-        let life = world.boot(1).await.unwrap();
-        write(&life, 1, 100).await;
-        life.shards[0].flush().await.unwrap();
+        let instance = world.boot(1).await.unwrap();
+        write(&instance, 1, 100).await;
+        instance.shards[0].flush().await.unwrap();
         tokio::time::sleep(Duration::from_secs(1)).await;
-        let before = life.storage.engine().stats().compactions;
+        let before = instance.storage.engine().stats().compactions;
         let tasks = node_env::TaskGroup::new("operators");
         let (done, mut finished) = tokio::sync::mpsc::unbounded_channel();
         for _ in 0..5 {
-            let (storage, done) = (life.storage.clone(), done.clone());
-            let asked = async move { done.send(storage.compact().await.is_ok()).unwrap() };
-            tasks.spawn("compact", asked).unwrap();
+            let (storage, done) = (instance.storage.clone(), done.clone());
+            let request = async move { done.send(storage.compact().await.is_ok()).unwrap() };
+            tasks.spawn("compact", request).unwrap();
         }
         drop(done);
         let mut answers = 0;
@@ -142,7 +149,7 @@ fn compactions_that_operators_ask_for_share_a_run() {
             assert!(worked);
             answers += 1;
         }
-        let runs = life.storage.engine().stats().compactions - before;
+        let runs = instance.storage.engine().stats().compactions - before;
         assert!(answers == 5 && (1..=2).contains(&runs), "{runs} runs");
     });
 }

@@ -1,4 +1,4 @@
-//! Every sync has a reason: without it, some story loses what was acknowledged.
+//! Every sync has a reason: without it, some scenario loses what was acknowledged.
 //!
 //! | sync | protects | without it |
 //! |---|---|---|
@@ -24,9 +24,9 @@ use node_storage::{
 };
 use rstest::rstest;
 
-use crate::crash::{Plot, tell};
+use crate::crash::{ScenarioConfig, run_scenario};
 use crate::model::{Batch, Write};
-use crate::world::{Life, World, write_batch};
+use crate::world::{Instance, World, write_batch};
 
 const ALL: [SyncPoint; 8] = [
     SYNC_DIRECTORY,
@@ -39,7 +39,7 @@ const ALL: [SyncPoint; 8] = [
     SYNC_LOG_SEGMENT,
 ];
 
-/// `nothing_acknowledged_is_lost` tells the same stories with all syncs.
+/// `nothing_acknowledged_is_lost` tells the same scenarios with all syncs.
 #[rstest]
 #[case(SYNC_FORMAT)]
 #[case(SYNC_DIRECTORY)]
@@ -47,9 +47,9 @@ const ALL: [SyncPoint; 8] = [
 #[case(SYNC_LOG_FRAMES)]
 fn without_this_sync_data_is_lost(#[case] point: SyncPoint) {
     let lost = (0..60).find_map(|seed| {
-        tell(Plot {
+        run_scenario(ScenarioConfig {
             ignored: Some(point),
-            ..Plot::new(seed)
+            ..ScenarioConfig::new(seed)
         })
         .err()
     });
@@ -66,8 +66,8 @@ fn data_directory_is_gone(seed: u64, ignored: Option<SyncPoint>) -> bool {
         let mut options = world.options(1);
         options.directory = "/data/node".into();
         options.log_directory = "/log".into();
-        let life = world.boot_with(options).await.unwrap();
-        world.cut_power(Some(life));
+        let instance = world.boot_with(options).await.unwrap();
+        world.cut_power(Some(instance));
         let directory = world.machine.files.entry(Path::new("/data/node")).unwrap();
         directory.is_none()
     })
@@ -90,8 +90,8 @@ fn first_start_cut_at(step: u64, seed: u64, ignored: Option<SyncPoint>) -> bool 
             world.machine.files.ignore_sync(point);
         }
         world.machine.files.go_down_after(step);
-        let life = world.boot(1).await.ok();
-        world.cut_power(life);
+        let instance = world.boot(1).await.ok();
+        world.cut_power(instance);
         world.boot(1).await.is_ok()
     })
 }
@@ -125,8 +125,8 @@ fn first_start_killed_at(step: u64, seed: u64) -> bool {
         drop(world.boot(1).await);
         world.machine.crash(Crash::Process);
         world.disk.crash(seed);
-        let life = world.boot(1).await.unwrap();
-        world.cut_power(Some(life));
+        let instance = world.boot(1).await.unwrap();
+        world.cut_power(Some(instance));
         world.boot(1).await.is_ok()
     })
 }
@@ -150,10 +150,10 @@ fn a_deleted_row_is_back(step: u64, seed: u64, ignored: Option<SyncPoint>) -> bo
         time,
         writes: vec![(1, write)],
     };
-    let apply = async |life: &Life, batch: &Batch| {
-        let bytes = write_batch(&life.table, batch, 0);
-        let position = life.shards[0].apply(bytes).unwrap();
-        life.shards[0].durable(position).await.unwrap();
+    let apply = async |instance: &Instance, batch: &Batch| {
+        let bytes = write_batch(&instance.table, batch, 0);
+        let position = instance.shards[0].apply(bytes).unwrap();
+        instance.shards[0].durable(position).await.unwrap();
     };
     run(async {
         let mut world = World::new(seed);
@@ -161,9 +161,9 @@ fn a_deleted_row_is_back(step: u64, seed: u64, ignored: Option<SyncPoint>) -> bo
         if let Some(point) = ignored {
             world.machine.files.ignore_sync(point);
         }
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         apply(
-            &life,
+            &instance,
             &batch(
                 5,
                 Write::Insert {
@@ -173,22 +173,22 @@ fn a_deleted_row_is_back(step: u64, seed: u64, ignored: Option<SyncPoint>) -> bo
             ),
         )
         .await;
-        drop(life);
+        drop(instance);
         world.machine.crash(Crash::Process);
         world.disk.crash(0);
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         tokio::time::sleep(Duration::from_secs(1)).await;
-        apply(&life, &batch(10, Write::DeleteRow { ck: 1 })).await;
-        life.shards[0].flush().await.unwrap();
-        assert!(life.partition(1).await.unwrap().0.is_empty());
-        drop(life);
+        apply(&instance, &batch(10, Write::DeleteRow { ck: 1 })).await;
+        instance.shards[0].flush().await.unwrap();
+        assert!(instance.partition(1).await.unwrap().0.is_empty());
+        drop(instance);
         world.machine.crash(Crash::Process);
         world.disk.crash(0);
         world.machine.files.go_down_after(step);
-        let life = world.boot(1).await.ok();
-        world.cut_power(life);
-        let life = world.boot(1).await.unwrap();
-        !life.partition(1).await.unwrap().0.is_empty()
+        let instance = world.boot(1).await.ok();
+        world.cut_power(instance);
+        let instance = world.boot(1).await.unwrap();
+        !instance.partition(1).await.unwrap().0.is_empty()
     })
 }
 
@@ -231,7 +231,7 @@ fn a_row_that_was_read_is_gone(seed: u64, why: Unsynced, ignored: Option<SyncPoi
         if let Some(point) = ignored {
             world.machine.files.ignore_sync(point);
         }
-        let life = world.boot(1).await.unwrap();
+        let instance = world.boot(1).await.unwrap();
         let cells = Vec::new();
         let insert = Batch {
             time: 5,
@@ -244,18 +244,18 @@ fn a_row_that_was_read_is_gone(seed: u64, why: Unsynced, ignored: Option<SyncPoi
                 files.inject(Fault::Sync(Some(SYNC_LOG_FRAMES), SyncFault::Fail), 0);
             }
         }
-        let position = life.shards[0]
-            .apply(write_batch(&life.table, &insert, 0))
+        let position = instance.shards[0]
+            .apply(write_batch(&instance.table, &insert, 0))
             .unwrap();
-        assert!(life.shards[0].durable(position).await.is_err());
-        drop(life);
+        assert!(instance.shards[0].durable(position).await.is_err());
+        drop(instance);
         world.machine.crash(Crash::Process);
         world.disk.crash(0);
-        let life = world.boot(1).await.unwrap();
-        assert!(!life.partition(1).await.unwrap().0.is_empty());
-        world.cut_power(Some(life));
-        let life = world.boot(1).await.unwrap();
-        life.partition(1).await.unwrap().0.is_empty()
+        let instance = world.boot(1).await.unwrap();
+        assert!(!instance.partition(1).await.unwrap().0.is_empty());
+        world.cut_power(Some(instance));
+        let instance = world.boot(1).await.unwrap();
+        instance.partition(1).await.unwrap().0.is_empty()
     })
 }
 
@@ -281,12 +281,12 @@ fn without_the_sync_of_replayed_logs_a_row_that_was_read_is_gone() {
 fn segments_have_their_space_before_they_are_used() {
     run(async {
         let mut world = World::new(1);
-        let life = world.boot(2).await.unwrap();
-        let made: u64 = life
+        let instance = world.boot(2).await.unwrap();
+        let made: u64 = instance
             .shards
             .iter()
-            .chain([&life.local])
-            .map(|store| store.log_counters().segments_made.get())
+            .chain([&instance.local])
+            .map(|store| store.log_counters().segments_created.get())
             .sum();
         let made_whole = world
             .machine
@@ -307,10 +307,10 @@ fn segments_have_their_space_before_they_are_used() {
 fn the_table_is_complete() {
     run(async {
         let mut world = World::new(1);
-        let life = world.boot(2).await.unwrap();
-        let store = &life.shards[0];
+        let instance = world.boot(2).await.unwrap();
+        let store = &instance.shards[0];
         store.admit(10).await.unwrap();
-        world.cut_power(Some(life));
+        world.cut_power(Some(instance));
         drop(world.boot(1).await.unwrap());
         let used: BTreeSet<&str> = world.machine.files.sync_counts().into_keys().collect();
         let known: BTreeSet<&str> = ALL.iter().map(|point| point.0).collect();

@@ -18,10 +18,10 @@ use cql_types::{
 };
 use node_env::files::Crash;
 use node_env::spawn::SimSpawnOptions;
-use node_env::{Env, Rng, SeededRng, SimMachine, TaskGroup};
+use node_env::{Env, InjectedBugs, Rng, SeededRng, SimMachine, TaskGroup};
 use node_storage::{
-    BrokenRules, LogOptions, LogPosition, Owner, PART_BYTES, ReadAnswer, ReplayReport, ShardStore,
-    SpaceOptions, SpaceRange, Storage, StorageError, StorageOptions, SyncMode, WriteBatch,
+    LogOptions, LogPosition, Owner, PART_BYTES, ReadOutput, ReplayReport, ShardStore, SpaceOptions,
+    SpaceRange, Storage, StorageError, StorageOptions, SyncMode, WriteBatch,
 };
 
 use crate::model::{Batch, Col, Seen, Write};
@@ -34,7 +34,7 @@ pub(crate) struct World {
     pub(crate) machine: SimMachine,
     pub(crate) disk: MemoryDisk,
     pub(crate) rng: SeededRng,
-    pub(crate) broken: BrokenRules,
+    pub(crate) bugs: InjectedBugs,
     pub(crate) sync: SyncMode,
     pub(crate) gc_grace_s: u32,
     pub(crate) memtable_bytes: u64,
@@ -45,7 +45,7 @@ pub(crate) struct World {
 }
 
 /// One run of the node.
-pub(crate) struct Life {
+pub(crate) struct Instance {
     pub(crate) env: Env,
     pub(crate) storage: Storage,
     pub(crate) local: ShardStore,
@@ -71,7 +71,7 @@ impl World {
             machine: SimMachine::new(seed, spawn),
             disk: MemoryDisk::new(),
             rng: SeededRng::new(seed).fork("test"),
-            broken: BrokenRules::NONE,
+            bugs: InjectedBugs::NONE,
             sync: SyncMode::Batch,
             gc_grace_s: 864_000,
             memtable_bytes: 64 << 10,
@@ -92,12 +92,11 @@ impl World {
                 sync: self.sync,
             },
             local_segment_bytes: 16 << 10,
-            broken: self.broken,
             ..StorageOptions::new("/node", shards)
         }
     }
 
-    pub(crate) async fn boot(&mut self, shards: u32) -> Result<Life, StorageError> {
+    pub(crate) async fn boot(&mut self, shards: u32) -> Result<Instance, StorageError> {
         let options = self.options(shards);
         self.boot_with(options).await
     }
@@ -105,9 +104,10 @@ impl World {
     pub(crate) async fn boot_with(
         &mut self,
         options: StorageOptions,
-    ) -> Result<Life, StorageError> {
+    ) -> Result<Instance, StorageError> {
         let shards = options.shards;
-        let env = self.machine.boot();
+        let mut env = self.machine.boot();
+        env.bugs = self.bugs;
         let factory = MemoryFactory::new(self.disk.clone());
         let storage = Storage::open(&env, options, &factory)?;
         storage.set_space_options([(SPACE, SpaceOptions::with_grace(self.gc_grace_s))]);
@@ -131,7 +131,7 @@ impl World {
             drop(store.admit(1).await);
             stores.push(store);
         }
-        Ok(Life {
+        Ok(Instance {
             env,
             storage,
             local,
@@ -143,21 +143,21 @@ impl World {
     }
 
     /// The power goes: the node's tasks stop where they are.
-    pub(crate) fn cut_power(&mut self, life: Option<Life>) {
-        drop(life);
+    pub(crate) fn cut_power(&mut self, instance: Option<Instance>) {
+        drop(instance);
         let seed = self.rng.next_u64();
         self.machine.crash(Crash::Power { seed });
         self.disk.crash(seed ^ 1);
     }
 }
 
-impl Life {
+impl Instance {
     pub(crate) fn owner(&self, pk: i32) -> usize {
         shard_of(token(pk), self.shards.len() as u32) as usize
     }
 
     /// The token ranges of a shard.
-    pub(crate) fn places(&self, shard: usize) -> Vec<SpaceRange> {
+    pub(crate) fn owned_ranges(&self, shard: usize) -> Vec<SpaceRange> {
         let shards = self.shards.len() as u32;
         let first = |shard: u64| ((u128::from(shard) << 64).div_ceil(u128::from(shards))) as u64;
         let last = if shard as u32 + 1 == shards {
@@ -180,18 +180,18 @@ impl Life {
         &self,
         shard: usize,
         command: &ReadCommand,
-    ) -> Result<ReadAnswer, StorageError> {
+    ) -> Result<ReadOutput, StorageError> {
         self.shards[shard]
-            .read(&self.table, command, &self.places(shard))
+            .read(&self.table, command, &self.owned_ranges(shard))
             .await
     }
 
     /// A whole partition.
-    pub(crate) async fn partition(&self, pk: i32) -> Result<(Seen, ReadAnswer), StorageError> {
+    pub(crate) async fn partition(&self, pk: i32) -> Result<(Seen, ReadOutput), StorageError> {
         let command = ReadCommand::all_of(&self.table, Partitions::Keys(vec![key(pk)]), Seconds(0));
-        let answer = self.read(self.owner(pk), &command).await?;
-        let mut all = seen(&answer.result);
-        Ok((all.remove(&pk).unwrap_or_default(), answer))
+        let output = self.read(self.owner(pk), &command).await?;
+        let mut all = seen(&output.result);
+        Ok((all.remove(&pk).unwrap_or_default(), output))
     }
 
     /// A whole partition, page by page, and the last position that it depends on.
@@ -205,14 +205,14 @@ impl Life {
         let mut command = ReadCommand { order, page, ..all };
         let (mut whole, mut depends_on) = (Seen::default(), LogPosition::NONE);
         loop {
-            let answer = self.read(self.owner(pk), &command).await?;
-            depends_on = depends_on.max(answer.depends_on);
-            let mut found = seen(&answer.result).remove(&pk).unwrap_or_default();
+            let output = self.read(self.owner(pk), &command).await?;
+            depends_on = depends_on.max(output.depends_on);
+            let mut found = seen(&output.result).remove(&pk).unwrap_or_default();
             whole.fixed = found.fixed.or(whole.fixed);
             let count = whole.rows.len() + found.rows.len();
             whole.rows.append(&mut found.rows);
             assert_eq!(whole.rows.len(), count, "a row came with two pages");
-            match answer.result.more {
+            match output.result.more {
                 None => return Ok((whole, depends_on)),
                 more => command.resume = more,
             }
@@ -229,9 +229,9 @@ impl Life {
                 end: Unbounded,
             };
             let command = ReadCommand::all_of(&self.table, range, Seconds(0));
-            let answer = self.read(shard, &command).await?;
-            assert_eq!(answer.result.more, None);
-            all.extend(seen(&answer.result));
+            let output = self.read(shard, &command).await?;
+            assert_eq!(output.result.more, None);
+            all.extend(seen(&output.result));
         }
         Ok(all)
     }
@@ -355,7 +355,7 @@ fn update(write: &Write, time: i64, deletion: Deletion) -> PartitionUpdate {
     update.finish()
 }
 
-/// An answer as the model speaks.
+/// A response as the model speaks.
 pub(crate) fn seen(result: &ReadResult) -> BTreeMap<i32, Seen> {
     let text = |row: RowRef<'_>, number| {
         let (_, column) = row.cells().find(|(found, _)| *found == number)?;

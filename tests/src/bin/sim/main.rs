@@ -30,7 +30,7 @@ mod world;
 use std::process::ExitCode;
 
 use clap::{Command, arg, value_parser};
-use node_env::BrokenRule;
+use node_env::{InjectedBug, InjectedBugs};
 
 use story::{Plot, play};
 
@@ -42,23 +42,23 @@ const WORKLOADS: [&str; 9] = [
 ];
 
 /// Rules, and the workload that misses each. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
-const RULES: [(BrokenRule, &str); 16] = [
-    (BrokenRule::MembersAreKept, "ddl"),
-    (BrokenRule::CommitIndexIsPersisted, "voters"),
-    (BrokenRule::AnswersWait, "ddl"),
-    (BrokenRule::StartsAgree, "ddl"),
-    (BrokenRule::StatesAreChecked, "ddl"),
-    (BrokenRule::CommandsFit, "ddl"),
-    (BrokenRule::TablesAreReplaced, "ddl"),
-    (BrokenRule::HalvesAreMarked, "ddl"),
-    (BrokenRule::ClocksStayApart, "ddl"),
-    (BrokenRule::TombstonesAreCompared, "register"),
-    (BrokenRule::ReadsRepair, "list"),
-    (BrokenRule::AnswersCountOnce, "register"),
-    (BrokenRule::OnlyReplicasCount, "register"),
-    (BrokenRule::WritesAreFenced, "truncate"),
-    (BrokenRule::HintsHeedTruncations, "truncate"),
-    (BrokenRule::RightsAreCurrent, "roles"),
+const RULES: [(InjectedBug, &str); 16] = [
+    (InjectedBug::ForgetMembers, "ddl"),
+    (InjectedBug::ForgetCommitIndex, "voters"),
+    (InjectedBug::RespondBeforeCommit, "ddl"),
+    (InjectedBug::WriteOutsideRaftLog, "ddl"),
+    (InjectedBug::SkipStateIdCheck, "ddl"),
+    (InjectedBug::SkipCommandSizeCheck, "ddl"),
+    (InjectedBug::KeepRowsMissingInSnapshot, "ddl"),
+    (InjectedBug::SkipPartialSnapshotMark, "ddl"),
+    (InjectedBug::AdoptRemoteClock, "ddl"),
+    (InjectedBug::ReconcileWithoutTombstones, "register"),
+    (InjectedBug::SkipReadRepair, "list"),
+    (InjectedBug::CountAckTwice, "register"),
+    (InjectedBug::CountNonReplica, "register"),
+    (InjectedBug::SkipWriteFence, "truncate"),
+    (InjectedBug::ReplayTruncatedHints, "truncate"),
+    (InjectedBug::KeepStalePermissions, "roles"),
 ];
 
 /// Gives how many statements went well, or what went wrong and how to see it again.
@@ -85,12 +85,12 @@ fn run(workload: &str, plot: &Plot) -> Result<u64, String> {
 }
 
 /// The first seed that misses a rule.
-fn first_to_miss(rule: BrokenRule, workload: &str) -> Option<u64> {
+fn first_to_miss(rule: InjectedBug, workload: &str) -> Option<u64> {
     let seed = (0..1_000).find(|seed| {
         run(
             workload,
             &Plot {
-                broken: Some(rule),
+                bugs: InjectedBugs::only(rule),
                 ..Plot::new(*seed)
             },
         )

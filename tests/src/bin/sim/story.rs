@@ -8,7 +8,7 @@ use std::time::Duration;
 use cql_types::Consistency;
 use futures_util::future::join_all;
 use messina_tests::machine::Machine;
-use node_env::{BrokenRule, Rng as _, SeededRng, TaskGroup};
+use node_env::{InjectedBugs, Rng as _, SeededRng, TaskGroup};
 use todc_utils::{Action, History, Specification, WGLChecker};
 use tokio::time::{Instant, sleep};
 
@@ -22,7 +22,7 @@ pub(crate) struct Plot {
     pub(crate) seed: u64,
     pub(crate) nodes: u8,
     pub(crate) faults: Vec<String>,
-    pub(crate) broken: Option<BrokenRule>,
+    pub(crate) bugs: InjectedBugs,
 }
 
 impl Plot {
@@ -31,7 +31,7 @@ impl Plot {
             seed,
             nodes: if seed.is_multiple_of(2) { 3 } else { 5 },
             faults: vec!["all".to_owned()],
-            broken: None,
+            bugs: InjectedBugs::NONE,
         }
     }
 }
@@ -103,7 +103,7 @@ pub(crate) fn play<W: Workload>(plot: &Plot) -> Result<u64, String> {
         node_env::simulation::runtime(plot.seed).block_on(async {
             let machines = TaskGroup::new("machines");
             let set_up = |mut machine: Machine| {
-                machine.broken = plot.broken;
+                machine.bugs = plot.bugs;
                 if W::LONG_RAFT_LOG && !plot.seed.is_multiple_of(5) {
                     machine.options.group0.log_length.trailing_entries = 100;
                 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cql_types::Consistency::One;
 use cql_types::Uuid;
-use node_env::chance::shuffle;
+use node_env::rng::shuffle;
 use node_env::{Deadline, Rng as _, SeededRng};
 use node_rpc::simulation::SimLink;
 use system_tables::system::raft_snapshot_config;

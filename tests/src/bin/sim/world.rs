@@ -83,7 +83,7 @@ impl Host {
         let pipe = self
             .pause
             .clone()
-            .govern(async { Some(self.node.borrow().as_ref()?.pipe(shard, 64 << 10)) })
+            .scope(async { Some(self.node.borrow().as_ref()?.pipe(shard, 64 << 10)) })
             .await;
         // A node that is down is a connection without another end.
         Connection::start(
@@ -199,7 +199,7 @@ impl World {
 
     /// One life of a node; gives why it has ended by itself.
     async fn live(&self, host: &Host, machine: &mut Machine, shards: u32) -> String {
-        let node = match host.pause.clone().govern(machine.boot(shards)).await {
+        let node = match host.pause.clone().scope(machine.boot(shards)).await {
             Ok(node) => node,
             Err(error) => return error.to_string(),
         };

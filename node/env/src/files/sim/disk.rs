@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Component, Path};
 
 use super::{SECTOR, not_found};
-use crate::chance::{Rng, SeededRng};
 use crate::files::{Entry, EntryKind, FileError, FileErrorKind, FileOperation};
+use crate::rng::{Rng, SeededRng};
 
 type Sector = Box<[u8; SECTOR]>;
 
@@ -143,7 +143,7 @@ impl Disk {
                 operation,
                 path,
                 FileErrorKind::Exists,
-                "the name is taken",
+                "the file exists",
             ));
         }
         directory.entries.insert(name.clone(), node);

@@ -1,0 +1,224 @@
+//! The environment of a node: clock, files, DNS and threads in one value, passed to the components built on them.
+
+use std::fmt;
+use std::io;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use crate::clock::{Clock, SimClock, SystemClock};
+use crate::deadline::Deadline;
+use crate::fail_stop::FailStop;
+use crate::files::{Crash, Files, RealFiles, SimFiles};
+use crate::injected_bug::InjectedBugs;
+use crate::injection::Injections;
+use crate::node_clock::NodeClock;
+use crate::resolver::{Resolver, SimResolver, SystemResolver};
+use crate::rng::{Rng, SeededRng};
+use crate::spawn::{RealSpawn, RealSpawnOptions, SimSpawn, SimSpawnOptions, Spawn, offload};
+
+/// The outside world of one node; a clone is the same world.
+#[derive(Clone)]
+pub struct Env {
+    /// The node's clock.
+    pub clock: Arc<NodeClock>,
+    /// The node's files.
+    pub files: Arc<dyn Files>,
+    /// The hosts that the node can name.
+    pub resolver: Arc<dyn Resolver>,
+    /// Where the node's work goes.
+    pub spawn: Arc<dyn Spawn>,
+    /// Points at which tests make things go wrong.
+    pub injections: Injections,
+    /// Ends the node on a fatal error.
+    pub fail_stop: FailStop,
+    /// The bug that a simulation has switched on, if any.
+    pub bugs: InjectedBugs,
+    rng: SeededRng,
+}
+
+impl Env {
+    /// The real world, seeded by the operating system.
+    ///
+    /// # Errors
+    /// The operating system gives no threads for the offload pool.
+    pub fn real(options: RealSpawnOptions) -> io::Result<Self> {
+        Ok(Self::new(
+            Arc::new(SystemClock::new()),
+            Arc::new(RealFiles),
+            Arc::new(SystemResolver),
+            Arc::new(RealSpawn::new(options)?),
+            SeededRng::from_system(),
+        ))
+    }
+
+    /// A world made of parts.
+    #[must_use]
+    pub fn new(
+        clock: Arc<dyn Clock>,
+        files: Arc<dyn Files>,
+        resolver: Arc<dyn Resolver>,
+        spawn: Arc<dyn Spawn>,
+        rng: SeededRng,
+    ) -> Self {
+        let clock = Arc::new(NodeClock::new(clock));
+        Self {
+            clock,
+            files,
+            resolver,
+            fail_stop: spawn.fail_stop().clone(),
+            spawn,
+            injections: Injections::new(),
+            bugs: InjectedBugs::NONE,
+            rng,
+        }
+    }
+
+    /// The random stream of one user, by a name that only this user has, such as `shard 3 elections`.
+    /// The same name gives the same stream again.
+    #[must_use]
+    pub fn rng(&self, user: &str) -> SeededRng {
+        self.rng.fork(user)
+    }
+
+    /// The addresses that a host has now, in the order in which they should be tried; at least one.
+    ///
+    /// # Errors
+    /// Nobody knows the host, or there is no answer by the deadline.
+    ///
+    /// # Cancel safety
+    /// Safe; a question that is in flight ends by itself.
+    pub async fn resolve(&self, host: &str, deadline: Deadline) -> io::Result<Vec<IpAddr>> {
+        let (resolver, name) = (Arc::clone(&self.resolver), host.to_owned());
+        let lookup = offload(&self.spawn, "look up a host", move || {
+            resolver.addresses(&name)
+        });
+        let timed_out = |_| io::Error::new(io::ErrorKind::TimedOut, "the DNS lookup timed out");
+        let result = deadline.run(lookup).await.map_err(timed_out)?;
+        let addresses = result.map_err(io::Error::other)??;
+        if addresses.is_empty() {
+            return Err(io::Error::new(
+                io::ErrorKind::NotFound,
+                "the host has no address",
+            ));
+        }
+        Ok(addresses)
+    }
+}
+
+impl fmt::Debug for Env {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Env")
+            .field("clock", &self.clock)
+            .field("files", &self.files)
+            .field("hosts", &self.resolver)
+            .field("spawn", &self.spawn)
+            .finish_non_exhaustive()
+    }
+}
+
+/// A simulated machine: its disk and its clock outlive the node that runs on it.
+///
+/// ```text
+/// let mut machine = SimMachine::new(seed, options);
+/// let env = machine.boot();           // a node lives on it
+/// machine.crash(how);                 // its loops are dropped, its disk forgets
+/// let env = machine.boot();           // the next run
+/// ```
+#[derive(Debug)]
+pub struct SimMachine {
+    /// The machine's disk.
+    pub files: SimFiles,
+    /// The machine's clock, which can jump.
+    pub clock: Arc<SimClock>,
+    /// The hosts that it can name; give machines of one network the same ones.
+    pub resolver: SimResolver,
+    /// Threads and loops of this run.
+    pub spawn: Arc<SimSpawn>,
+    options: SimSpawnOptions,
+    rng: SeededRng,
+    epoch: u64,
+}
+
+impl SimMachine {
+    /// A machine with an empty disk. Call it inside the paused runtime: its clock follows virtual time.
+    #[must_use]
+    pub fn new(seed: u64, options: SimSpawnOptions) -> Self {
+        let rng = SeededRng::new(seed);
+        Self {
+            files: SimFiles::new(),
+            clock: Arc::new(SimClock::follow_tokio(SimClock::START_MICROS)),
+            resolver: SimResolver::default(),
+            spawn: Arc::new(SimSpawn::new(rng.fork("spawn 0"), options.clone())),
+            options,
+            rng,
+            epoch: 0,
+        }
+    }
+
+    /// The world of the machine's next run. Random numbers differ from run to run.
+    pub fn boot(&mut self) -> Env {
+        self.epoch += 1;
+        let rng = self.rng.fork(&format!("life {}", self.epoch));
+        self.spawn = Arc::new(SimSpawn::new(rng.fork("spawn"), self.options.clone()));
+        Env::new(
+            self.clock.clone(),
+            Arc::new(self.files.clone()),
+            Arc::new(self.resolver.clone()),
+            self.spawn.clone(),
+            rng,
+        )
+    }
+
+    /// The node dies where it stands: loops, shards and jobs are dropped, open files are dead.
+    /// Tasks that the caller started itself are the caller's to drop.
+    pub fn crash(&mut self, how: Crash) {
+        self.spawn.kill();
+        self.files.crash(how);
+    }
+
+    /// A power cut whose damage comes from the machine's own seed.
+    pub fn cut_power(&mut self) {
+        let seed = self.rng.fork(&format!("power {}", self.epoch)).next_u64();
+        self.crash(Crash::Power { seed });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::path::Path;
+
+    use cql_types::WriteTime;
+
+    use super::*;
+    use crate::files::SyncPoint;
+    use crate::simulation::run;
+
+    #[test]
+    fn a_machine_keeps_its_disk_and_clock_over_restarts() {
+        run(async {
+            let mut machine = SimMachine::new(1, SimSpawnOptions::default());
+            let first = machine.boot();
+            first
+                .files
+                .create_dir_all(Path::new("/data"), SyncPoint("test"))
+                .unwrap();
+            tokio::time::sleep(std::time::Duration::from_secs(1)).await;
+            machine.cut_power();
+            let second = machine.boot();
+            assert!(second.files.entry(Path::new("/data")).unwrap().is_some());
+            assert_eq!(
+                second.clock.newest_time(),
+                WriteTime(SimClock::START_MICROS + 1_000_000)
+            );
+            assert_ne!(first.rng("a").next_u64(), second.rng("a").next_u64());
+            assert_eq!(second.rng("a").next_u64(), second.rng("a").next_u64());
+        });
+    }
+
+    #[test]
+    fn the_real_world_is_there() {
+        let env = Env::real(RealSpawnOptions::default()).unwrap();
+        assert!(env.clock.write_time() > WriteTime(SimClock::START_MICROS));
+        assert!(format!("{env:?}").contains("RealFiles"));
+    }
+}

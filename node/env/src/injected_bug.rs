@@ -1,0 +1,115 @@
+//! Bugs that a simulation switches on, one at a time, to prove that it would detect them.
+//!
+//! They exist only with the feature `simulation`. Without it [`InjectedBugs`] is an empty type that nothing can set, and
+//! [`injected_bug!`](crate::injected_bug!) is the constant `false`, so the compiler drops the faulty branches.
+
+/// A deliberate violation of a safety rule.
+#[cfg(feature = "simulation")]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum InjectedBug {
+    /// A member of group 0 forgets the other members at a restart.
+    ForgetMembers,
+    /// It forgets its vote at a restart.
+    ForgetVote,
+    /// It forgets its commit index at a restart.
+    ForgetCommitIndex,
+    /// A change is acknowledged when it is proposed, not when it is applied.
+    RespondBeforeCommit,
+    /// Startup writes a row of a group 0 table without a Raft entry.
+    WriteOutsideRaftLog,
+    /// A command is applied to another state than the one it was made from.
+    SkipStateIdCheck,
+    /// A command that does not fit into a commit log frame is proposed.
+    SkipCommandSizeCheck,
+    /// Installing a snapshot keeps the rows that the snapshot lacks.
+    KeepRowsMissingInSnapshot,
+    /// A partly installed snapshot is not marked as such.
+    SkipPartialSnapshotMark,
+    /// The time of another node's change moves this node's clock.
+    AdoptRemoteClock,
+    /// A node that has lost entries of its Raft log takes part in group 0.
+    AcceptStaleDataDirectory,
+    /// Replicas that differ are reconciled without their partition tombstones.
+    ReconcileWithoutTombstones,
+    /// A read responds without repairing the replicas that it has read.
+    SkipReadRepair,
+    /// The acknowledgement of one replica counts twice.
+    CountAckTwice,
+    /// A coordinator that is not a replica counts as one.
+    CountNonReplica,
+    /// A replica ignores the fencing token of a write.
+    SkipWriteFence,
+    /// A hint from before a truncation is applied.
+    ReplayTruncatedHints,
+    /// Requests are authorized with the permissions at login, not with the current ones.
+    KeepStalePermissions,
+    /// The flush worker runs two jobs at a time, so the second misses the rows of the first.
+    ConcurrentFlushes,
+    /// Tombstones above the purge watermark are purged, so a replay resurrects deleted data.
+    IgnorePurgeWatermark,
+    /// A shard serves an arriving tablet before it can read the previous owner's unflushed rows.
+    SkipMigrationWait,
+}
+
+/// Which [`injected_bug!`](crate::injected_bug!) is switched on in a node: one at most, and none outside of simulations.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct InjectedBugs {
+    #[cfg(feature = "simulation")]
+    enabled: Option<InjectedBug>,
+}
+
+#[cfg(not(feature = "simulation"))]
+impl InjectedBugs {
+    /// No bug is switched on.
+    pub const NONE: Self = Self {};
+
+    /// Whether a bug is switched on: never in this build.
+    #[must_use]
+    #[inline]
+    pub const fn any(self) -> bool {
+        false
+    }
+}
+
+#[cfg(feature = "simulation")]
+impl InjectedBugs {
+    /// No bug is switched on.
+    pub const NONE: Self = Self { enabled: None };
+
+    /// Switches one bug on.
+    #[must_use]
+    pub const fn only(bug: InjectedBug) -> Self {
+        Self { enabled: Some(bug) }
+    }
+
+    /// Whether a bug is switched on.
+    #[must_use]
+    pub const fn any(self) -> bool {
+        self.enabled.is_some()
+    }
+}
+
+/// Whether the named `InjectedBug` is switched on in an [`InjectedBugs`]: `if injected_bug!(env.bugs, ForgetVote) { .. }`.
+#[cfg(feature = "simulation")]
+#[macro_export]
+macro_rules! injected_bug {
+    ($bugs:expr, $bug:ident) => {
+        $bugs == $crate::InjectedBugs::only($crate::InjectedBug::$bug)
+    };
+}
+
+/// Whether the named `InjectedBug` is switched on in an [`InjectedBugs`]: the constant `false` in this build.
+#[cfg(not(feature = "simulation"))]
+#[macro_export]
+macro_rules! injected_bug {
+    ($bugs:expr, $bug:ident) => {{
+        // Uses the operand, so that callers have no unused fields or variables in this build.
+        let _: $crate::InjectedBugs = $bugs;
+        false
+    }};
+}
+
+#[cfg(not(feature = "simulation"))]
+const _: () =
+    assert!(size_of::<InjectedBugs>() == 0 && !injected_bug!(InjectedBugs::NONE, ForgetVote));

@@ -1,0 +1,272 @@
+//! The segment allocator: a thread that creates, recycles and removes commit log segments.
+//!
+//! It serves all logs of a node and is as urgent as they are: when a log is full, writes wait for it.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use node_env::{Env, FileError, FileErrorKind, Loop, LoopHandle, LoopPoll, Phase, Priority, Waker};
+use parking_lot::Mutex;
+
+use super::segment::SegmentHeader;
+use super::state::{Segment, SharedLog, path};
+use super::{LogLocation, SYNC_LOG_DIRECTORY, SYNC_LOG_SEGMENT};
+
+/// After the operating system refused a segment.
+const RETRY: Duration = Duration::from_millis(500);
+
+type Logs = Arc<Mutex<Vec<Weak<SharedLog>>>>;
+
+/// The thread that makes segments, as those who start and end logs see it.
+pub(crate) struct SegmentAllocator {
+    logs: Logs,
+    thread: LoopHandle,
+}
+
+impl SegmentAllocator {
+    pub(crate) fn start(env: &Env) -> Self {
+        let logs = Logs::default();
+        let body = AllocatorLoop {
+            logs: Arc::clone(&logs),
+            state: AllocationState::Healthy,
+        };
+        Self {
+            logs,
+            thread: env
+                .spawn
+                .dedicated("log segments", Priority::Foreground, Box::new(body)),
+        }
+    }
+
+    /// Wakes the thread of segments: a log wants one, or gives one back.
+    pub(crate) fn waker(&self) -> Waker {
+        self.thread.waker()
+    }
+
+    /// Looks after a log for as long as it is there.
+    pub(crate) fn serve(&self, log: &Arc<SharedLog>) {
+        let mut logs = self.logs.lock();
+        logs.retain(|log| log.strong_count() > 0);
+        logs.push(Arc::downgrade(log));
+    }
+
+    pub(crate) fn thread(&self) -> &LoopHandle {
+        &self.thread
+    }
+}
+
+/// Whether logs get the segments that they want.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AllocationState {
+    Healthy,
+    /// New ones are refused; writes go on in those that are there.
+    Failing,
+    /// Writes are refused too.
+    Exhausted,
+}
+
+struct AllocatorLoop {
+    logs: Logs,
+    state: AllocationState,
+}
+
+impl AllocatorLoop {
+    /// Says once what has changed, however often it is tried.
+    fn log_transition(&mut self, now: AllocationState, error: Option<&FileError>) {
+        let before = std::mem::replace(&mut self.state, now);
+        let is_full = error.is_some_and(FileError::is_full);
+        let error = error.map(tracing::field::display);
+        match (before, now) {
+            (AllocationState::Healthy | AllocationState::Failing, AllocationState::Exhausted)
+                if !is_full =>
+            {
+                tracing::error!(
+                    error,
+                    "failed to allocate a commit log segment: rejecting writes"
+                );
+            }
+            (AllocationState::Healthy | AllocationState::Failing, AllocationState::Exhausted) => {
+                tracing::error!(error, "the commit log is full: rejecting writes");
+            }
+            (AllocationState::Healthy, AllocationState::Failing) => tracing::warn!(
+                error,
+                "failed to allocate a commit log segment; writes continue in the preallocated ones"
+            ),
+            (AllocationState::Failing | AllocationState::Exhausted, AllocationState::Healthy) => {
+                tracing::info!("commit log segment allocation recovered: accepting writes");
+            }
+            // That writes go on is told when the disk gives segments again.
+            (AllocationState::Exhausted, AllocationState::Failing) => {
+                self.state = AllocationState::Exhausted
+            }
+            (AllocationState::Healthy, AllocationState::Healthy)
+            | (AllocationState::Failing, AllocationState::Failing)
+            | (AllocationState::Exhausted, AllocationState::Exhausted) => {}
+        }
+    }
+}
+
+impl Loop for AllocatorLoop {
+    fn poll(&mut self, phase: Phase) -> LoopPoll {
+        if phase == Phase::Stopping {
+            return LoopPoll::Done;
+        }
+        let logs: Vec<_> = self.logs.lock().iter().filter_map(Weak::upgrade).collect();
+        let mut status = AllocationState::Healthy;
+        let mut allocation_error = None;
+        for log in logs {
+            if let Err(error) = log.allocate() {
+                status = if status == AllocationState::Exhausted || log.is_full() {
+                    AllocationState::Exhausted
+                } else {
+                    AllocationState::Failing
+                };
+                allocation_error.get_or_insert(error);
+            }
+        }
+        self.log_transition(status, allocation_error.as_ref());
+        match allocation_error {
+            Some(_) => LoopPoll::IdleFor(RETRY),
+            None => LoopPoll::Idle,
+        }
+    }
+}
+
+impl SharedLog {
+    /// Makes the segments that are wanted, from free ones first, and removes free ones that are too many.
+    ///
+    /// # Errors
+    /// [`FileErrorKind::Full`] when there is no space: call again when some came back; others: try again later.
+    pub(super) fn allocate(&self) -> Result<(), FileError> {
+        // One at a time, so that numbers come in order.
+        let _allocating = self.allocating.lock();
+        loop {
+            let (free, length, number, salt) = {
+                let state = &mut *self.lock();
+                let Some(length) = state.missing(&self.options) else {
+                    break;
+                };
+                let fits = |segment: &Arc<Segment>| segment.length == length;
+                let free = state.free.iter().position(fits);
+                let free = free.map(|at| state.free.swap_remove(at));
+                let number = state.next_number;
+                state.next_number += 1;
+                (free, length, number, state.salt())
+            };
+            let made = match free {
+                Some(free) => recycle(&self.location, &free, number, salt)
+                    .inspect(|_| self.counters.segments_recycled.add(1)),
+                None => create(&self.location, number, salt, length)
+                    .inspect(|_| self.counters.segments_created.add(1)),
+            };
+            let mut state = self.lock();
+            state.allocation_error = made.as_ref().err().cloned();
+            if made.is_err() {
+                // The next one takes the place of what may be left of this one: a gap, or an empty file before others, is
+                // a loss.
+                state.next_number = number;
+            }
+            let made = made.map(|segment| state.spares.push_back(Arc::new(segment)));
+            drop(state);
+            self.space_changed.notify_waiters();
+            made?;
+        }
+        self.remove_free()
+    }
+
+    /// Makes segments in reserve, on the thread of the log: a write has failed, and what it wrote needs another place.
+    pub(super) fn allocate_spares(&self) -> Result<(), FileError> {
+        self.lock().wants_spares = true;
+        self.allocate()
+    }
+
+    /// Keeps as many free segments as there are spares, to be used again, and removes the others.
+    fn remove_free(&self) -> Result<(), FileError> {
+        loop {
+            let free = {
+                let free = &mut self.lock().free;
+                let odd = free
+                    .iter()
+                    .position(|one| one.length != self.options.segment_bytes);
+                match odd.or(free.len().checked_sub(self.options.spares + 1)) {
+                    Some(at) => free.swap_remove(at),
+                    None => return Ok(()),
+                }
+            };
+            match self.location.files.remove(&free.path) {
+                Ok(()) => self.counters.segments_removed.add(1),
+                Err(error) if error.kind == FileErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}
+
+/// A new file, zero-filled and synced, with its name synced too.
+fn create(
+    location: &LogLocation,
+    number: u64,
+    salt: u64,
+    length: u64,
+) -> Result<Segment, FileError> {
+    let path = path(location, number);
+    match location.files.remove(&path) {
+        Ok(()) => {}
+        Err(error) if error.kind == FileErrorKind::NotFound => {}
+        Err(error) => return Err(error),
+    }
+    let file = location.files.create(&path, length, SYNC_LOG_SEGMENT)?;
+    // The header becomes durable with the first frames: the sync that covers them covers it.
+    file.write_at(0, &header(location, number, salt, length))?;
+    location
+        .files
+        .sync_dir(&location.directory, SYNC_LOG_DIRECTORY)?;
+    Ok(Segment {
+        file,
+        path,
+        number,
+        salt,
+        length,
+    })
+}
+
+/// The same file under another number and salt; its old frames are in the engine.
+///
+/// The header is not synced here: it becomes durable with the first frames, and replay goes by the header. The name is,
+/// so that numbers have no gap after a crash.
+fn recycle(
+    location: &LogLocation,
+    free: &Segment,
+    number: u64,
+    salt: u64,
+) -> Result<Segment, FileError> {
+    let path = path(location, number);
+    free.file
+        .write_at(0, &header(location, number, salt, free.length))?;
+    location.files.rename(&free.path, &path)?;
+    location
+        .files
+        .sync_dir(&location.directory, SYNC_LOG_DIRECTORY)?;
+    Ok(Segment {
+        file: Arc::clone(&free.file),
+        path,
+        number,
+        salt,
+        length: free.length,
+    })
+}
+
+fn header(
+    location: &LogLocation,
+    number: u64,
+    salt: u64,
+    length: u64,
+) -> [u8; super::segment::HEADER] {
+    let header = SegmentHeader {
+        log: location.id.number(),
+        number,
+        salt,
+        length,
+    };
+    header.encode(location.owner)
+}

@@ -1,0 +1,141 @@
+//! Memtable flush. One flush worker per node is the only writer of the engine.
+//!
+//! ```text
+//!  shards, oldest sealed memtable first ─┐
+//!  local store ──────────────────────────┤        one job at a time        Ingest: rows, headers, chunks,
+//!  imports (streams, repair) ────────────┼─► queue ─► read older, merge ─►  index and flushed position
+//!  tombstone GC ─────────────────────────┤            shadow, purge         in one atomic, durable batch
+//!  metadata: dead spaces, numbers ───────┘
+//! ```
+//!
+//! The newest version of a key hides the older ones whole. So a merge reads the older row, and nobody may write that row
+//! between this reading and the end of the ingest: a merge that began before the last one ended loses rows. The
+//! worker therefore has **one slot**; that slot is the whole mechanism, and a test that gives it two shows the loss.
+//!
+//! What is merged goes into the ingest at once, row by row, and a large row part by part, so a merge holds little in memory,
+//! whatever the size of rows and memtables.
+//! However large it gets, it stays one ingest: the flushed position of the log is true with the last row and not before.
+//!
+//! Cost of a flush: one sorted read for each row that is flushed (a filter lookup if it is new), one write.
+//! A step handles a few hundred rows, so that other work gets its share.
+
+mod large_row;
+mod memtable;
+mod metadata;
+mod partition;
+mod shadow;
+mod sink;
+mod tombstone_gc;
+mod worker;
+
+pub(crate) use metadata::MetadataChange;
+use tombstone_gc::GcCursors;
+pub(crate) use worker::{FlushLoop, FlushWorker};
+
+use std::sync::{Arc, OnceLock};
+
+use backend::Engine;
+use cql_types::WriteTime;
+use node_env::{InjectedBugs, NodeClock, Waker};
+
+use crate::backpressure::CompactionBacklog;
+use crate::commitlog::{LogPosition, SharedLog};
+use crate::error::StorageError;
+use crate::layout::metadata_keys::MetadataKey;
+use crate::purge::rules::PurgeRules;
+use crate::purge::watermark::PurgeWatermarks;
+use crate::stats::NodeCounters;
+
+/// How many older rows, and bytes of them, may still be looked at.
+#[derive(Clone, Copy, Debug)]
+struct WorkBudget {
+    rows: usize,
+    bytes: usize,
+}
+
+impl WorkBudget {
+    /// Of one step.
+    const STEP: Self = Self {
+        rows: 256,
+        bytes: 4 << 20,
+    };
+
+    /// Of one flush, for what its range and partition tombstones shadow; the rest is left to tombstone GC.
+    const SHADOW: Self = Self {
+        rows: 10_000,
+        bytes: 64 << 20,
+    };
+
+    /// Of one batch of tombstone GC: some tens of milliseconds, for which a flush may have to wait.
+    const GC_BATCH: Self = Self {
+        rows: 16_384,
+        bytes: 32 << 20,
+    };
+
+    /// Charges one row. Saturates on purpose: the last row may exceed what is left, and ends the work.
+    fn spend(&mut self, bytes: usize) {
+        self.rows = self.rows.saturating_sub(1);
+        self.bytes = self.bytes.saturating_sub(bytes);
+    }
+
+    fn is_spent(self) -> bool {
+        self.rows == 0 || self.bytes == 0
+    }
+}
+
+/// The log that the schema is in, once it is open.
+pub(crate) type LocalLog = Arc<OnceLock<Arc<SharedLog>>>;
+
+/// The parts of a node that merges need.
+pub(crate) struct FlushContext {
+    pub(crate) engine: Arc<dyn Engine>,
+    pub(crate) backlog: Arc<CompactionBacklog>,
+    pub(crate) watermarks: Arc<PurgeWatermarks>,
+    pub(crate) spaces: Arc<PurgeRules>,
+    pub(crate) clock: Arc<NodeClock>,
+    pub(crate) counters: Arc<NodeCounters>,
+    /// Compaction is due after every ingest.
+    pub(crate) compactor: Waker,
+    /// The largest assigned write time that is stored.
+    pub(crate) assigned: WriteTime,
+    pub(crate) local_log: LocalLog,
+    /// How long the parts of large rows are.
+    pub(crate) part_bytes: usize,
+    pub(crate) bugs: InjectedBugs,
+    /// Notes for tombstone GC.
+    pub(crate) tombstone_gc: TombstoneGcState,
+}
+
+impl FlushContext {
+    /// Up to where the log of the local store is durable, as an entry of the store. It goes into the engine with everything
+    /// that may depend on a definition in that log, so that the end of the log cannot be lost unnoticed.
+    fn schema_log_position(&self) -> Option<(Vec<u8>, u64)> {
+        let log = self.local_log.get()?;
+        let durable = log.durable();
+        // A log that was never written has no files.
+        (durable != LogPosition::NONE).then(|| (MetadataKey::Durable(log.id()).encode(), durable.0))
+    }
+}
+
+/// Notes that flushes leave for tombstone GC.
+#[derive(Debug, Default)]
+pub(crate) struct TombstoneGcState {
+    /// How far it is in large partitions, and whether flushes disturbed it there.
+    cursors: GcCursors,
+    /// A flush left rows to it that should go at once.
+    is_due: bool,
+    /// Rows that flushes merged and that tombstone GC has not matched yet.
+    merged_rows: u64,
+}
+
+/// The outcome of a job's step.
+#[derive(Debug)]
+enum Step {
+    More,
+    Finished,
+}
+
+/// A job in progress.
+trait FlushJob: Send {
+    fn step(&mut self, context: &mut FlushContext) -> Result<Step, StorageError>;
+}

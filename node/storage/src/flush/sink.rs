@@ -1,0 +1,291 @@
+//! Where a merge writes: rows are merged with their older version, shadowed, purged, and put, deleted or left alone.
+//!
+//! Everything goes into the engine's ingest at once, which lives from the first entry to the end of the merge: nothing
+//! waits in memory but entries of the index, and nothing is visible before [`Sink::finish`].
+//!
+//! What is damaged in the engine counts as absent here: the merge says so in the log and goes on, since new rows must not
+//! wait for old ones that nobody can read. Bytes that were read and make no sense are set aside, in a space of their own.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use backend::Engine;
+use bytes::Bytes;
+use cql_mutation::{Deletion, PurgePolicy, Purged, RowBuf, RowRef, Shadowed, merge, purge, shadow};
+use cql_types::{Space, WriteTime};
+
+use super::FlushContext;
+use crate::error::StorageError;
+use crate::layout::VALUE_MAX;
+use crate::layout::long_keys::{Reader, Writer};
+use crate::layout::metadata_keys::encode_damaged;
+use crate::layout::value::encode_number;
+use crate::stats::NodeCounters;
+
+/// The output of one merge, and its state of the engine.
+pub(super) struct Sink {
+    /// The engine as it was when the merge began; nobody writes it meanwhile.
+    pub(super) reader: Reader,
+    engine: Arc<dyn Engine>,
+    /// Begun with the first entry.
+    writer: Option<Writer>,
+    /// What lies behind all partitions in key order: values, or nothing to delete an entry.
+    last: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
+    /// For each space the largest write time of anything that was purged.
+    purged: BTreeMap<Space, WriteTime>,
+    pub(super) stats: MergeStats,
+    scratch: Vec<u8>,
+}
+
+/// Counts of a merge; added to the node's only when it is installed.
+#[derive(Debug, Default)]
+pub(super) struct MergeStats {
+    /// Rows merged.
+    pub(super) rows: u64,
+    /// Rows among them of which the engine had an older version.
+    pub(super) with_older: u64,
+    /// Rows of which nothing was left.
+    pub(super) dropped: u64,
+    /// Older rows that a range or partition tombstone removed or trimmed.
+    pub(super) shadowed: u64,
+    /// Range and partition tombstones purged.
+    pub(super) tombstones_purged: u64,
+    /// Older values that could not be read.
+    damaged: u64,
+    /// Bytes of keys and values written.
+    bytes: u64,
+}
+
+impl MergeStats {
+    fn count(self, counters: &NodeCounters) {
+        counters.rows_merged.add(self.rows);
+        counters.rows_with_older.add(self.with_older);
+        counters.rows_dropped.add(self.dropped);
+        counters.rows_shadowed.add(self.shadowed);
+        counters.tombstones_purged.add(self.tombstones_purged);
+        counters.damaged.add(self.damaged);
+        counters.bytes_written.add(self.bytes);
+    }
+}
+
+/// The row before and after.
+pub(super) struct RowChange<'a> {
+    pub(super) key: &'a [u8],
+    pub(super) older: Option<&'a Bytes>,
+    pub(super) newer: RowRef<'a>,
+    pub(super) deletion: Option<Deletion>,
+}
+
+impl Sink {
+    /// Takes the snapshot of the engine; from here on the merge must be alone.
+    pub(super) fn new(context: &FlushContext) -> Self {
+        Self {
+            reader: Reader::for_flush(&*context.engine),
+            engine: Arc::clone(&context.engine),
+            writer: None,
+            last: BTreeMap::new(),
+            purged: BTreeMap::new(),
+            stats: MergeStats::default(),
+            scratch: Vec::new(),
+        }
+    }
+
+    /// The stored value of a key, if it can be read.
+    pub(super) fn older(&mut self, key: &[u8]) -> Result<Option<Bytes>, StorageError> {
+        match self.reader.get(key) {
+            Err(error) if error.is_damage() => {
+                self.damaged(key, None, &error);
+                Ok(None)
+            }
+            read => read,
+        }
+    }
+
+    /// Notes that a stored value is damaged, and keeps its bytes if there are any.
+    pub(super) fn damaged(&mut self, key: &[u8], value: Option<&Bytes>, error: &StorageError) {
+        let name = Bytes::copy_from_slice(key);
+        tracing::error!(key = ?name, kept = value.is_some(), error = %error, "stored data is damaged; the flush continues without it");
+        self.stats.damaged += 1;
+        if let Some(value) = value {
+            self.last.insert(encode_damaged(key), Some(value.to_vec()));
+        }
+    }
+
+    /// Keeps a value that the engine would refuse, in pieces. No batch that the log takes has one; a merge that insisted on it
+    /// would fail for ever.
+    fn set_aside(&mut self, key: &[u8], value: &[u8]) {
+        let name = Bytes::copy_from_slice(key);
+        tracing::error!(key = ?name, bytes = value.len(), max = VALUE_MAX, "a value is too large to be stored; it is quarantined, and reads will not return it");
+        self.stats.damaged += 1;
+        for (number, piece) in (0_u32..).zip(value.chunks(VALUE_MAX / 4)) {
+            let key = [&encode_damaged(key)[..], &number.to_be_bytes()].concat();
+            self.last.insert(key, Some(piece.to_vec()));
+        }
+    }
+
+    /// Adds an entry of the tombstone GC index.
+    pub(super) fn put_index(&mut self, entry: Vec<u8>) {
+        self.last.insert(entry, Some(encode_number(0).to_vec()));
+    }
+
+    /// Removes an entry of the tombstone GC index.
+    pub(super) fn delete_index(&mut self, entry: Vec<u8>) {
+        self.last.insert(entry, None);
+    }
+
+    fn write(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), StorageError> {
+        if let Some(value) = value.filter(|value| value.len() > VALUE_MAX) {
+            self.set_aside(key, value);
+            return Ok(());
+        }
+        let writer = match &mut self.writer {
+            Some(writer) => writer,
+            none => none.insert(Writer::new(self.engine.ingest()?, self.reader.clone())),
+        };
+        let written = match value {
+            Some(value) => writer.put(key, value),
+            None => writer.delete(key),
+        };
+        if let Err(StorageError::Engine(backend::Error::OutOfOrder)) = written {
+            // The engine compares the keys anyway. As an error, this would come back with every try.
+            unreachable!("a merge wrote {key:?} after a larger key");
+        }
+        self.stats.bytes += (key.len() + value.map_or(0, <[u8]>::len)) as u64;
+        written
+    }
+
+    /// Adds a value; keys ascend.
+    pub(super) fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
+        self.write(key, Some(value))
+    }
+
+    /// Removes a key; keys ascend.
+    pub(super) fn delete(&mut self, key: &[u8]) -> Result<(), StorageError> {
+        self.write(key, None)
+    }
+
+    /// Puts, deletes, or leaves a value as it is.
+    pub(super) fn replace(
+        &mut self,
+        key: &[u8],
+        older: Option<&[u8]>,
+        newer: Option<&[u8]>,
+    ) -> Result<(), StorageError> {
+        match (older, newer) {
+            (Some(old), Some(new)) if old == new => Ok(()),
+            (_, Some(new)) => self.put(key, new),
+            (Some(_), None) => self.delete(key),
+            (None, None) => Ok(()),
+        }
+    }
+
+    /// Merges a row, takes away what the deletion shadows and what the policy allows, and writes what is left.
+    pub(super) fn row(
+        &mut self,
+        space: Space,
+        policy: &PurgePolicy,
+        change: RowChange<'_>,
+    ) -> Result<(), StorageError> {
+        let Some(older) = change.older else {
+            return self.merged_row(space, policy, change);
+        };
+        let mut scratch = std::mem::take(&mut self.scratch);
+        scratch.clear();
+        merge(RowRef::trusted(older), change.newer, &mut scratch);
+        let newer = RowRef::trusted(&scratch);
+        let written = self.merged_row(space, policy, RowChange { newer, ..change });
+        self.scratch = scratch;
+        written
+    }
+
+    /// As [`Sink::row`], where the newer version has the older one in it.
+    pub(super) fn merged_row(
+        &mut self,
+        space: Space,
+        policy: &PurgePolicy,
+        change: RowChange<'_>,
+    ) -> Result<(), StorageError> {
+        self.stats.rows += 1;
+        self.stats.with_older += u64::from(change.older.is_some());
+        let left = self.trim(space, policy, change.newer, change.deletion);
+        let newer = match &left {
+            Remainder::Same => Some(change.newer.as_bytes()),
+            Remainder::Less(row) => Some(row.as_bytes()),
+            Remainder::Nothing => {
+                self.stats.dropped += 1;
+                None
+            }
+        };
+        self.replace(change.key, change.older.map(|older| &older[..]), newer)
+    }
+
+    fn trim(
+        &mut self,
+        space: Space,
+        policy: &PurgePolicy,
+        row: RowRef<'_>,
+        deletion: Option<Deletion>,
+    ) -> Remainder {
+        let shadowed = match deletion.map(|deletion| shadow(row, deletion)) {
+            Some(Shadowed::Gone) => return Remainder::Nothing,
+            Some(Shadowed::Partly(rest)) => Some(rest),
+            Some(Shadowed::Untouched) | None => None,
+        };
+        let view = shadowed.as_ref().map_or(row, RowBuf::as_ref);
+        match (self.purge(space, policy, view), shadowed) {
+            (Purged::Unchanged, None) => Remainder::Same,
+            (Purged::Unchanged, Some(rest)) => Remainder::Less(rest),
+            (Purged::Changed(rest), _) => Remainder::Less(rest),
+            (Purged::Nothing, _) => Remainder::Nothing,
+        }
+    }
+
+    /// Drops what the policy allows, and notes what it was.
+    pub(super) fn purge(&mut self, space: Space, policy: &PurgePolicy, row: RowRef<'_>) -> Purged {
+        let purged = purge(row, policy);
+        if purged != Purged::Unchanged
+            && let Some(newest) = policy.newest_purged(row)
+        {
+            self.purged(space, newest);
+        }
+        purged
+    }
+
+    /// Notes that a tombstone of this write time was purged.
+    pub(super) fn purged(&mut self, space: Space, time: WriteTime) {
+        let newest = self.purged.entry(space).or_insert(WriteTime::MIN);
+        *newest = time.max(*newest);
+    }
+
+    pub(super) fn has_purged(&self) -> bool {
+        !self.purged.is_empty()
+    }
+
+    /// Whether writes older than what was purged have arrived since: then nothing may be purged this time.
+    pub(super) fn purged_above_watermark(&self, watermark_of: impl Fn(Space) -> WriteTime) -> bool {
+        self.purged
+            .iter()
+            .any(|(space, newest)| watermark_of(*space) <= *newest)
+    }
+
+    /// Installs everything: atomic, durable, visible. Without an entry there is nothing to install.
+    pub(super) fn finish(&mut self, context: &FlushContext) -> Result<(), StorageError> {
+        for (key, value) in std::mem::take(&mut self.last) {
+            self.write(&key, value.as_deref())?;
+        }
+        if let Some(writer) = self.writer.take() {
+            writer.finish()?;
+            context.backlog.update(&*context.engine);
+            context.compactor.wake();
+        }
+        std::mem::take(&mut self.stats).count(&context.counters);
+        Ok(())
+    }
+}
+
+/// The rest of a row.
+enum Remainder {
+    Same,
+    Less(RowBuf),
+    Nothing,
+}

@@ -1,0 +1,251 @@
+//! A batch of tombstone GC: the work of one ingest, after which other jobs run.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use backend::Direction;
+use cql_types::{Seconds, Space, WriteTime};
+use node_env::injected_bug;
+
+use super::cursor::GcCursor;
+use super::index::DuePartition;
+use super::partition::{GcProgress, PartitionGc};
+use crate::error::StorageError;
+use crate::flush::partition::gc_due;
+use crate::flush::sink::Sink;
+use crate::flush::{FlushContext, Step, WorkBudget};
+use crate::layout::key::PartitionPrefix;
+use crate::layout::metadata_keys::{MetadataKey, encode_gc_index_key};
+use crate::purge::rules::{SpaceRules, key_bounds};
+use crate::space::SpaceRange;
+
+/// Dead spaces that one batch forgets.
+const SPACES_MAX: usize = 1024;
+
+/// Tombstones that should be gone and have to stay are looked at again after so many seconds, and then after twice as
+/// long each time: the purge watermark rises with the next flush, but it may also wait for somebody who knows the table.
+const RETRY_S: u32 = 60;
+
+/// After so many seconds partitions with damaged blocks are tried again.
+const RETRY_DAMAGED_S: u32 = 24 * 60 * 60;
+
+/// Partitions get at least so much of a batch, however many are due.
+const SHARE_MIN: WorkBudget = WorkBudget {
+    rows: 1_024,
+    bytes: 1 << 20,
+};
+
+/// A batch in progress.
+pub(super) struct GcBatch {
+    rules: Arc<SpaceRules>,
+    pub(super) now: Seconds,
+    pub(super) sink: Sink,
+    left: WorkBudget,
+    /// The budget of each partition.
+    share: WorkBudget,
+    visit: Option<(DuePartition, PartitionGc)>,
+    /// How far walks will be when the batch is installed.
+    cursors: Vec<(PartitionPrefix, Option<GcCursor>)>,
+    /// Dead spaces of which nothing is left.
+    forgotten: BTreeSet<Space>,
+    /// Something that is due needs another batch.
+    pub(super) again: bool,
+}
+
+impl GcBatch {
+    pub(super) fn new(context: &FlushContext) -> Self {
+        Self {
+            rules: context.spaces.rules(),
+            now: context.clock.purge_seconds(),
+            sink: Sink::new(context),
+            left: WorkBudget::GC_BATCH,
+            share: SHARE_MIN,
+            visit: None,
+            cursors: Vec::new(),
+            forgotten: BTreeSet::new(),
+            again: false,
+        }
+    }
+
+    /// Divides the batch among so many partitions.
+    pub(super) fn share_among(&mut self, partitions: usize) {
+        let part = |of: usize, min: usize| (of / partitions.max(1)).max(min);
+        self.share = WorkBudget {
+            rows: part(self.left.rows, SHARE_MIN.rows),
+            bytes: part(self.left.bytes, SHARE_MIN.bytes),
+        };
+    }
+
+    /// Removes the marks of dead spaces of which nothing is left. They come first in key order.
+    pub(super) fn forget_reclaimed(&mut self, context: &FlushContext) -> Result<(), StorageError> {
+        if context.engine.stats().pending_discards > 0 {
+            return Ok(());
+        }
+        let rules = Arc::clone(&self.rules);
+        for range in rules.dead_ranges() {
+            let (start, end) = key_bounds(range);
+            let reader = &self.sink.reader;
+            if range == SpaceRange::whole(range.space)
+                && !context.watermarks.is_pinned(range.space)
+                && reader
+                    .scan(start, end, Direction::Forward)?
+                    .next()?
+                    .is_none()
+            {
+                if self.forgotten.len() == SPACES_MAX {
+                    self.again = true;
+                    break;
+                }
+                self.forgotten.insert(range.space);
+            }
+        }
+        let gone = rules
+            .dead_ranges()
+            .filter(|range| self.forgotten.contains(&range.space));
+        let marks: BTreeSet<Vec<u8>> = gone
+            .map(|range| MetadataKey::Dead(range).encode())
+            .collect();
+        for mark in marks {
+            self.sink.delete(&mark)?;
+        }
+        Ok(())
+    }
+
+    /// Removes entries of the index that name no partition.
+    pub(super) fn drop_damaged(&mut self, entries: Vec<Vec<u8>>) {
+        for entry in entries {
+            tracing::error!(
+                ?entry,
+                "removing a damaged entry of the tombstone GC index; tombstones of its partition are kept until it gets another one"
+            );
+            self.sink.delete_index(entry);
+        }
+    }
+
+    /// Goes on with the partition in progress, begins the next one of the page, or installs what was done.
+    pub(super) fn step(
+        &mut self,
+        context: &mut FlushContext,
+        page: &mut VecDeque<DuePartition>,
+    ) -> Result<Step, StorageError> {
+        let (due, visited) = match self.visit.take() {
+            Some((due, visit)) => {
+                let visited = self.resume(context, &due, visit);
+                (due, visited)
+            }
+            None => match page.pop_front() {
+                Some(due) if !self.left.is_spent() => {
+                    let opened = self.open(context, &due);
+                    (due, opened)
+                }
+                later => {
+                    later.into_iter().for_each(|due| page.push_front(due));
+                    self.finish(context)?;
+                    return Ok(Step::Finished);
+                }
+            },
+        };
+        match visited {
+            Ok(Next::PartitionGc(visit)) => self.visit = Some((due, *visit)),
+            Ok(Next::Again(cursor)) => {
+                self.again = true;
+                self.cursors.push((due.prefix, Some(cursor)));
+            }
+            Ok(Next::At(time)) => self.reschedule(due, time),
+            Err(error) if error.is_damage() => {
+                let (space, token, key) = (due.space, due.token, &due.key);
+                tracing::error!(%space, ?token, ?key, error = %error, "keeping the tombstones of a partition that cannot be read completely");
+                context.counters.damaged.add(1);
+                self.reschedule(due, Some(self.now.after(RETRY_DAMAGED_S)));
+            }
+            Err(error) => return Err(error),
+        }
+        Ok(Step::More)
+    }
+
+    fn open(&mut self, context: &FlushContext, due: &DuePartition) -> Result<Next, StorageError> {
+        self.left.spend(0);
+        if self.rules.is_dead(due.space, due.token) {
+            return Ok(Next::At(None));
+        }
+        let cursor = context.tombstone_gc.cursors.get(&due.prefix);
+        let visit = PartitionGc::open(due, cursor, self.share, &self.sink.reader)?;
+        Ok(visit.map_or(Next::At(None), |visit| Next::PartitionGc(Box::new(visit))))
+    }
+
+    fn resume(
+        &mut self,
+        context: &FlushContext,
+        due: &DuePartition,
+        mut visit: PartitionGc,
+    ) -> Result<Next, StorageError> {
+        Ok(match visit.step(due, &mut self.sink, &mut self.left)? {
+            GcProgress::Pending => Next::PartitionGc(Box::new(visit)),
+            GcProgress::Again => Next::Again(visit.cursor),
+            GcProgress::Complete => {
+                let watermark = if injected_bug!(context.bugs, IgnorePurgeWatermark) {
+                    WriteTime::MAX
+                } else {
+                    context.watermarks.watermark(due.space)
+                };
+                let policy = self.rules.policy(due.space, self.now, watermark);
+                let (deletion, tombstones) = visit.purge(due, &policy, &mut self.sink)?;
+                let grace = self.rules.gc_grace_s(due.space);
+                let next = gc_due(deletion, &tombstones, grace);
+                Next::At(next.map(|time| match self.now.0.saturating_sub(time.0) {
+                    late if late >= 0 => {
+                        Seconds(self.now.0.saturating_add(late)).max(self.now.after(RETRY_S))
+                    }
+                    _ => time,
+                }))
+            }
+        })
+    }
+
+    /// The partition is done with until that second, or for good.
+    fn reschedule(&mut self, due: DuePartition, next: Option<Seconds>) {
+        for entry in due.entries {
+            self.sink.delete_index(entry);
+        }
+        if let Some(next) = next {
+            self.sink.put_index(encode_gc_index_key(next, &due.prefix));
+        }
+        self.cursors.push((due.prefix, None));
+    }
+
+    fn finish(&mut self, context: &mut FlushContext) -> Result<(), StorageError> {
+        let looked_at = (WorkBudget::GC_BATCH.rows - self.left.rows) as u64;
+        // A batch may have looked at more than flushes have brought since the last one.
+        context.tombstone_gc.merged_rows =
+            context.tombstone_gc.merged_rows.saturating_sub(looked_at);
+        context.counters.tombstone_gc_rows.add(looked_at);
+        if !injected_bug!(context.bugs, IgnorePurgeWatermark)
+            && self
+                .sink
+                .purged_above_watermark(|space| context.watermarks.watermark(space))
+        {
+            // Older writes have just arrived. The next batch knows of them, and nothing of this one has happened.
+            self.again = true;
+            return Ok(());
+        }
+        self.sink.finish(context)?;
+        for (partition, cursor) in std::mem::take(&mut self.cursors) {
+            context.tombstone_gc.cursors.set(partition, cursor);
+        }
+        if !self.forgotten.is_empty() {
+            tracing::debug!(spaces = ?self.forgotten, "dropped spaces are fully reclaimed");
+            context.spaces.forget_dead(&self.forgotten);
+        }
+        Ok(())
+    }
+}
+
+/// The next step of a partition.
+enum Next {
+    /// The visit goes on.
+    PartitionGc(Box<PartitionGc>),
+    /// Another visit, in another batch.
+    Again(GcCursor),
+    /// It is due again at a second, or not at all.
+    At(Option<Seconds>),
+}

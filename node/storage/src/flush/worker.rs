@@ -1,0 +1,183 @@
+//! The flush worker: its loop and its job queue.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use node_env::{Loop, LoopPoll, Phase, Waker, injected_bug};
+use parking_lot::Mutex;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
+
+use super::memtable::MemtableFlush;
+use super::metadata::MetadataChange;
+use super::tombstone_gc::TombstoneGc;
+use super::{FlushContext, FlushJob, Step};
+use crate::error::StorageError;
+use crate::memtable::Memtable;
+
+/// Jobs that may wait. Each shard has one flush here and a node at most 256 shards, so that a flush always finds a place;
+/// schema changes and imports beyond it wait outside.
+const JOBS_MAX: usize = 1_024;
+
+/// Work for the flush worker. It is begun only when its turn comes.
+enum Job {
+    Flush(Arc<Memtable>),
+    Store(MetadataChange),
+    TombstoneGc,
+}
+
+/// The waiter for a job, and the place that the job takes until then.
+pub(super) struct Completion {
+    sender: oneshot::Sender<Result<(), StorageError>>,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Completion {
+    pub(super) fn complete(self, result: Result<(), StorageError>) {
+        // The caller may have gone; the work is done all the same.
+        drop(self.sender.send(result));
+    }
+}
+
+#[derive(Default)]
+struct Queue {
+    jobs: VecDeque<(Job, Completion)>,
+    /// Set when the loop has ended: nobody would do the jobs.
+    is_closed: bool,
+}
+
+/// The way to the flush worker; cheap to clone.
+#[derive(Clone)]
+pub(crate) struct FlushWorker {
+    queue: Arc<Mutex<Queue>>,
+    permits: Arc<Semaphore>,
+    waker: Waker,
+}
+
+impl FlushWorker {
+    /// Merges a memtable into the engine; durable and visible when it returns.
+    pub(crate) async fn flush(&self, memtable: Arc<Memtable>) -> Result<(), StorageError> {
+        self.run(Job::Flush(memtable)).await
+    }
+
+    /// Changes entries of the store; durable when it returns.
+    pub(crate) async fn store(&self, change: MetadataChange) -> Result<(), StorageError> {
+        self.run(Job::Store(change)).await
+    }
+
+    /// Looks at all partitions whose tombstones may go by now.
+    pub(crate) async fn purge_tombstones(&self) -> Result<(), StorageError> {
+        self.run(Job::TombstoneGc).await
+    }
+
+    async fn run(&self, job: Job) -> Result<(), StorageError> {
+        let permit = Arc::clone(&self.permits).acquire_owned().await;
+        let (sender, result) = oneshot::channel();
+        let done = Completion {
+            sender,
+            _permit: permit.map_err(|_| StorageError::Stopped)?,
+        };
+        {
+            let mut queue = self.queue.lock();
+            if queue.is_closed {
+                return Err(StorageError::Stopped);
+            }
+            queue.jobs.push_back((job, done));
+        }
+        self.waker.wake();
+        result.await.unwrap_or(Err(StorageError::Stopped))
+    }
+}
+
+/// The body of the flush worker.
+pub(crate) struct FlushLoop {
+    context: FlushContext,
+    queue: Arc<Mutex<Queue>>,
+    active: VecDeque<(Box<dyn FlushJob>, Completion)>,
+    /// **The exclusiveness of the flush worker**: no job begins while so many are in progress.
+    slots: usize,
+    /// Merges when no job does.
+    tombstone_gc: TombstoneGc,
+}
+
+impl FlushLoop {
+    /// The loop, and how to reach it once it was started and its waker is known.
+    pub(crate) fn new(context: FlushContext) -> (Self, impl FnOnce(Waker) -> FlushWorker) {
+        let queue = Arc::new(Mutex::new(Queue::default()));
+        let shared = Arc::clone(&queue);
+        let slots = if injected_bug!(context.bugs, ConcurrentFlushes) {
+            2
+        } else {
+            1
+        };
+        let body = Self {
+            tombstone_gc: TombstoneGc::new(&context),
+            context,
+            queue,
+            active: VecDeque::new(),
+            slots,
+        };
+        (body, move |waker| FlushWorker {
+            queue: shared,
+            permits: Arc::new(Semaphore::new(JOBS_MAX)),
+            waker,
+        })
+    }
+
+    /// Merges that have begun.
+    fn in_flight(&self) -> usize {
+        self.active.len() + usize::from(self.tombstone_gc.is_merging())
+    }
+
+    fn begin_jobs(&mut self, phase: Phase) {
+        let is_free = self.in_flight() == 0;
+        if is_free && phase == Phase::Running && self.tombstone_gc.is_behind_flushes(&self.context)
+        {
+            return;
+        }
+        while self.in_flight() < self.slots
+            && let Some((job, done)) = self.queue.lock().jobs.pop_front()
+        {
+            let job: Box<dyn FlushJob> = match job {
+                Job::Flush(memtable) => Box::new(MemtableFlush::new(memtable, &self.context)),
+                Job::Store(change) => Box::new(change),
+                Job::TombstoneGc => {
+                    self.tombstone_gc.request(done);
+                    continue;
+                }
+            };
+            self.active.push_back((job, done));
+        }
+    }
+}
+
+impl Loop for FlushLoop {
+    fn poll(&mut self, phase: Phase) -> LoopPoll {
+        if phase == Phase::Stopping {
+            self.tombstone_gc.stop();
+        }
+        self.begin_jobs(phase);
+        match (self.active.pop_front(), phase) {
+            (Some((mut job, done)), _) => match job.step(&mut self.context) {
+                Ok(Step::More) => self.active.push_front((job, done)),
+                Ok(Step::Finished) => done.complete(Ok(())),
+                Err(error) => done.complete(Err(error)),
+            },
+            (None, Phase::Running) => return self.tombstone_gc.poll(&mut self.context),
+            (None, Phase::Stopping) => return LoopPoll::Idle,
+        }
+        LoopPoll::Again
+    }
+}
+
+impl Drop for FlushLoop {
+    fn drop(&mut self) {
+        let jobs = {
+            let mut queue = self.queue.lock();
+            queue.is_closed = true;
+            std::mem::take(&mut queue.jobs)
+        };
+        for (_, done) in jobs {
+            done.complete(Err(StorageError::Stopped));
+        }
+    }
+}

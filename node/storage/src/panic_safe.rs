@@ -1,0 +1,135 @@
+//! A panic of the engine is an error of the call that ran into it, and the node goes on.
+//!
+//! Storage already copes with a call that has done any part of its work and then failed: the log is kept until an ingest
+//! has succeeded, and ingesting again changes nothing. So a panic needs no rule of its own.
+//!
+//! Snapshots and scans are not wrapped, which would cost every read an allocation; their one user, `layout::long_keys`, calls
+//! [`catch_panic`] itself.
+
+use std::io;
+use std::ops::Bound;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use backend::{
+    Bytes, CompactionGoal, Direction, Engine, Error, Health, Ingest, Ingested, Progress, Reclaimed,
+    Scan, Snapshot, Stats, VerifyReport,
+};
+use node_env::spawn::panic_text;
+
+/// Makes a call of the engine. Costs nothing unless it panics.
+#[inline]
+pub(crate) fn catch_panic<T>(call: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
+    catch_unwind(AssertUnwindSafe(call)).unwrap_or_else(|panic| Err(panicked(&panic_text(&*panic))))
+}
+
+#[cold]
+fn panicked(text: &str) -> Error {
+    Error::io(
+        "use the storage engine",
+        io::Error::other(format!("the engine panicked: {text}")),
+    )
+}
+
+/// An engine whose calls do not panic.
+pub(crate) struct PanicSafeEngine(pub(crate) Arc<dyn Engine>);
+
+fn snapshot(take: impl FnOnce() -> Arc<dyn Snapshot>) -> Arc<dyn Snapshot> {
+    catch_unwind(AssertUnwindSafe(take))
+        .unwrap_or_else(|panic| Arc::new(NoSnapshot(panic_text(&*panic))))
+}
+
+impl Engine for PanicSafeEngine {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        catch_panic(|| self.0.get(key))
+    }
+
+    fn snapshot(&self) -> Arc<dyn Snapshot> {
+        snapshot(|| self.0.snapshot())
+    }
+
+    fn survivors(&self) -> Arc<dyn Snapshot> {
+        snapshot(|| self.0.survivors())
+    }
+
+    fn ingest(&self) -> Result<Box<dyn Ingest>, Error> {
+        Ok(Box::new(PanicSafeIngest(Some(catch_panic(|| {
+            self.0.ingest()
+        })?))))
+    }
+
+    fn discard_range(&self, start: &[u8], end: Option<&[u8]>) -> Result<Reclaimed, Error> {
+        catch_panic(|| self.0.discard_range(start, end))
+    }
+
+    fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
+        catch_panic(|| self.0.compact(goal))
+    }
+
+    fn checkpoint(&self, directory: &Path) -> Result<(), Error> {
+        catch_panic(|| self.0.checkpoint(directory))
+    }
+
+    fn verify(&self, cancel: &AtomicBool) -> Result<VerifyReport, Error> {
+        catch_panic(|| self.0.verify(cancel))
+    }
+
+    fn stats(&self) -> Stats {
+        catch_panic(|| Ok(self.0.stats())).unwrap_or(Stats {
+            // Zero would let tombstone GC forget dead spaces.
+            pending_discards: 1,
+            ..Stats::default()
+        })
+    }
+
+    fn health(&self) -> Health {
+        catch_panic(|| Ok(self.0.health())).unwrap_or_else(|error| Health::ReadOnly {
+            reason: error.to_string(),
+        })
+    }
+
+    fn close(&self) -> Result<(), Error> {
+        catch_panic(|| self.0.close())
+    }
+}
+
+/// Stands for a snapshot that the engine did not give, with the words of its panic.
+struct NoSnapshot(String);
+
+impl Snapshot for NoSnapshot {
+    fn get(&self, _: &[u8]) -> Result<Option<Bytes>, Error> {
+        Err(panicked(&self.0))
+    }
+
+    fn scan(&self, _: Bound<&[u8]>, _: Bound<&[u8]>, _: Direction) -> Result<Box<dyn Scan>, Error> {
+        Err(panicked(&self.0))
+    }
+}
+
+/// `None` once it is finished.
+struct PanicSafeIngest(Option<Box<dyn Ingest>>);
+
+impl Ingest for PanicSafeIngest {
+    fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Error> {
+        catch_panic(|| self.0.as_mut().ok_or(Error::IngestFailed)?.put(key, value))
+    }
+
+    fn delete(&mut self, key: &[u8]) -> Result<(), Error> {
+        catch_panic(|| self.0.as_mut().ok_or(Error::IngestFailed)?.delete(key))
+    }
+
+    fn finish(mut self: Box<Self>) -> Result<Ingested, Error> {
+        catch_panic(|| self.0.take().ok_or(Error::IngestFailed)?.finish())
+    }
+
+    fn abort(self: Box<Self>) {}
+}
+
+impl Drop for PanicSafeIngest {
+    fn drop(&mut self) {
+        // The hook has logged the panic, and the next ingest shows whether the engine still works.
+        let _ = catch_panic(|| Ok(self.0.take().map(Ingest::abort)));
+    }
+}

@@ -1,0 +1,153 @@
+//! Range tombstones of the engine, found by position: what lies elsewhere in the partition is not read.
+
+use std::ops::Range;
+
+use backend::Direction;
+use bytes::Bytes;
+use cql_mutation::{
+    Deletion, FirstRanges, Order, PARTITION_END, PARTITION_START, PartitionHead, PartitionHeader,
+    RangeTombstones, Slice,
+};
+
+use crate::error::StorageError;
+use crate::layout::key::{Kind, PartitionPrefix};
+use crate::layout::long_keys::Reader;
+
+/// Adds a stored header to what memtables know.
+pub(super) fn add_header(stored: &Bytes, head: &mut PartitionHead) -> Result<(), StorageError> {
+    let header = PartitionHeader::decode(stored)
+        .map_err(|why| StorageError::undecodable("a partition header", why))?;
+    head.add(header.deletion, header.static_row);
+    head.stored_ranges = header.ranges;
+    Ok(())
+}
+
+/// The deletion of a stored range at one position.
+pub(super) fn stored_deletion(
+    reader: &Reader,
+    prefix: &PartitionPrefix,
+    position: &[u8],
+) -> Result<Option<Deletion>, StorageError> {
+    let chunk = chunk_at(reader, prefix, position)?;
+    Ok(chunk.and_then(|(_, ranges)| ranges.covering(position)))
+}
+
+/// The only chunk that can have a range at a position, with the start of its first range.
+fn chunk_at(
+    reader: &Reader,
+    prefix: &PartitionPrefix,
+    position: &[u8],
+) -> Result<Option<(Vec<u8>, RangeTombstones)>, StorageError> {
+    let (first, _) = prefix.chunks();
+    let behind = prefix.chunks_behind(position);
+    let mut before = reader.scan(first, behind, Direction::Reverse)?;
+    let Some((key, chunk)) = before.next()? else {
+        return Ok(None);
+    };
+    let mut ranges = RangeTombstones::new();
+    ranges
+        .add_chunk(&chunk)
+        .map_err(|why| StorageError::undecodable("a chunk of range tombstones", why))?;
+    Ok(Some((start_of(prefix, &key)?, ranges)))
+}
+
+fn start_of(prefix: &PartitionPrefix, key: &[u8]) -> Result<Vec<u8>, StorageError> {
+    match prefix.split(key) {
+        Some((Kind::Chunk, start)) => Ok(start.to_vec()),
+        Some((Kind::Header | Kind::Row | Kind::Part, _)) | None => Err(StorageError::corrupt(
+            "the key of a chunk of range tombstones",
+        )),
+    }
+}
+
+/// The stored range tombstones of one partition, read where a walk finds rows, one chunk at a time.
+pub(super) struct StoredRanges {
+    reader: Reader,
+    prefix: PartitionPrefix,
+    chunk: RangeTombstones,
+    /// No other chunk has ranges at these positions.
+    known: Range<Vec<u8>>,
+}
+
+impl StoredRanges {
+    pub(super) fn new(reader: Reader, prefix: PartitionPrefix) -> Self {
+        Self {
+            reader,
+            prefix,
+            chunk: RangeTombstones::new(),
+            known: Vec::new()..Vec::new(),
+        }
+    }
+
+    /// The deletion at a position. Positions near the one before cost no look-up.
+    pub(super) fn covering(&mut self, position: &[u8]) -> Result<Option<Deletion>, StorageError> {
+        if position < &self.known.start[..] || &self.known.end[..] <= position {
+            self.find(position)?;
+        }
+        Ok(self.chunk.covering(position))
+    }
+
+    /// The ranges of a slice that come first in reading order, about so many bytes of them.
+    pub(super) fn first(
+        &self,
+        slice: &Slice,
+        order: Order,
+        bytes: usize,
+    ) -> Result<FirstRanges, StorageError> {
+        /// So many have a second one with another behind it, where a response can end.
+        const LEAST: usize = 3;
+        let (start, end) = (slice.start.as_bytes(), slice.end.as_bytes());
+        let (first, last) = self.prefix.chunks();
+        let mut ranges = RangeTombstones::new();
+        let mut scan = match order {
+            Order::Forward => {
+                // One that begins before the slice may reach into it.
+                if let Some((_, chunk)) = chunk_at(&self.reader, &self.prefix, start)? {
+                    ranges.merge(chunk);
+                }
+                let behind = self.prefix.chunks_behind(start);
+                self.reader.scan(behind, last, Direction::Forward)?
+            }
+            Order::Reverse => {
+                let behind = self.prefix.chunks_behind(end);
+                self.reader.scan(first, behind, Direction::Reverse)?
+            }
+        };
+        let mut is_whole = true;
+        while let Some((key, chunk)) = scan.next()? {
+            let chunk_start = start_of(&self.prefix, &key)?;
+            if order == Order::Forward && &chunk_start[..] >= end {
+                break;
+            }
+            if ranges.len() >= LEAST && ranges.heap_bytes() > bytes {
+                is_whole = false;
+                break;
+            }
+            let added = ranges.add_chunk(&chunk);
+            added.map_err(|why| StorageError::undecodable("a chunk of range tombstones", why))?;
+            if order == Order::Reverse && &chunk_start[..] <= start {
+                break;
+            }
+        }
+        let found = FirstRanges::of(&ranges, slice, order, bytes);
+        if is_whole || found.end.is_some() {
+            return Ok(found);
+        }
+        Ok(FirstRanges::of(&ranges, slice, order, 0))
+    }
+
+    fn find(&mut self, position: &[u8]) -> Result<(), StorageError> {
+        let (start, chunk) = chunk_at(&self.reader, &self.prefix, position)?
+            .unwrap_or_else(|| (PARTITION_START.to_vec(), RangeTombstones::new()));
+        let (_, last) = self.prefix.chunks();
+        let behind = self.prefix.chunks_behind(position);
+        let mut after = self.reader.scan(behind, last, Direction::Forward)?;
+        let end = match after.next()? {
+            Some((key, _)) => start_of(&self.prefix, &key)?,
+            None => PARTITION_END.to_vec(),
+        };
+        self.chunk = chunk;
+        self.known = start..end;
+        Ok(())
+    }
+}

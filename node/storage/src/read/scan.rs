@@ -1,0 +1,455 @@
+//! The part of a read that no longer needs the shard: a scan that merges memtable copies with the engine, partition by partition.
+//!
+//! It owns what it needs and runs a turn at a time; what a turn does is counted, whatever comes of it.
+
+use std::borrow::Cow;
+use std::collections::VecDeque;
+
+use backend::Direction;
+use cql_mutation::{
+    Begin, Order, PageLimit, PartitionHead, Partitions, Position, Progress, RangeChunks,
+    ReadCommand, ReadResult, Reconciler, ReplicaRows, SortedRows,
+};
+use cql_types::{PartitionKey, Token};
+
+use super::copy::{Copied, CopiedPartition, CopiedRows, Extent, hull, is_whole};
+use super::range_tombstones::{StoredRanges, add_header};
+use super::source::{Cursor, EngineRows, Source};
+use crate::error::StorageError;
+use crate::layout::key::{
+    PartitionPrefix, STATIC_ROW, SpaceToken, first_key, parse_front, prefix_len,
+};
+use crate::layout::long_keys::Reader;
+use crate::layout::parts::StoredParts;
+
+/// A read's budget for one turn of its shard: this many rows, or equivalent work.
+const WORK_PER_POLL: u64 = 128;
+/// Opening a partition is as much work as so many rows.
+const WORK_PER_PARTITION: u64 = 4;
+
+/// A read in progress.
+pub(crate) struct MergeScan<'c> {
+    command: &'c ReadCommand,
+    reconciler: Reconciler<'c>,
+    reader: Reader,
+    copied: VecDeque<CopiedPartition>,
+    ranges: VecDeque<(Vec<u8>, Vec<u8>)>,
+    /// Over the range that is being read; only for token ranges.
+    cursor: Option<Cursor>,
+    /// A partition whose large static row is being read.
+    opening: Option<Box<Opening>>,
+    open: Option<Open>,
+    partitions_opened: u64,
+    /// Set when the copies end early: where the read may go on, in another turn.
+    horizon: Option<Box<Position>>,
+}
+
+/// A partition on its way to being read.
+struct Opening {
+    token: Token,
+    key: PartitionKey,
+    prefix: PartitionPrefix,
+    head: PartitionHead,
+    rows: Vec<CopiedRows>,
+    /// Of the static row, if it is large.
+    static_parts: Option<StoredParts>,
+}
+
+/// The partition being read.
+struct Open {
+    sources: Vec<Source>,
+    prefix: PartitionPrefix,
+}
+
+/// How a turn ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ScanPoll {
+    /// Others are to have theirs before the next.
+    Pending,
+    /// The scan is at its end.
+    Done,
+}
+
+/// How a scan ended.
+#[derive(Debug)]
+pub(crate) struct ScanOutput {
+    pub(crate) result: ReadResult,
+    /// Rows may follow, although the page is not full: copy again from here on, for what is left of the page.
+    pub(crate) again: Option<(Box<Position>, PageLimit)>,
+}
+
+/// The next partition, with its rows in memtables.
+struct Next {
+    token: Token,
+    key: PartitionKey,
+    prefix: PartitionPrefix,
+    copied: Option<CopiedPartition>,
+}
+
+impl<'c> MergeScan<'c> {
+    pub(crate) fn new(
+        command: &'c ReadCommand,
+        reconciler: Reconciler<'c>,
+        copied: Copied,
+        reader: Reader,
+    ) -> Self {
+        let horizon = match copied.extent {
+            Extent::All => None,
+            Extent::Cut => copied.partitions.last().map(|last| {
+                Box::new(Position {
+                    token: last.token,
+                    key: last.key.clone(),
+                    clustering: None,
+                    partition_has_rows: false,
+                    remaining_rows: None,
+                    remaining_in_partition: None,
+                })
+            }),
+        };
+        assert!(
+            copied.extent == Extent::All || horizon.is_some(),
+            "a truncated copy has no partition"
+        );
+        let end_at = match copied.extent {
+            Extent::All => None,
+            Extent::Cut => copied.partitions.last().map(|last| last.prefix.end()),
+        };
+        let mut ranges = VecDeque::new();
+        for range in copied.ranges {
+            let start = first_key(SpaceToken::new(range.space, range.first));
+            let end = first_key(match range.last.next() {
+                Some(next) => SpaceToken::new(range.space, next),
+                None => SpaceToken::after(range.space),
+            });
+            match &end_at {
+                Some(cut) if start < *cut && *cut <= end => {
+                    ranges.push_back((start, cut.clone()));
+                    break;
+                }
+                Some(_) | None => ranges.push_back((start, end)),
+            }
+        }
+        Self {
+            command,
+            reconciler,
+            reader,
+            copied: copied.partitions.into(),
+            ranges,
+            cursor: None,
+            opening: None,
+            open: None,
+            partitions_opened: 0,
+            horizon,
+        }
+    }
+
+    /// Reads on until it has done the work of a turn.
+    pub(crate) fn poll(&mut self) -> Result<ScanPoll, StorageError> {
+        let start = self.work();
+        loop {
+            let before = self.work();
+            let done = before - start;
+            if done >= WORK_PER_POLL {
+                return Ok(ScanPoll::Pending);
+            }
+            if self.step(WORK_PER_POLL - done)? == ScanPoll::Done {
+                return Ok(ScanPoll::Done);
+            }
+            debug_assert!(self.work() > before, "a step did no counted work");
+        }
+    }
+
+    fn work(&self) -> u64 {
+        self.reconciler.work() + self.partitions_opened * WORK_PER_PARTITION
+    }
+
+    /// Merges rows for so much work, or opens the next partition.
+    fn step(&mut self, work: u64) -> Result<ScanPoll, StorageError> {
+        if let Some(opening) = self.opening.take() {
+            return self.open_partition(opening, work);
+        }
+        let Some(open) = &mut self.open else {
+            return self.next_partition(work);
+        };
+        match self.reconciler.run(&mut open.sources, work)? {
+            Progress::Budget => Ok(ScanPoll::Pending),
+            Progress::Partition => {
+                self.leave_partition()?;
+                Ok(ScanPoll::Pending)
+            }
+            Progress::Stop => {
+                self.horizon = None;
+                Ok(ScanPoll::Done)
+            }
+            Progress::RowOutgrowsPage => Err(StorageError::RowOutgrowsPage),
+        }
+    }
+
+    /// All that was looked at, dead or alive; for a reconciler that keeps it.
+    pub(crate) fn finish_rows(mut self) -> ReplicaRows {
+        if let Some(position) = &self.horizon {
+            self.reconciler.end_behind(position.token, &position.key);
+        }
+        let (_, rows) = self.reconciler.finish_rows();
+        rows
+    }
+
+    /// The rows, and where to go on if the copies ended before the page was full.
+    pub(crate) fn finish(self) -> ScanOutput {
+        let rows_left = self.command.rows_left();
+        let mut result = self.reconciler.finish();
+        let limit_left = rows_left.saturating_sub(result.row_count());
+        if let (None, Some(mut position)) = (&result.more, self.horizon) {
+            position.remaining_rows = self.command.row_limit.map(|_| limit_left);
+            result.more = Some(position);
+        }
+        if limit_left == 0 {
+            result.more = None;
+        }
+        let page_left = self.command.page.behind(&result);
+        let again = result.more.clone().zip(page_left);
+        ScanOutput { result, again }
+    }
+
+    fn next_partition(&mut self, work: u64) -> Result<ScanPoll, StorageError> {
+        self.partitions_opened += 1;
+        let next = match &self.command.partitions {
+            Partitions::Keys(_) => self.copied.pop_front().map(Next::copied),
+            Partitions::Range { .. } => self.next_in_ranges()?,
+        };
+        let Some(next) = next else {
+            return Ok(ScanPoll::Done);
+        };
+        let Next {
+            token,
+            key,
+            prefix,
+            copied,
+        } = next;
+        let (mut head, rows) = match copied {
+            Some(copied) => (copied.head, copied.rows),
+            None => (PartitionHead::default(), Vec::new()),
+        };
+        self.read_head(&prefix, &mut head)?;
+        let static_parts = head
+            .has_large_static_row()
+            .then(|| StoredParts::new(&self.reader, &prefix, STATIC_ROW));
+        let opening = Opening {
+            token,
+            key,
+            prefix,
+            head,
+            rows,
+            static_parts,
+        };
+        self.open_partition(Box::new(opening), work)
+    }
+
+    /// Reads a large static row for so much work, and when it is there, or if there is none, goes on to the rows.
+    fn open_partition(
+        &mut self,
+        mut opening: Box<Opening>,
+        work: u64,
+    ) -> Result<ScanPoll, StorageError> {
+        let Opening {
+            key,
+            head,
+            static_parts,
+            ..
+        } = &mut *opening;
+        if let Some(parts) = static_parts {
+            let stored = |place: &[u8]| parts.part(place);
+            match self.reconciler.read_static(key, head, stored, work)? {
+                Progress::Budget => {
+                    self.opening = Some(opening);
+                    return Ok(ScanPoll::Pending);
+                }
+                Progress::RowOutgrowsPage => return Err(StorageError::RowOutgrowsPage),
+                Progress::Partition | Progress::Stop => {}
+            }
+        }
+        let Opening {
+            token,
+            key,
+            prefix,
+            head,
+            rows,
+            ..
+        } = *opening;
+        let stored_ranges = head.stored_ranges;
+        if self
+            .reconciler
+            .begin_partition(Cow::Owned(key), token, head)
+            == Begin::Stop
+        {
+            self.horizon = None;
+            return Ok(ScanPoll::Done);
+        }
+        let mut sources = Vec::with_capacity(rows.len() + 1);
+        sources.extend(rows.into_iter().map(|rows| {
+            Source::Memory(match rows.extent {
+                Extent::All => SortedRows::complete(rows.rows),
+                Extent::Cut => SortedRows::cut(rows.rows),
+            })
+        }));
+        if let Some(rows) = self.engine_rows(&prefix, stored_ranges)? {
+            sources.push(Source::Engine(Box::new(rows)));
+        }
+        self.open = Some(Open { sources, prefix });
+        Ok(ScanPoll::Pending)
+    }
+
+    /// Adds what the engine has beside rows.
+    fn read_head(
+        &mut self,
+        prefix: &PartitionPrefix,
+        head: &mut PartitionHead,
+    ) -> Result<(), StorageError> {
+        let header = prefix.header();
+        // A scan over the range stands on the header, if there is one.
+        let stored = match &self.cursor {
+            Some(cursor) => match cursor.current() {
+                Some((key, value)) if key[..] == header[..] => Some(value.clone()),
+                Some(_) | None => None,
+            },
+            None => self.reader.get(&header)?,
+        };
+        let Some(stored) = stored else { return Ok(()) };
+        add_header(&stored, head)
+    }
+
+    /// The rows of the engine in the slices that are left, or `None` if no row is wanted.
+    fn engine_rows(
+        &mut self,
+        prefix: &PartitionPrefix,
+        stored_ranges: RangeChunks,
+    ) -> Result<Option<EngineRows>, StorageError> {
+        let Some((start, end)) = hull(self.reconciler.slices()) else {
+            return Ok(None);
+        };
+        let ranges = match stored_ranges {
+            RangeChunks::Absent => None,
+            RangeChunks::Present => Some(StoredRanges::new(self.reader.clone(), prefix.clone())),
+        };
+        if let (Some(mut cursor), Order::Forward) = (self.cursor.take(), self.command.order) {
+            let from = prefix.row_position(start);
+            cursor.seek(&from)?;
+            return Ok(Some(EngineRows::new(cursor, prefix.clone(), ranges)));
+        }
+        let (start, end) = if is_whole(start, end) {
+            prefix.rows()
+        } else {
+            prefix.rows_between(start, Some(end))
+        };
+        let direction = match self.command.order {
+            Order::Forward => Direction::Forward,
+            Order::Reverse => Direction::Reverse,
+        };
+        let cursor = Cursor::open(&self.reader, start, end, direction)?;
+        Ok(Some(EngineRows::new(cursor, prefix.clone(), ranges)))
+    }
+
+    /// Takes the scan over the range back and moves it behind the partition.
+    fn leave_partition(&mut self) -> Result<(), StorageError> {
+        let Some(Open { sources, prefix }) = self.open.take() else {
+            return Ok(());
+        };
+        if matches!(self.command.partitions, Partitions::Keys(_)) {
+            return Ok(());
+        }
+        if self.command.order == Order::Forward {
+            for source in sources {
+                if let Source::Engine(rows) = source {
+                    self.cursor = Some(rows.cursor);
+                }
+            }
+        }
+        match &mut self.cursor {
+            Some(cursor) => cursor.seek(&prefix.end()),
+            // A reverse read took no scan away; it is opened again behind the partition.
+            None => self.reopen(prefix.end()),
+        }
+    }
+
+    fn reopen(&mut self, from: Vec<u8>) -> Result<(), StorageError> {
+        if let Some((start, end)) = self.ranges.front_mut() {
+            *start = from;
+            let (start, end) = (start.clone(), end.clone());
+            self.cursor = Some(Cursor::open(&self.reader, start, end, Direction::Forward)?);
+        }
+        Ok(())
+    }
+
+    /// The next partition in token order that a memtable or the engine has.
+    fn next_in_ranges(&mut self) -> Result<Option<Next>, StorageError> {
+        loop {
+            let Some((start, end)) = self.ranges.front() else {
+                return Ok(None);
+            };
+            if self.cursor.is_none() {
+                let cursor =
+                    Cursor::open(&self.reader, start.clone(), end.clone(), Direction::Forward)?;
+                self.cursor = Some(cursor);
+            }
+            let stored = self
+                .cursor
+                .as_ref()
+                .and_then(Cursor::current)
+                .map(|(key, _)| key);
+            let stored = match stored {
+                None => None,
+                Some(key) => {
+                    let length = prefix_len(key).ok_or(StorageError::corrupt("a partition key"))?;
+                    Some(key.slice(..length))
+                }
+            };
+            let copied = self
+                .copied
+                .front()
+                .filter(|copied| copied.prefix.as_bytes() < &end[..]);
+            let take_copied = match (copied, &stored) {
+                (None, None) => {
+                    self.ranges.pop_front();
+                    self.cursor = None;
+                    continue;
+                }
+                (Some(copied), Some(stored)) => copied.prefix.as_bytes() <= &stored[..],
+                (Some(_), None) => true,
+                (None, Some(_)) => false,
+            };
+            if take_copied {
+                return Ok(self.copied.pop_front().map(Next::copied));
+            }
+            let Some(stored) = stored else { continue };
+            let (_, token, key, prefix) =
+                parse_front(&stored).ok_or(StorageError::corrupt("a partition key"))?;
+            let resume = self.command.resume.as_ref();
+            let is_done = resume.is_some_and(|position| {
+                let done = (position.token, &position.key);
+                (token, &key) < done || (token, &key) == done && position.clustering.is_none()
+            });
+            if !is_done {
+                return Ok(Some(Next {
+                    token,
+                    key,
+                    prefix,
+                    copied: None,
+                }));
+            }
+            if let Some(cursor) = &mut self.cursor {
+                cursor.seek(&prefix.end())?;
+            }
+        }
+    }
+}
+
+impl Next {
+    fn copied(copied: CopiedPartition) -> Self {
+        Self {
+            token: copied.token,
+            key: copied.key.clone(),
+            prefix: copied.prefix.clone(),
+            copied: Some(copied),
+        }
+    }
+}

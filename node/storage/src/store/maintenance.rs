@@ -1,0 +1,82 @@
+//! Background tasks of a shard that look after its commit log: waking waiters, limiting its size, stopping if it fails.
+
+use std::rc::Rc;
+use std::time::Duration;
+
+use node_env::FileError;
+
+use super::shard::Shard;
+use crate::commitlog::{LogId, LogPosition};
+use crate::layout::metadata_keys::MetadataKey;
+
+/// How long a store without a log may take to flush.
+const SAVE_MAX: Duration = Duration::from_secs(5);
+
+impl Shard {
+    /// Wakes everyone whose position became durable.
+    pub(super) async fn wake_waiters(self: Rc<Self>) {
+        loop {
+            match self.log.failure() {
+                None => self
+                    .waiters
+                    .wake_up_to(self.log.durable().max(self.flushed.get())),
+                Some(cause) => {
+                    self.waiters.wake_up_to(LogPosition(u64::MAX - 1));
+                    self.stop_after_log_failure(&cause).await;
+                    std::future::pending::<()>().await;
+                }
+            }
+            self.log.moved().await;
+        }
+    }
+
+    /// A node with a store that refuses writes until a restart is half a node. What is in memory can still be saved by a
+    /// flush; then it ends, and its next start has a new log.
+    async fn stop_after_log_failure(&self, cause: &FileError) {
+        self.seal();
+        let saved = async {
+            loop {
+                let flushed = self.was_flushed.notified();
+                if self.sealed.borrow().is_empty() {
+                    return;
+                }
+                flushed.await;
+            }
+        };
+        // In vain if the disk takes nothing at all: then the next start replays what was durable.
+        let _ = tokio::time::timeout(SAVE_MAX, saved).await;
+        let log = self.log.id();
+        let fail_stop = &self.node.env.fail_stop;
+        fail_stop.end(format_args!("the commit log {log} has failed: {cause}"));
+    }
+
+    /// Seals the memtable when its log has grown too long.
+    pub(super) async fn limit_log_size(self: Rc<Self>) {
+        self.log.grew.notified().await;
+        self.register_log().await;
+        loop {
+            if self.log.used_bytes() > self.log_bytes_max() {
+                self.seal();
+            }
+            self.log.grew.notified().await;
+        }
+    }
+
+    /// Lets the engine know that there is a log, before anything of it is flushed: then a start without its files is
+    /// refused.
+    async fn register_log(&self) {
+        let log = self.log.id();
+        if log.shard == LogId::LOCAL {
+            return; // whatever comes into the engine tells of this one
+        }
+        let durable = (MetadataKey::Durable(log), Some(self.log.durable().0));
+        if let Err(error) = self.node.change_metadata(vec![durable]).await {
+            tracing::warn!(%log, %error, "failed to register the commit log with the engine; its first flush will register it");
+        }
+    }
+
+    /// With more log than this the memtable is flushed even if it is small, so that a restart stays quick.
+    fn log_bytes_max(&self) -> u64 {
+        (self.budget.limit_bytes * 2).max(4 * self.node.options.log.segment_bytes)
+    }
+}
