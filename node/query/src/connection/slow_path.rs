@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use cql_protocol::{ErrorBody, ErrorKind, Frame, Opcode};
 use node_auth::User;
-use node_env::{BrokenRule, Deadline};
+use node_env::{Deadline, injected_bug};
 use tokio::io::{AsyncRead, AsyncWrite};
 
 use super::state::Connection;
@@ -38,7 +38,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         let state = executor.coordinator().state();
         let seen = (state.version, is_control);
         if self.permissions_version.replace(seen) == Some(seen)
-            || self.service.broken == Some(BrokenRule::RightsAreCurrent)
+            || injected_bug!(self.service.bugs, KeepStalePermissions)
         {
             return;
         }

@@ -1,0 +1,182 @@
+//! Compaction steps, and how the space of discarded ranges comes back.
+//!
+//! A step is one merge of the levelled strategy. When it has nothing to do and discarded keys are left in tables that
+//! also hold others, everything is rewritten once that pays: the strategy cannot be told which tables to take.
+
+use std::sync::atomic::Ordering;
+
+use backend::{CompactionGoal, Error, Progress, Reclaimed};
+use lsm_tree::{AbstractTree, AnyTree};
+
+use crate::discards::KeyRange;
+use crate::error::translate;
+use crate::opener::OpenTree;
+use crate::state::{EVERY_OLD_VERSION, LsmState};
+use crate::view::{View, bytes_of, table_bytes};
+
+/// A map up to this size is rewritten for any discarded key that is left.
+const ALWAYS_REWRITE_BYTES: u64 = 512 * 1024 * 1024;
+
+/// A larger one, when at least one in so many bytes lies in tables with discarded keys.
+const REWRITE_SHARE: u64 = 8;
+
+impl LsmState {
+    /// One step, on the caller's thread.
+    pub(crate) fn compact(&self, goal: CompactionGoal) -> Result<Progress, Error> {
+        let _maintenance = self.maintenance.lock();
+        let open = self.open()?;
+        if open.tree().is_none() {
+            return Ok(Progress::Idle);
+        }
+        self.recover_and_clean(&open)?;
+        self.salvage(&open)?;
+        let open = self.open()?;
+        self.drop_retired();
+        let before = self.view()?;
+        let dropped = self.drop_discarded()?;
+        let worked = match goal {
+            CompactionGoal::Due => self.run_due(&open)? || self.rewrite_for_discards(&open)?,
+            CompactionGoal::Everything => self.rewrite_everything(&open)?,
+        };
+        if !worked && dropped.bytes == 0 {
+            return Ok(Progress::Idle);
+        }
+        self.drop_discarded()?;
+        let progress = compare(&before, &*self.view()?);
+        drop(before);
+        self.drop_retired();
+        self.compactions.fetch_add(1, Ordering::Relaxed);
+        if let Progress::Worked { written_bytes, .. } = progress {
+            self.compaction_written_bytes
+                .fetch_add(written_bytes, Ordering::Relaxed);
+        }
+        Ok(progress)
+    }
+
+    /// Runs something of the tree, publishes what it did, and says whether it did anything.
+    fn run(
+        &self,
+        open: &OpenTree,
+        work: impl FnOnce(&AnyTree) -> lsm_tree::Result<()>,
+    ) -> Result<bool, Error> {
+        let Some(tree) = open.tree() else {
+            return Ok(false);
+        };
+        let before = tree.current_version().id();
+        let done = work(tree);
+        if let Err(error) = done {
+            self.failed();
+            // Gives the space of what was half written back at once, unless an ingest is alive.
+            self.recover_and_clean(open).or_else(|error| match error {
+                Error::IngestInProgress => Ok(()),
+                other => Err(other),
+            })?;
+            return Err(self.view()?.failed("compact", error));
+        }
+        let worked = tree.current_version().id() != before;
+        if worked {
+            self.publish(open);
+        }
+        Ok(worked)
+    }
+
+    fn run_due(&self, open: &OpenTree) -> Result<bool, Error> {
+        self.run(open, |tree| {
+            tree.compact(self.strategy_options.strategy(), EVERY_OLD_VERSION)
+        })
+    }
+
+    fn rewrite_everything(&self, open: &OpenTree) -> Result<bool, Error> {
+        if self.view()?.runs().is_empty() {
+            return Ok(false);
+        }
+        self.rewriting.store(true, Ordering::Release);
+        let done = self.run(open, |tree| {
+            tree.major_compact(self.strategy_options.table_bytes, EVERY_OLD_VERSION)
+        });
+        self.rewriting.store(false, Ordering::Release);
+        done
+    }
+
+    /// Rewrites everything if discarded keys are left among others and it pays.
+    fn rewrite_for_discards(&self, open: &OpenTree) -> Result<bool, Error> {
+        let ranges = self.discards.list();
+        let view = self.view()?;
+        let touched = |table: &&lsm_tree::Table| {
+            let keys = &table.metadata.key_range;
+            ranges
+                .iter()
+                .any(|range| range.overlaps(keys.min(), keys.max()))
+        };
+        let touched_bytes = bytes_of(view.tables().filter(touched));
+        let total_bytes = view.bytes();
+        let pays =
+            total_bytes <= ALWAYS_REWRITE_BYTES || touched_bytes >= total_bytes / REWRITE_SHARE;
+        if touched_bytes == 0 || !pays {
+            return Ok(false);
+        }
+        drop(view);
+        self.rewrite_everything(open)
+    }
+
+    /// Drops the tables that hold nothing but discarded keys, and forgets the ranges of which nothing is left.
+    ///
+    /// The caller holds `maintenance`.
+    pub(crate) fn drop_discarded(&self) -> Result<Reclaimed, Error> {
+        let mut reclaimed = Reclaimed::default();
+        if self.discards.len() == 0 {
+            return Ok(reclaimed);
+        }
+        let open = self.open()?;
+        for range in self.discards.list() {
+            let view = self.view()?;
+            let covered = |table: &&lsm_tree::Table| {
+                let keys = &table.metadata.key_range;
+                range.covers(keys.min(), keys.max())
+            };
+            let bytes = bytes_of(view.tables().filter(covered));
+            drop(view);
+            if bytes > 0 && self.run(&open, |tree| tree.drop_range::<&[u8], _>(range.bounds()))? {
+                reclaimed.bytes += bytes;
+            }
+            if !holds(&*self.view()?, &range)? {
+                self.discards.done(&range);
+            }
+        }
+        Ok(reclaimed)
+    }
+}
+
+/// Whether a table holds a key of the range, a deleted one included.
+fn holds(view: &View, range: &KeyRange) -> Result<bool, Error> {
+    let (start, end) = range.bounds();
+    let bounds = (
+        start.map(lsm_tree::UserKey::new),
+        end.map(lsm_tree::UserKey::new),
+    );
+    for table in view.overlapping(range) {
+        let first = table.range(bounds.clone()).next().transpose();
+        if first
+            .map_err(|error| translate("look for discarded keys", error))?
+            .is_some()
+        {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+/// What a step replaced and wrote.
+fn compare(before: &View, after: &View) -> Progress {
+    let missing = |view: &View, other: &View| {
+        let ids: Vec<_> = other.tables().map(lsm_tree::Table::id).collect();
+        view.tables()
+            .filter(|table| !ids.contains(&table.id()))
+            .map(table_bytes)
+            .sum()
+    };
+    Progress::Worked {
+        read_bytes: missing(before, after),
+        written_bytes: missing(after, before),
+    }
+}
