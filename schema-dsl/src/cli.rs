@@ -1,8 +1,13 @@
 //! The command line, as a function from arguments to text and an exit status.
 
+use std::ffi::OsString;
 use std::io::{self, Write};
 use std::path::PathBuf;
+use std::process::ExitCode;
 
+use clap::builder::{PossibleValuesParser, TypedValueParser as _};
+use clap::{Arg, ArgAction, ArgMatches, Command, ValueHint, value_parser};
+use clap_complete::Shell;
 use cql_suggest::did_you_mean;
 
 use crate::breaking::{self, Category};
@@ -13,36 +18,20 @@ use crate::model::Model;
 use crate::source::{FileId, Sources};
 use crate::{codegen, cql, doc, fmt, graph, import, parse};
 
-/// The output of `schema-dsl help`.
-const HELP: &str = "\
-schema-dsl: a compiler for table descriptions
+const PROGRAM: &str = "schema-dsl";
 
-usage: schema-dsl COMMAND [PATH...]      a path is a `.tables` file or a folder that holds some
-
-  check PATH...                          find mistakes; also prints the ids of the tables with --ids
-  fmt [--check] PATH...                  write files in the one layout, or only say which are not
-  doc PATH...                            Markdown of all tables
-  cql PATH...                            CREATE statements of all tables
-  graph PATH...                          which table refers to which, in the DOT language
-  rust PATH...                           the generated Rust code
-  import FILE                            tables from what DESCRIBE prints
-  breaking --against OLD [--level L] PATH...
-                                         what breaks for those who have OLD; L is disk, wire (default), api or doc
-  explain CODE                           more about a diagnostic, such as S0107
-
-exit status: 0 all is well, 1 something was found, 2 the command line is wrong or a file cannot be read or written
-";
-
-const COMMANDS: [&str; 10] = [
-    "check", "fmt", "doc", "cql", "graph", "rust", "import", "breaking", "explain", "help",
-];
+const EXIT_STATUS_HELP: &str = "\
+Exit status:
+  0  success
+  1  errors, unformatted files or breaking changes were found
+  2  invalid command line, or a file could not be read or written";
 
 /// How a run ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// Nothing to complain about.
+    /// No problems were found.
     Fine,
-    /// Errors in the input, files not in layout, breaking changes.
+    /// Errors in the input, unformatted files, breaking changes.
     Found,
     /// Nothing was done, because the command line or a file makes it impossible.
     Impossible,
@@ -67,7 +56,87 @@ impl Outcome {
     }
 }
 
-/// Runs one command; results go to `out`, diagnostics to `problems`.
+/// The definition of the command line, for help texts and shell completions.
+pub fn command() -> Command {
+    // Not `PathBuf`, whose parser rejects an empty path: that is a diagnostic like any other missing file.
+    let path = |id: &'static str| {
+        Arg::new(id)
+            .value_parser(value_parser!(OsString))
+            .value_hint(ValueHint::AnyPath)
+            .required(true)
+    };
+    let flag = |name: &'static str| Arg::new(name).long(name).action(ArgAction::SetTrue);
+    let with_paths = |name: &'static str, about: &'static str| {
+        Command::new(name).about(about).arg(
+            path("PATH")
+                .action(ArgAction::Append)
+                .help("A `.tables` file, or a directory to search for them"),
+        )
+    };
+    let levels = PossibleValuesParser::new(Category::ALL.map(Category::word)).try_map(|word| {
+        let mut all = Category::ALL.into_iter();
+        all.find(|level| level.word() == word)
+            .ok_or("unknown level")
+    });
+    Command::new(PROGRAM)
+        .about("A compiler for table descriptions")
+        .after_help(EXIT_STATUS_HELP)
+        .subcommand_required(true)
+        .arg_required_else_help(true)
+        .args_override_self(true)
+        // Ours accepts any words after `help`, as released versions do.
+        .disable_help_subcommand(true)
+        .subcommands([
+            with_paths("check", "Check files for errors")
+                .arg(flag("ids").help("Also print the id of each table")),
+            with_paths("fmt", "Format files in place")
+                .arg(flag("check").help("List unformatted files without changing them")),
+            with_paths("doc", "Print Markdown documentation of all tables"),
+            with_paths("cql", "Print the CREATE statements of all tables"),
+            with_paths("graph", "Print references between tables as a DOT graph"),
+            with_paths("rust", "Print the generated Rust code"),
+            Command::new("import")
+                .about("Convert the output of DESCRIBE to table descriptions")
+                .arg(path("PATH").value_name("FILE").help("A CQL script")),
+            with_paths("breaking", "Report breaking changes since an older version").args([
+                path("against")
+                    .long("against")
+                    .value_name("OLD")
+                    .allow_hyphen_values(true)
+                    .help("The file or directory with the older version"),
+                Arg::new("level")
+                    .long("level")
+                    .value_name("LEVEL")
+                    .value_parser(levels)
+                    .default_value(Category::Wire.word())
+                    .help("Fail on changes of this category or a more severe one"),
+            ]),
+            Command::new("explain")
+                .about("Explain a diagnostic code")
+                .arg(Arg::new("CODE").required(true).help("A code such as S0107")),
+            Command::new("completions")
+                .about("Print a shell completion script")
+                .arg(
+                    Arg::new("SHELL")
+                        .required(true)
+                        .value_parser(value_parser!(Shell))
+                        .help("The shell to generate the script for"),
+                ),
+            Command::new("help")
+                .about("Print this message or the help of a command")
+                .arg(Arg::new("COMMAND").action(ArgAction::Append)),
+        ])
+}
+
+/// Runs the program with the arguments and standard streams of the process.
+pub fn main() -> ExitCode {
+    let arguments = std::env::args_os().skip(1);
+    // An error is a closed stream, as in `schema-dsl doc | head`: there is nowhere to report it.
+    let outcome = dispatch(arguments, &mut io::stdout(), &mut io::stderr());
+    ExitCode::from(outcome.unwrap_or(Outcome::Impossible).exit_status())
+}
+
+/// Runs one command; results go to `out`, diagnostics to `problems`. `arguments` excludes the program name.
 ///
 /// # Errors
 /// Only if `out` or `problems` cannot be written.
@@ -76,124 +145,91 @@ pub fn run(
     out: &mut dyn Write,
     problems: &mut dyn Write,
 ) -> io::Result<Outcome> {
-    let Some((command, rest)) = arguments.split_first() else {
-        problems.write_all(HELP.as_bytes())?;
-        return Ok(Outcome::Impossible);
-    };
-    let parsed = match Arguments::parse(command, rest) {
-        Ok(parsed) => parsed,
-        Err(message) => {
-            writeln!(problems, "error: {message}")?;
-            writeln!(problems, "`schema-dsl help` shows all commands")?;
-            return Ok(Outcome::Impossible);
-        }
-    };
-    match command.as_str() {
-        "check" => check(&parsed, out, problems),
-        "fmt" => format(&parsed, out, problems),
-        "doc" => print_model(&parsed, out, problems, |model| {
-            (doc::markdown(model), Vec::new())
-        }),
-        "cql" => print_model(&parsed, out, problems, |model| {
-            (cql::statements(model), Vec::new())
-        }),
-        "graph" => print_model(&parsed, out, problems, |model| {
-            (graph::dot(model), Vec::new())
-        }),
-        "rust" => print_model(&parsed, out, problems, codegen::generate),
-        "import" => import_file(&parsed, out, problems),
-        "breaking" => compare(&parsed, out, problems),
-        "explain" => explain(&parsed, out, problems),
-        _ => {
-            out.write_all(HELP.as_bytes())?;
-            Ok(Outcome::Fine)
-        }
-    }
+    dispatch(arguments.iter().map(OsString::from), out, problems)
 }
 
-/// The arguments behind the command.
-struct Arguments {
-    paths: Vec<PathBuf>,
-    against: Option<PathBuf>,
-    level: Category,
-    only_check: bool,
-    ids: bool,
-}
-
-impl Arguments {
-    fn parse(command: &str, rest: &[String]) -> Result<Self, String> {
-        if !COMMANDS.contains(&command) && !matches!(command, "--help" | "-h") {
-            let suggestion =
-                did_you_mean(command, COMMANDS).map(|known| format!("; did you mean `{known}`?"));
-            return Err(format!(
-                "there is no command `{command}`{}",
-                suggestion.unwrap_or_default()
-            ));
-        }
-        let mut parsed = Self {
-            paths: Vec::new(),
-            against: None,
-            level: Category::Wire,
-            only_check: false,
-            ids: false,
-        };
-        let mut rest = rest.iter();
-        while let Some(argument) = rest.next() {
-            match (command, argument.as_str()) {
-                ("fmt", "--check") => parsed.only_check = true,
-                ("check", "--ids") => parsed.ids = true,
-                ("breaking", "--against") => {
-                    parsed.against = Some(
-                        rest.next()
-                            .ok_or("`--against` needs a folder or file")?
-                            .into(),
-                    );
-                }
-                ("breaking", "--level") => {
-                    let word = rest
-                        .next()
-                        .ok_or("`--level` needs disk, wire, api or doc")?;
-                    parsed.level = Category::ALL
-                        .into_iter()
-                        .find(|category| category.word() == word.as_str())
-                        .ok_or_else(|| {
-                            format!(
-                                "there is no level `{word}`; levels are disk, wire, api and doc"
-                            )
-                        })?;
-                }
-                (_, option) if option.starts_with('-') => {
-                    return Err(format!("`{command}` has no option `{option}`"));
-                }
-                (_, path) => parsed.paths.push(path.into()),
-            }
-        }
-        match (command, parsed.paths.len()) {
-            ("help" | "--help" | "-h", _) => {}
-            ("explain", 1) => {}
-            ("explain", _) => return Err("`explain` needs one code, such as S0107".to_owned()),
-            ("import", 1) => {}
-            ("import", _) => return Err("`import` needs one file".to_owned()),
-            (_, 0) => return Err(format!("`{command}` needs a file or a folder")),
-            _ => {}
-        }
-        if command == "breaking" && parsed.against.is_none() {
-            return Err("`breaking` needs `--against` with the old tables".to_owned());
-        }
-        Ok(parsed)
-    }
-}
-
-fn check(
-    arguments: &Arguments,
+fn dispatch(
+    arguments: impl Iterator<Item = OsString>,
     out: &mut dyn Write,
     problems: &mut dyn Write,
 ) -> io::Result<Outcome> {
-    let (sources, mut diagnostics) = Sources::load(&arguments.paths);
+    let matches = match command().try_get_matches_from(std::iter::once(PROGRAM.into()).chain(arguments)) {
+        Ok(matches) => matches,
+        Err(error) if error.use_stderr() => {
+            write!(problems, "{error}")?;
+            return Ok(Outcome::Impossible);
+        }
+        Err(help) => {
+            write!(out, "{help}")?;
+            return Ok(Outcome::Fine);
+        }
+    };
+    let Some((name, arguments)) = matches.subcommand() else {
+        unreachable!("a subcommand is required");
+    };
+    match name {
+        "check" => check(arguments, out, problems),
+        "fmt" => format(arguments, out, problems),
+        "doc" => print_model(arguments, out, problems, |model| {
+            (doc::markdown(model), Vec::new())
+        }),
+        "cql" => print_model(arguments, out, problems, |model| {
+            (cql::statements(model), Vec::new())
+        }),
+        "graph" => print_model(arguments, out, problems, |model| {
+            (graph::dot(model), Vec::new())
+        }),
+        "rust" => print_model(arguments, out, problems, codegen::generate),
+        "import" => import_file(arguments, out, problems),
+        "breaking" => compare(arguments, out, problems),
+        "explain" => explain(required::<String>(arguments, "CODE"), out, problems),
+        "completions" => completions(*required(arguments, "SHELL"), out),
+        "help" => help(arguments.get_one::<String>("COMMAND"), out),
+        other => unreachable!("no handler for subcommand {other}"),
+    }
+}
+
+/// The value of an argument that is required or has a default.
+fn required<'a, T: Clone + Send + Sync + 'static>(arguments: &'a ArgMatches, id: &str) -> &'a T {
+    arguments
+        .get_one(id)
+        .unwrap_or_else(|| unreachable!("argument {id} is required"))
+}
+
+fn paths(arguments: &ArgMatches, id: &str) -> Vec<PathBuf> {
+    let values = arguments.get_many::<OsString>(id).unwrap_or_default();
+    values.map(PathBuf::from).collect()
+}
+
+fn help(subcommand: Option<&String>, out: &mut dyn Write) -> io::Result<Outcome> {
+    let mut root = command();
+    root.build();
+    let text = match subcommand.and_then(|name| root.find_subcommand_mut(name)) {
+        Some(subcommand) => subcommand.render_help(),
+        None => root.render_help(),
+    };
+    write!(out, "{text}")?;
+    Ok(Outcome::Fine)
+}
+
+fn completions(shell: Shell, out: &mut dyn Write) -> io::Result<Outcome> {
+    // Buffered, because the generator panics if its writer fails.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut command(), PROGRAM, &mut script);
+    out.write_all(&script)?;
+    Ok(Outcome::Fine)
+}
+
+fn check(
+    arguments: &ArgMatches,
+    out: &mut dyn Write,
+    problems: &mut dyn Write,
+) -> io::Result<Outcome> {
+    let (sources, mut diagnostics) = Sources::load(&paths(arguments, "PATH"));
     let (model, found) = compile(&sources);
     diagnostics.extend(found);
     problems.write_all(render(&sources, &diagnostics).as_bytes())?;
-    if arguments.ids {
+    if arguments.get_flag("ids") {
         for table in &model.tables {
             writeln!(out, "{} {}", table.id, table.full_name())?;
         }
@@ -201,7 +237,7 @@ fn check(
     if diagnostics.is_empty() {
         writeln!(
             out,
-            "{} tables in {} files, nothing to complain about",
+            "{} tables in {} files, no problems found",
             model.tables.len(),
             sources.len()
         )?;
@@ -211,12 +247,12 @@ fn check(
 
 /// Reads and checks, then prints what `make` makes of the model, unless there are errors.
 fn print_model(
-    arguments: &Arguments,
+    arguments: &ArgMatches,
     out: &mut dyn Write,
     problems: &mut dyn Write,
     make: fn(&Model) -> (String, Vec<Diagnostic>),
 ) -> io::Result<Outcome> {
-    let (sources, mut diagnostics) = Sources::load(&arguments.paths);
+    let (sources, mut diagnostics) = Sources::load(&paths(arguments, "PATH"));
     let (model, found) = compile(&sources);
     diagnostics.extend(found);
     if !has_errors(&diagnostics) {
@@ -231,11 +267,11 @@ fn print_model(
 }
 
 fn format(
-    arguments: &Arguments,
+    arguments: &ArgMatches,
     out: &mut dyn Write,
     problems: &mut dyn Write,
 ) -> io::Result<Outcome> {
-    let (sources, mut diagnostics) = Sources::load(&arguments.paths);
+    let (sources, mut diagnostics) = Sources::load(&paths(arguments, "PATH"));
     let mut outcome = Outcome::Fine;
     for (id, file) in sources.iter() {
         let (tree, found) = parse::parse(id, &file.text);
@@ -251,7 +287,7 @@ fn format(
         if text == file.text && file.is_verbatim {
             continue;
         }
-        if arguments.only_check {
+        if arguments.get_flag("check") {
             let why = if file.is_verbatim {
                 ""
             } else {
@@ -268,7 +304,7 @@ fn format(
         match write_file(&file.name, &text) {
             Ok(()) => writeln!(out, "formatted {}", file.name)?,
             Err(error) => {
-                writeln!(problems, "error: cannot write {}: {error}", file.name)?;
+                writeln!(problems, "error: failed to write {}: {error}", file.name)?;
                 outcome = Outcome::Impossible;
             }
         }
@@ -290,11 +326,11 @@ fn write_file(path: &str, text: &str) -> io::Result<()> {
 }
 
 fn import_file(
-    arguments: &Arguments,
+    arguments: &ArgMatches,
     out: &mut dyn Write,
     problems: &mut dyn Write,
 ) -> io::Result<Outcome> {
-    let (sources, mut diagnostics) = Sources::load(&arguments.paths);
+    let (sources, mut diagnostics) = Sources::load(&paths(arguments, "PATH"));
     for (id, file) in sources.iter() {
         let (text, found) = import::import(id, &file.text);
         diagnostics.extend(found);
@@ -305,13 +341,12 @@ fn import_file(
 }
 
 fn compare(
-    arguments: &Arguments,
+    arguments: &ArgMatches,
     out: &mut dyn Write,
     problems: &mut dyn Write,
 ) -> io::Result<Outcome> {
-    let old_paths: Vec<PathBuf> = arguments.against.iter().cloned().collect();
-    let (old_sources, old_found) = Sources::load(&old_paths);
-    let (new_sources, new_found) = Sources::load(&arguments.paths);
+    let (old_sources, old_found) = Sources::load(&paths(arguments, "against"));
+    let (new_sources, new_found) = Sources::load(&paths(arguments, "PATH"));
     // One set of sources, so that a finding can point into both versions.
     let mut sources = Sources::new();
     let mut side = |loaded: &Sources| {
@@ -358,35 +393,30 @@ fn compare(
         problems.write_all(render(&sources, &[new_errors, old_errors].concat()).as_bytes())?;
         return Ok(Outcome::Impossible);
     }
-    let findings = breaking::compare(&old, &new, arguments.level);
+    let findings = breaking::compare(&old, &new, *required(arguments, "level"));
     problems.write_all(render(&sources, &findings).as_bytes())?;
     if findings.is_empty() {
-        writeln!(out, "nothing breaks")?;
+        writeln!(out, "no breaking changes")?;
     }
     Ok(Outcome::of(&findings))
 }
 
 fn explain(
-    arguments: &Arguments,
+    id: &str,
     out: &mut dyn Write,
     problems: &mut dyn Write,
 ) -> io::Result<Outcome> {
-    let id = arguments
-        .paths
-        .first()
-        .map(|path| path.display().to_string())
-        .unwrap_or_default();
-    match codes::find(&id) {
+    match codes::find(id) {
         Some(code) => {
             writeln!(out, "{}: {}\n\n{}", code.id, code.title, code.explanation)?;
             Ok(Outcome::Fine)
         }
         None => {
-            let suggestion = did_you_mean(&id, codes::ALL.iter().map(|code| code.id));
+            let suggestion = did_you_mean(id, codes::ALL.iter().map(|code| code.id));
             let help = suggestion
                 .map(|known| format!("; did you mean `{known}`?"))
                 .unwrap_or_default();
-            writeln!(problems, "error: there is no code `{id}`{help}")?;
+            writeln!(problems, "error: unknown diagnostic code `{id}`{help}")?;
             Ok(Outcome::Impossible)
         }
     }

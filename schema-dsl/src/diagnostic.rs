@@ -1,6 +1,8 @@
 //! Diagnostics: the problem, its location, cause and remedy, and their display on a terminal.
 
-use std::fmt::Write as _;
+use std::ops::Range;
+
+use annotate_snippets::{Annotation, AnnotationKind, Group, Level, Renderer, Snippet};
 
 use crate::codes::Code;
 use crate::source::{FileId, SourceFile, Sources, Span};
@@ -22,6 +24,14 @@ impl Severity {
             Self::Error => "error",
             Self::Warning => "warning",
             Self::Note => "note",
+        }
+    }
+
+    fn level(self) -> Level<'static> {
+        match self {
+            Self::Error => Level::ERROR,
+            Self::Warning => Level::WARNING,
+            Self::Note => Level::NOTE,
         }
     }
 }
@@ -140,8 +150,8 @@ pub fn has_errors(diagnostics: &[Diagnostic]) -> bool {
 pub fn render(sources: &Sources, diagnostics: &[Diagnostic]) -> String {
     let mut out = String::new();
     for diagnostic in diagnostics {
-        render_one(sources, diagnostic, &mut out);
-        out.push('\n');
+        out.push_str(&Renderer::plain().render(&[group(sources, diagnostic)]));
+        out.push_str("\n\n");
     }
     if let Some(first) = diagnostics
         .iter()
@@ -158,116 +168,91 @@ pub fn render(sources: &Sources, diagnostics: &[Diagnostic]) -> String {
                 (count > 0).then(|| format!("{count} {}{plural}", severity.word()))
             })
             .collect();
-        push(
-            &mut out,
-            &format!(
-                "{}; `schema-dsl explain {}` tells more\n",
-                counts.join(", "),
-                first.code.id
-            ),
-        );
+        out.push_str(&format!(
+            "{}; run `schema-dsl explain {}` for details\n",
+            counts.join(", "),
+            first.code.id
+        ));
     }
     out
 }
 
-fn render_one(sources: &Sources, diagnostic: &Diagnostic, out: &mut String) {
-    push(
-        out,
-        &format!(
-            "{}[{}]: {}\n",
-            diagnostic.severity.word(),
-            diagnostic.code.id,
-            diagnostic.message
-        ),
-    );
-    let labels = || std::iter::once(&diagnostic.primary).chain(&diagnostic.secondary);
-    let gutter = labels()
-        .filter_map(|label| {
-            Some(
-                sources
-                    .get(label.span.file)?
-                    .line_column(label.span.start)
-                    .0,
-            )
-        })
-        .max()
-        .unwrap_or(1)
-        .to_string()
-        .len();
-
-    let mut files: Vec<FileId> = Vec::new();
-    for label in labels() {
-        if !files.contains(&label.span.file) {
-            files.push(label.span.file);
+/// The title, one snippet per file with the primary one first, and the help lines.
+fn group<'a>(sources: &'a Sources, diagnostic: &'a Diagnostic) -> Group<'a> {
+    let secondary = diagnostic.secondary.iter();
+    let labels = std::iter::once((AnnotationKind::Primary, &diagnostic.primary))
+        .chain(secondary.map(|label| (AnnotationKind::Context, label)));
+    let mut files: Vec<(FileId, Vec<_>)> = Vec::new();
+    for (kind, label) in labels {
+        match files.iter_mut().find(|(id, _)| *id == label.span.file) {
+            Some((_, labels)) => labels.push((kind, label)),
+            None => files.push((label.span.file, vec![(kind, label)])),
         }
     }
-    for id in files {
-        let Some(file) = sources.get(id) else {
-            continue;
-        };
-        let mut here: Vec<(&Label, char)> = labels()
-            .zip(std::iter::once('^').chain(std::iter::repeat('-')))
-            .filter(|(label, _)| label.span.file == id)
-            .collect();
-        let anchor = here.first().map_or(0, |(label, _)| label.span.start);
-        let arrow = if id == diagnostic.primary.span.file {
-            "-->"
-        } else {
-            ":::"
-        };
-        let (line, column) = file.line_column(anchor);
-        push(
-            out,
-            &format!("{:gutter$}{arrow} {}:{line}:{column}\n", "", file.name),
-        );
-        here.sort_by_key(|(label, _)| label.span);
-        render_lines(file, &here, gutter, out);
-    }
-    for help in &diagnostic.help {
-        push(out, &format!("{:gutter$} = help: {help}\n", ""));
-    }
+    let snippets = files
+        .iter()
+        .filter_map(|(id, labels)| snippet(sources.get(*id)?, labels));
+    let title = diagnostic.severity.level().primary_title(&diagnostic.message);
+    title
+        .id(diagnostic.code.id)
+        .elements(snippets)
+        .elements(diagnostic.help.iter().map(|help| Level::HELP.message(help)))
 }
 
-/// The marked lines of one file, each followed by its underlines; a gap between two of them is shown as dots.
-fn render_lines(file: &SourceFile, labels: &[(&Label, char)], gutter: usize, out: &mut String) {
-    push(out, &format!("{:gutter$} |\n", ""));
-    let mut shown = 0;
-    for (label, mark) in labels {
-        let (line, column) = file.line_column(label.span.start);
-        if line != shown {
-            if shown != 0 && line > shown.saturating_add(1) {
-                push(out, "...\n");
+/// The lines from the first label to the last. The renderer indexes all that it is given, so it does not get the whole file.
+fn snippet<'a>(
+    file: &'a SourceFile,
+    labels: &[(AnnotationKind, &'a Label)],
+) -> Option<Snippet<'a, Annotation<'a>>> {
+    let text = file.text.as_str();
+    let ranges = || labels.iter().map(|(_, label)| underline(text, label.span));
+    let first = ranges().map(|range| range.start).min()?;
+    let last = ranges().map(|range| range.end).max()?;
+    let start = text.get(..first)?.rfind('\n').map_or(0, |at| at + 1);
+    let annotations = labels.iter().zip(ranges()).map(|((kind, label), range)| {
+        kind.span(range.start - start..range.end - start)
+            .label(Some(label.text.as_str()).filter(|text| !text.is_empty()))
+    });
+    Some(
+        Snippet::source(text.get(start..line_end(text, last))?)
+            .path(&file.name)
+            .line_start(file.line_column(u32::try_from(start).ok()?).0)
+            .annotations(annotations),
+    )
+}
+
+/// The part of a span on its first line, clamped to the text: the renderer panics on a range outside of it.
+fn underline(text: &str, span: Span) -> Range<usize> {
+    let start = text.floor_char_boundary(span.start as usize);
+    let end = text.ceil_char_boundary((span.end as usize).min(text.len()));
+    start..end.clamp(start, line_end(text, start))
+}
+
+/// The end of the line that contains `offset`, before its line break.
+fn line_end(text: &str, offset: usize) -> usize {
+    let rest = text.get(offset..).unwrap_or_default();
+    offset + rest.find('\n').unwrap_or(rest.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codes;
+
+    #[test]
+    fn every_span_is_rendered_with_its_file() {
+        let long = format!("{}é{}", " ".repeat(150), "語".repeat(80));
+        for (text, step) in [("", 1), ("a\té\n\n語 b\n", 1), (long.as_str(), 37)] {
+            let mut sources = Sources::new();
+            let file = sources.add("a.tables", text);
+            let offsets = || (0..u32::try_from(text.len()).unwrap() + 3).step_by(step);
+            for (start, end) in offsets().flat_map(|start| offsets().map(move |end| (start, end))) {
+                let span = Span { file, start, end };
+                let diagnostic = Diagnostic::error(codes::S0001, span, "message")
+                    .also(span.after(), "context");
+                let rendered = render(&sources, &[diagnostic]);
+                assert!(rendered.contains("--> a.tables"), "{span:?}: {rendered}");
             }
-            push(
-                out,
-                format!("{line:gutter$} | {}", file.line(line).replace('\t', " ")).trim_end(),
-            );
-            out.push('\n');
-            shown = line;
         }
-        let text = file.line(line);
-        let room = text
-            .chars()
-            .count()
-            .saturating_add(1)
-            .saturating_sub(column);
-        let length = file
-            .text
-            .get(label.span.start as usize..label.span.end as usize)
-            .map_or(1, |marked| {
-                marked.chars().take_while(|c| *c != '\n').count()
-            })
-            .min(room)
-            .max(1);
-        let underline: String = std::iter::repeat_n(*mark, length).collect();
-        let indent = column.saturating_sub(1);
-        let row = format!("{:gutter$} | {:indent$}{underline} {}", "", "", label.text);
-        push(out, row.trim_end());
-        out.push('\n');
     }
-}
-
-fn push(out: &mut String, text: &str) {
-    // Writing to a `String` cannot fail.
-    let _infallible = out.write_str(text);
 }

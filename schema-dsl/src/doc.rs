@@ -105,9 +105,6 @@ fn column_line(model: &Model, column: &Column, out: &mut String) {
         ""
     };
     let mut remarks: Vec<String> = Vec::new();
-    if !column.doc.is_empty() {
-        remarks.push(column.doc.clone());
-    }
     remarks.extend(
         named_types(&column.ty)
             .into_iter()
@@ -115,6 +112,12 @@ fn column_line(model: &Model, column: &Column, out: &mut String) {
     );
     if column.since > 1 {
         remarks.push(format!("Since version {}.", column.since));
+    }
+    let doc = column.doc.trim_end();
+    if !doc.is_empty() {
+        // Column documentation is often a phrase, which must not run into the sentences after it.
+        let needs_stop = !remarks.is_empty() && !doc.ends_with(['.', '!', '?', ':']);
+        remarks.insert(0, format!("{doc}{}", if needs_stop { "." } else { "" }));
     }
     out.push_str(&format!(
         "| `{}` | {kind}{descending} | `{}`{optional}{on_disk} | {} |\n",

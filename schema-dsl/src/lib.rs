@@ -59,6 +59,7 @@ pub mod codegen;
 
 pub mod build;
 
+#[cfg(feature = "cli")]
 pub mod cli;
 
 pub use check::compile;

@@ -78,7 +78,7 @@ fn breaking_compares_by_level() {
     assert_eq!(errors("api").1, 11);
     assert_eq!(errors("doc").1, 13);
     let (outcome, out, _) = command(&["breaking", "--against", &old, &old]);
-    assert_eq!((outcome, out.as_str()), (Outcome::Fine, "nothing breaks\n"));
+    assert_eq!((outcome, out.as_str()), (Outcome::Fine, "no breaking changes\n"));
 }
 
 #[test]
@@ -98,29 +98,78 @@ fn a_wrong_command_line_says_what_is_wrong() {
     let wrong = |arguments: &[&str]| {
         let (outcome, _, problems) = command(arguments);
         assert_eq!(outcome, Outcome::Impossible, "{arguments:?}");
-        problems.lines().next().unwrap_or("").to_owned()
+        problems
     };
-    assert_eq!(
-        wrong(&["chekc", "x"]),
-        "error: there is no command `chekc`; did you mean `check`?"
-    );
-    assert_eq!(wrong(&["check"]), "error: `check` needs a file or a folder");
-    assert_eq!(
-        wrong(&["check", "--fast", "x"]),
-        "error: `check` has no option `--fast`"
-    );
-    assert_eq!(
-        wrong(&["breaking", "x"]),
-        "error: `breaking` needs `--against` with the old tables"
-    );
-    assert_eq!(
-        wrong(&["breaking", "--against", "x", "--level", "all", "y"]),
-        "error: there is no level `all`; levels are disk, wire, api and doc"
-    );
-    assert!(wrong(&[]).starts_with("schema-dsl: a compiler"));
+    let cases: [(&[&str], &[&str]); 10] = [
+        (&["chekc", "x"], &["unrecognized subcommand 'chekc'", "'check'"]),
+        (&["check"], &["required arguments were not provided:\n  <PATH>..."]),
+        (&["check", "--fast", "x"], &["unexpected argument '--fast'"]),
+        (&["doc", "--check", "x"], &["unexpected argument '--check'"]),
+        (&["breaking", "x"], &["not provided:\n  --against <OLD>"]),
+        (
+            &["breaking", "--against", "x", "--level", "all", "y"],
+            &["invalid value 'all'", "disk, wire, api, doc"],
+        ),
+        (&["import", "x", "y"], &["unexpected argument 'y'"]),
+        (&["explain"], &["not provided:\n  <CODE>"]),
+        (&["completions", "dos"], &["invalid value 'dos'", "bash"]),
+        (&[], &["A compiler for table descriptions", "Usage: schema-dsl"]),
+    ];
+    for (arguments, phrases) in cases {
+        let problems = wrong(arguments);
+        for phrase in phrases {
+            assert!(problems.contains(phrase), "{problems}");
+        }
+    }
     let (outcome, _, problems) = command(&["check", &data("nowhere")]);
     assert_eq!(outcome, Outcome::Found);
     assert!(problems.contains("error[S0009]"), "{problems}");
+}
+
+#[test]
+fn released_invocations_keep_their_exit_status() {
+    schema_dsl::cli::command().debug_assert();
+    let (file, other) = (data("generate/tablets.tables"), data("generate/single_row.tables"));
+    let (old, new) = (data("breaking/wire_api_doc/old.tables"), data("breaking/wire_api_doc/new.tables"));
+    let cases: [(&[&str], u8); 11] = [
+        (&["help"], 0),
+        (&["--help"], 0),
+        (&["-h", "check"], 0),
+        (&["help", "no", "such", "command"], 0),
+        (&["check", "--ids", &file, "--ids"], 0),
+        (&["fmt", &file, "--check", &other], 0),
+        (&["breaking", &new, "--against", &old], 1),
+        (&["breaking", "--level", "doc", "--level", "disk", "--against", &old, &new], 0),
+        (&["breaking", "--against", "-missing", "--against", &new, &new], 0),
+        (&["check", ""], 1),
+        (&["explain", "s0107"], 0),
+    ];
+    for (arguments, status) in cases {
+        let (outcome, _, problems) = command(arguments);
+        assert_eq!(outcome.exit_status(), status, "{arguments:?}: {problems}");
+    }
+    assert!(command(&["help", "breaking"]).1.contains("Usage: schema-dsl breaking"));
+}
+
+#[test]
+fn completions_name_commands_and_options() {
+    for shell in ["bash", "zsh", "fish"] {
+        let (outcome, out, problems) = command(&["completions", shell]);
+        assert_eq!((outcome, problems.as_str()), (Outcome::Fine, ""));
+        for word in ["schema-dsl", "breaking", "against"] {
+            assert!(out.contains(word), "{shell}: {word}");
+        }
+    }
+}
+
+#[test]
+fn column_documentation_ends_before_its_version() {
+    let text = "/// Rows.\ntable k.t {\nhome local\npartition k int /// the key\n\
+                column a int? @since(2) /// a phrase\ncolumn b int? @since(2) /// A sentence.\n}\n";
+    let (_, page, _) = on_file(&["doc"], "a.tables", text.as_bytes());
+    for cell in ["| the key |", "| a phrase. Since version 2. |", "| A sentence. Since version 2. |"] {
+        assert!(page.contains(cell), "{page}");
+    }
 }
 
 #[test]

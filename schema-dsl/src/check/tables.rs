@@ -4,6 +4,7 @@ use cql_suggest::did_you_mean;
 
 use super::checker::Checker;
 use super::resolve::Outer;
+use super::partitioner;
 use crate::ast::{self, Attribute, Member, Name, Order, PropertyKind, Role};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
@@ -81,7 +82,7 @@ impl Checker {
         let space = property(PropertyKind::Space).and_then(|written| self.space(written));
         let id = self.id(property(PropertyKind::Id), name);
         let partitioner = property(PropertyKind::Partitioner)
-            .map(|written| self.partitioner(written))
+            .map(|written| partitioner::resolve(written, &mut self.diagnostics))
             .unwrap_or_default();
         let settings = blocks
             .first()
@@ -404,7 +405,7 @@ impl Checker {
                     .help("add a line `partition name type`");
             self.report(diagnostic);
         }
-        self.partitioned_key(table);
+        partitioner::check_key(table, &mut self.diagnostics);
         if !table.has(Role::Clustering)
             && let Some(column) = table.with_role(Role::Static).next()
         {
