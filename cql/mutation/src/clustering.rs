@@ -254,12 +254,6 @@ impl Slices {
         }
     }
 
-    /// Whether this is exactly the whole partition.
-    #[must_use]
-    pub fn is_all(&self) -> bool {
-        matches!(self.as_slice(), [only] if *only == Slice::all())
-    }
-
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put_varint(out, self.as_slice().len() as u64);
         for slice in self.as_slice() {
@@ -314,7 +308,7 @@ mod tests {
             slice(b"x", b"x"),
         ]);
         assert_eq!(slices.as_slice(), [slice(b"a", b"c"), slice(b"d", b"f")]);
-        assert!(Slices::new(vec![Slice::all(), slice(b"a", b"b")]).is_all());
+        assert_eq!(Slices::new(vec![Slice::all(), slice(b"a", b"b")]).as_slice(), [Slice::all()]);
         let mut out = Vec::new();
         slices.encode(&mut out);
         assert_eq!(Slices::decode(&mut Reader::new(&out)), Ok(slices));

@@ -4,21 +4,21 @@
 //! Reading never allocates and never panics; a count found in the input is compared with the bytes
 //! that are left before anything is reserved for it.
 
-use std::fmt;
-
 /// Why bytes are not what they should be. The bytes came from a disk, a log, a peer or a client.
 ///
 /// Nothing was changed. Bytes of a disk or log that passed their checksum and still fail here were
 /// written by a newer version or by a defect; bytes of a client are to be refused.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum DecodeError {
     /// The bytes end inside `what`.
+    #[error("the bytes end inside {what}")]
     Truncated {
         /// The part that was being read.
         what: &'static str,
     },
     /// The first byte names a format this version does not know.
+    #[error("{what} has format {found}, which this version does not know; was it written by a newer one?")]
     UnknownFormat {
         /// The thing that was being read.
         what: &'static str,
@@ -26,6 +26,7 @@ pub enum DecodeError {
         found: u8,
     },
     /// A flag is set that this version does not know.
+    #[error("{what} has flags {found:#04x}, which this version does not know; was it written by a newer one?")]
     UnknownFlags {
         /// The part whose flags they are.
         what: &'static str,
@@ -33,16 +34,19 @@ pub enum DecodeError {
         found: u8,
     },
     /// Entries that must ascend strictly do not.
+    #[error("{what} are not in ascending order")]
     NotAscending {
         /// The kind of entry.
         what: &'static str,
     },
     /// A value outside of its range, or two parts that contradict each other.
+    #[error("invalid: {what}")]
     Invalid {
         /// The rule that is broken.
         what: &'static str,
     },
     /// Bytes after the end of `what`.
+    #[error("{count} bytes follow {what}")]
     Trailing {
         /// The thing that was read.
         what: &'static str,
@@ -50,33 +54,12 @@ pub enum DecodeError {
         count: usize,
     },
     /// The checksum does not fit the bytes.
+    #[error("the checksum of {what} does not fit")]
     Checksum {
         /// The thing that was being read.
         what: &'static str,
     },
 }
-
-impl fmt::Display for DecodeError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Truncated { what } => write!(f, "the bytes end inside {what}"),
-            Self::UnknownFormat { what, found } => write!(
-                f,
-                "{what} has format {found}, which this version does not know; was it written by a newer one?"
-            ),
-            Self::UnknownFlags { what, found } => write!(
-                f,
-                "{what} has flags {found:#04x}, which this version does not know; was it written by a newer one?"
-            ),
-            Self::NotAscending { what } => write!(f, "{what} are not in ascending order"),
-            Self::Invalid { what } => write!(f, "invalid: {what}"),
-            Self::Trailing { what, count } => write!(f, "{count} bytes follow {what}"),
-            Self::Checksum { what } => write!(f, "the checksum of {what} does not fit"),
-        }
-    }
-}
-
-impl std::error::Error for DecodeError {}
 
 /// Appends `value` as LEB128.
 pub(crate) fn put_varint(out: &mut Vec<u8>, mut value: u64) {

@@ -5,7 +5,8 @@ use std::fmt;
 use cql_syntax::{Span, without_passwords};
 
 /// A refused statement: which error code the client gets, what is wrong, where, and how to fix it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}{}", help.as_ref().map(|help| format!("; {help}")).unwrap_or_default())]
 pub struct PlanError {
     /// Which error code the client gets.
     pub kind: PlanErrorKind,
@@ -219,15 +220,3 @@ impl From<cql_types::ValueError> for PlanError {
         Self::invalid(error.to_string()).about(Topic::Value)
     }
 }
-
-impl fmt::Display for PlanError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.message)?;
-        match &self.help {
-            Some(help) => write!(f, "; {help}"),
-            None => Ok(()),
-        }
-    }
-}
-
-impl std::error::Error for PlanError {}

@@ -4,9 +4,10 @@ use std::borrow::Cow;
 use std::fmt;
 
 /// Bytes that are no message, or a message against the rules.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
     /// The body ends before an item does.
+    #[error("Malformed message: {what} at byte {at} needs {needed} bytes, but only {left} are left")]
     Truncated {
         /// The item that was being read, for the message.
         what: &'static str,
@@ -18,6 +19,7 @@ pub enum ProtocolError {
         left: usize,
     },
     /// A length or count that cannot be.
+    #[error("Malformed message: {what} at byte {at} has the impossible length {length}")]
     Length {
         /// The item that was being read, for the message.
         what: &'static str,
@@ -27,6 +29,7 @@ pub enum ProtocolError {
         length: i64,
     },
     /// Text that is not UTF-8.
+    #[error("Malformed message: {what} at byte {at} is not UTF-8")]
     Utf8 {
         /// The item that was being read, for the message.
         what: &'static str,
@@ -34,6 +37,7 @@ pub enum ProtocolError {
         at: usize,
     },
     /// A code or word that is not one of those known.
+    #[error("Unknown {what} {found} at byte {at}")]
     Unknown {
         /// The kind of code, for the message.
         what: &'static str,
@@ -43,10 +47,13 @@ pub enum ProtocolError {
         found: String,
     },
     /// A message against the rules of the protocol.
+    #[error("{0}")]
     Rule(Cow<'static, str>),
     /// A message that is well formed and asks for something that makes no sense; answered with `INVALID`.
+    #[error("{0}")]
     Invalid(Cow<'static, str>),
     /// A message for which there was no memory or no time; answered with `OVERLOADED`.
+    #[error("{0}")]
     Overloaded(Cow<'static, str>),
 }
 
@@ -67,34 +74,3 @@ impl ProtocolError {
         Self::Invalid(why.into())
     }
 }
-
-impl fmt::Display for ProtocolError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Truncated {
-                what,
-                at,
-                needed,
-                left,
-            } => write!(
-                f,
-                "Malformed message: {what} at byte {at} needs {needed} bytes, but only {left} are left"
-            ),
-            Self::Length { what, at, length } => {
-                write!(
-                    f,
-                    "Malformed message: {what} at byte {at} has the impossible length {length}"
-                )
-            }
-            Self::Utf8 { what, at } => {
-                write!(f, "Malformed message: {what} at byte {at} is not UTF-8")
-            }
-            Self::Unknown { what, at, found } => write!(f, "Unknown {what} {found} at byte {at}"),
-            Self::Rule(reason) | Self::Invalid(reason) | Self::Overloaded(reason) => {
-                f.write_str(reason)
-            }
-        }
-    }
-}
-
-impl std::error::Error for ProtocolError {}

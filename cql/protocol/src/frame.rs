@@ -1,7 +1,5 @@
 //! Frames: header, limits, compression, and what every body may begin with.
 
-use std::fmt;
-
 use bytes::{Buf, Bytes, BytesMut};
 use cql_types::Uuid;
 
@@ -399,7 +397,8 @@ impl FrameDecoder {
 }
 
 /// Why a frame is no request, and how to say so: [`crate::Encoder::refuse`] writes the answer.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{error}")]
 pub struct FrameError {
     /// Version of the frame, if it is one of ours.
     pub version: Option<Version>,
@@ -425,14 +424,6 @@ impl FrameError {
         }
     }
 }
-
-impl fmt::Display for FrameError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.error.fmt(f)
-    }
-}
-
-impl std::error::Error for FrameError {}
 
 /// The optional parts with which a response's body may begin.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]

@@ -1,11 +1,10 @@
 //! Why a schema change is refused.
 
-use std::fmt;
-
 /// A refused change: what the client is told, and with which error code.
 ///
 /// `Display` gives the message followed by the cure, if one is known.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}{}", help.as_ref().map(|help| format!(" ({help})")).unwrap_or_default())]
 pub struct SchemaError {
     /// Which error code the client gets.
     pub kind: SchemaErrorKind,
@@ -127,14 +126,3 @@ impl SchemaError {
         }
     }
 }
-
-impl fmt::Display for SchemaError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.help {
-            Some(help) => write!(f, "{} ({help})", self.message),
-            None => f.write_str(&self.message),
-        }
-    }
-}
-
-impl std::error::Error for SchemaError {}

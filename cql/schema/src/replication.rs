@@ -110,15 +110,19 @@ fn factor(key: &str, value: &str) -> Result<u32, ReplicationError> {
 }
 
 /// Why a replication map makes no sense.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReplicationError {
     /// The map has no `class`.
+    #[error("Missing replication strategy class")]
     NoClass,
     /// The class is none that we know.
+    #[error("Unable to find replication strategy class '{0}'")]
     UnknownClass(String),
     /// SimpleStrategy without `replication_factor`.
+    #[error("SimpleStrategy requires a replication_factor strategy option.")]
     NoFactor,
     /// A factor is not a number from 0 to 1000.
+    #[error("Replication factor of '{key}' must be a number from 0 to {MAX_FACTOR}, found '{value}'")]
     BadFactor {
         /// The option or data center.
         key: String,
@@ -126,6 +130,7 @@ pub enum ReplicationError {
         value: String,
     },
     /// The strategy has no such option.
+    #[error("Unrecognized strategy option {{{key}}} passed to {strategy}")]
     UnknownOption {
         /// The name of the unknown option.
         key: String,
@@ -133,30 +138,3 @@ pub enum ReplicationError {
         strategy: &'static str,
     },
 }
-
-impl std::fmt::Display for ReplicationError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        match self {
-            Self::NoClass => write!(f, "Missing replication strategy class"),
-            Self::UnknownClass(class) => {
-                write!(f, "Unable to find replication strategy class '{class}'")
-            }
-            Self::NoFactor => write!(
-                f,
-                "SimpleStrategy requires a replication_factor strategy option."
-            ),
-            Self::BadFactor { key, value } => write!(
-                f,
-                "Replication factor of '{key}' must be a number from 0 to {MAX_FACTOR}, found '{value}'"
-            ),
-            Self::UnknownOption { key, strategy } => {
-                write!(
-                    f,
-                    "Unrecognized strategy option {{{key}}} passed to {strategy}"
-                )
-            }
-        }
-    }
-}
-
-impl std::error::Error for ReplicationError {}

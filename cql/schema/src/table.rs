@@ -162,67 +162,33 @@ pub struct TableParts {
 }
 
 /// Why columns do not make a table.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TablePartsError {
     /// No column of the partition key.
+    #[error("the table has no partition key column")]
     NoPartitionKey,
     /// Positions of the key columns are not 0, 1, 2...
+    #[error("positions of the {} columns are not consecutive from 0", .0.as_str())]
     Positions(ColumnKind),
     /// Two columns have this name.
+    #[error("two columns are named {0}")]
     DuplicateName(Arc<str>),
     /// Two columns have this number.
+    #[error("two columns have the number {0}")]
     DuplicateNumber(ColumnNumber),
     /// A static or regular column has a number at or above `next_column`.
+    #[error("column number {0} was never allocated in this table")]
     NumberTooHigh(ColumnNumber),
     /// A static column in a table without clustering key.
+    #[error("column {0} is static but the table has no clustering column")]
     StaticWithoutClustering(Arc<str>),
     /// More columns than [`ColumnNumber::MAX`].
+    #[error("the table has {0} columns, more than {max}", max = ColumnNumber::MAX)]
     TooManyColumns(usize),
     /// [`Partitioner::FixedShard`] for a partition key that does not begin with a shard.
+    #[error("the partition key must start with a smallint shard column, followed by another column")]
     NoShard,
 }
-
-impl fmt::Display for TablePartsError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoPartitionKey => write!(f, "the table has no partition key column"),
-            Self::Positions(kind) => {
-                write!(
-                    f,
-                    "positions of the {} columns are not 0, 1, 2 and so on",
-                    kind.as_str()
-                )
-            }
-            Self::DuplicateName(name) => write!(f, "two columns are named {name}"),
-            Self::DuplicateNumber(number) => write!(f, "two columns have the number {number}"),
-            Self::NumberTooHigh(number) => {
-                write!(
-                    f,
-                    "column number {number} was never given out in this table"
-                )
-            }
-            Self::StaticWithoutClustering(name) => {
-                write!(
-                    f,
-                    "column {name} is static but the table has no clustering column"
-                )
-            }
-            Self::TooManyColumns(count) => {
-                write!(
-                    f,
-                    "the table has {count} columns, more than {}",
-                    ColumnNumber::MAX
-                )
-            }
-            Self::NoShard => write!(
-                f,
-                "the partition key must begin with the shard, a smallint, and go on with another column"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for TablePartsError {}
 
 impl Table {
     /// Checks the parts and puts them in order.

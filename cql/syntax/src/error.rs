@@ -12,7 +12,8 @@ const FOUND_MAX: usize = 40;
 const EXPECTED_MAX: usize = 10;
 
 /// Why a text is not CQL, where, and what could help.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{position} {problem}{}", help.as_ref().map(|help| format!("; {help}")).unwrap_or_default())]
 pub struct SyntaxError {
     /// The token or the characters that do not fit.
     pub span: Span,
@@ -25,9 +26,10 @@ pub struct SyntaxError {
 }
 
 /// The ways in which a text is not CQL.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Problem {
     /// A token that cannot stand here.
+    #[error(fmt = unexpected)]
     Unexpected {
         /// The token as it was written, shortened; empty at the end of the text.
         found: String,
@@ -35,28 +37,40 @@ pub enum Problem {
         expected: Vec<String>,
     },
     /// A string without its closing quote.
+    #[error("this string has no closing quote; one inside of it is written twice")]
     OpenString,
     /// A string without its closing `$$`.
+    #[error("this string has no closing $$")]
     OpenDollarString,
     /// A quoted name without its closing quote.
+    #[error("this name has no closing quote")]
     OpenName,
     /// `""`
+    #[error("a name cannot be empty")]
     EmptyName,
     /// A comment without its `*/`.
+    #[error("this comment has no closing */")]
     OpenComment,
     /// A character that no token starts with.
+    #[error("no word or operator starts with '{}'", .0.escape_debug())]
     UnknownCharacter(char),
     /// Brackets or operators nested deeper than the parser goes.
+    #[error("this is nested too deeply")]
     TooDeep,
     /// More bind markers than the protocol can number.
+    #[error("a statement has at most 65535 bind markers")]
     TooManyMarkers,
     /// A number that is too large for its place.
+    #[error("this number is too large")]
     NumberTooLarge,
     /// More words and signs than a statement may have.
+    #[error("a statement has at most {} words and signs; bind its values, or use several statements", crate::lexer::TOKENS_MAX)]
     TooManyTokens,
     /// A text of 4 GiB or more.
+    #[error("a statement of 4 GiB or more cannot be parsed")]
     TooLong,
     /// These words are CQL, of a feature that the database lacks.
+    #[error("{0} is not supported yet")]
     Unsupported(&'static str),
 }
 
@@ -79,55 +93,13 @@ impl SyntaxError {
     }
 }
 
-impl fmt::Display for SyntaxError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.position, self.problem)?;
-        if let Some(help) = &self.help {
-            write!(f, "; {help}")?;
-        }
-        Ok(())
-    }
-}
-
-impl std::error::Error for SyntaxError {}
-
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unexpected { found, expected } => {
-                f.write_str("expected ")?;
-                alternatives(f, expected)?;
-                if found.is_empty() {
-                    f.write_str(" but the statement ends here")
-                } else {
-                    write!(f, " but found {found}")
-                }
-            }
-            Self::OpenString => {
-                f.write_str("this string has no closing quote; one inside of it is written twice")
-            }
-            Self::OpenDollarString => f.write_str("this string has no closing $$"),
-            Self::OpenName => f.write_str("this name has no closing quote"),
-            Self::EmptyName => f.write_str("a name cannot be empty"),
-            Self::OpenComment => f.write_str("this comment has no closing */"),
-            Self::UnknownCharacter(character) => {
-                write!(
-                    f,
-                    "no word or operator starts with '{}'",
-                    character.escape_debug()
-                )
-            }
-            Self::Unsupported(words) => write!(f, "{words} is not supported yet"),
-            Self::TooDeep => f.write_str("this is nested too deeply"),
-            Self::TooManyMarkers => f.write_str("a statement has at most 65535 bind markers"),
-            Self::NumberTooLarge => f.write_str("this number is too large"),
-            Self::TooManyTokens => write!(
-                f,
-                "a statement has at most {} words and signs; bind its values, or use several statements",
-                crate::lexer::TOKENS_MAX
-            ),
-            Self::TooLong => f.write_str("a statement of 4 GiB or more cannot be parsed"),
-        }
+fn unexpected(found: &str, expected: &[String], f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    f.write_str("expected ")?;
+    alternatives(f, expected)?;
+    if found.is_empty() {
+        f.write_str(" but the statement ends here")
+    } else {
+        write!(f, " but found {found}")
     }
 }
 

@@ -108,24 +108,6 @@ impl SerialConsistency {
             Self::LocalSerial => Consistency::LocalSerial,
         }
     }
-
-    /// The serial level that `level` is, if it is one.
-    #[must_use]
-    pub fn from_level(level: Consistency) -> Option<Self> {
-        match level {
-            Consistency::Serial => Some(Self::Serial),
-            Consistency::LocalSerial => Some(Self::LocalSerial),
-            Consistency::Any
-            | Consistency::One
-            | Consistency::Two
-            | Consistency::Three
-            | Consistency::Quorum
-            | Consistency::All
-            | Consistency::LocalQuorum
-            | Consistency::EachQuorum
-            | Consistency::LocalOne => None,
-        }
-    }
 }
 
 #[cfg(test)]

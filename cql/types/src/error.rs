@@ -1,12 +1,12 @@
 //! Why a value is not one of its type.
 
 use std::borrow::Cow;
-use std::fmt;
 
 /// Why bytes or text are not a value of a type. Shown to clients as INVALID.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ValueError {
     /// A length that values of the type do not have.
+    #[error("Expected {len}{} byte {ty} ({found})", if *empty_is_legal { " or 0" } else { "" })]
     WrongLength {
         /// The type's CQL name.
         ty: &'static str,
@@ -18,6 +18,7 @@ pub enum ValueError {
         found: usize,
     },
     /// The bytes break a rule of the type.
+    #[error("Invalid {ty}: {what}")]
     Invalid {
         /// The type's CQL name without parameters, as `text` or `list`.
         ty: &'static str,
@@ -25,6 +26,7 @@ pub enum ValueError {
         what: &'static str,
     },
     /// Text that is not a constant of the type.
+    #[error("Unable to make {ty} from '{text}': {what}")]
     Text {
         /// The type's CQL name.
         ty: &'static str,
@@ -34,6 +36,7 @@ pub enum ValueError {
         what: Cow<'static, str>,
     },
     /// A [`Value`](crate::Value) or a text for a type of another shape.
+    #[error("Expected a value of type {expected}, got one of type {found}")]
     WrongKind {
         /// The type's CQL name without parameters.
         expected: &'static str,
@@ -60,31 +63,3 @@ impl ValueError {
         }
     }
 }
-
-impl fmt::Display for ValueError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::WrongLength {
-                ty,
-                len,
-                empty_is_legal,
-                found,
-            } => {
-                let or_none = if *empty_is_legal { " or 0" } else { "" };
-                write!(f, "Expected {len}{or_none} byte {ty} ({found})")
-            }
-            Self::Invalid { ty, what } => write!(f, "Invalid {ty}: {what}"),
-            Self::Text { ty, text, what } => {
-                write!(f, "Unable to make {ty} from '{text}': {what}")
-            }
-            Self::WrongKind { expected, found } => {
-                write!(
-                    f,
-                    "Expected a value of type {expected}, got one of type {found}"
-                )
-            }
-        }
-    }
-}
-
-impl std::error::Error for ValueError {}

@@ -164,18 +164,22 @@ fn check_len(component: &[u8]) -> Result<&[u8], KeyError> {
 }
 
 /// Why bytes are not, or cannot become, a key.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
     /// A key needs at least one component; a caller's mistake.
+    #[error("a key needs at least one component")]
     NoComponents,
     /// A partition key of one component that is empty; CQL forbids it.
+    #[error("Key may not be empty")]
     EmptyKey,
     /// Longer than [`MAX_KEY_BYTES`]; the client must send a shorter key.
+    #[error("Key length of {len} is longer than maximum of {MAX_KEY_BYTES}")]
     TooLong {
         /// Bytes found.
         len: usize,
     },
     /// More or fewer values than the clustering has columns; a caller's mistake.
+    #[error("expected {expected} clustering values but got {found}")]
     WrongCount {
         /// Clustering columns.
         expected: usize,
@@ -183,51 +187,14 @@ pub enum KeyError {
         found: usize,
     },
     /// A component's bytes are not of its column's type.
-    Value(ValueError),
+    #[error("{0}")]
+    Value(#[from] ValueError),
     /// Stored or sent key bytes that do not parse: they are corrupt or of another table.
+    #[error("malformed key: {what}")]
     Malformed {
         /// What does not fit.
         what: &'static str,
     },
-}
-
-impl fmt::Display for KeyError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::NoComponents => f.write_str("a key needs at least one component"),
-            Self::EmptyKey => f.write_str("Key may not be empty"),
-            Self::TooLong { len } => {
-                write!(
-                    f,
-                    "Key length of {len} is longer than maximum of {MAX_KEY_BYTES}"
-                )
-            }
-            Self::WrongCount { expected, found } => {
-                write!(f, "expected {expected} clustering values but got {found}")
-            }
-            Self::Value(error) => error.fmt(f),
-            Self::Malformed { what } => write!(f, "malformed key: {what}"),
-        }
-    }
-}
-
-impl std::error::Error for KeyError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Value(error) => Some(error),
-            Self::NoComponents
-            | Self::EmptyKey
-            | Self::TooLong { .. }
-            | Self::WrongCount { .. }
-            | Self::Malformed { .. } => None,
-        }
-    }
-}
-
-impl From<ValueError> for KeyError {
-    fn from(error: ValueError) -> Self {
-        Self::Value(error)
-    }
 }
 
 #[cfg(test)]

@@ -85,9 +85,10 @@ fn bounded(ty: CqlType) -> Result<CqlType, TypeParseError> {
 }
 
 /// Why a text is not a type.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TypeParseError {
     /// Something else was expected at a byte of the text.
+    #[error("invalid type: expected {expected} at character {at}")]
     Syntax {
         /// Byte offset.
         at: usize,
@@ -95,36 +96,21 @@ pub enum TypeParseError {
         expected: &'static str,
     },
     /// No type has this name.
+    #[error("Unknown type {name}")]
     Unknown {
         /// The type name that was not recognized.
         name: String,
     },
     /// A non-frozen collection or UDT inside a collection.
+    #[error("Non-frozen collections and user types are not allowed inside collections: write frozen<{inner}>")]
     NotFrozen {
         /// The inner type.
         inner: String,
     },
     /// Types nest deeper than [`MAX_TYPE_DEPTH`].
+    #[error("types may be nested at most {MAX_TYPE_DEPTH} levels deep")]
     TooDeep,
 }
-
-impl fmt::Display for TypeParseError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Syntax { at, expected } => {
-                write!(f, "not a type: expected {expected} at character {at}")
-            }
-            Self::Unknown { name } => write!(f, "Unknown type {name}"),
-            Self::NotFrozen { inner } => write!(
-                f,
-                "Non-frozen collections and user types are not allowed inside collections: write frozen<{inner}>"
-            ),
-            Self::TooDeep => write!(f, "types may nest at most {MAX_TYPE_DEPTH} deep"),
-        }
-    }
-}
-
-impl std::error::Error for TypeParseError {}
 
 /// Scalars with their CQL name and class name, one line a type.
 const SCALARS: [(CqlType, &str, &str); 20] = [

@@ -1,6 +1,5 @@
 //! Writes responses into a connection's output buffer.
 
-use std::fmt;
 use std::net::{IpAddr, Ipv4Addr};
 
 use bytes::{BufMut, BytesMut};
@@ -444,25 +443,14 @@ impl Drop for FrameWriter<'_> {
 }
 
 /// A response that does not fit into a frame.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("The result of {bytes} bytes is larger than a frame may be ({max}); ask for smaller pages or fewer columns")]
 pub struct FrameTooLarge {
     /// Bytes of the body.
     pub bytes: usize,
     /// Bytes it may have.
     pub max: usize,
 }
-
-impl fmt::Display for FrameTooLarge {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "The result of {} bytes is larger than a frame may be ({}); ask for smaller pages or fewer columns",
-            self.bytes, self.max
-        )
-    }
-}
-
-impl std::error::Error for FrameTooLarge {}
 
 /// The body of SUPPORTED, encoded once: drivers ask for it as their heartbeat.
 #[derive(Debug, Clone)]

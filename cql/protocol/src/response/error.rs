@@ -4,7 +4,6 @@
 
 mod fields;
 
-use std::fmt;
 use std::net::IpAddr;
 
 use bytes::{BufMut, BytesMut};
@@ -187,7 +186,8 @@ errors! {
 }
 
 /// An error as reported to the client.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{:?}: {message}", kind.code())]
 pub struct ErrorBody {
     /// For a person: the mistake, and a cure if there is one.
     pub message: String,
@@ -329,11 +329,3 @@ impl From<&ProtocolError> for ErrorBody {
         Self::new(kind, error.to_string())
     }
 }
-
-impl fmt::Display for ErrorBody {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {}", self.kind.code(), self.message)
-    }
-}
-
-impl std::error::Error for ErrorBody {}

@@ -55,21 +55,6 @@ impl<'a> RowsWriter<'a> {
         }
     }
 
-    /// A cell that `value` writes, such as a collection put together from its elements.
-    pub fn cell_with(&mut self, value: impl FnOnce(&mut BytesMut)) {
-        let out = self.frame.body();
-        let at = out.len();
-        out.put_i32(0);
-        value(out);
-        let length = write::int(out.len() - (at + 4));
-        if let Some(slot) = out
-            .get_mut(at..)
-            .and_then(|cell| cell.first_chunk_mut::<4>())
-        {
-            *slot = length.to_be_bytes();
-        }
-    }
-
     /// Ends a row.
     #[inline]
     pub fn end_row(&mut self) {

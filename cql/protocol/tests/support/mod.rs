@@ -341,7 +341,7 @@ fn rows(
             match column % 3 {
                 0 => rows.cell(&[row; 4]),
                 1 => rows.null(),
-                _ => rows.cell_with(|out| out.extend_from_slice(&[row, 1, 2])),
+                _ => rows.cell(&[row, 1, 2]),
             }
         }
         rows.end_row();
