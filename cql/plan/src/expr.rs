@@ -16,14 +16,16 @@ mod label;
 mod markers;
 mod number;
 mod term;
+mod typed;
 mod values;
 
 pub use markers::{Variable, check_count};
 pub use values::{BindContext, BindValues, KeyLimits};
 
 pub(crate) use aggregate::{Aggregate, Total};
-pub(crate) use choose::{call, cast, named_call};
-pub(crate) use compile::{Compiler, Names, Typed};
+pub(crate) use choose::call;
+pub(crate) use compile::{Compiler, Names, cast, named_call};
+pub(crate) use typed::Typed;
 pub(crate) use constant::{is_open, usual_type};
 pub(crate) use functions::{
     ELEMENT, FACT, FACT_OF_PART, FACT_OF_SLICE, FACTS_OF_SLICE, FIELD, Function, GREATEST,

@@ -334,7 +334,7 @@ fn show_command(command: &ReadCommand, table: &Table, out: &mut String) {
             .unwrap();
         }
     }
-    if command.slices.as_slice() != [cql_mutation::Slice::all()] {
+    if command.slices.as_slice() != [Slice::all()] {
         let slices: Vec<String> = command
             .slices
             .as_slice()

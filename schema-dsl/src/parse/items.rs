@@ -2,7 +2,7 @@
 
 use cql_suggest::did_you_mean;
 
-use super::{ITEM_KEYWORDS, Parsed, Parser, Skip};
+use super::parser::{ITEM_KEYWORDS, Parsed, Parser, Skip};
 use crate::ast::{
     Block, Enum, EnumValue, Field, Fields, File, Item, Keyspace, Margin, Name, QualifiedName,
     RemarkKind, RetiredTable, Setting, Table, Value,
@@ -245,7 +245,7 @@ impl Parser {
 
     fn map_value(&mut self, depth: usize) -> Parsed<Value> {
         let open = self.bump().span;
-        if depth >= super::DEPTH_MAX {
+        if depth >= super::parser::DEPTH_MAX {
             self.too_deep(open);
             return Err(Skip);
         }
@@ -280,7 +280,7 @@ impl Parser {
     }
 
     pub(super) fn too_deep(&mut self, span: Span) {
-        let message = format!("nested deeper than {} levels", super::DEPTH_MAX);
+        let message = format!("nested deeper than {} levels", super::parser::DEPTH_MAX);
         self.report(
             Diagnostic::error(codes::S0010, span, message)
                 .help("give the inner part a name of its own"),

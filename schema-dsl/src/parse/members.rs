@@ -3,7 +3,7 @@
 use cql_suggest::did_you_mean;
 
 use super::items::{HasMargin, Separator};
-use super::{DEPTH_MAX, Parsed, Parser, Skip};
+use super::parser::{DEPTH_MAX, Parsed, Parser, Skip};
 use crate::ast::{
     Attribute, Column, Margin, Member, Name, Options, Order, Property, PropertyKind, Role,
     TypeArgument, TypeExpr,

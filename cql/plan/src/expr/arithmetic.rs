@@ -6,11 +6,12 @@ use cql_syntax::{ArithmeticOp, Expr, ExprKind, Spanned};
 use cql_types::CqlType;
 
 use crate::error::PlanError;
-use crate::expr::compile::{Compiler, Names, Typed};
+use crate::expr::compile::{Compiler, Names};
 use crate::expr::constant::{is_open, may_be};
 use crate::expr::functions::{operator, result_of};
 use crate::expr::markers::Receiver;
 use crate::expr::term::{Call, Term};
+use crate::expr::typed::Typed;
 
 impl<N: Names> Compiler<'_, N> {
     /// Compiles an operator with its operands. Constants and markers become what is `wanted`, if they can.

@@ -1,22 +1,21 @@
-//! Which function a call means, by its name and the types of its arguments.
+//! Overload resolution: the function that a call means, by its name and the types of its arguments.
 
 use std::sync::Arc;
 
-use cql_syntax::{Expr, QualifiedName, Span, TypeName};
+use cql_syntax::{Expr, QualifiedName, Span};
 use cql_types::CqlType;
 
 use super::functions::FROM_JSON;
-use crate::error::{PlanError, Topic};
-use crate::expr::compile::{Compiler, Names, Typed, assignable};
+use crate::error::PlanError;
 use crate::expr::constant::{is_open, may_be, usual_type, without_parentheses};
-use crate::expr::functions::{CAST, Function, Returned, Shape, TO_JSON, all, can_cast};
+use crate::expr::functions::{Function, Returned, Shape, all};
 use crate::expr::label::label;
-use crate::expr::markers::Receiver;
 use crate::expr::number::is_number;
 use crate::expr::term::{Call, Term};
+use crate::expr::typed::{Typed, assignable};
 
 /// An argument as it was written.
-enum Argument<'e, C> {
+pub(super) enum Argument<'e, C> {
     /// It has a type of its own.
     Typed(Typed<C>),
     /// It takes the type that the function wants.
@@ -32,20 +31,15 @@ enum Fit {
     Exact,
 }
 
-/// Compiles the call of a native function.
-pub(crate) fn named_call<N: Names>(
-    compiler: &mut Compiler<'_, N>,
-    name: &QualifiedName,
-    arguments: &[Expr],
-    span: Span,
-) -> Result<Typed<N::Column>, PlanError> {
+/// The functions of a name that take `arity` arguments; at least one.
+pub(super) fn overloads(name: &QualifiedName, arity: usize, span: Span) -> Result<Vec<&'static Function>, PlanError> {
     let text = name.name.as_str();
-    let named: Vec<&'static Function> = rows(name).collect();
+    let mut named: Vec<&'static Function> = rows(name).collect();
     if named.is_empty() {
         return Err(unknown(name));
     }
-    let fitting = |function: &&&Function| function.arguments.len() == arguments.len();
-    if !named.iter().any(|function| fitting(&function)) {
+    let fitting = |function: &&Function| function.arguments.len() == arity;
+    if !named.iter().any(fitting) {
         let mut wanted: Vec<String> = named
             .iter()
             .map(|function| function.arguments.len().to_string())
@@ -54,24 +48,18 @@ pub(crate) fn named_call<N: Names>(
         return Err(PlanError::invalid(format!(
             "Invalid number of arguments in call to function {text}: {} required but {} provided",
             wanted.join(" or "),
-            arguments.len()
+            arity
         ))
         .at(span));
     }
-    let given = (0..)
-        .zip(arguments)
-        .map(|(position, argument)| {
-            if is_open(argument) {
-                Ok(Argument::Open(argument))
-            } else {
-                compiler
-                    .typed_for(argument, &N::argument(text, position))
-                    .map(Argument::Typed)
-            }
-        })
-        .collect::<Result<Vec<_>, _>>()?;
-    let candidates = named.iter().filter(fitting).filter_map(|function| {
-        let (types, fit) = types(function.arguments, &given)?;
+    named.retain(fitting);
+    Ok(named)
+}
+
+/// The overload that fits the arguments best, and the types that they will have.
+pub(super) fn resolve<C>(text: &str, overloads: &[&'static Function], arguments: &[Expr], given: &[Argument<'_, C>], span: Span) -> Result<(&'static Function, Vec<CqlType>), PlanError> {
+    let candidates = overloads.iter().filter_map(|function| {
+        let (types, fit) = types(function.arguments, given)?;
         Some((*function, types, fit))
     });
     let mut candidates: Vec<_> = candidates.collect();
@@ -86,7 +74,7 @@ pub(crate) fn named_call<N: Names>(
             .at(span)
             .help("write the type before an argument, as (int) ?"));
         }
-        (None, _) => return Err(misfit(text, arguments, &given, span)),
+        (None, _) => return Err(misfit(text, arguments, given, span)),
     };
     if let ([Shape::Vector, Shape::Vector], [a, b]) = (function.arguments, &types[..])
         && a != b
@@ -97,26 +85,7 @@ pub(crate) fn named_call<N: Names>(
                 .help(format!("these are {a} and {b}")),
         );
     }
-    let mut terms = Vec::with_capacity(given.len());
-    for (position, (argument, ty)) in given.into_iter().zip(&types).enumerate() {
-        terms.push(match argument {
-            Argument::Typed(typed) => typed.term,
-            Argument::Open(expr) => {
-                let name = &N::argument(text, position);
-                compiler.receive(expr, Receiver { name, ty })?
-            }
-        });
-    }
-    // Its escapes double with each level.
-    if function.names == TO_JSON && terms.iter().any(|term| term.nesting(TO_JSON) >= 3) {
-        return Err(PlanError::invalid("to_json nests at most 3 deep")
-            .at(span)
-            .about(Topic::Limit));
-    }
-    let returns = returned(&function.returns, &types);
-    let arguments = terms.into_iter().zip(types);
-    let arguments = arguments.map(|(term, ty)| Typed { term, ty }).collect();
-    Ok(call(function, arguments, returns, span))
+    Ok((function, types))
 }
 
 /// A function of one argument, and the type of that, where only the type of the result tells them: `from_json(text)`, `abs(?)`.
@@ -163,29 +132,6 @@ pub(crate) fn call<C>(
         term: Term::Call(Box::new(call)),
         ty: returns,
     }
-}
-
-/// Compiles `CAST(value AS to)`; `from` is the compiled value.
-pub(crate) fn cast<N: Names>(
-    compiler: &Compiler<'_, N>,
-    value: &Expr,
-    from: Typed<N::Column>,
-    to: &TypeName,
-    span: Span,
-) -> Result<Typed<N::Column>, PlanError> {
-    let to = compiler.hint(to, span)?;
-    if from.ty == to {
-        return Ok(from);
-    }
-    if !can_cast(&from.ty, &to) {
-        return Err(PlanError::invalid(format!(
-            "{} of type {} cannot be cast to {to}",
-            label(value),
-            from.ty
-        ))
-        .at(span));
-    }
-    Ok(call(&CAST, vec![from], to, span))
 }
 
 /// The functions of a name; all of them belong to the keyspace `system`.
@@ -335,7 +281,7 @@ impl Shape {
     }
 }
 
-fn returned(returned: &Returned, types: &[CqlType]) -> CqlType {
+pub(super) fn returned(returned: &Returned, types: &[CqlType]) -> CqlType {
     match (returned, types.first()) {
         (Returned::Is(ty), _) => ty.clone(),
         (Returned::First, Some(first)) => first.clone(),

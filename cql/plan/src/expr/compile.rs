@@ -9,11 +9,13 @@ use cql_syntax::{Expr, ExprKind, QualifiedName, Span, TypeName};
 use cql_types::{CqlType, UdtType, parse_type};
 
 use crate::error::{About as _, PlanError, Topic};
-use crate::expr::choose;
+use crate::expr::choose::{self, Argument};
 use crate::expr::constant::{constant, is_open, usual_type, without_parentheses};
+use crate::expr::functions::{CAST, TO_JSON, can_cast};
 use crate::expr::label::label;
 use crate::expr::markers::{Receiver, Variables};
 use crate::expr::term::{NoRow, Term, serialize};
+use crate::expr::typed::{Typed, assignable};
 
 /// The meaning of the names in an expression, which depends on its clause.
 pub(crate) trait Names: Sized {
@@ -33,7 +35,7 @@ pub(crate) trait Names: Sized {
         arguments: &[Expr],
         span: Span,
     ) -> Result<Typed<Self::Column>, PlanError> {
-        choose::named_call(compiler, name, arguments, span)
+        named_call(compiler, name, arguments, span)
     }
 
     /// The name that drivers see for an argument that is a marker.
@@ -46,13 +48,6 @@ pub(crate) trait Names: Sized {
     fn parentheses_make_user_types(&self) -> bool {
         true
     }
-}
-
-/// A term that has a type of its own.
-#[derive(Debug, Clone)]
-pub(crate) struct Typed<C> {
-    pub(crate) term: Term<C>,
-    pub(crate) ty: CqlType,
 }
 
 /// Compiles expressions; notes the types of their markers.
@@ -73,7 +68,7 @@ impl Names for NoRow {
                 let function = format!("cast_as_{to}");
                 let name = &Self::argument(&function, 0);
                 let from = compiler.usual(without_parentheses(value), name)?;
-                return choose::cast(compiler, value, from, to, expr.span);
+                return cast(compiler, value, from, to, expr.span);
             }
             ExprKind::Tuple(items) if items.len() == 1 => {
                 return compiler.usual(without_parentheses(expr), &Self::argument("", 0));
@@ -95,6 +90,73 @@ impl Names for NoRow {
     fn user_type(&self, _: &str) -> Option<Arc<UdtType>> {
         None
     }
+}
+
+/// Compiles the call of a native function.
+pub(crate) fn named_call<N: Names>(
+    compiler: &mut Compiler<'_, N>,
+    name: &QualifiedName,
+    arguments: &[Expr],
+    span: Span,
+) -> Result<Typed<N::Column>, PlanError> {
+    let text = name.name.as_str();
+    let overloads = choose::overloads(name, arguments.len(), span)?;
+    let given = (0..)
+        .zip(arguments)
+        .map(|(position, argument)| {
+            if is_open(argument) {
+                Ok(Argument::Open(argument))
+            } else {
+                compiler
+                    .typed_for(argument, &N::argument(text, position))
+                    .map(Argument::Typed)
+            }
+        })
+        .collect::<Result<Vec<_>, _>>()?;
+    let (function, types) = choose::resolve(text, &overloads, arguments, &given, span)?;
+    let mut terms = Vec::with_capacity(given.len());
+    for (position, (argument, ty)) in given.into_iter().zip(&types).enumerate() {
+        terms.push(match argument {
+            Argument::Typed(typed) => typed.term,
+            Argument::Open(expr) => {
+                let name = &N::argument(text, position);
+                compiler.receive(expr, Receiver { name, ty })?
+            }
+        });
+    }
+    // Its escapes double with each level.
+    if function.names == TO_JSON && terms.iter().any(|term| term.nesting(TO_JSON) >= 3) {
+        return Err(PlanError::invalid("to_json nests at most 3 deep")
+            .at(span)
+            .about(Topic::Limit));
+    }
+    let returns = choose::returned(&function.returns, &types);
+    let arguments = terms.into_iter().zip(types);
+    let arguments = arguments.map(|(term, ty)| Typed { term, ty }).collect();
+    Ok(choose::call(function, arguments, returns, span))
+}
+
+/// Compiles `CAST(value AS to)`; `from` is the compiled value.
+pub(crate) fn cast<N: Names>(
+    compiler: &Compiler<'_, N>,
+    value: &Expr,
+    from: Typed<N::Column>,
+    to: &TypeName,
+    span: Span,
+) -> Result<Typed<N::Column>, PlanError> {
+    let to = compiler.hint(to, span)?;
+    if from.ty == to {
+        return Ok(from);
+    }
+    if !can_cast(&from.ty, &to) {
+        return Err(PlanError::invalid(format!(
+            "{} of type {} cannot be cast to {to}",
+            label(value),
+            from.ty
+        ))
+        .at(span));
+    }
+    Ok(choose::call(&CAST, vec![from], to, span))
 }
 
 impl<N: Names> Compiler<'_, N> {
@@ -372,22 +434,6 @@ fn map_of_columns(entries: &[(cql_syntax::Name, Expr)], span: Span) -> Expr {
 
 fn mismatch(what: &str, span: Span, to: Receiver<'_>) -> PlanError {
     PlanError::invalid(format!("Invalid {what} for {} of type {}", to.name, to.ty)).at(span)
-}
-
-/// Whether a value of one type may stand where the other is expected; its bytes stay as they are.
-pub(crate) fn assignable(from: &CqlType, to: &CqlType) -> bool {
-    use CqlType as Ty;
-    from == to
-        || matches!(
-            (from, to),
-            (Ty::TimeUuid, Ty::Uuid)
-                | (Ty::Ascii, Ty::Text)
-                | (_, Ty::Blob)
-                | (Ty::BigInt, Ty::Timestamp)
-                | (Ty::Timestamp, Ty::BigInt)
-                | (Ty::Int | Ty::BigInt | Ty::Timestamp, Ty::Varint)
-        )
-        || from.freeze() == to.freeze()
 }
 
 impl Term {
