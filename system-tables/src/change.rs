@@ -75,7 +75,7 @@ impl CellTimes {
 
     pub(crate) fn liveness(self) -> Liveness {
         match self.ttl_s {
-            0 => Liveness::lasting(self.timestamp),
+            0 => Liveness::non_expiring(self.timestamp),
             ttl => Liveness::expiring(self.timestamp, ttl, self.expires_at()),
         }
     }

@@ -61,7 +61,7 @@ impl ClusteringKey {
 
     /// The position right behind this key. Keys are prefix-free, so nothing lies between a key and the key with a zero byte
     /// behind it.
-    fn behind(&self) -> Self {
+    fn successor(&self) -> Self {
         match &self.0 {
             // The room that a key leaves is zero.
             Repr::Inline { len, bytes } if usize::from(*len) < INLINE_BYTES => Self(Repr::Inline {
@@ -174,7 +174,7 @@ impl Slice {
     pub fn row(key: &[u8]) -> Self {
         let start = ClusteringKey::new(key);
         Self {
-            end: start.behind(),
+            end: start.successor(),
             start,
         }
     }

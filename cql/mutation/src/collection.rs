@@ -127,7 +127,7 @@ pub fn assemble_collection(
 }
 
 /// As [`assemble_collection`], but a list that says of each part what `fact` does of its cell.
-pub fn assemble_facts<const N: usize>(
+pub fn assemble_cell_metadata<const N: usize>(
     ty: &CqlType,
     column: &ComplexRef<'_>,
     now: Seconds,

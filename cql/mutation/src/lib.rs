@@ -12,7 +12,7 @@
 //!                                        └ several replicas: ReplicaRows ─► reconcile ─► ReadResult, repairs
 //! ```
 //!
-//! Everything is pure: no clock, no chance, no I/O. The `now` of a read comes with its command, that of a
+//! Everything is pure: no clock, no randomness, no I/O. The `now` of a read comes with its command, that of a
 //! purge with its policy, and merging knows none.
 //!
 //! # Invariants
@@ -47,12 +47,12 @@ mod owned;
 
 pub use clustering::{ClusteringKey, PARTITION_END, PARTITION_START, Slice, Slices};
 pub use codec::DecodeError;
-pub use collection::{assemble_collection, assemble_facts, element_cells, field_path};
+pub use collection::{assemble_collection, assemble_cell_metadata, element_cells, field_path};
 pub use digest::digest_128;
 pub use header::{PARTITION_HEADER_FORMAT, PartitionHeader, RangeChunks};
 pub use large::{
-    CellPacker, CellPlace, LargeRow, LongValue, PART_BYTES, PARTS_OF_A_WHOLE_ROW, RowPart,
-    RowParts, cell_place, head_of, merge_heads, merge_window, purge, row_of_head, shadow,
+    CellPacker, CellPosition, LargeRow, LongValue, PART_BYTES, WHOLE_ROW_PARTS_MAX, RowPart,
+    RowParts, cell_position, head_of, merge_heads, merge_window, purge, row_of_head, shadow,
     shadow_part,
 };
 pub use merge::{Shadowed, merge};
@@ -63,14 +63,14 @@ pub use range::{
     RANGE_CHUNK_FORMAT, RangeTombstone, RangeTombstoneRef, RangeTombstoneRuns, RangeTombstones,
 };
 pub use read::{
-    Across, AcrossParts, Begin, ColumnSet, Comparison, Filter, FilterColumn, FirstRanges, MoreRows,
+    CrossPartitionOrder, CrossPartitionMerge, PartitionAction, ColumnSet, Comparison, Filter, FilterColumn, FirstRanges, ShortRead,
     Narrowing, Operator, Order, PageLimit, PartitionHead, PartitionRows, Partitions, Position,
     Predicate, Progress, ReadCommand, ReadResult, ReadStats, Reconciled, Reconciler, ReplicaRows,
     ResultPartition, ResultRow, ResultRows, RowCopies, RowName, RowSource, SortedRows, SourceEnd,
-    Statics, Subject, reconcile, reconcile_narrowed,
+    Statics, FilterRow, reconcile, reconcile_narrowed,
 };
 pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, ROW_FORMAT,
     RowBuf, RowBuilder, RowRef, WrittenClustering,
 };
-pub use update::{LeftOut, LongCell, PartitionUpdate, PartitionUpdateBuilder};
+pub use update::{OmittedValue, LongCell, PartitionUpdate, PartitionUpdateBuilder};

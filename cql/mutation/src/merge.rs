@@ -140,13 +140,13 @@ pub(crate) fn shadow_whole(row: RowRef<'_>, deletion: Deletion) -> Shadowed {
         _ => return Shadowed::Gone,
     }
     let mut out = Vec::with_capacity(row.as_bytes().len());
-    let younger = |timestamp: WriteTime| !deletion.shadows(timestamp);
+    let is_newer = |timestamp: WriteTime| !deletion.shadows(timestamp);
     let header = Header {
-        liveness: row.liveness().filter(|marker| younger(marker.timestamp)),
-        deletion: row.deletion().filter(|inner| younger(inner.timestamp)),
+        liveness: row.liveness().filter(|marker| is_newer(marker.timestamp)),
+        deletion: row.deletion().filter(|inner| is_newer(inner.timestamp)),
         clustering: row
             .written_clustering()
-            .filter(|written| younger(written.timestamp)),
+            .filter(|written| is_newer(written.timestamp)),
     };
     // Older than an inner deletion that stays is gone already.
     let bound = Bound::of(Some(deletion));
@@ -171,7 +171,7 @@ impl Bound {
         Self(deletion.map(|deletion| deletion.timestamp))
     }
 
-    fn younger(self, timestamp: WriteTime) -> bool {
+    fn is_newer(self, timestamp: WriteTime) -> bool {
         self.0.is_none_or(|bound| timestamp > bound)
     }
 
@@ -212,7 +212,7 @@ impl Sink<'_, '_> {
 
     #[inline]
     fn cell(&mut self, column: &RawColumn<'_>) {
-        if self.bound.younger(column.timestamp) {
+        if self.bound.is_newer(column.timestamp) {
             self.writer.copy(column, self.out);
         }
     }
@@ -224,7 +224,7 @@ impl Sink<'_, '_> {
         b: Option<ComplexRef<'_>>,
     ) {
         let deletion = a.and_then(|a| a.deletion).max(b.and_then(|b| b.deletion));
-        let deletion = deletion.filter(|deletion| self.bound.younger(deletion.timestamp));
+        let deletion = deletion.filter(|deletion| self.bound.is_newer(deletion.timestamp));
         let inside = self.bound.inside(deletion);
         if let Some(deletion) = deletion {
             self.writer
@@ -248,7 +248,7 @@ impl Sink<'_, '_> {
                     .map(|((path, a), (_, b))| (path, a.winner(b))),
             };
             let Some((path, cell)) = next else { break };
-            if inside.younger(cell.timestamp) {
+            if inside.is_newer(cell.timestamp) {
                 if !self.writer.is_open() {
                     self.writer
                         .open_complex(number, None, cell.timestamp, self.out);

@@ -14,7 +14,7 @@ use cql_schema::Table;
 use cql_types::{PartitionKey, Partitioner, TableId, Token, Uuid};
 
 use crate::codec::{DecodeError, OrTruncated as _, Reader, bytes_len, put_bytes};
-use crate::update::{LeftOut, PartitionUpdate, PartitionUpdateBuilder};
+use crate::update::{OmittedValue, PartitionUpdate, PartitionUpdateBuilder};
 
 /// The format byte of a mutation of a table with [`Partitioner::Murmur3`].
 pub const MUTATION_FORMAT: u8 = 1;
@@ -108,7 +108,7 @@ impl Mutation {
         &self,
         row_bytes: usize,
         out: &mut Vec<u8>,
-        left_out: &mut Vec<LeftOut>,
+        left_out: &mut Vec<OmittedValue>,
     ) {
         self.encode_front(out);
         self.update.encode_without_long(row_bytes, out, left_out);

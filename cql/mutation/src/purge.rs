@@ -35,7 +35,7 @@ impl PurgePolicy {
 
     /// Whether a tombstone may be forgotten.
     #[must_use]
-    pub fn may_forget(&self, timestamp: WriteTime, deleted_at: Seconds) -> bool {
+    pub fn can_purge(&self, timestamp: WriteTime, deleted_at: Seconds) -> bool {
         deleted_at < self.gc_before && timestamp < self.floor
     }
 
@@ -43,8 +43,8 @@ impl PurgePolicy {
     ///
     /// For ranges and partitions a scan must have shown that nothing older is left.
     #[must_use]
-    pub fn may_forget_deletion(&self, deletion: &Deletion) -> bool {
-        self.may_forget(deletion.timestamp, deletion.deleted_at)
+    pub fn can_purge_deletion(&self, deletion: &Deletion) -> bool {
+        self.can_purge(deletion.timestamp, deletion.deleted_at)
     }
 
     /// The write time of the newest tombstone or expired cell that [`purge`](crate::purge) drops from the row.
@@ -53,7 +53,7 @@ impl PurgePolicy {
         let marker = row.liveness().filter(|one| self.marker(*one).is_none());
         let cell = |cell: CellRef<'_>| self.cell(cell).is_none().then_some(cell.timestamp);
         let deletion = |one: Option<Deletion>| {
-            one.filter(|one| self.may_forget_deletion(one))
+            one.filter(|one| self.can_purge_deletion(one))
                 .map(|one| one.timestamp)
         };
         let of_row = deletion(row.deletion()).max(marker.map(|one| one.timestamp));
@@ -69,17 +69,17 @@ impl PurgePolicy {
 
     pub(crate) fn marker(&self, marker: Liveness) -> Option<Liveness> {
         let written_at = marker.expires_at.before(marker.ttl);
-        let gone = !marker.is_live(self.now) && self.may_forget(marker.timestamp, written_at);
+        let gone = !marker.is_live(self.now) && self.can_purge(marker.timestamp, written_at);
         (!gone).then_some(marker)
     }
 
     fn cell<'a>(&self, cell: CellRef<'a>) -> Option<CellRef<'a>> {
         let gone = match cell.value {
-            CellValue::Tombstone { deleted_at } => self.may_forget(cell.timestamp, deleted_at),
+            CellValue::Tombstone { deleted_at } => self.can_purge(cell.timestamp, deleted_at),
             CellValue::Live(_) | CellValue::Expired if cell.is_live(self.now) => false,
             CellValue::Live(_) | CellValue::Expired => {
                 let written_at = cell.expires_at.before(cell.ttl);
-                self.may_forget(cell.timestamp, written_at)
+                self.can_purge(cell.timestamp, written_at)
             }
         };
         match cell.value {
@@ -93,7 +93,7 @@ impl PurgePolicy {
     }
 
     pub(crate) fn deletion(&self, deletion: Option<Deletion>) -> Option<Deletion> {
-        deletion.filter(|deletion| !self.may_forget_deletion(deletion))
+        deletion.filter(|deletion| !self.can_purge_deletion(deletion))
     }
 }
 

@@ -13,15 +13,15 @@
 //! Where several replicas answer and do not agree, each of them is asked for [`ReplicaRows`], with all that is dead, and
 //! [`reconcile()`] runs the reconciler once more over these.
 
-mod across;
+mod cross_partition;
 mod align;
-mod asked;
+mod remaining;
 mod columns;
 mod command;
-mod current;
+mod partition_state;
 mod emit;
 mod filter;
-mod first;
+mod next_source;
 mod large;
 mod narrow;
 mod page;
@@ -33,16 +33,16 @@ mod result;
 mod rows;
 mod source;
 
-pub use across::{Across, AcrossParts};
+pub use cross_partition::{CrossPartitionOrder, CrossPartitionMerge};
 pub use align::reconcile_narrowed;
 pub use columns::ColumnSet;
 pub use command::{Order, Partitions, ReadCommand, Statics};
-pub use filter::{Comparison, Filter, FilterColumn, Operator, Predicate, Subject};
+pub use filter::{Comparison, Filter, FilterColumn, Operator, Predicate, FilterRow};
 pub use narrow::{Narrowing, RowName};
 pub use page::PageLimit;
 pub use position::Position;
-pub use reconcile::{Begin, PartitionHead, Progress, Reconciler};
-pub use replicas::{MoreRows, Reconciled, reconcile};
+pub use reconcile::{PartitionAction, PartitionHead, Progress, Reconciler};
+pub use replicas::{ShortRead, Reconciled, reconcile};
 pub use result::{ReadResult, ReadStats, ResultPartition, ResultRow, ResultRows};
 pub use rows::{PartitionRows, ReplicaRows};
 pub use source::{FirstRanges, RowCopies, RowSource, SortedRows, SourceEnd};

@@ -63,7 +63,7 @@ impl LongCell {
 
 /// Where a long value belongs among bytes that lack it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LeftOut {
+pub struct OmittedValue {
     /// Before the byte with this index.
     pub at: usize,
     /// Its length.
@@ -158,7 +158,7 @@ impl PartitionUpdate {
         &self,
         row_bytes: usize,
         out: &mut Vec<u8>,
-        left_out: &mut Vec<LeftOut>,
+        left_out: &mut Vec<OmittedValue>,
     ) {
         self.encode_with(out, |row, out| {
             let bytes = row.as_bytes();
@@ -167,7 +167,7 @@ impl PartitionUpdate {
             };
             put_varint(out, bytes.len() as u64);
             out.extend_from_slice(bytes.get(..value.start).unwrap_or_default());
-            left_out.push(LeftOut {
+            left_out.push(OmittedValue {
                 at: out.len(),
                 bytes: value.len(),
             });

@@ -15,7 +15,7 @@ use std::ops::Bound;
 use std::sync::OnceLock;
 
 use cql_mutation::{
-    Begin, ClusteringKey, Deletion, Mutation, Order, PARTITION_END, PARTITION_START, PartitionHead,
+    PartitionAction, ClusteringKey, Deletion, Mutation, Order, PARTITION_END, PARTITION_START, PartitionHead,
     PartitionUpdate, PartitionUpdateBuilder, Partitions, Progress, PurgePolicy, Purged,
     ReadCommand, ReadResult, Reconciler, RowBuf, RowPart, RowRef, RowSource, Shadowed, Slice,
     Slices, purge, shadow,
@@ -326,7 +326,7 @@ impl ImagePartition {
             static_row: self.static_row.clone(),
             ..PartitionHead::default()
         };
-        if reconciler.begin_partition(Cow::Borrowed(key), token, head) == Begin::Stop {
+        if reconciler.begin_partition(Cow::Borrowed(key), token, head) == PartitionAction::Stop {
             return Progress::Stop;
         }
         let slices = reconciler.slices().to_vec();

@@ -187,7 +187,7 @@ mod tests {
         let mutations: Vec<Mutation> = (0..3_u8)
             .map(|key| {
                 let mut row = RowBuilder::new();
-                row.liveness(Liveness::lasting(WriteTime(i64::from(key))));
+                row.liveness(Liveness::non_expiring(WriteTime(i64::from(key))));
                 let update = PartitionUpdate::of_row(ClusteringKey::new(&[]), row.take());
                 let key = PartitionKey::from_components(&[&[key]]).unwrap();
                 Mutation::new(&table, key, update)

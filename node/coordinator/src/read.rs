@@ -528,7 +528,7 @@ impl Coordinator {
                 let answer = answer.map_err(|error| read_error(error, &command.page));
                 let (mut answer, position) = answer?;
                 let more = answer.more.take();
-                left = page_left.behind(&answer);
+                left = page_left.remaining_after(&answer);
                 rows_left = rows_left.saturating_sub(answer.row_count());
                 page.add(answer, position);
                 check_tombstones(&page.stats, &limit)?;

@@ -496,7 +496,7 @@ mod tests {
         let table = table.build().unwrap();
         let mutation = |key: u8| {
             let mut row = RowBuilder::new();
-            row.liveness(Liveness::lasting(WriteTime(1)));
+            row.liveness(Liveness::non_expiring(WriteTime(1)));
             let update = PartitionUpdate::of_row(ClusteringKey::new(&[]), row.take());
             let key = PartitionKey::from_components(&[&[key]]).unwrap();
             Mutation::new(&table, key, update)

@@ -35,7 +35,7 @@ fn partition(key: i32) -> PartitionKey {
 
 fn row_of(table: &Table, key: i32, value_bytes: usize) -> Mutation {
     let mut row = RowBuilder::new();
-    row.liveness(Liveness::lasting(WriteTime(1)));
+    row.liveness(Liveness::non_expiring(WriteTime(1)));
     for column in table.regulars() {
         row.set(column.number, WriteTime(1), &vec![7; value_bytes]);
     }

@@ -12,7 +12,7 @@ use node_env::simulation::run;
 
 fn insert(table: &Table, number: i32) -> Mutation {
     let mut row = RowBuilder::new();
-    row.liveness(Liveness::lasting(WriteTime(1)));
+    row.liveness(Liveness::non_expiring(WriteTime(1)));
     let update = PartitionUpdate::of_row(ClusteringKey::new(&[]), row.take());
     let key = PartitionKey::from_components(&[&number.to_be_bytes()]).unwrap();
     Mutation::new(table, key, update)

@@ -133,7 +133,7 @@ impl Run {
         let table = table(state);
         let mutations = numbers(keys).into_iter().map(|number| {
             let mut row = RowBuilder::new();
-            row.liveness(Liveness::lasting(WriteTime(1)));
+            row.liveness(Liveness::non_expiring(WriteTime(1)));
             let update = PartitionUpdate::of_row(ClusteringKey::new(&[]), row.take());
             Mutation::new(&table, key(number), update)
         });

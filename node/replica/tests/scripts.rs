@@ -189,7 +189,7 @@ impl Machine {
             Command::Write(shard, p) => {
                 let mut update = PartitionUpdateBuilder::new();
                 let row = RowBuilder::new()
-                    .liveness(Liveness::lasting(WriteTime(1)))
+                    .liveness(Liveness::non_expiring(WriteTime(1)))
                     .take();
                 update.row(ClusteringKey::new(&[]), row);
                 let mutations = vec![Mutation::new(&self.table, key(*p), update.finish())];

@@ -2,7 +2,7 @@
 //!
 //! Its bytes, the body of a frame, are in `docs/internals/storage-format.md`.
 
-use cql_mutation::{LeftOut, LongCell, Mutation, RowBuf};
+use cql_mutation::{OmittedValue, LongCell, Mutation, RowBuf};
 use cql_types::{Space, WriteTime, length_u32};
 
 use crate::layout::value::take_bytes;
@@ -61,7 +61,7 @@ impl WriteBatch {
         if !rows.any(is_long) {
             return None;
         }
-        let (mut bytes, mut left_out) = (Vec::new(), Vec::<LeftOut>::new());
+        let (mut bytes, mut left_out) = (Vec::new(), Vec::<OmittedValue>::new());
         self.encode_with(&mut bytes, |mutation, out| {
             let known = left_out.len();
             mutation.encode_without_long(row_bytes, out, &mut left_out);
@@ -174,7 +174,7 @@ mod tests {
             CellRef::live(WriteTime(5), &[1; 9_000]),
         );
         let mut inserted = RowBuilder::new();
-        inserted.liveness(Liveness::lasting(WriteTime(5)));
+        inserted.liveness(Liveness::non_expiring(WriteTime(5)));
         for (column, bytes) in [(0, 10), (1, 8_000), (2, 20)] {
             inserted.set(ColumnNumber(column), WriteTime(5), &vec![2; bytes]);
         }

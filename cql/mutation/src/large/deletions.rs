@@ -3,7 +3,7 @@
 use cql_schema::ColumnNumber;
 use cql_types::WriteTime;
 
-use super::split::{CellWriter, PlacedCell, cells};
+use super::split::{CellWriter, PositionedCell, cells};
 use crate::merge::Shadowed;
 use crate::row::{Header, RowBuf, RowRef};
 
@@ -68,7 +68,7 @@ impl Deletions {
     }
 
     /// Whether a cell is gone.
-    pub(crate) fn shadow(&self, (number, _, cell): &PlacedCell<'_>) -> bool {
+    pub(crate) fn shadow(&self, (number, _, cell): &PositionedCell<'_>) -> bool {
         let column = if self.columns.is_empty() {
             None
         } else {

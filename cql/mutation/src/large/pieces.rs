@@ -10,7 +10,7 @@
 //!
 //! # Invariants
 //! * A reference is stored and nowhere else: not in memory, logs or answers. It stands for the value in all that needs only
-//!   place and times of a cell: dividing rows, shadowing, purging, and merging unless the write times are the same.
+//!   position and times of a cell: dividing rows, shadowing, purging, and merging unless the write times are the same.
 //! * A piece is a row of one cell with the times of the value, so code that drops what was deleted or has expired does the
 //!   same to both without knowing of it, but not always at once. So a value of which a piece is gone is gone.
 
@@ -18,8 +18,8 @@ use bytes::Bytes;
 use cql_schema::ColumnNumber;
 use cql_types::{length_u32, length_usize};
 
-use super::place::{CellPlace, cell_place};
-use super::split::{CellWriter, PlacedCell, only_cell, size};
+use super::position::{CellPosition, cell_position};
+use super::split::{CellWriter, PositionedCell, only_cell, size};
 use crate::codec::{DecodeError, OrTruncated as _, Reader};
 use crate::row::{CellValue, HEADER_BYTES, Header, REFERENCE_FORMAT, RowRef};
 
@@ -30,7 +30,7 @@ const PATH_MAX: usize = 4096;
 #[derive(Debug, Clone)]
 pub struct LongValue {
     reference: Bytes,
-    place: CellPlace,
+    position: CellPosition,
     /// The part up to the value.
     front: Bytes,
     value_bytes: usize,
@@ -60,7 +60,7 @@ impl LongValue {
         }
         Some(Self {
             reference: reference.into(),
-            place: cell_place(number, path.unwrap_or_default()),
+            position: cell_position(number, path.unwrap_or_default()),
             front,
             value_bytes,
             piece_bytes,
@@ -89,7 +89,7 @@ impl LongValue {
         }
         Ok(Some(Self {
             reference: stored.clone(),
-            place: cell_place(number, path.unwrap_or_default()),
+            position: cell_position(number, path.unwrap_or_default()),
             front: stored.slice_ref(reader.rest()),
             value_bytes,
             piece_bytes,
@@ -102,10 +102,10 @@ impl LongValue {
         &self.reference
     }
 
-    /// The place of its cell.
+    /// The position of its cell.
     #[must_use]
-    pub const fn place(&self) -> &CellPlace {
-        &self.place
+    pub const fn position(&self) -> &CellPosition {
+        &self.position
     }
 
     /// How many pieces there are.
@@ -169,7 +169,7 @@ impl LongValue {
         row_of(&(number, path, cell.with_value(CellValue::Expired))).into()
     }
 
-    fn cell(&self) -> PlacedCell<'_> {
+    fn cell(&self) -> PositionedCell<'_> {
         let Some(cell) = only_cell(RowRef::trusted(&self.reference)) else {
             unreachable!("a reference was made or read without its cell");
         };
@@ -178,7 +178,7 @@ impl LongValue {
 }
 
 /// A row of one cell.
-fn row_of(cell: &PlacedCell<'_>) -> Vec<u8> {
+fn row_of(cell: &PositionedCell<'_>) -> Vec<u8> {
     let mut writer = CellWriter::default();
     writer.reserve_whole(size(cell) + 2 * HEADER_BYTES);
     writer.put(Header::default(), *cell);

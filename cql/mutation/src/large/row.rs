@@ -8,18 +8,18 @@ use bytes::Bytes;
 
 use super::deletions::Deletions;
 use super::head::{head_of, merge_heads};
-use super::place::{CellPlace, between, cell_place, compare};
+use super::position::{CellPosition, between, cell_position, compare};
 use super::split::{CellPacker, CellWriter, cells, merged, only_cell, split_cells};
 use super::window::{RowPart, merge_window};
 use crate::merge::Shadowed;
 use crate::row::{Header, RowBuf, RowRef};
 
-/// The parts of one version of a large row, by the places where they begin.
+/// The parts of one version of a large row, by the positions where they begin.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct RowParts(BTreeMap<CellPlace, Bytes>);
+pub struct RowParts(BTreeMap<CellPosition, Bytes>);
 
 /// About what an entry of the map takes beside its bytes.
-const SLOT_BYTES: usize = size_of::<CellPlace>() + size_of::<Bytes>() + 32;
+const SLOT_BYTES: usize = size_of::<CellPosition>() + size_of::<Bytes>() + 32;
 
 impl RowParts {
     /// The cells of a row.
@@ -30,13 +30,13 @@ impl RowParts {
         parts
     }
 
-    /// The part that holds `place`, or else the next one behind it.
+    /// The part that holds `position`, or else the next one behind it.
     #[must_use]
-    pub fn part(&self, place: &[u8]) -> Option<RowPart> {
-        let up_to = (Bound::Unbounded, Bound::Included(place));
+    pub fn part(&self, position: &[u8]) -> Option<RowPart> {
+        let up_to = (Bound::Unbounded, Bound::Included(position));
         let mut behind = self
             .0
-            .range::<[u8], _>((Bound::Excluded(place), Bound::Unbounded));
+            .range::<[u8], _>((Bound::Excluded(position), Bound::Unbounded));
         let holds = self.0.range::<[u8], _>(up_to).next_back();
         let (start, cells) = holds.or_else(|| behind.next())?;
         Some(RowPart {
@@ -46,16 +46,16 @@ impl RowParts {
         })
     }
 
-    /// The place of the first cell at or behind `place`.
+    /// The position of the first cell at or behind `position`.
     #[must_use]
-    pub fn next_cell(&self, place: &[u8]) -> Option<CellPlace> {
-        let mut part = self.part(place)?;
+    pub fn next_cell(&self, position: &[u8]) -> Option<CellPosition> {
+        let mut part = self.part(position)?;
         loop {
             let found = cells(RowRef::trusted(&part.cells))
                 .map(|(number, path, _)| (number, path.unwrap_or_default()))
-                .find(|(number, path)| compare(*number, path, place).is_ge());
+                .find(|(number, path)| compare(*number, path, position).is_ge());
             match found {
-                Some((number, path)) => return Some(cell_place(number, path)),
+                Some((number, path)) => return Some(cell_position(number, path)),
                 None => part = self.part(&part.end?)?,
             }
         }
@@ -66,7 +66,7 @@ impl RowParts {
     fn merge(&mut self, row: RowRef<'_>, part_bytes: usize) -> (usize, usize) {
         let (mut before, mut after) = (0, 0);
         if self.0.is_empty() {
-            let mut packer = CellPacker::new(CellPlace::default(), part_bytes);
+            let mut packer = CellPacker::new(CellPosition::default(), part_bytes);
             packer.push(row);
             self.0.extend(packer.finish());
             after = self.0.iter().map(|(start, part)| bytes(start, part)).sum();
@@ -76,7 +76,7 @@ impl RowParts {
         let deletions = Deletions::of(row);
         let mut cells = cells(row).peekable();
         while let Some((number, path, _)) = cells.peek() {
-            let first = cell_place(*number, path.unwrap_or_default());
+            let first = cell_position(*number, path.unwrap_or_default());
             let behind = (Bound::Excluded(&*first), Bound::Unbounded);
             let end = self.0.range::<[u8], _>(behind).next();
             let end = end.map(|(end, _)| end.clone());
@@ -98,7 +98,7 @@ impl RowParts {
     /// Merges cells, of which the first lies at `first`, into the part that they belong to.
     fn put(
         &mut self,
-        first: &CellPlace,
+        first: &CellPosition,
         new: Bytes,
         deletions: &Deletions,
         part_bytes: usize,
@@ -107,7 +107,7 @@ impl RowParts {
         let holds = (Bound::Unbounded, Bound::Included(&**first));
         let old = self.0.range::<[u8], _>(holds).next_back();
         let parts = match old.map(|(start, old)| (start.clone(), old.clone())) {
-            None => split_cells(CellPlace::default(), new, part_bytes),
+            None => split_cells(CellPosition::default(), new, part_bytes),
             Some((start, old)) => {
                 before += bytes(&start, &old);
                 match deletions.shadow_all(RowRef::trusted(&old)) {
@@ -127,17 +127,17 @@ impl RowParts {
     }
 }
 
-fn bytes(start: &CellPlace, part: &Bytes) -> usize {
+fn bytes(start: &CellPosition, part: &Bytes) -> usize {
     SLOT_BYTES + start.len() + part.len()
 }
 
 /// The parts that two versions of one part become.
-fn combine(start: CellPlace, old: Bytes, new: Bytes, part_bytes: usize) -> Vec<(CellPlace, Bytes)> {
+fn combine(start: CellPosition, old: Bytes, new: Bytes, part_bytes: usize) -> Vec<(CellPosition, Bytes)> {
     // Large cells beside each other stay where they are: neither is copied.
     if old.len() + new.len() > 2 * part_bytes {
         let ends = |part: &Bytes| {
             let mut places = cells(RowRef::trusted(part))
-                .map(|(number, path, _)| cell_place(number, path.unwrap_or_default()));
+                .map(|(number, path, _)| cell_position(number, path.unwrap_or_default()));
             let first = places.next()?;
             let last = places.last().unwrap_or_else(|| first.clone());
             Some((first, last))
@@ -158,11 +158,11 @@ fn combine(start: CellPlace, old: Bytes, new: Bytes, part_bytes: usize) -> Vec<(
 
 /// As [`combine`], for parts of which one has cells on both sides of the other: a long one stays as it lies.
 fn interleave(
-    start: CellPlace,
+    start: CellPosition,
     old: Bytes,
     new: Bytes,
     part_bytes: usize,
-) -> Vec<(CellPlace, Bytes)> {
+) -> Vec<(CellPosition, Bytes)> {
     let mut packer = CellPacker::new(start.clone(), part_bytes);
     let versions = [old, new].map(|cells| RowPart {
         start: start.clone(),
@@ -216,9 +216,9 @@ impl LargeRow {
         let Some((number, path, _)) = only_cell(RowRef::trusted(&cell)) else {
             unreachable!("a part of {} bytes has more than a cell", cell.len())
         };
-        let place = cell_place(number, path.unwrap_or_default());
+        let position = cell_position(number, path.unwrap_or_default());
         let nothing = Deletions::of(RowRef::trusted(&[]));
-        self.change(|parts, part_bytes| parts.put(&place, cell, &nothing, part_bytes));
+        self.change(|parts, part_bytes| parts.put(&position, cell, &nothing, part_bytes));
     }
 
     fn change(&mut self, change: impl FnOnce(&mut RowParts, usize) -> (usize, usize)) {

@@ -3,15 +3,15 @@
 use bytes::Bytes;
 use cql_schema::ColumnNumber;
 
-use super::place::{CellPlace, between, cell_place};
+use super::position::{CellPosition, between, cell_position};
 use crate::merge::merge;
 use crate::row::{CellRef, CellValue, ColumnRef, Header, RowRef, RowWriter};
 
-/// A cell in its place: column, path if it is an element, cell.
-pub(crate) type PlacedCell<'a> = (ColumnNumber, Option<&'a [u8]>, CellRef<'a>);
+/// A cell in its position: column, path if it is an element, cell.
+pub(crate) type PositionedCell<'a> = (ColumnNumber, Option<&'a [u8]>, CellRef<'a>);
 
-/// The cells of a row in the order of their places.
-pub(crate) fn cells(row: RowRef<'_>) -> impl Iterator<Item = PlacedCell<'_>> {
+/// The cells of a row in the order of their positions.
+pub(crate) fn cells(row: RowRef<'_>) -> impl Iterator<Item = PositionedCell<'_>> {
     row.cells().flat_map(|(number, column)| {
         let (simple, elements) = match column {
             ColumnRef::Simple(cell) => (Some((number, None, cell)), None),
@@ -25,7 +25,7 @@ pub(crate) fn cells(row: RowRef<'_>) -> impl Iterator<Item = PlacedCell<'_>> {
 }
 
 /// The cell of a row that has one.
-pub(super) fn only_cell(row: RowRef<'_>) -> Option<PlacedCell<'_>> {
+pub(super) fn only_cell(row: RowRef<'_>) -> Option<PositionedCell<'_>> {
     let mut cells = cells(row);
     let only = cells.next()?;
     cells.next().is_none().then_some(only)
@@ -33,13 +33,13 @@ pub(super) fn only_cell(row: RowRef<'_>) -> Option<PlacedCell<'_>> {
 
 /// The cell of a part that has one, if it is longer than so many bytes or stands for a long value. It is never copied and
 /// never put into a part with others.
-pub(super) fn long_cell(part: &[u8], bytes: usize) -> Option<PlacedCell<'_>> {
+pub(super) fn long_cell(part: &[u8], bytes: usize) -> Option<PositionedCell<'_>> {
     let row = RowRef::trusted(part);
     let is_long = part.len() > bytes || row.is_reference();
     is_long.then(|| only_cell(row)).flatten()
 }
 
-/// Writes a row cell by cell, in the order of places.
+/// Writes a row cell by cell, in the order of positions.
 #[derive(Debug, Default)]
 pub(crate) struct CellWriter {
     out: Vec<u8>,
@@ -53,7 +53,7 @@ pub(crate) struct CellWriter {
 
 impl CellWriter {
     /// Writes the row behind what `out` holds already.
-    pub(crate) fn behind(out: Vec<u8>) -> Self {
+    pub(crate) fn appending(out: Vec<u8>) -> Self {
         Self {
             start: out.len(),
             out,
@@ -67,7 +67,7 @@ impl CellWriter {
     }
 
     /// Appends a cell; `front` comes before the first one.
-    pub(crate) fn put(&mut self, front: Header<'_>, (number, path, cell): PlacedCell<'_>) {
+    pub(crate) fn put(&mut self, front: Header<'_>, (number, path, cell): PositionedCell<'_>) {
         let out = &mut self.out;
         let writer = self
             .writer
@@ -109,7 +109,7 @@ impl CellWriter {
 /// About what a cell takes beside path and value.
 const CELL_BYTES: usize = 16;
 
-pub(super) fn size((_, path, cell): &PlacedCell<'_>) -> usize {
+pub(super) fn size((_, path, cell): &PositionedCell<'_>) -> usize {
     let value = match cell.value {
         CellValue::Live(value) => value.len(),
         CellValue::Expired | CellValue::Tombstone { .. } => 0,
@@ -117,25 +117,25 @@ pub(super) fn size((_, path, cell): &PlacedCell<'_>) -> usize {
     CELL_BYTES + path.map_or(0, <[u8]>::len) + value
 }
 
-/// Packs cells, which come in the order of their places, into parts of a wanted size.
+/// Packs cells, which come in the order of their positions, into parts of a wanted size.
 ///
 /// A cell that is longer than a part is alone in its part, so that its neighbours change without it.
 #[derive(Debug)]
 pub struct CellPacker {
     part_bytes: usize,
-    start: CellPlace,
+    start: CellPosition,
     writer: CellWriter,
     /// A long cell, which is the open part instead of what `writer` has.
     alone: Option<Bytes>,
-    /// The place of the last cell.
+    /// The position of the last cell.
     last: Vec<u8>,
-    full: Vec<(CellPlace, Bytes)>,
+    full: Vec<(CellPosition, Bytes)>,
 }
 
 impl CellPacker {
     /// Begins with a part at `start`, which must not be behind the first cell.
     #[must_use]
-    pub fn new(start: CellPlace, part_bytes: usize) -> Self {
+    pub fn new(start: CellPosition, part_bytes: usize) -> Self {
         Self {
             part_bytes,
             start,
@@ -169,23 +169,23 @@ impl CellPacker {
         }
     }
 
-    fn note(&mut self, (number, path, _): &PlacedCell<'_>) {
+    fn note(&mut self, (number, path, _): &PositionedCell<'_>) {
         self.last.clear();
         self.last.extend_from_slice(&number.0.to_be_bytes());
         self.last.extend_from_slice(path.unwrap_or_default());
     }
 
     /// The parts that are complete, ascending. The last of them waits for what follows.
-    pub fn take_full(&mut self) -> Vec<(CellPlace, Bytes)> {
+    pub fn take_full(&mut self) -> Vec<(CellPosition, Bytes)> {
         let last = self.full.len().saturating_sub(1);
         self.full.drain(..last).collect()
     }
 
     /// All parts that were not taken.
     #[must_use]
-    pub fn finish(mut self) -> Vec<(CellPlace, Bytes)> {
+    pub fn finish(mut self) -> Vec<(CellPosition, Bytes)> {
         if self.is_open() {
-            self.close(CellPlace::default());
+            self.close(CellPosition::default());
         }
         // Otherwise a full part would leave a scrap behind with every cell that is added to it.
         let part_bytes = self.part_bytes;
@@ -207,14 +207,14 @@ impl CellPacker {
     }
 
     /// The next part begins with this cell.
-    fn close_before(&mut self, (number, path, _): &PlacedCell<'_>) {
+    fn close_before(&mut self, (number, path, _): &PositionedCell<'_>) {
         if self.is_open() {
-            let next = cell_place(*number, path.unwrap_or_default());
+            let next = cell_position(*number, path.unwrap_or_default());
             self.close(between(&self.last, &next));
         }
     }
 
-    fn close(&mut self, next: CellPlace) {
+    fn close(&mut self, next: CellPosition) {
         let written = std::mem::take(&mut self.writer);
         let part = self
             .alone
@@ -227,10 +227,10 @@ impl CellPacker {
 
 /// Divides a part that has grown to more than twice the wanted size; gives others back as they are.
 pub(super) fn split_cells(
-    start: CellPlace,
+    start: CellPosition,
     part: Bytes,
     part_bytes: usize,
-) -> Vec<(CellPlace, Bytes)> {
+) -> Vec<(CellPosition, Bytes)> {
     let row = RowRef::trusted(&part);
     if part.len() <= 2 * part_bytes || cells(row).nth(1).is_none() {
         return vec![(start, part)];

@@ -5,7 +5,7 @@ use std::cmp::Ordering;
 use bytes::Bytes;
 
 use super::PART_BYTES;
-use super::place::{CellPlace, cell_place, compare};
+use super::position::{CellPosition, cell_position, compare};
 use super::split::{CellWriter, cells, long_cell, merged};
 use crate::row::{Header, RowRef};
 
@@ -13,23 +13,23 @@ use crate::row::{Header, RowRef};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct RowPart {
     /// Where it begins.
-    pub start: CellPlace,
+    pub start: CellPosition,
     /// Where the next part begins; `None` for the last one.
-    pub end: Option<CellPlace>,
+    pub end: Option<CellPosition>,
     /// Its cells, as a row.
     pub cells: Bytes,
 }
 
 impl RowPart {
-    /// The part as it is around a place. A long cell is a window of its own: a caller that is not at its place has
+    /// The part as it is around a position. A long cell is a window of its own: a caller that is not at its position has
     /// nothing to do with it, and need not even have its value.
     #[must_use]
     pub fn around(self, at: &[u8]) -> Self {
         let Some((number, path, _)) = long_cell(&self.cells, PART_BYTES) else {
             return self;
         };
-        let cell = cell_place(number, path.unwrap_or_default());
-        // Nothing lies between a place and the place with a zero byte behind it.
+        let cell = cell_position(number, path.unwrap_or_default());
+        // Nothing lies between a position and the position with a zero byte behind it.
         let behind = [&cell, &[0][..]].concat().into();
         match at.cmp(&cell) {
             Ordering::Less => Self {
@@ -51,7 +51,7 @@ impl RowPart {
     }
 
     /// Its cells from `from` up to but not including `to`; as they lie if these are all.
-    fn between(&self, from: &[u8], to: Option<&CellPlace>) -> Bytes {
+    fn between(&self, from: &[u8], to: Option<&CellPosition>) -> Bytes {
         if *from <= *self.start && to == self.end.as_ref() {
             return self.cells.clone();
         }
@@ -78,9 +78,9 @@ impl RowPart {
 #[must_use]
 pub fn merge_window(
     at: &[u8],
-    limit: Option<&CellPlace>,
+    limit: Option<&CellPosition>,
     parts: impl IntoIterator<Item = RowPart>,
-) -> (Bytes, Option<CellPlace>) {
+) -> (Bytes, Option<CellPosition>) {
     let parts: Vec<RowPart> = parts.into_iter().map(|part| part.around(at)).collect();
     let ends = parts.iter().filter_map(|part| part.end.as_ref());
     let end = ends.chain(limit).min();

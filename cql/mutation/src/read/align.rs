@@ -8,20 +8,20 @@ use std::collections::BTreeMap;
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{PartitionKey, Token};
 
-use super::asked::Asked;
-use super::emit::{View, write_visible};
+use super::remaining::RemainingPartitions;
+use super::emit::{RowFilterView, write_visible};
 use super::{
     ColumnSet, Narrowing, Order, PartitionRows, ReadCommand, Reconciled, ReplicaRows, RowName,
     reconcile,
 };
-use crate::large::{CellPlace, CellWriter, PlacedCell, cell_place, cells, compare_place};
+use crate::large::{CellPosition, CellWriter, PositionedCell, cell_position, cells, compare_position};
 use crate::row::{Header, RowBuf, RowBuilder, RowRef};
 use crate::update::PartitionUpdate;
 
 /// The narrowed rows of all answers, each with its earliest cut.
-type Cuts = BTreeMap<(Token, PartitionKey), BTreeMap<RowName, Option<CellPlace>>>;
+type Cuts = BTreeMap<(Token, PartitionKey), BTreeMap<RowName, Option<CellPosition>>>;
 
-/// As [`reconcile`], for a command that may have a [`Narrowing`]. It leaves in `answers` what all of them cover.
+/// As [`reconcile`], for a command that may have a [`Narrowing`]. It leaves in `responses` what all of them cover.
 ///
 /// If it gives a narrowing, it is not known yet whether some row exists: the result does not count, and the replicas have to
 /// answer the command with that narrowing. What is merged is true all the same, and may be repaired.
@@ -29,15 +29,15 @@ type Cuts = BTreeMap<(Token, PartitionKey), BTreeMap<RowName, Option<CellPlace>>
 pub fn reconcile_narrowed(
     command: &ReadCommand,
     table: &Table,
-    answers: &mut [ReplicaRows],
+    responses: &mut [ReplicaRows],
 ) -> (Reconciled, Option<Narrowing>) {
-    let cuts = earliest_cuts(answers);
+    let cuts = earliest_cuts(responses);
     let Some(narrowing) = command.narrowing.as_deref().filter(|_| !cuts.is_empty()) else {
-        return (reconcile(command, table, answers), None);
+        return (reconcile(command, table, responses), None);
     };
     let known = ColumnSet::all_of(table);
     let wanted = known.intersection(&command.columns);
-    let view = View {
+    let view = RowFilterView {
         now: command.now,
         known: &known,
         wanted: &wanted,
@@ -45,7 +45,7 @@ pub fn reconcile_narrowed(
         void: table.void(),
         bound: None,
     };
-    for partition in answers.iter_mut().flat_map(|answer| &mut answer.partitions) {
+    for partition in responses.iter_mut().flat_map(|response| &mut response.partitions) {
         let rows = cuts.get(&(partition.token, partition.key.clone()));
         for (name, cut) in rows.into_iter().flatten() {
             let cursor = narrowing.cursor(&partition.key, name);
@@ -57,7 +57,7 @@ pub fn reconcile_narrowed(
             cover.restrict(&mut partition.update, name);
         }
     }
-    let reconciled = reconcile(command, table, answers);
+    let reconciled = reconcile(command, table, responses);
     let mut next = None;
     for (key, name, cut) in undecided(command, &view, &reconciled.merged, cuts) {
         next.get_or_insert_with(|| narrowing.clone())
@@ -66,9 +66,9 @@ pub fn reconcile_narrowed(
     (reconciled, next)
 }
 
-fn earliest_cuts(answers: &[ReplicaRows]) -> Cuts {
+fn earliest_cuts(responses: &[ReplicaRows]) -> Cuts {
     let mut cuts = Cuts::new();
-    for partition in answers.iter().flat_map(|answer| &answer.partitions) {
+    for partition in responses.iter().flat_map(|response| &response.partitions) {
         for (name, cut) in &partition.narrowed {
             let rows = cuts.entry((partition.token, partition.key.clone()));
             let earliest = rows.or_default().entry(name.clone()).or_default();
@@ -81,24 +81,24 @@ fn earliest_cuts(answers: &[ReplicaRows]) -> Cuts {
 /// The rows that the merged answer has come to, and that may exist by a cell behind their cut.
 fn undecided(
     command: &ReadCommand,
-    view: &View<'_>,
+    view: &RowFilterView<'_>,
     merged: &ReplicaRows,
     cuts: Cuts,
-) -> Vec<(PartitionKey, RowName, CellPlace)> {
-    let asked = Asked::new(command);
+) -> Vec<(PartitionKey, RowName, CellPosition)> {
+    let remaining = RemainingPartitions::new(command);
     let end = merged.complete_to.as_ref();
-    let end = end.map(|(token, key)| asked.place(*token, key));
+    let end = end.map(|(token, key)| remaining.rank(*token, key));
     let partitions = merged.partitions.iter();
     let partitions: BTreeMap<_, _> = partitions.map(|one| (&one.key, one)).collect();
     let mut found = Vec::new();
     for ((token, key), rows) in cuts {
-        if end.is_some_and(|end| asked.place(token, &key) > end) {
+        if end.is_some_and(|end| remaining.rank(token, &key) > end) {
             continue;
         }
         let partition = partitions.get(&key);
         for (name, cut) in rows {
             let is_open = partition.is_none_or(|partition| {
-                partition.has_come_to(&name, command.order) && !partition.has_live(&name, view)
+                partition.has_reached(&name, command.order) && !partition.has_live(&name, view)
             });
             found.extend(cut.filter(|_| is_open).map(|cut| (key.clone(), name, cut)));
         }
@@ -107,7 +107,7 @@ fn undecided(
 }
 
 impl PartitionRows {
-    fn has_come_to(&self, name: &RowName, order: Order) -> bool {
+    fn has_reached(&self, name: &RowName, order: Order) -> bool {
         let both = name.as_ref().zip(self.complete_to.as_ref());
         both.is_none_or(|(row, last)| match order {
             Order::Forward => row <= last,
@@ -116,7 +116,7 @@ impl PartitionRows {
     }
 
     /// Whether a row exists. An update has nothing that its own deletions shadow.
-    fn has_live(&self, name: &RowName, view: &View<'_>) -> bool {
+    fn has_live(&self, name: &RowName, view: &RowFilterView<'_>) -> bool {
         let rows = &self.update.rows;
         let row = match name {
             None => self.update.static_row.as_ref(),
@@ -125,7 +125,7 @@ impl PartitionRows {
                 at.ok().and_then(|at| rows.get(at)).map(|(_, row)| row)
             }
         };
-        let view = View {
+        let view = RowFilterView {
             wanted: &ColumnSet::new(),
             ..*view
         };
@@ -135,7 +135,7 @@ impl PartitionRows {
 
 /// The cells of a row that every replica has sent if it has them.
 struct Cover<'a> {
-    view: &'a View<'a>,
+    view: &'a RowFilterView<'a>,
     from: &'a [u8],
     cut: Option<&'a [u8]>,
 }
@@ -189,8 +189,8 @@ impl Cover<'_> {
         front.finish()
     }
 
-    fn has(&self, (number, path, cell): &PlacedCell<'_>) -> bool {
-        let is_before = |place| compare_place(*number, path.unwrap_or_default(), place).is_lt();
+    fn has(&self, (number, path, cell): &PositionedCell<'_>) -> bool {
+        let is_before = |place| compare_position(*number, path.unwrap_or_default(), place).is_lt();
         let is_searched = !is_before(self.from) && self.cut.is_none_or(is_before);
         let void_until = self.view.void_until(*number);
         self.view.known.contains(*number)
@@ -200,7 +200,7 @@ impl Cover<'_> {
 
     /// Whether it may cover cells of a column.
     fn touches(&self, number: ColumnNumber) -> bool {
-        let first = cell_place(number, &[]);
+        let first = cell_position(number, &[]);
         let is_reached = *self.from <= *first || self.from.starts_with(&first);
         self.view.wanted.contains(number) || is_reached && self.cut.is_none_or(|cut| *first < *cut)
     }

@@ -9,7 +9,7 @@ use crate::row::{CellRef, CellValue, Front, Header, RowRef, RowWriter};
 
 /// The columns, time and filter through which a reader looks at rows.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct View<'a> {
+pub(super) struct RowFilterView<'a> {
     /// The second at which expiry is judged.
     pub(super) now: Seconds,
     /// The columns that exist; others were dropped, or are newer than the reader's schema.
@@ -24,7 +24,7 @@ pub(super) struct View<'a> {
     pub(super) bound: Option<WriteTime>,
 }
 
-impl View<'_> {
+impl RowFilterView<'_> {
     /// The write time up to which values of a column are void.
     pub(super) fn void_until(&self, column: ColumnNumber) -> Option<WriteTime> {
         let void = self.void.iter().find(|(void, _)| *void == column);
@@ -32,7 +32,7 @@ impl View<'_> {
     }
 
     /// Whether a reader could see a cell, if its column was wanted.
-    fn can_show(&self, column: ColumnNumber, cell: &CellRef<'_>) -> bool {
+    fn is_visible(&self, column: ColumnNumber, cell: &CellRef<'_>) -> bool {
         let gone_until = self.bound.max(self.void_until(column));
         self.known.contains(column)
             && gone_until.is_none_or(|until| cell.timestamp > until)
@@ -42,7 +42,7 @@ impl View<'_> {
 
 /// The outcome of looking at a row.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Seen {
+pub(super) struct RowVisibility {
     /// It exists: by its marker, or by any live cell of a known column, wanted or not.
     pub(super) live: bool,
     /// Its deleted and expired cells, as Cassandra counts them for its thresholds. What a deletion around the row shadows
@@ -50,7 +50,7 @@ pub(super) struct Seen {
     pub(super) tombstones: u64,
 }
 
-impl Seen {
+impl RowVisibility {
     #[inline]
     pub(super) fn count(&mut self, cell_is_live: bool) {
         self.live |= cell_is_live;
@@ -71,9 +71,9 @@ impl Seen {
 /// Appends what a reader sees of `row`. If the row does not exist, what was appended is to be cut off.
 ///
 /// Where all columns are wanted, a row without deletions and expiry is copied as it is.
-pub(super) fn write_visible(row: RowRef<'_>, view: &View<'_>, out: &mut Vec<u8>) -> Seen {
+pub(super) fn write_visible(row: RowRef<'_>, view: &RowFilterView<'_>, out: &mut Vec<u8>) -> RowVisibility {
     let Some(front) = row.front() else {
-        return Seen::default();
+        return RowVisibility::default();
     };
     if view.wants_all
         && view.bound.is_none()
@@ -82,25 +82,25 @@ pub(super) fn write_visible(row: RowRef<'_>, view: &View<'_>, out: &mut Vec<u8>)
     {
         out.extend_from_slice(row.as_bytes());
         let live = front.liveness.is_some() || !front.columns.is_empty();
-        return Seen {
+        return RowVisibility {
             live,
             tombstones: 0,
         };
     }
-    let younger = |timestamp: WriteTime| view.bound.is_none_or(|bound| timestamp > bound);
+    let is_newer = |timestamp: WriteTime| view.bound.is_none_or(|bound| timestamp > bound);
     let marker = front.liveness;
-    let liveness = marker.filter(|marker| younger(marker.timestamp) && marker.is_live(view.now));
-    let mut seen = Seen {
+    let liveness = marker.filter(|marker| is_newer(marker.timestamp) && marker.is_live(view.now));
+    let mut seen = RowVisibility {
         live: liveness.is_some(),
         tombstones: 0,
     };
     let own = front.deletion.map(|deletion| deletion.timestamp);
     let expired = marker.filter(|_| liveness.is_none());
     let expired = expired.map(|marker| marker.timestamp);
-    let mut is_deleted = [own, expired].into_iter().flatten().any(younger);
+    let mut is_deleted = [own, expired].into_iter().flatten().any(is_newer);
     let clustering = front
         .clustering
-        .filter(|written| younger(written.timestamp));
+        .filter(|written| is_newer(written.timestamp));
     let mut writer = RowWriter::new(Header {
         liveness,
         deletion: None,
@@ -112,16 +112,16 @@ pub(super) fn write_visible(row: RowRef<'_>, view: &View<'_>, out: &mut Vec<u8>)
             continue;
         }
         let void_until = view.void_until(number);
-        let younger = |timestamp: WriteTime| {
-            younger(timestamp) && void_until.is_none_or(|until| timestamp > until)
+        let is_newer = |timestamp: WriteTime| {
+            is_newer(timestamp) && void_until.is_none_or(|until| timestamp > until)
         };
         let wanted = view.wanted.contains(number);
         if !column.is_complex() {
-            if !younger(column.timestamp) {
+            if !is_newer(column.timestamp) {
                 continue;
             }
             let live =
-                column.is_lasting() || column.cell().is_some_and(|cell| cell.is_live(view.now));
+                column.is_non_expiring() || column.cell().is_some_and(|cell| cell.is_live(view.now));
             seen.count(live);
             if live && wanted {
                 writer.copy(&column, out);
@@ -133,9 +133,9 @@ pub(super) fn write_visible(row: RowRef<'_>, view: &View<'_>, out: &mut Vec<u8>)
         };
         is_deleted |= complex
             .deletion
-            .is_some_and(|deletion| younger(deletion.timestamp));
+            .is_some_and(|deletion| is_newer(deletion.timestamp));
         for (path, cell) in complex.elements() {
-            if !younger(cell.timestamp) {
+            if !is_newer(cell.timestamp) {
                 continue;
             }
             let live = cell.is_live(view.now);
@@ -160,9 +160,9 @@ pub(super) fn write_visible(row: RowRef<'_>, view: &View<'_>, out: &mut Vec<u8>)
 ///
 /// Otherwise two replicas that each know one such cell, and each missed the deletion of the other's, would agree that the
 /// row exists.
-fn write_reason(row: RowRef<'_>, view: &View<'_>, writer: &mut RowWriter<'_>, out: &mut Vec<u8>) {
+fn write_reason(row: RowRef<'_>, view: &RowFilterView<'_>, writer: &mut RowWriter<'_>, out: &mut Vec<u8>) {
     let mut cells = cells(row);
-    let Some((number, path, cell)) = cells.find(|(number, _, cell)| view.can_show(*number, cell))
+    let Some((number, path, cell)) = cells.find(|(number, _, cell)| view.is_visible(*number, cell))
     else {
         // Only bytes of a disk that are damaged.
         return;
@@ -191,5 +191,5 @@ fn is_plain(front: &Front<'_>, wanted: &ColumnSet) -> bool {
         && front.liveness.is_none_or(|marker| marker.ttl == 0)
         && front
             .raw_columns()
-            .all(|column| column.is_lasting() && wanted.contains(column.number))
+            .all(|column| column.is_non_expiring() && wanted.contains(column.number))
 }

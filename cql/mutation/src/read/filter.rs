@@ -131,7 +131,7 @@ impl Operator {
 
 /// A row as a filter looks at it. Cells that are not live at `now` are null.
 #[derive(Debug, Clone, Copy)]
-pub struct Subject<'a> {
+pub struct FilterRow<'a> {
     /// The key of the row's partition.
     pub key: &'a PartitionKey,
     /// The encoded clustering key; `None` for a partition that stands alone.
@@ -159,7 +159,7 @@ impl Filter {
 
     /// Whether all comparisons hold.
     #[must_use]
-    pub fn matches(&self, table: &Table, subject: &Subject<'_>) -> bool {
+    pub fn matches(&self, table: &Table, subject: &FilterRow<'_>) -> bool {
         self.comparisons()
             .iter()
             .all(|comparison| comparison.holds(table, subject))
@@ -202,7 +202,7 @@ impl Filter {
 }
 
 impl Comparison {
-    fn holds(&self, table: &Table, subject: &Subject<'_>) -> bool {
+    fn holds(&self, table: &Table, subject: &FilterRow<'_>) -> bool {
         let Some((column, value)) = self.column.value(table, subject) else {
             return false;
         };
@@ -244,7 +244,7 @@ impl FilterColumn {
     fn value<'a>(
         self,
         table: &'a Table,
-        subject: &Subject<'a>,
+        subject: &FilterRow<'a>,
     ) -> Option<(&'a Column, Cow<'a, [u8]>)> {
         match self {
             Self::PartitionKey(position) => {

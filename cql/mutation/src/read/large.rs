@@ -5,18 +5,18 @@ use std::collections::VecDeque;
 use cql_schema::ColumnNumber;
 use cql_types::{WriteTime, length_usize};
 
-use super::emit::{Seen, View, without_value};
+use super::emit::{RowVisibility, RowFilterView, without_value};
 use super::narrow::NarrowedRow;
 use crate::clustering::ClusteringKey;
 use crate::large::{
-    CellPlace, CellWriter, Deletions, PART_BYTES, RowPart, RowParts, cell_place, cells,
+    CellPosition, CellWriter, Deletions, PART_BYTES, RowPart, RowParts, cell_position, cells,
     merge_window,
 };
 use crate::row::{Header, RowBuf, RowRef};
 
-/// A row that has grown to so many bytes gets room for the longest that is allowed, or for [`ROOM_MAX`].
+/// A row that has grown to so many bytes gets capacity for the longest that is allowed, or for [`RESERVE_BYTES_MAX`].
 const LONG: usize = 1 << 20;
-const ROOM_MAX: usize = 64 << 20;
+const RESERVE_BYTES_MAX: usize = 64 << 20;
 
 /// The wanted columns of a large row, while they are being put together.
 #[derive(Debug)]
@@ -28,13 +28,13 @@ pub(super) struct LargeRead {
     /// Versions that are whole rows.
     whole: Vec<RowParts>,
     /// Where wanted columns lie, in order; the last one may end nowhere.
-    wanted: VecDeque<(CellPlace, Option<CellPlace>)>,
+    wanted: VecDeque<(CellPosition, Option<CellPosition>)>,
     /// Where the next window begins.
-    at: CellPlace,
+    at: CellPosition,
     row: CellWriter,
     /// Of the row, in the page that it is read for.
     most_bytes: u64,
-    seen: Seen,
+    seen: RowVisibility,
     /// Whether it, or a collection in it, was deleted.
     is_deleted: bool,
     /// The cells for a narrowed comparison.
@@ -56,7 +56,7 @@ impl LargeRead {
     pub(super) fn new(
         key: &[u8],
         head: RowBuf,
-        view: &View<'_>,
+        view: &RowFilterView<'_>,
         most_bytes: u64,
         out: Vec<u8>,
         narrowed: Option<NarrowedRow>,
@@ -64,18 +64,18 @@ impl LargeRead {
         let deletions = Deletions::of(head.as_ref());
         let is_deleted = !deletions.is_empty();
         let deletions = deletions.under(view.bound);
-        let wanted = wanted_places(view);
+        let wanted = wanted_positions(view);
         let live = front(&head, &deletions, view).liveness.is_some();
         Self {
             key: ClusteringKey::new(key),
-            at: next_place(&wanted, narrowed.as_ref()),
+            at: next_position(&wanted, narrowed.as_ref()),
             head,
             deletions,
             whole: Vec::new(),
             wanted,
-            row: CellWriter::behind(out),
+            row: CellWriter::appending(out),
             most_bytes,
-            seen: Seen {
+            seen: RowVisibility {
                 live,
                 tombstones: 0,
             },
@@ -89,10 +89,10 @@ impl LargeRead {
         self.whole.push(RowParts::of(row, PART_BYTES));
     }
 
-    /// Takes the next window out of `parts`, which are asked for with the key of the row and the place where it begins.
+    /// Takes the next window out of `parts`, which are asked for with the key of the row and the position where it begins.
     pub(super) fn step<E>(
         &mut self,
-        view: &View<'_>,
+        view: &RowFilterView<'_>,
         parts: impl FnOnce(&[u8], &[u8]) -> Result<Vec<RowPart>, E>,
     ) -> Result<LargeStep, E> {
         let (is_live, narrowed) = (self.seen.live, self.narrowed.as_ref());
@@ -129,18 +129,18 @@ impl LargeRead {
                 self.row.put(front, (number, path, without_value(value)));
             }
         }
-        let kept = self.narrowed.as_ref().map_or(0, NarrowedRow::len);
-        if self.row.len().max(kept) as u64 > self.most_bytes {
+        let retained = self.narrowed.as_ref().map_or(0, NarrowedRow::len);
+        if self.row.len().max(retained) as u64 > self.most_bytes {
             return Ok(LargeStep::OutgrowsPage);
         }
         if self.row.len() > LONG {
             self.row
-                .reserve_whole(length_usize(self.most_bytes).min(ROOM_MAX));
+                .reserve_whole(length_usize(self.most_bytes).min(RESERVE_BYTES_MAX));
         }
         if let Some(end) = end.filter(|end| Some(end) != limit.as_ref()) {
             self.at = end;
         } else if self.wanted.pop_front().is_some() {
-            self.at = next_place(&self.wanted, self.narrowed.as_ref());
+            self.at = next_position(&self.wanted, self.narrowed.as_ref());
         } else {
             if let Some(row) = &mut self.narrowed {
                 row.reach_end();
@@ -151,7 +151,7 @@ impl LargeRead {
     }
 
     /// The key, the buffer with the row as a reader sees it, and what was seen on the way.
-    pub(super) fn finish(self, view: &View<'_>) -> (ClusteringKey, Vec<u8>, Seen) {
+    pub(super) fn finish(self, view: &RowFilterView<'_>) -> (ClusteringKey, Vec<u8>, RowVisibility) {
         let front = front(&self.head, &self.deletions, view);
         let seen = self.seen.end(self.is_deleted);
         (self.key, self.row.finish(front), seen)
@@ -159,10 +159,10 @@ impl LargeRead {
 }
 
 /// Where the next wanted cells begin, or else the search for one by which the row exists.
-fn next_place(
-    wanted: &VecDeque<(CellPlace, Option<CellPlace>)>,
+fn next_position(
+    wanted: &VecDeque<(CellPosition, Option<CellPosition>)>,
     narrowed: Option<&NarrowedRow>,
-) -> CellPlace {
+) -> CellPosition {
     match wanted.front() {
         Some((from, _)) => from.clone(),
         None => narrowed.map(NarrowedRow::start).unwrap_or_default(),
@@ -170,34 +170,34 @@ fn next_place(
 }
 
 /// The visible front of a row.
-fn front<'a>(head: &'a RowBuf, deletions: &Deletions, view: &View<'_>) -> Header<'a> {
-    let younger = |time: WriteTime| deletions.row().is_none_or(|bound| time > bound);
+fn front<'a>(head: &'a RowBuf, deletions: &Deletions, view: &RowFilterView<'_>) -> Header<'a> {
+    let is_newer = |time: WriteTime| deletions.row().is_none_or(|bound| time > bound);
     let marker = head.as_ref().liveness();
     let written = head.as_ref().written_clustering();
     Header {
-        liveness: marker.filter(|marker| younger(marker.timestamp) && marker.is_live(view.now)),
+        liveness: marker.filter(|marker| is_newer(marker.timestamp) && marker.is_live(view.now)),
         deletion: None,
-        clustering: written.filter(|written| younger(written.timestamp)),
+        clustering: written.filter(|written| is_newer(written.timestamp)),
     }
 }
 
 /// Neighbouring columns are read in one go, single elements one by one.
-fn wanted_places(view: &View<'_>) -> VecDeque<(CellPlace, Option<CellPlace>)> {
-    let mut places: VecDeque<(CellPlace, Option<CellPlace>)> = VecDeque::new();
+fn wanted_positions(view: &RowFilterView<'_>) -> VecDeque<(CellPosition, Option<CellPosition>)> {
+    let mut places: VecDeque<(CellPosition, Option<CellPosition>)> = VecDeque::new();
     for number in view.wanted.iter() {
         let elements = view.wanted.elements(number).map(|path| {
             // Nothing lies between a path and the path with a zero byte behind it.
             let end = [path, &[0]].concat();
-            (cell_place(number, path), Some(cell_place(number, &end)))
+            (cell_position(number, path), Some(cell_position(number, &end)))
         });
         let before = places.len();
         places.extend(elements);
         if places.len() > before {
             continue;
         }
-        let from = cell_place(number, &[]);
+        let from = cell_position(number, &[]);
         let to = number.0.checked_add(1);
-        let to = to.map(|next| cell_place(ColumnNumber(next), &[]));
+        let to = to.map(|next| cell_position(ColumnNumber(next), &[]));
         match places.back_mut() {
             Some((_, end)) if end.as_ref() == Some(&from) => *end = to,
             _ => places.push_back((from, to)),

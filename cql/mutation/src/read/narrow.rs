@@ -21,7 +21,7 @@ use crate::clustering::ClusteringKey;
 use crate::codec::{
     DecodeError, OrTruncated as _, Reader, put_bytes, put_option, put_varint, take_option,
 };
-use crate::large::{CellPlace, CellWriter, PlacedCell, cell_place};
+use crate::large::{CellPosition, CellWriter, PositionedCell, cell_position};
 use crate::row::{Header, RowBuf};
 
 /// A row of a partition by its clustering key; `None` for the static row.
@@ -32,8 +32,8 @@ pub type RowName = Option<ClusteringKey>;
 pub struct Narrowing {
     /// A row that is stored in one piece is sent whole up to this length. Half as many bytes of other cells end at a cut.
     bytes: u64,
-    /// Rows whose other cells are known to be dead before a place.
-    cursors: BTreeMap<(PartitionKey, RowName), CellPlace>,
+    /// Rows whose other cells are known to be dead before a position.
+    cursors: BTreeMap<(PartitionKey, RowName), CellPosition>,
 }
 
 impl Narrowing {
@@ -50,11 +50,11 @@ impl Narrowing {
         length_usize(self.bytes)
     }
 
-    pub(super) fn cursor(&self, key: &PartitionKey, row: &RowName) -> Option<&CellPlace> {
+    pub(super) fn cursor(&self, key: &PartitionKey, row: &RowName) -> Option<&CellPosition> {
         self.cursors.get(&(key.clone(), row.clone()))
     }
 
-    pub(super) fn set_cursor(&mut self, key: PartitionKey, row: RowName, cursor: CellPlace) {
+    pub(super) fn set_cursor(&mut self, key: PartitionKey, row: RowName, cursor: CellPosition) {
         self.cursors.insert((key, row), cursor);
     }
 
@@ -86,11 +86,11 @@ impl Narrowing {
 /// The cells that a replica sends of one large row, while that is read.
 #[derive(Debug)]
 pub(super) struct NarrowedRow {
-    cursor: Option<CellPlace>,
+    cursor: Option<CellPosition>,
     others_max: usize,
     wanted: CellWriter,
     others: CellWriter,
-    cut: Option<CellPlace>,
+    cut: Option<CellPosition>,
     /// Whether the search of the other cells has come to the end of the row.
     is_at_end: bool,
 }
@@ -108,7 +108,7 @@ impl NarrowedRow {
     }
 
     /// Where the other cells begin.
-    pub(super) fn start(&self) -> CellPlace {
+    pub(super) fn start(&self) -> CellPosition {
         self.cursor.clone().unwrap_or_default()
     }
 
@@ -118,12 +118,12 @@ impl NarrowedRow {
         self.cut.is_some() || is_live && self.cursor.is_none()
     }
 
-    pub(super) fn add_wanted(&mut self, cell: PlacedCell<'_>) {
+    pub(super) fn add_wanted(&mut self, cell: PositionedCell<'_>) {
         self.wanted.put(Header::default(), cell);
     }
 
     /// Takes a cell that the search behind the wanted ones has found.
-    pub(super) fn add_other(&mut self, cell: PlacedCell<'_>, is_live: bool, wanted: &ColumnSet) {
+    pub(super) fn add_other(&mut self, cell: PositionedCell<'_>, is_live: bool, wanted: &ColumnSet) {
         let (number, path, _) = cell;
         if self.cut.is_some() || wanted.has_cell(number, path) {
             return;
@@ -132,7 +132,7 @@ impl NarrowedRow {
         if self.is_done(is_live) || self.others.len() >= self.others_max {
             // Nothing lies between a path and the path with a zero byte behind it.
             let behind = [path.unwrap_or_default(), &[0]].concat();
-            self.cut = Some(cell_place(number, &behind));
+            self.cut = Some(cell_position(number, &behind));
         }
     }
 
@@ -145,8 +145,8 @@ impl NarrowedRow {
     }
 
     /// The cells, as pieces of a row, and the cut; `None` if no other cell is left out behind the cursor.
-    pub(super) fn finish(self) -> (impl Iterator<Item = RowBuf>, Option<CellPlace>) {
-        let unsearched = (!self.is_at_end).then(CellPlace::default);
+    pub(super) fn finish(self) -> (impl Iterator<Item = RowBuf>, Option<CellPosition>) {
+        let unsearched = (!self.is_at_end).then(CellPosition::default);
         let pieces = [self.wanted, self.others].into_iter();
         let pieces = pieces.filter(|cells| cells.len() > 0);
         (

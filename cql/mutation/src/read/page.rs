@@ -30,7 +30,7 @@ impl PageLimit {
 
     /// What is left for the parts behind `part`; `None` if the page is full.
     #[must_use]
-    pub fn behind(&self, part: &ReadResult) -> Option<Self> {
+    pub fn remaining_after(&self, part: &ReadResult) -> Option<Self> {
         let bytes = part.byte_count() as u64;
         let left = |limit: u64, used: u64| limit.checked_sub(used).filter(|left| *left > 0);
         Some(Self {
@@ -77,10 +77,10 @@ mod tests {
             },
             ..ReadResult::default()
         };
-        let left = page.behind(&part(4, 19)).unwrap();
+        let left = page.remaining_after(&part(4, 19)).unwrap();
         assert_eq!((left.rows, left.visits), (6, 10));
-        assert_eq!(left.behind(&part(6, 6)), None, "rows");
-        assert_eq!(left.behind(&part(0, 9)), None, "visits");
+        assert_eq!(left.remaining_after(&part(6, 6)), None, "rows");
+        assert_eq!(left.remaining_after(&part(0, 9)), None, "visits");
         assert!(page.is_reached(0, 0, &part(0, 29).stats));
         assert!(!page.is_reached(9, 0, &part(0, 28).stats));
     }

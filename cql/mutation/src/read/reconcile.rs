@@ -17,7 +17,7 @@
 //! A partition whose static row is live and which has no row at all counts as one row under
 //! [`Statics::StandAlone`].
 
-mod keep;
+mod retain;
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -25,12 +25,12 @@ use std::sync::Arc;
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token, length_u32};
 
-use super::current::{Current, SlicePosition, slices_behind};
-use super::emit::{Seen, View, write_visible};
-use super::first::{First, Head, first_source};
+use super::partition_state::{PartitionState, SlicePosition, slices_after};
+use super::emit::{RowVisibility, RowFilterView, write_visible};
+use super::next_source::{NextSource, Head, first_source};
 use super::large::{LargeRead, LargeStep};
-use super::result::{ITEM_ALONE, ITEM_ROW};
-use super::{ColumnSet, Position, ReadCommand, ReadResult, ReadStats, RowSource, Statics, Subject};
+use super::result::{ITEM_STATIC_ONLY, ITEM_ROW};
+use super::{ColumnSet, Position, ReadCommand, ReadResult, ReadStats, RowSource, Statics, FilterRow};
 use crate::clustering::{ClusteringKey, Slice};
 use crate::codec::put_bytes;
 use crate::header::RangeChunks;
@@ -38,7 +38,7 @@ use crate::large::{PART_BYTES, RowPart, RowParts, head_of, merge_heads};
 use crate::merge::merge;
 use crate::range::RangeTombstoneRuns;
 use crate::row::{Deletion, RowBuf, RowRef};
-use keep::RetainedRows;
+use retain::RetainedRows;
 
 /// Room for a row of usual size, so that reading one grows nothing.
 const RESULT_BYTES: usize = 512;
@@ -101,7 +101,7 @@ impl PartitionHead {
 
 /// Whether a partition is to be read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Begin {
+pub enum PartitionAction {
     /// Its rows are wanted: open sources for [`Reconciler::slices`] and call [`Reconciler::run`].
     Read,
     /// The answer is full; call [`Reconciler::finish`].
@@ -124,7 +124,7 @@ pub enum Progress {
 
 /// A row that is being written into the answer.
 #[derive(Debug, Clone, Copy, Default)]
-struct Begun {
+struct PendingRow {
     /// Where it begins, with the partition if that was not announced before.
     start: usize,
     /// Where its length belongs.
@@ -148,19 +148,19 @@ pub struct Reconciler<'c> {
     work: u64,
     /// Work that the filter adds for each row.
     filter_work: u64,
-    current: Option<Current<'c>>,
+    current: Option<PartitionState<'c>>,
     more: Option<Box<Position>>,
     /// The large row that the sources stand on, while it is read part by part. It holds `out` meanwhile.
     large: Option<Box<LargeRead>>,
     /// Where that row begins.
-    large_begun: Begun,
+    large_begun: PendingRow,
     /// The static row of the partition that begins next, if it is a large one: what a reader sees of it.
-    large_static: Option<(Vec<u8>, Seen)>,
+    large_static: Option<(Vec<u8>, RowVisibility)>,
     /// Buffers for merging, kept from row to row.
     merged: Vec<u8>,
     spare: Vec<u8>,
     /// The rows kept for [`Reconciler::finish_rows`]; most reads keep nothing.
-    kept: Option<Box<RetainedRows>>,
+    retained: Option<Box<RetainedRows>>,
     /// A longer row is read as one in parts, so that it is narrowed.
     whole_bytes: usize,
 }
@@ -190,11 +190,11 @@ impl<'c> Reconciler<'c> {
             current: None,
             more: None,
             large: None,
-            large_begun: Begun::default(),
+            large_begun: PendingRow::default(),
             large_static: None,
             merged: Vec::new(),
             spare: Vec::new(),
-            kept: None,
+            retained: None,
             whole_bytes: usize::MAX,
         }
     }
@@ -205,15 +205,15 @@ impl<'c> Reconciler<'c> {
         key: Cow<'c, PartitionKey>,
         token: Token,
         head: PartitionHead,
-    ) -> Begin {
+    ) -> PartitionAction {
         if self.rows_left == 0 {
             self.more = None;
-            return Begin::Stop;
+            return PartitionAction::Stop;
         }
-        let kept = self.kept.as_deref();
-        if self.is_page_full() || kept.is_some_and(|kept| kept.is_full(&self.command.page)) {
+        let retained = self.retained.as_deref();
+        if self.is_page_full() || retained.is_some_and(|retained| retained.is_full(&self.command.page)) {
             self.more = self.position();
-            return Begin::Stop;
+            return PartitionAction::Stop;
         }
         let resume = self.resumed(&key);
         let is_done = resume.is_some_and(|position| position.clustering.is_none());
@@ -224,16 +224,16 @@ impl<'c> Reconciler<'c> {
             head
         };
         self.stats.partitions += u64::from(!is_done);
-        if let Some(kept) = self.kept.as_mut().filter(|_| !is_done) {
-            kept.begin(&head, self.command.wants_statics());
+        if let Some(retained) = self.retained.as_mut().filter(|_| !is_done) {
+            retained.begin(&head, self.command.wants_statics());
         }
         let limit = self.command.per_partition_limit.unwrap_or(u64::MAX);
         let static_row = self.static_row(&head);
         let last = resume.and_then(|position| position.clustering.as_deref());
-        self.current = Some(Current {
+        self.current = Some(PartitionState {
             key,
             token,
-            slices: slices_behind(self.command, resume),
+            slices: slices_after(self.command, resume),
             deletion: head.deletion,
             tombstones: head.tombstones,
             stored_ranges: head.stored_ranges,
@@ -245,11 +245,11 @@ impl<'c> Reconciler<'c> {
                 .unwrap_or(limit),
             announced: false,
             has_rows: resume.is_some_and(|position| position.partition_has_rows),
-            has_looked: false,
+            has_scanned: false,
             last: ClusteringKey::new(last.unwrap_or_default()),
             is_done,
         });
-        Begin::Read
+        PartitionAction::Read
     }
 
     /// Where the page before ended, if that was in this partition or behind it.
@@ -305,19 +305,19 @@ impl<'c> Reconciler<'c> {
                     .filter_map(|parts| parts.part(place));
                 let mut parts: Vec<RowPart> = in_memory.collect();
                 parts.extend(stored(place)?);
-                if self.keeps_all_columns() {
+                if self.retains_all_columns() {
                     looked_at.clone_from(&parts);
                 }
                 Ok(parts)
             })?;
-            if let Some(kept) = &mut self.kept {
-                kept.add_static_parts(&looked_at);
+            if let Some(retained) = &mut self.retained {
+                retained.add_static_parts(&looked_at);
             }
             match step {
                 LargeStep::More(bytes) => self.work += 1 + work_of(bytes),
                 LargeStep::OutgrowsPage => return Ok(Progress::RowOutgrowsPage),
                 LargeStep::Done => {
-                    self.keep_narrowed(None, large.narrowed.take());
+                    self.retain_narrowed(None, large.narrowed.take());
                     let (_, row, seen) = large.finish(&self.view_of_parts(head.deletion));
                     self.work += 1 + work_of(row.len());
                     self.large_static = Some((row, seen));
@@ -352,8 +352,8 @@ impl<'c> Reconciler<'c> {
         sources: &mut [S],
         budget: u64,
     ) -> Result<Progress, S::Error> {
-        if self.kept.is_some() {
-            return self.run_keeping(sources, budget);
+        if self.retained.is_some() {
+            return self.run_retaining(sources, budget);
         }
         self.merge_rows(sources, budget)
     }
@@ -379,7 +379,7 @@ impl<'c> Reconciler<'c> {
             };
             let key = sources.get(first.index).and_then(RowSource::current);
             let place = match (&self.current, key) {
-                (Some(current), Some((key, _))) => current.place(key, self.command.order),
+                (Some(current), Some((key, _))) => current.locate(key, self.command.order),
                 _ => SlicePosition::Behind,
             };
             match place {
@@ -392,7 +392,7 @@ impl<'c> Reconciler<'c> {
                     continue;
                 }
             }
-            if self.is_page_full() && self.has_looked() {
+            if self.is_page_full() && self.has_scanned() {
                 self.more = self.position();
                 return Ok(Progress::Stop);
             }
@@ -410,12 +410,12 @@ impl<'c> Reconciler<'c> {
     /// [`Progress::Budget`] means that more rows are welcome; after the last one call
     /// [`Reconciler::close_partition`].
     pub fn offer(&mut self, key: &[u8], row: RowRef<'_>) -> Progress {
-        debug_assert!(self.kept.is_none(), "an offered row is not kept");
-        if self.is_page_full() && self.has_looked() {
+        debug_assert!(self.retained.is_none(), "an offered row is not kept");
+        if self.is_page_full() && self.has_scanned() {
             self.more = self.position();
             return Progress::Stop;
         }
-        self.show(key, row)
+        self.emit_row(key, row)
     }
 
     /// Ends the current partition: it may yet show its static row.
@@ -426,7 +426,7 @@ impl<'c> Reconciler<'c> {
         if !std::mem::replace(&mut current.is_done, true) {
             let alone = self.command.distinct || self.command.statics == Statics::StandAlone;
             if alone && !current.has_rows && !current.static_row.is_empty() {
-                self.show_alone();
+                self.emit_static_only();
             }
         }
         match self.rows_left {
@@ -499,16 +499,16 @@ impl<'c> Reconciler<'c> {
     }
 
     /// Whether this answer has come to a row of the current partition, so that it may end behind it.
-    fn has_looked(&self) -> bool {
+    fn has_scanned(&self) -> bool {
         self.current
             .as_ref()
-            .is_some_and(|current| current.has_looked)
+            .is_some_and(|current| current.has_scanned)
     }
 
     /// Takes the first row out of all sources that have it.
     fn take_row<S: RowSource>(
         &mut self,
-        first: First,
+        first: NextSource,
         sources: &mut [S],
     ) -> Result<Progress, S::Error> {
         self.find_stored_deletion(first, sources)?;
@@ -524,7 +524,7 @@ impl<'c> Reconciler<'c> {
                 return Ok(Progress::Budget);
             }
             if row.as_bytes().len() <= self.whole_bytes {
-                let progress = self.show(key, row);
+                let progress = self.emit_row(key, row);
                 source.advance()?;
                 return Ok(progress);
             }
@@ -563,7 +563,7 @@ impl<'c> Reconciler<'c> {
             }
             source.advance()?;
         }
-        let progress = self.show(&key, RowRef::trusted(&merged));
+        let progress = self.emit_row(&key, RowRef::trusted(&merged));
         self.merged = merged;
         Ok(progress)
     }
@@ -571,7 +571,7 @@ impl<'c> Reconciler<'c> {
     /// Asks sources for the deletion of a range at the first row, if they have ranges of their own.
     fn find_stored_deletion<S: RowSource>(
         &mut self,
-        first: First,
+        first: NextSource,
         sources: &mut [S],
     ) -> Result<(), S::Error> {
         let current = self.current.as_mut();
@@ -622,7 +622,7 @@ impl<'c> Reconciler<'c> {
                     let narrowed = large.narrowed.take();
                     let (key, out, seen) = large.finish(&view);
                     self.out = out;
-                    self.keep_narrowed(Some(&key), narrowed);
+                    self.retain_narrowed(Some(&key), narrowed);
                     for source in sources {
                         if source.current().is_some_and(|(found, _)| *found == *key) {
                             source.advance()?;
@@ -637,8 +637,8 @@ impl<'c> Reconciler<'c> {
         Ok(Progress::Budget)
     }
 
-    fn view(&self, deletion: Option<Deletion>) -> View<'_> {
-        View {
+    fn view(&self, deletion: Option<Deletion>) -> RowFilterView<'_> {
+        RowFilterView {
             now: self.command.now,
             known: &self.known,
             wanted: &self.wanted,
@@ -650,12 +650,12 @@ impl<'c> Reconciler<'c> {
 
     /// How a row is looked at that lies in parts. A reader that keeps it needs all of them, unless it narrows: another
     /// replica may have deleted the columns that are wanted, and then the others say whether the row exists.
-    fn view_of_parts(&self, deletion: Option<Deletion>) -> View<'_> {
+    fn view_of_parts(&self, deletion: Option<Deletion>) -> RowFilterView<'_> {
         let view = self.view(deletion);
-        if !self.keeps_all_columns() {
+        if !self.retains_all_columns() {
             return view;
         }
-        View {
+        RowFilterView {
             wanted: &self.known,
             wants_all: true,
             ..view
@@ -664,7 +664,7 @@ impl<'c> Reconciler<'c> {
 
     /// Shows a merged row, if it exists and passes.
     #[inline]
-    fn show(&mut self, key: &[u8], row: RowRef<'_>) -> Progress {
+    fn emit_row(&mut self, key: &[u8], row: RowRef<'_>) -> Progress {
         self.work += work_of(row.as_bytes().len());
         let (begun, deletion) = self.begin_row(key);
         let mut out = std::mem::take(&mut self.out);
@@ -675,12 +675,12 @@ impl<'c> Reconciler<'c> {
 
     /// Writes what comes before a row; gives the deletion around the row, too.
     #[inline]
-    fn begin_row(&mut self, key: &[u8]) -> (Begun, Option<Deletion>) {
+    fn begin_row(&mut self, key: &[u8]) -> (PendingRow, Option<Deletion>) {
         let Some(current) = &mut self.current else {
             unreachable!("a row outside of a partition")
         };
         self.stats.rows_scanned += 1;
-        current.has_looked = true;
+        current.has_scanned = true;
         current.last = ClusteringKey::new(key);
         let of_range = current.range_deletion_at(key);
         // A range counts once, however many rows are under it, and not at all if none is.
@@ -695,7 +695,7 @@ impl<'c> Reconciler<'c> {
         put_bytes(&mut self.out, key);
         let len_at = self.out.len();
         self.out.extend_from_slice(&[0; 4]);
-        let begun = Begun {
+        let begun = PendingRow {
             start,
             len_at,
             was_announced,
@@ -705,13 +705,13 @@ impl<'c> Reconciler<'c> {
 
     /// Keeps the row that was written, if it exists and passes.
     #[inline]
-    fn end_row(&mut self, key: &[u8], begun: Begun, seen: Seen) -> Progress {
-        let Begun {
+    fn end_row(&mut self, key: &[u8], begun: PendingRow, seen: RowVisibility) -> Progress {
+        let PendingRow {
             start,
             len_at,
             was_announced,
         } = begun;
-        let Seen { live, tombstones } = seen;
+        let RowVisibility { live, tombstones } = seen;
         let Some(current) = &mut self.current else {
             unreachable!("a row outside of a partition")
         };
@@ -719,7 +719,7 @@ impl<'c> Reconciler<'c> {
         self.work += self.filter_work;
         current.has_rows |= live;
         let visible = self.out.get(len_at + 4..).unwrap_or_default();
-        let subject = Subject {
+        let subject = FilterRow {
             key: &current.key,
             clustering: Some(key),
             static_row: current.visible_static_row(),
@@ -738,7 +738,7 @@ impl<'c> Reconciler<'c> {
         }
         if self.command.distinct {
             current.announce(&mut self.out);
-            self.out.push(ITEM_ALONE);
+            self.out.push(ITEM_STATIC_ONLY);
             current.is_done = true;
         } else {
             let len = length_u32(self.out.len() - len_at - 4);
@@ -750,11 +750,11 @@ impl<'c> Reconciler<'c> {
     }
 
     /// Shows the current partition as a row without clustering, if it passes.
-    fn show_alone(&mut self) {
+    fn emit_static_only(&mut self) {
         let Some(current) = &mut self.current else {
             return;
         };
-        let subject = Subject {
+        let subject = FilterRow {
             key: &current.key,
             clustering: None,
             static_row: current.visible_static_row(),
@@ -763,7 +763,7 @@ impl<'c> Reconciler<'c> {
         };
         if self.command.filter.is_empty() || self.command.filter.matches(self.table, &subject) {
             current.announce(&mut self.out);
-            self.out.push(ITEM_ALONE);
+            self.out.push(ITEM_STATIC_ONLY);
             self.rows += 1;
             self.rows_left = self.rows_left.saturating_sub(1);
         }

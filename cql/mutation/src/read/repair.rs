@@ -7,21 +7,21 @@ use cql_types::PartitionKey;
 
 use super::ReplicaRows;
 use crate::clustering::ClusteringKey;
-use crate::large::{CellPacker, CellPlace, CellWriter, cells, row_of_head};
+use crate::large::{CellPacker, CellPosition, CellWriter, cells, row_of_head};
 use crate::mutation::Mutation;
 use crate::range::{RangeTombstone, RangeTombstoneRef};
 use crate::row::{Header, RowBuf, RowRef};
 use crate::update::{PartitionUpdate, PartitionUpdateBuilder};
 
 impl ReplicaRows {
-    /// The mutations that bring a replica to the state of `self`, within what `self` has, if `answer` is its own; `self` must
+    /// The mutations that bring a replica to the state of `self`, within what `self` has, if `response` is its own; `self` must
     /// be [merged](super::Reconciled::merged) of this answer and others.
     ///
     /// They have only what the replica lacks, so no more than `self` all together. Each is about `mutation_bytes` long at
     /// most, unless a single cell is longer.
     #[must_use]
-    pub fn missing_in(&self, answer: &Self, table: &Table, mutation_bytes: usize) -> Vec<Mutation> {
-        let answered = answer.partitions.iter();
+    pub fn missing_in(&self, response: &Self, table: &Table, mutation_bytes: usize) -> Vec<Mutation> {
+        let answered = response.partitions.iter();
         let answered: BTreeMap<&PartitionKey, &PartitionUpdate> =
             answered.map(|one| (&one.key, &one.update)).collect();
         let nothing = PartitionUpdate::default();
@@ -46,19 +46,19 @@ impl ReplicaRows {
 /// Puts pieces together into updates of about so many bytes.
 fn packed(pieces: Vec<PartitionUpdate>, bytes: usize) -> Vec<PartitionUpdate> {
     let mut updates: Vec<PartitionUpdateBuilder> = Vec::new();
-    let mut room = 0;
+    let mut bytes_left = 0;
     for piece in pieces {
         let len = piece.encoded_len();
-        match updates.last_mut().filter(|_| len <= room) {
+        match updates.last_mut().filter(|_| len <= bytes_left) {
             Some(update) => {
                 update.add(piece);
             }
             None => {
                 updates.push(piece.into());
-                room = bytes;
+                bytes_left = bytes;
             }
         }
-        room = room.saturating_sub(len);
+        bytes_left = bytes_left.saturating_sub(len);
     }
     let updates = updates.into_iter();
     updates.map(PartitionUpdateBuilder::finish).collect()
@@ -130,7 +130,7 @@ fn missing_cells(new: &RowBuf, old: Option<&RowBuf>, bytes: usize) -> Vec<RowBuf
         }
     }
     if missing.len() > 0 {
-        let mut packer = CellPacker::new(CellPlace::default(), bytes);
+        let mut packer = CellPacker::new(CellPosition::default(), bytes);
         packer.push(RowRef::trusted(&missing.finish(Header::default())));
         let parts = packer.finish().into_iter();
         rows.extend(parts.map(|(_, cells)| RowBuf::copy_of(&cells)));

@@ -22,10 +22,10 @@ use bytes::Bytes;
 use cql_schema::Table;
 use cql_types::Token;
 
-use super::asked::{Asked, PartitionPlace};
+use super::remaining::{RemainingPartitions, PartitionRank};
 use super::command::Partitions;
 use super::{
-    Begin, Order, PartitionHead, PartitionRows, Position, Progress, ReadCommand, ReadResult,
+    PartitionAction, Order, PartitionHead, PartitionRows, Position, Progress, ReadCommand, ReadResult,
     Reconciler, ReplicaRows, RowCopies, SortedRows,
 };
 use crate::DecodeError;
@@ -41,12 +41,12 @@ pub struct Reconciled {
     /// lacks.
     pub merged: ReplicaRows,
     /// How to go on within the page, if there is room left in it and rows may follow.
-    pub more: Option<MoreRows>,
+    pub more: Option<ShortRead>,
 }
 
 /// How a page goes on whose replicas stopped too early.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct MoreRows {
+pub struct ShortRead {
     /// The read behind the rows that were answered, for what is left of the page.
     pub command: ReadCommand,
     /// The replicas, by the number of their answer, that know of nothing there: they have to answer this command. The
@@ -54,27 +54,27 @@ pub struct MoreRows {
     pub replicas: Vec<usize>,
 }
 
-/// Merges the answers of some replicas to `command`, or to one before it, see [`MoreRows`].
+/// Merges the answers of some replicas to `command`, or to one before it, see [`ShortRead`].
 ///
 /// The rows end where the first of the answers ends, or earlier if a limit is reached. Costs a copy of all rows.
 ///
 /// # Panics
-/// If one of [`MoreRows::replicas`] was not asked again.
+/// If one of [`ShortRead::replicas`] was not asked again.
 #[must_use]
-pub fn reconcile(command: &ReadCommand, table: &Table, answers: &[ReplicaRows]) -> Reconciled {
-    let asked = Asked::new(command);
-    let ends = answers.iter().filter_map(|answer| {
-        let (token, key) = answer.complete_to.as_ref()?;
-        let Some(end) = asked.place(*token, key) else {
+pub fn reconcile(command: &ReadCommand, table: &Table, responses: &[ReplicaRows]) -> Reconciled {
+    let remaining = RemainingPartitions::new(command);
+    let ends = responses.iter().filter_map(|response| {
+        let (token, key) = response.complete_to.as_ref()?;
+        let Some(end) = remaining.rank(*token, key) else {
             unreachable!("an answer ends before the read begins: {key:?}")
         };
         Some(end)
     });
     let end = ends.min();
-    let mut partitions: BTreeMap<PartitionPlace<'_>, Vec<&PartitionRows>> = BTreeMap::new();
-    for partition in answers.iter().flat_map(|answer| &answer.partitions) {
+    let mut partitions: BTreeMap<PartitionRank<'_>, Vec<&PartitionRows>> = BTreeMap::new();
+    for partition in responses.iter().flat_map(|response| &response.partitions) {
         // Others were read before, or are not known by all.
-        let place = asked.place(partition.token, &partition.key);
+        let place = remaining.rank(partition.token, &partition.key);
         if let Some(place) = place.filter(|place| end.is_none_or(|end| *place <= end)) {
             partitions.entry(place).or_default().push(partition);
         }
@@ -86,14 +86,14 @@ pub fn reconcile(command: &ReadCommand, table: &Table, answers: &[ReplicaRows]) 
         }
     }
     if let Some((_, token, key)) = end {
-        reconciler.end_behind(token, key);
+        reconciler.end_after(token, key);
     }
     let (result, merged) = reconciler.finish_rows();
-    let more = result.more.as_ref().zip(command.page.behind(&result));
+    let more = result.more.as_ref().zip(command.page.remaining_after(&result));
     let more = more.map(|(position, page)| {
-        let replicas = answers.iter().enumerate();
-        let replicas = replicas.filter(|(_, answer)| !answer.knows_behind(position));
-        MoreRows {
+        let replicas = responses.iter().enumerate();
+        let replicas = replicas.filter(|(_, response)| !response.is_complete_after(position));
+        ShortRead {
             command: ReadCommand {
                 resume: Some(position.clone()),
                 page,
@@ -123,7 +123,7 @@ fn read_partition<'c>(
         head.add(update.deletion, static_row);
         head.tombstones.add(update.tombstones.clone());
     }
-    if reconciler.begin_partition(Cow::Borrowed(key), *token, head) == Begin::Stop {
+    if reconciler.begin_partition(Cow::Borrowed(key), *token, head) == PartitionAction::Stop {
         return Progress::Stop;
     }
     let sources = versions.iter().map(|version| version.source(order));
@@ -143,10 +143,10 @@ impl ReadResult {
     ///
     /// # Errors
     /// As [`ReadResult::decode`], and if it has a partition or ends in one that was not asked for.
-    pub fn decode_answer(bytes: &Bytes, command: &ReadCommand) -> Result<Self, DecodeError> {
+    pub fn decode_response(bytes: &Bytes, command: &ReadCommand) -> Result<Self, DecodeError> {
         let result = Self::decode(bytes)?;
         let is_asked = |token: Token, key: &[u8]| match &command.partitions {
-            Partitions::Keys(keys) => keys.iter().any(|asked| asked.as_bytes() == key),
+            Partitions::Keys(keys) => keys.iter().any(|remaining| remaining.as_bytes() == key),
             Partitions::Range { start, end } => (*start, *end).contains(&token),
         };
         let mut last = None;
@@ -194,7 +194,7 @@ impl PartitionRows {
 
 impl ReplicaRows {
     /// Whether it knows what follows a position at which it knows everything.
-    fn knows_behind(&self, position: &Position) -> bool {
+    fn is_complete_after(&self, position: &Position) -> bool {
         let Some(last) = &position.clustering else {
             let end = self.complete_to.as_ref();
             return end.is_none_or(|(_, key)| *key != position.key);

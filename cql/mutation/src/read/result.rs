@@ -21,7 +21,7 @@ use crate::row::RowRef;
 
 pub(crate) const ITEM_PARTITION: u8 = 1;
 pub(crate) const ITEM_ROW: u8 = 2;
-pub(crate) const ITEM_ALONE: u8 = 3;
+pub(crate) const ITEM_STATIC_ONLY: u8 = 3;
 
 const RESULT_FORMAT: u8 = 1;
 
@@ -294,7 +294,7 @@ fn check_items(items: &[u8]) -> Result<u64, DecodeError> {
                 }
                 partitions += 1;
             }
-            ITEM_ROW | ITEM_ALONE if partitions == 0 => {
+            ITEM_ROW | ITEM_STATIC_ONLY if partitions == 0 => {
                 return Err(DecodeError::Invalid {
                     what: "a row of a read result has no partition",
                 });
@@ -306,7 +306,7 @@ fn check_items(items: &[u8]) -> Result<u64, DecodeError> {
                 RowRef::parse(row.or_truncated(WHAT)?)?;
                 rows += 1;
             }
-            ITEM_ALONE => rows += 1,
+            ITEM_STATIC_ONLY => rows += 1,
             _ => {
                 return Err(DecodeError::Invalid {
                     what: "unknown item in a read result",

@@ -17,14 +17,14 @@ use bytes::Bytes;
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token};
 
-use super::asked::Asked;
-use super::current::{slices_behind, slices_up_to};
+use super::remaining::RemainingPartitions;
+use super::partition_state::{slices_after, slices_up_to};
 use super::{Order, ReadCommand, RowName};
 use crate::clustering::{ClusteringKey, Slice};
 use crate::codec::{
     DecodeError, OrTruncated as _, Reader, put_bytes, put_option, put_varint, take_option,
 };
-use crate::large::CellPlace;
+use crate::large::CellPosition;
 use crate::update::PartitionUpdate;
 
 const ROWS_FORMAT: u8 = 1;
@@ -54,7 +54,7 @@ pub struct PartitionRows {
     /// with all of their cells, unless they are narrowed.
     pub update: PartitionUpdate,
     /// The rows that are narrowed, each with the place from which cells that are not wanted are left out, if any are.
-    pub narrowed: BTreeMap<RowName, Option<CellPlace>>,
+    pub narrowed: BTreeMap<RowName, Option<CellPosition>>,
     /// The last position that it knows of in reading order; `None` if it has looked at all that is asked for.
     pub complete_to: Option<ClusteringKey>,
 }
@@ -115,7 +115,7 @@ impl ReplicaRows {
                 found: format,
             });
         }
-        let asked = Asked::new(command);
+        let remaining = RemainingPartitions::new(command);
         let foreign = DecodeError::Invalid {
             what: "a replica answered with a partition that was not asked for",
         };
@@ -129,10 +129,10 @@ impl ReplicaRows {
             if is_narrowed {
                 partition.decode_narrowed(&mut reader, command)?;
             }
-            let place = asked.place(partition.token, &partition.key);
+            let place = remaining.rank(partition.token, &partition.key);
             let place = place.ok_or(foreign)?;
             let last = partitions.last();
-            let last = last.and_then(|last| asked.place(last.token, &last.key));
+            let last = last.and_then(|last| remaining.rank(last.token, &last.key));
             if last.is_some_and(|last| place <= last) {
                 return Err(DecodeError::NotAscending {
                     what: "the partitions of a replica",
@@ -142,9 +142,9 @@ impl ReplicaRows {
         }
         reader.finish(WHAT)?;
         if let Some((token, key)) = &complete_to {
-            let end = asked.place(*token, key).ok_or(foreign)?;
+            let end = remaining.rank(*token, key).ok_or(foreign)?;
             let last = partitions.last();
-            let last = last.and_then(|last| asked.place(last.token, &last.key));
+            let last = last.and_then(|last| remaining.rank(last.token, &last.key));
             if last.is_some_and(|last| end < last) {
                 return Err(DecodeError::Invalid {
                     what: "a replica answered with a partition behind the last one that it knows of",
@@ -185,7 +185,7 @@ impl PartitionRows {
     ) -> Result<(), DecodeError> {
         for _ in 0..reader.count(2).or_truncated(WHAT)? {
             let row = take_option(reader)?.map(ClusteringKey::new);
-            let cut = take_option(reader)?.map(CellPlace::from);
+            let cut = take_option(reader)?.map(CellPosition::from);
             let narrowing = command.narrowing.as_deref();
             let cursor = narrowing.and_then(|narrowing| narrowing.cursor(&self.key, &row));
             if cursor
@@ -216,7 +216,7 @@ impl PartitionRows {
                 return invalid("a replica stopped before the position that it was to go on from");
             }
         }
-        let slices = slices_behind(command, resume);
+        let slices = slices_after(command, resume);
         let slices = slices_up_to(&slices, command.order, self.complete_to.as_ref());
         let PartitionUpdate {
             deletion: _,

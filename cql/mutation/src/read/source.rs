@@ -5,7 +5,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use super::Order;
-use super::current::slices_up_to;
+use super::partition_state::slices_up_to;
 use crate::clustering::{ClusteringKey, Slice};
 use crate::large::{RowPart, RowParts};
 use crate::range::RangeTombstones;
@@ -225,7 +225,7 @@ pub struct RowCopies {
 }
 
 impl RowCopies {
-    /// With room for so many rows of common size, before it has to grow.
+    /// With capacity for so many rows of common size, before it has to grow.
     #[must_use]
     pub fn with_capacity(rows: usize) -> Self {
         Self {

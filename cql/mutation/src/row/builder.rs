@@ -43,10 +43,10 @@ impl RowBuilder {
         Self::default()
     }
 
-    /// As [`RowBuilder::new`], with the room that cells with values of these lengths take if they neither expire nor have
+    /// As [`RowBuilder::new`], with the capacity that cells with values of these lengths take if they neither expire nor have
     /// write times of their own. A row of such cells is not copied again when it is finished.
     #[must_use]
-    pub fn with_room(value_lens: impl Iterator<Item = usize>) -> Self {
+    pub fn with_capacity(value_lens: impl Iterator<Item = usize>) -> Self {
         let cells = value_lens.map(|len| 1 + varint_len(len as u64) + len);
         Self {
             out: Vec::with_capacity(HEADER_BYTES + cells.sum::<usize>()),
@@ -269,10 +269,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_usual_row_fills_its_room() {
+    fn a_typical_row_fills_its_capacity() {
         let values = [&[1; 34][..], &[], &[2; 300]];
-        let mut row = RowBuilder::with_room(values.iter().map(|value| value.len()));
-        row.liveness(Liveness::lasting(WriteTime(5)));
+        let mut row = RowBuilder::with_capacity(values.iter().map(|value| value.len()));
+        row.liveness(Liveness::non_expiring(WriteTime(5)));
         for (number, value) in (0..).zip(values) {
             row.set(ColumnNumber(number), WriteTime(5), value);
         }

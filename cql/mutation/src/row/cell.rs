@@ -25,7 +25,7 @@ pub struct Liveness {
 impl Liveness {
     /// A marker that stays.
     #[must_use]
-    pub const fn lasting(timestamp: WriteTime) -> Self {
+    pub const fn non_expiring(timestamp: WriteTime) -> Self {
         Self {
             timestamp,
             ttl: 0,
@@ -37,7 +37,7 @@ impl Liveness {
     #[must_use]
     pub const fn expiring(timestamp: WriteTime, ttl: u32, expires_at: Seconds) -> Self {
         match ttl {
-            0 => Self::lasting(timestamp),
+            0 => Self::non_expiring(timestamp),
             _ => Self {
                 timestamp,
                 ttl,
@@ -183,7 +183,7 @@ impl<'a> CellRef<'a> {
 
     /// Whether it holds a value that stays.
     #[must_use]
-    pub const fn is_lasting(&self) -> bool {
+    pub const fn is_non_expiring(&self) -> bool {
         self.ttl == 0 && matches!(self.value, CellValue::Live(_))
     }
 

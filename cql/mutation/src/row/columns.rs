@@ -180,7 +180,7 @@ impl<'a> RawColumn<'a> {
     }
 
     /// Whether it is a simple column with a value that stays.
-    pub(crate) const fn is_lasting(&self) -> bool {
+    pub(crate) const fn is_non_expiring(&self) -> bool {
         self.kind & (HEAD_COMPLEX | HEAD_KIND_MASK) == 0
     }
 

@@ -34,7 +34,7 @@ pub(super) fn read_front<'a>(flags: u8, reader: &mut Reader<'a>) -> Option<Front
     };
     if flags & FLAG_MARKER != 0 {
         front.liveness = Some(match flags & FLAG_MARKER_EXPIRES {
-            0 => Liveness::lasting(base),
+            0 => Liveness::non_expiring(base),
             _ => {
                 let (ttl, expires_at) = read_expiry(base, reader)?;
                 Liveness {

@@ -165,7 +165,7 @@ fn a_usual_row_costs_19_bytes_beside_its_values() {
     let row = cql_mutation::RowBuilder::new;
     let mut builder = row();
     let at = 1_790_000_000_000_000;
-    builder.liveness(cql_mutation::Liveness::lasting(WriteTime(at)));
+    builder.liveness(cql_mutation::Liveness::non_expiring(WriteTime(at)));
     for column in 0..5 {
         builder.set(cql_schema::ColumnNumber(column), WriteTime(at), &[7; 34]);
     }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use cql_mutation::{
-    CellPacker, CellPlace, CellRef, ClusteringKey, LargeRow, Liveness, LongCell, LongValue,
+    CellPacker, CellPosition, CellRef, ClusteringKey, LargeRow, Liveness, LongCell, LongValue,
     PartitionUpdate, PurgePolicy, RowBuf, RowBuilder, RowPart, RowParts, RowRef, head_of,
     merge_heads, merge_window, row_of_head, shadow_part,
 };
@@ -19,7 +19,7 @@ fn empty() -> RowBuf {
 
 /// All cells of some versions, window by window.
 fn windows(versions: &[&RowParts]) -> Vec<Bytes> {
-    let mut at = CellPlace::default();
+    let mut at = CellPosition::default();
     let mut found = Vec::new();
     loop {
         let parts: Vec<RowPart> = versions
@@ -68,8 +68,8 @@ fn with(row: &RowBuf, (is_element, ttl, bytes): (bool, u32, usize)) -> RowBuf {
     row.merged(&long.finish())
 }
 
-fn packed(row: &RowBuf, part_bytes: usize) -> Vec<(CellPlace, Bytes)> {
-    let mut packer = CellPacker::new(CellPlace::default(), part_bytes);
+fn packed(row: &RowBuf, part_bytes: usize) -> Vec<(CellPosition, Bytes)> {
+    let mut packer = CellPacker::new(CellPosition::default(), part_bytes);
     packer.push(row.as_ref());
     packer.finish()
 }
@@ -234,7 +234,7 @@ fn an_update_leaves_the_other_parts_as_they_are() {
 #[test]
 fn a_long_value_is_never_copied() {
     let mut row = RowBuilder::new();
-    row.liveness(Liveness::lasting(WriteTime(5)));
+    row.liveness(Liveness::non_expiring(WriteTime(5)));
     row.set(ColumnNumber(1), WriteTime(5), b"before");
     row.set(ColumnNumber(2), WriteTime(5), &[7; 300_000]);
     row.set(ColumnNumber(3), WriteTime(5), b"behind");
@@ -256,7 +256,7 @@ fn a_long_value_is_never_copied() {
     }
     let other = large(&other.finish(), 64 << 10);
     let merged = windows(&[other.parts(), parts.parts()]);
-    let mut packer = CellPacker::new(CellPlace::default(), 64 << 10);
+    let mut packer = CellPacker::new(CellPosition::default(), 64 << 10);
     merged.iter().for_each(|window| packer.push_part(window));
     assert!(is_there(merged));
     let packed: Vec<Bytes> = packer.finish().into_iter().map(|(_, part)| part).collect();

@@ -12,7 +12,7 @@ mod collections;
 mod digests;
 mod format;
 mod generate;
-mod hostile;
+mod malformed;
 mod large;
 mod model;
 mod reading;

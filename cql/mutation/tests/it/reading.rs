@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cql_mutation::{
-    Across, AcrossParts, Begin, CellRef, CellValue, ColumnRef, ColumnSet, Comparison, Deletion,
+    CrossPartitionOrder, CrossPartitionMerge, PartitionAction, CellRef, CellValue, ColumnRef, ColumnSet, Comparison, Deletion,
     Filter, FilterColumn, FirstRanges, LargeRow, Liveness, Operator, Order, PageLimit,
     PartitionHead, PartitionUpdate, Partitions, Position, Predicate, Progress, RangeChunks,
     RangeTombstones, ReadCommand, ReadResult, Reconciler, RowBuilder, RowCopies, RowPart, RowRef,
@@ -96,7 +96,7 @@ pub(crate) fn read_partitions<'c, 'd>(
         };
         while reconciler.read_static(&key, &head, part, 1) == Ok(Progress::Budget) {}
         let token = table.token(&key);
-        if reconciler.begin_partition(Cow::Owned(key), token, head) == Begin::Stop {
+        if reconciler.begin_partition(Cow::Owned(key), token, head) == PartitionAction::Stop {
             break;
         }
         let slices = reconciler.slices().to_vec();
@@ -392,7 +392,7 @@ proptest! {
 
 fn inserted(ck: i32, a: &[u8]) -> PartitionUpdate {
     let mut row = RowBuilder::new();
-    row.liveness(Liveness::lasting(WriteTime(1)))
+    row.liveness(Liveness::non_expiring(WriteTime(1)))
         .set(ColumnNumber(0), WriteTime(1), a);
     PartitionUpdate::of_row(clustering(ck), row.finish())
 }
@@ -559,7 +559,7 @@ fn a_row_can_be_offered_without_a_source() {
 #[test]
 fn only_wanted_columns_are_copied() {
     let mut row = RowBuilder::new();
-    row.liveness(Liveness::lasting(WriteTime(1)))
+    row.liveness(Liveness::non_expiring(WriteTime(1)))
         .set(ColumnNumber(0), WriteTime(1), b"a")
         .set(ColumnNumber(1), WriteTime(1), b"b");
     let data = Data::from([(
@@ -637,18 +637,18 @@ fn parts_in_one_order_merge_into_one() {
         (Order::Forward, Some(7)),
         (Order::Reverse, Some(0)),
     ] {
-        let across = Across {
+        let across = CrossPartitionOrder {
             columns: 1,
             order,
             limit,
         };
-        let expected = whole.across(&table, across);
+        let expected = whole.sort_across_partitions(&table, across);
         let sorted: Vec<_> = parts
             .iter()
-            .map(|part| part.across(&table, across))
+            .map(|part| part.sort_across_partitions(&table, across))
             .collect();
         for bytes in [1, 100, usize::MAX] {
-            let mut merging = AcrossParts::new(&sorted, &table, across);
+            let mut merging = CrossPartitionMerge::new(&sorted, &table, across);
             let merged: Vec<_> = std::iter::from_fn(|| merging.next_part(bytes)).collect();
             assert_eq!(merged.len() > 1, bytes < 200 && expected.row_count() > 0);
             let merged = ReadResult::whole(merged);

@@ -70,7 +70,7 @@ pub(crate) fn read_rows(
     copying: Copying,
 ) -> ReplicaRows {
     let partitions = asked(command, data).into_iter();
-    let reconciler = Reconciler::keeping(command, table);
+    let reconciler = Reconciler::retaining(command, table);
     let (_, rows) = read_partitions(reconciler, command, table, partitions, copying).finish_rows();
     let mut bytes = Vec::new();
     rows.encode(&mut bytes);

@@ -52,7 +52,7 @@ impl CellStamp {
 
     pub(crate) fn liveness(&self) -> Liveness {
         match self.ttl {
-            0 => Liveness::lasting(self.timestamp),
+            0 => Liveness::non_expiring(self.timestamp),
             ttl => Liveness::expiring(self.timestamp, ttl, self.now.after(ttl)),
         }
     }

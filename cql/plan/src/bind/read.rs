@@ -4,7 +4,7 @@ use std::ops::{self, RangeBounds as _};
 
 use bytes::Bytes;
 use cql_mutation::{
-    Across, Comparison, Filter, FilterColumn, Operator, PageLimit, Partitions, Position, Predicate,
+    CrossPartitionOrder, Comparison, Filter, FilterColumn, Operator, PageLimit, Partitions, Position, Predicate,
     ReadCommand, Slice, Slices,
 };
 use cql_schema::ColumnKind;
@@ -135,11 +135,11 @@ impl ReadPlan {
         &self,
         values: &V,
         ctx: &BindContext,
-    ) -> Result<Option<Across>, PlanError> {
+    ) -> Result<Option<CrossPartitionOrder>, PlanError> {
         let Some(columns) = self.ordered_across else {
             return Ok(None);
         };
-        Ok(Some(Across {
+        Ok(Some(CrossPartitionOrder {
             columns,
             order: self.order,
             limit: self.row_limit(self.limit.as_ref(), "LIMIT", values, ctx)?,

@@ -283,7 +283,7 @@ impl WritePlan {
         let key = ClusteringKey::from(full_key(types, clustering)?);
         let expiry = if stamp.ttl == 0 { 0 } else { EXPIRY_BYTES };
         let operations = self.operations.iter();
-        let mut row = RowBuilder::with_room(operations.map(|one| one.value_len(values) + expiry));
+        let mut row = RowBuilder::with_capacity(operations.map(|one| one.value_len(values) + expiry));
         if self.target == Target::Insert {
             row.liveness(stamp.liveness());
         }

@@ -84,7 +84,7 @@ impl Coordinator {
                 Round::Again => continue,
             };
             stats.add(result.stats);
-            match command.page.behind(&result) {
+            match command.page.remaining_after(&result) {
                 Some(left) if result.row_count() == 0 && result.more.is_some() => {
                     command.page = left;
                     command.resume = result.more;

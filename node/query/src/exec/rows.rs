@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use cql_mutation::{Across, AcrossParts, Position, ReadResult, ReadStats};
+use cql_mutation::{CrossPartitionOrder, CrossPartitionMerge, Position, ReadResult, ReadStats};
 use cql_plan::{Groups, PlanError, RowContext, RowSink};
 use cql_protocol::{ColumnsMetadata, Described, ErrorBody, Head, RowsMetadata, RowsWriter};
 use cql_schema::Table;
@@ -34,7 +34,7 @@ pub(crate) struct RowsReply {
     /// The context for computing the result's cells.
     pub(super) context: RowContext,
     /// How the rows of several partitions are ordered together.
-    across: Option<Across>,
+    across: Option<CrossPartitionOrder>,
     /// For the rows of an aggregate.
     pub(super) groups: Option<Box<Groups>>,
     described: Described,
@@ -139,7 +139,7 @@ impl RowsReply {
         };
         let mut writer = self.begin(&summary, out)?;
         let table = self.select.plan.table();
-        let ordered = self.across.map(|across| result.across(table, across));
+        let ordered = self.across.map(|across| result.sort_across_partitions(table, across));
         self.write_rows(ordered.as_ref().unwrap_or(result), &mut writer)?;
         finish(writer)
     }
@@ -305,16 +305,16 @@ fn frame_for(read_bytes: u64) -> BytesMut {
 }
 
 /// Puts the rows of all parts into one order, a part a turn.
-async fn in_order(parts: Vec<ReadResult>, table: &Table, across: Across) -> Vec<ReadResult> {
+async fn in_order(parts: Vec<ReadResult>, table: &Table, across: CrossPartitionOrder) -> Vec<ReadResult> {
     let mut sorted = Vec::with_capacity(parts.len());
     for part in parts {
-        sorted.push(part.across(table, across));
+        sorted.push(part.sort_across_partitions(table, across));
         yield_now().await;
     }
     if sorted.len() < 2 {
         return sorted;
     }
-    let mut merging = AcrossParts::new(&sorted, table, across);
+    let mut merging = CrossPartitionMerge::new(&sorted, table, across);
     let mut merged = Vec::with_capacity(sorted.len());
     while let Some(part) = merging.next_part(READ_BYTES_PER_TURN / 2) {
         merged.push(part);

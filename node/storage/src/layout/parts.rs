@@ -21,7 +21,7 @@
 
 use backend::Direction;
 use bytes::Bytes;
-use cql_mutation::{CellPlace, LongValue, RowPart};
+use cql_mutation::{CellPosition, LongValue, RowPart};
 use cql_types::length_u32;
 
 use super::cut::{CutScan, Reader};
@@ -38,8 +38,8 @@ pub(crate) struct StoredParts {
     pieces: Vec<u8>,
     /// Stands behind `next`.
     scan: Option<CutScan>,
-    current: Option<(CellPlace, Bytes)>,
-    next: Option<(CellPlace, Bytes)>,
+    current: Option<(CellPosition, Bytes)>,
+    next: Option<(CellPosition, Bytes)>,
 }
 
 impl StoredParts {
@@ -73,7 +73,7 @@ impl StoredParts {
     /// What the keys of the pieces of a value begin with, behind what those of all values of the row have in common; the
     /// number of the piece follows. The length keeps values apart, since one place may be the beginning of another.
     pub(crate) fn place_of_pieces(value: &LongValue) -> Vec<u8> {
-        let place = value.place();
+        let place = value.position();
         [&length_u32(place.len()).to_be_bytes(), &place[..]].concat()
     }
 
@@ -107,7 +107,7 @@ impl StoredParts {
     /// The part that holds a place, or else the next one behind it, with references as they are stored.
     pub(crate) fn stored_part(&mut self, place: &[u8]) -> Result<Option<RowPart>, StorageError> {
         let begins_by =
-            |part: &Option<(CellPlace, Bytes)>| part.as_ref().map(|(start, _)| **start <= *place);
+            |part: &Option<(CellPosition, Bytes)>| part.as_ref().map(|(start, _)| **start <= *place);
         match (begins_by(&self.current), begins_by(&self.next)) {
             (Some(true), Some(false) | None) if self.scan.is_some() => {}
             (Some(true), Some(true)) if self.next_begins_at(place) => self.advance()?,
@@ -154,7 +154,7 @@ impl StoredParts {
         Ok(())
     }
 
-    fn placed(&self, (key, cells): (Bytes, Bytes)) -> Result<(CellPlace, Bytes), StorageError> {
+    fn placed(&self, (key, cells): (Bytes, Bytes)) -> Result<(CellPosition, Bytes), StorageError> {
         let place = key
             .strip_prefix(self.start.as_slice())
             .ok_or(StorageError::corrupt("the key of a part of a large row"))?;

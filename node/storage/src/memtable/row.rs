@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cql_mutation::{LargeRow, PARTS_OF_A_WHOLE_ROW, RowBuf, RowParts, RowRef};
+use cql_mutation::{LargeRow, WHOLE_ROW_PARTS_MAX, RowBuf, RowParts, RowRef};
 
 /// A row of more bytes than this is a large one.
 pub(crate) const fn large_row_bytes(part_bytes: usize) -> usize {
-    PARTS_OF_A_WHOLE_ROW * part_bytes
+    WHOLE_ROW_PARTS_MAX * part_bytes
 }
 
 /// A row that updates are merged into. One that has grown large costs an update only the parts that it touches.

@@ -196,7 +196,7 @@ mod tests {
 
     fn row(timestamp: i64) -> RowBuf {
         RowBuilder::new()
-            .liveness(Liveness::lasting(WriteTime(timestamp)))
+            .liveness(Liveness::non_expiring(WriteTime(timestamp)))
             .take()
     }
 

@@ -18,7 +18,7 @@ use std::sync::Arc;
 use backend::Direction;
 use bytes::Bytes;
 use cql_mutation::{
-    CellPacker, CellPlace, ClusteringKey, Deletion, LongValue, PARTS_OF_A_WHOLE_ROW, PurgePolicy,
+    CellPacker, CellPosition, ClusteringKey, Deletion, LongValue, WHOLE_ROW_PARTS_MAX, PurgePolicy,
     Purged, RowBuf, RowBuilder, RowPart, RowParts, RowRef, Shadowed, merge_heads, merge_window,
     row_of_head, shadow, shadow_part,
 };
@@ -38,7 +38,7 @@ const NOTHING: RowRef<'static> = RowRef::trusted(&[]);
 pub(super) fn is_large(older: Option<RowRef<'_>>, newer: &Row, part_bytes: usize) -> bool {
     let (older, newer) = (older.unwrap_or(NOTHING), newer.as_ref());
     let bytes = older.as_bytes().len() + newer.as_bytes().len();
-    older.is_head() || newer.is_head() || bytes > PARTS_OF_A_WHOLE_ROW * part_bytes
+    older.is_head() || newer.is_head() || bytes > WHOLE_ROW_PARTS_MAX * part_bytes
 }
 
 /// A change of one stored part, or of a piece of a long value.
@@ -122,16 +122,16 @@ impl LargeRows {
         };
         // A row that shrinks gets some room to grow before it is divided again.
         let most = if old.is_head() {
-            PARTS_OF_A_WHOLE_ROW / 2
+            WHOLE_ROW_PARTS_MAX / 2
         } else {
-            PARTS_OF_A_WHOLE_ROW
+            WHOLE_ROW_PARTS_MAX
         };
         let mut windows = Windows {
             stored: StoredParts::new(&sink.reader, &self.prefix, clustering),
             older: RowParts::of(old, self.part_bytes),
             newer: self.parts_of(newer),
             deletions: waiting.deletions.clone(),
-            at: Some(CellPlace::default()),
+            at: Some(CellPosition::default()),
         };
         let purge = |cells: RowRef<'_>| sink.purge(self.space, policy, cells);
         if let Some(cells) = windows.all_if_below(most * self.part_bytes, purge)? {
@@ -226,7 +226,7 @@ impl LargeRows {
                 older,
                 newer: self.parts_of(newer),
                 deletions: waiting.deletions,
-                at: Some(CellPlace::default()),
+                at: Some(CellPosition::default()),
             },
             reach: waiting.change,
             part_bytes: self.part_bytes,
@@ -250,7 +250,7 @@ struct Windows {
     newer: Arc<RowParts>,
     deletions: RowBuf,
     /// Where the next window begins; `None` behind the last.
-    at: Option<CellPlace>,
+    at: Option<CellPosition>,
 }
 
 /// What all versions have in a window together.
@@ -263,7 +263,7 @@ struct Window {
 
 impl Windows {
     /// The cells up to `limit` or to some place before it, without those that are deleted; `None` at the limit.
-    fn next(&mut self, limit: Option<&CellPlace>) -> Result<Option<Window>, StorageError> {
+    fn next(&mut self, limit: Option<&CellPosition>) -> Result<Option<Window>, StorageError> {
         let Some(at) = self.at.take_if(|at| limit != Some(&*at)) else {
             return Ok(None);
         };
@@ -311,7 +311,7 @@ impl Windows {
         mut purge: impl FnMut(RowRef<'_>) -> Purged,
     ) -> Result<Option<RowBuf>, StorageError> {
         let mut room = bytes;
-        let mut packer = CellPacker::new(CellPlace::default(), usize::MAX);
+        let mut packer = CellPacker::new(CellPosition::default(), usize::MAX);
         while let Some(Window { mut cells, .. }) = self.next(None)? {
             match purge(RowRef::trusted(&cells)) {
                 Purged::Unchanged => {}
@@ -358,8 +358,8 @@ struct LongChange {
 
 /// The reach of one stored part, or of one that is still to be made.
 struct Stretch {
-    start: CellPlace,
-    end: Option<CellPlace>,
+    start: CellPosition,
+    end: Option<CellPosition>,
     /// The part that is stored there, until something takes its place.
     stored: Option<Bytes>,
     packer: CellPacker,
@@ -415,7 +415,7 @@ impl MergedParts {
     /// The first new part of a stretch begins where the stored one does, and takes its place.
     fn add(
         &mut self,
-        parts: Vec<(CellPlace, Bytes)>,
+        parts: Vec<(CellPosition, Bytes)>,
         stored: &mut Option<Bytes>,
     ) -> Result<(), StorageError> {
         for (place, mut cells) in parts {
@@ -475,7 +475,7 @@ impl MergedParts {
         let (start, end, stored) = match windows.stored.stored_part(&from)? {
             Some(part) if part.start <= from => (part.start, part.end, Some(part.cells)),
             // Nothing is stored there: the parts that were there have gone.
-            behind => (CellPlace::default(), behind.map(|part| part.start), None),
+            behind => (CellPosition::default(), behind.map(|part| part.start), None),
         };
         windows.at = Some(start.clone());
         Ok(Some(Stretch {

@@ -247,7 +247,7 @@ mod tests {
         assert!(
             !rules
                 .policy(Space(1_024), Seconds(100), WriteTime(5))
-                .may_forget(WriteTime(5), Seconds(0))
+                .can_purge(WriteTime(5), Seconds(0))
         );
     }
 
@@ -258,7 +258,7 @@ mod tests {
         assert!(
             rules
                 .policy(Space(20), Seconds(100), WriteTime::MAX)
-                .may_forget(WriteTime(5), Seconds(100))
+                .can_purge(WriteTime(5), Seconds(100))
         );
     }
 

@@ -364,7 +364,7 @@ mod tests {
         let space = Space(1025);
         for pk in 0..3_000_i32 {
             let mut row = RowBuilder::new();
-            row.liveness(Liveness::lasting(WriteTime(1))).set(
+            row.liveness(Liveness::non_expiring(WriteTime(1))).set(
                 ColumnNumber(0),
                 WriteTime(1),
                 &[7; 4],
@@ -410,7 +410,7 @@ mod tests {
             let mut memtable = Memtable::new(floors, PART_BYTES, Origin::Import);
             for ck in 0..10_000_u32 {
                 let mut row = RowBuilder::new();
-                let row = row.liveness(Liveness::lasting(WriteTime(1))).take();
+                let row = row.liveness(Liveness::non_expiring(WriteTime(1))).take();
                 let update = PartitionUpdate::of_row(ClusteringKey::new(&ck.to_be_bytes()), row);
                 memtable.apply(
                     space,

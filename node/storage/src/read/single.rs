@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use cql_mutation::{
-    Begin, Order, PartitionHead, Partitions, Progress, RangeChunks, RangeTombstone, ReadCommand,
+    PartitionAction, Order, PartitionHead, Partitions, Progress, RangeChunks, RangeTombstone, ReadCommand,
     Reconciler, RowRef, Slice, merge,
 };
 use cql_schema::Table;
@@ -126,7 +126,7 @@ impl<'a> SingleRows<'a> {
         if self
             .reconciler
             .begin_partition(Cow::Borrowed(key), token, head)
-            == Begin::Stop
+            == PartitionAction::Stop
         {
             return Ok(Some(Progress::Stop));
         }

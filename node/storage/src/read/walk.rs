@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use backend::Direction;
 use cql_mutation::{
-    Begin, Order, PageLimit, PartitionHead, Partitions, Position, Progress, RangeChunks,
+    PartitionAction, Order, PageLimit, PartitionHead, Partitions, Position, Progress, RangeChunks,
     ReadCommand, ReadResult, Reconciler, ReplicaRows, SortedRows,
 };
 use cql_types::{PartitionKey, Token};
@@ -188,7 +188,7 @@ impl<'c> Walk<'c> {
     /// All that was looked at, dead or alive; for a reconciler that keeps it.
     pub(crate) fn finish_rows(mut self) -> ReplicaRows {
         if let Some(position) = &self.horizon {
-            self.reconciler.end_behind(position.token, &position.key);
+            self.reconciler.end_after(position.token, &position.key);
         }
         let (_, rows) = self.reconciler.finish_rows();
         rows
@@ -206,7 +206,7 @@ impl<'c> Walk<'c> {
         if limit_left == 0 {
             result.more = None;
         }
-        let page_left = self.command.page.behind(&result);
+        let page_left = self.command.page.remaining_after(&result);
         let again = result.more.clone().zip(page_left);
         WalkEnd { result, again }
     }
@@ -280,7 +280,7 @@ impl<'c> Walk<'c> {
         if self
             .reconciler
             .begin_partition(Cow::Owned(key), token, head)
-            == Begin::Stop
+            == PartitionAction::Stop
         {
             self.horizon = None;
             return Ok(WalkTurn::Done);

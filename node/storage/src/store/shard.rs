@@ -240,7 +240,7 @@ impl Shard {
         command: &ReadCommand,
         places: &[SpaceRange],
     ) -> Result<(ReplicaRows, LogPosition), StorageError> {
-        let reconciler = Reconciler::keeping(command, table);
+        let reconciler = Reconciler::retaining(command, table);
         let walk = self.walk(table, command, places, 0, reconciler);
         let (walk, depends_on) = walk.await?;
         Ok((walk.finish_rows(), depends_on))

@@ -287,7 +287,7 @@ fn keys_above_32_kib_share_an_entry() {
         let update = |ck: i32| {
             let mut update = PartitionUpdateBuilder::new();
             let row = RowBuilder::new()
-                .liveness(Liveness::lasting(WriteTime(5)))
+                .liveness(Liveness::non_expiring(WriteTime(5)))
                 .take();
             update.row(ClusteringKey::new(&clustering(ck)), row);
             update.static_row(

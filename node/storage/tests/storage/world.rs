@@ -317,7 +317,7 @@ fn update(write: &Write, time: i64, deletion: Deletion) -> PartitionUpdate {
     match write {
         Write::Insert { ck, cells } | Write::Update { ck, cells } => {
             if matches!(write, Write::Insert { .. }) {
-                row.liveness(Liveness::lasting(WriteTime(time)));
+                row.liveness(Liveness::non_expiring(WriteTime(time)));
             }
             for (col, value) in cells {
                 match value {

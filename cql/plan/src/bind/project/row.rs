@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 
-use cql_mutation::{CellRef, ColumnRef, ResultRow, RowRef, assemble_collection, assemble_facts};
+use cql_mutation::{CellRef, ColumnRef, ResultRow, RowRef, assemble_collection, assemble_cell_metadata};
 use cql_schema::Table;
 use cql_types::{Bound, ClusteringDecoder, Components, CqlType, PartitionKey, TupleIter};
 
@@ -206,7 +206,7 @@ impl<'r, 'c> View<'r, 'c> {
             (_, ColumnRef::Simple(cell)) => Some(Cow::Owned(fact(&cell)?.to_vec())),
             (ty, ColumnRef::Complex(complex)) => {
                 let (now, mut facts) = (self.ctx.ctx.now, Vec::new());
-                assemble_facts(ty, &complex, now, fact, &mut facts).then_some(Cow::Owned(facts))
+                assemble_cell_metadata(ty, &complex, now, fact, &mut facts).then_some(Cow::Owned(facts))
             }
         }
     }

@@ -112,7 +112,7 @@ impl Visit {
         let mut stays = |deletion: &Deletion| {
             // One that came after the walk had begun may cover rows where the walk had been.
             let is_proven = !self.walk.disturbed && deletion.timestamp <= self.walk.newest;
-            let goes = is_proven && policy.may_forget_deletion(deletion);
+            let goes = is_proven && policy.can_purge_deletion(deletion);
             if goes {
                 sink.tally.tombstones_purged += 1;
                 sink.purged(due.space, deletion.timestamp);

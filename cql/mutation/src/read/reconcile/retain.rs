@@ -1,4 +1,4 @@
-//! Keeping what a reconciler looks at, dead or alive, so that it can be compared with what other replicas have.
+//! Retains all that a reconciler reads, tombstones included, for comparison with other replicas.
 //!
 //! The sources are watched while the reconciler reads as it always does: what it takes out of them is kept.
 //! So these are exactly the rows that its answer was decided by, up to where it stopped to look.
@@ -14,10 +14,10 @@ use cql_types::{PartitionKey, Token, length_usize};
 use super::{Progress, Reconciler};
 use crate::clustering::{ClusteringKey, Slice};
 use crate::header::RangeChunks;
-use crate::large::{CellPlace, RowPart, row_of_head};
+use crate::large::{CellPosition, RowPart, row_of_head};
 use crate::range::{RangeTombstoneRuns, RangeTombstones};
-use crate::read::current::{SlicePosition, slices_up_to};
-use crate::read::first::{Head, first_source};
+use crate::read::partition_state::{SlicePosition, slices_up_to};
+use crate::read::next_source::{Head, first_source};
 use crate::read::narrow::NarrowedRow;
 use crate::read::{
     FirstRanges, Narrowing, Order, PageLimit, PartitionHead, PartitionRows, Position, ReadCommand,
@@ -35,18 +35,18 @@ pub(super) struct RetainedRows {
     partitions: Vec<PartitionRows>,
     /// Of everything that is kept.
     bytes: usize,
-    current: KeptPartition,
+    current: RetainedPartition,
 }
 
 /// The partition that is being read.
 #[derive(Debug, Default)]
-struct KeptPartition {
+struct RetainedPartition {
     deletion: Option<Deletion>,
     /// Versions of the static row, or parts of them.
     static_rows: Vec<RowBuf>,
     /// Versions of rows, or parts of them, in any order.
     rows: Vec<(ClusteringKey, RowBuf)>,
-    narrowed: BTreeMap<RowName, Option<CellPlace>>,
+    narrowed: BTreeMap<RowName, Option<CellPosition>>,
     /// The range tombstones in the slices that are read; `None` before they were looked up.
     ranges: Option<RangeTombstones>,
     /// The position up to and including which `ranges` are complete; `None` if they are all there are.
@@ -89,7 +89,7 @@ impl<'c> Reconciler<'c> {
     /// As [`Reconciler::new`], for an answer that is compared with those of other replicas: it keeps all that it looks at,
     /// for [`Reconciler::finish_rows`]. What it keeps counts for the bytes of the page, too.
     #[must_use]
-    pub fn keeping(command: &'c ReadCommand, table: &'c Table) -> Self {
+    pub fn retaining(command: &'c ReadCommand, table: &'c Table) -> Self {
         let narrowing = command.narrowing.as_deref();
         Self {
             whole_bytes: narrowing.map_or(usize::MAX, Narrowing::whole_bytes),
@@ -97,17 +97,17 @@ impl<'c> Reconciler<'c> {
         }
     }
 
-    /// As [`Reconciler::keeping`], over answers of replicas, which have narrowed their rows already.
+    /// As [`Reconciler::retaining`], over answers of replicas, which have narrowed their rows already.
     pub(crate) fn merging(command: &'c ReadCommand, table: &'c Table) -> Self {
         Self {
-            kept: Some(Box::default()),
+            retained: Some(Box::default()),
             ..Self::new(command, table)
         }
     }
 
     /// Whether it keeps all parts of large rows.
-    pub(super) fn keeps_all_columns(&self) -> bool {
-        self.kept.is_some() && self.command.narrowing.is_none()
+    pub(super) fn retains_all_columns(&self) -> bool {
+        self.retained.is_some() && self.command.narrowing.is_none()
     }
 
     /// What collects the cells of a large row, if that is narrowed.
@@ -116,7 +116,7 @@ impl<'c> Reconciler<'c> {
         key: &PartitionKey,
         row: Option<&[u8]>,
     ) -> Option<NarrowedRow> {
-        let narrowing = self.kept.as_ref().and(self.command.narrowing.as_deref())?;
+        let narrowing = self.retained.as_ref().and(self.command.narrowing.as_deref())?;
         Some(NarrowedRow::new(
             narrowing,
             key,
@@ -125,31 +125,31 @@ impl<'c> Reconciler<'c> {
     }
 
     /// Keeps the cells of a narrowed row. The rest of it comes from its sources, or from the head of its partition.
-    pub(super) fn keep_narrowed(&mut self, key: Option<&ClusteringKey>, row: Option<NarrowedRow>) {
-        let (Some(kept), Some(row)) = (&mut self.kept, row) else {
+    pub(super) fn retain_narrowed(&mut self, key: Option<&ClusteringKey>, row: Option<NarrowedRow>) {
+        let (Some(retained), Some(row)) = (&mut self.retained, row) else {
             return;
         };
         let bytes = row.len();
         let (pieces, cut) = row.finish();
         match key {
-            None => kept.current.static_rows.extend(pieces),
+            None => retained.current.static_rows.extend(pieces),
             Some(key) => {
-                kept.bytes += key.len() + bytes + cut.as_ref().map_or(0, |cut| cut.len());
-                kept.current
+                retained.bytes += key.len() + bytes + cut.as_ref().map_or(0, |cut| cut.len());
+                retained.current
                     .rows
                     .extend(pieces.map(|piece| (key.clone(), piece)));
             }
         }
-        kept.current.narrowed.insert(key.cloned(), cut);
+        retained.current.narrowed.insert(key.cloned(), cut);
     }
 
     /// The answer, and all that decided it.
     ///
     /// # Panics
-    /// If the reconciler was not made by [`Reconciler::keeping`].
+    /// If the reconciler was not made by [`Reconciler::retaining`].
     #[must_use]
     pub fn finish_rows(mut self) -> (ReadResult, ReplicaRows) {
-        let Some(kept) = self.kept.take() else {
+        let Some(retained) = self.retained.take() else {
             unreachable!("a reconciler that keeps nothing is asked for rows")
         };
         // An answer that has reached LIMIT goes on nowhere, but there may be more rows for all that it knows.
@@ -158,14 +158,14 @@ impl<'c> Reconciler<'c> {
             more => more.clone(),
         };
         let rows = ReplicaRows {
-            partitions: kept.partitions,
+            partitions: retained.partitions,
             complete_to: end.map(|end| (end.token, end.key)),
         };
         (self.finish(), rows)
     }
 
     /// Ends the answer behind a partition if it did not end before: there are others of which nothing is known here.
-    pub fn end_behind(&mut self, token: Token, key: &PartitionKey) {
+    pub fn end_after(&mut self, token: Token, key: &PartitionKey) {
         if self.more.is_none() && self.rows_left > 0 {
             self.more = Some(Box::new(Position {
                 token,
@@ -179,18 +179,18 @@ impl<'c> Reconciler<'c> {
     }
 
     /// As [`Reconciler::run`], and keeps what is read.
-    pub(super) fn run_keeping<S: RowSource>(
+    pub(super) fn run_retaining<S: RowSource>(
         &mut self,
         sources: &mut [S],
         budget: u64,
     ) -> Result<Progress, S::Error> {
         self.find_ranges(sources)?;
         let end = self.work.saturating_add(budget.max(1));
-        let watch = |source| Watched::new(source, self.whole_bytes, self.keeps_all_columns());
-        let mut sources: Vec<Watched<'_, S>> = sources.iter_mut().map(watch).collect();
-        let kept = self.kept.as_deref();
-        let ranges_end = kept.and_then(|kept| kept.current.ranges_end.clone());
-        let room = length_usize(self.command.page.bytes);
+        let watch = |source| RecordingSource::new(source, self.whole_bytes, self.retains_all_columns());
+        let mut sources: Vec<RecordingSource<'_, S>> = sources.iter_mut().map(watch).collect();
+        let retained = self.retained.as_deref();
+        let ranges_end = retained.and_then(|retained| retained.current.ranges_end.clone());
+        let bytes_left = length_usize(self.command.page.bytes);
         let progress = loop {
             if let Some(end) = &ranges_end
                 && self.has_passed(&sources, Some(end))
@@ -202,8 +202,8 @@ impl<'c> Reconciler<'c> {
                 break progress;
             }
             let taken: usize = sources.iter().map(|source| source.bytes).sum();
-            let kept = self.kept.as_ref().map_or(0, |kept| kept.bytes);
-            if kept + taken >= room && self.large.is_none() && self.has_looked() {
+            let retained = self.retained.as_ref().map_or(0, |retained| retained.bytes);
+            if retained + taken >= bytes_left && self.large.is_none() && self.has_scanned() {
                 self.more = self.position();
                 break Progress::Stop;
             }
@@ -212,15 +212,15 @@ impl<'c> Reconciler<'c> {
             }
         };
         let is_whole = ranges_end.is_none() && self.has_passed(&sources, None);
-        let Some(kept) = &mut self.kept else {
+        let Some(retained) = &mut self.retained else {
             unreachable!("only a reconciler that keeps rows watches its sources")
         };
         for source in sources {
-            kept.bytes += source.bytes;
-            kept.current.rows.extend(source.taken);
+            retained.bytes += source.bytes;
+            retained.current.rows.extend(source.taken);
         }
         match progress {
-            Progress::Partition | Progress::Stop => self.keep_partition(is_whole),
+            Progress::Partition | Progress::Stop => self.retain_partition(is_whole),
             Progress::Budget | Progress::RowOutgrowsPage => {}
         }
         Ok(progress)
@@ -228,10 +228,10 @@ impl<'c> Reconciler<'c> {
 
     /// Looks up the range tombstones in the slices of the partition, once.
     fn find_ranges<S: RowSource>(&mut self, sources: &mut [S]) -> Result<(), S::Error> {
-        let (Some(kept), Some(current)) = (&mut self.kept, &self.current) else {
+        let (Some(retained), Some(current)) = (&mut self.retained, &self.current) else {
             return Ok(());
         };
-        if kept.current.ranges.is_some() {
+        if retained.current.ranges.is_some() {
             return Ok(());
         }
         let order = self.command.order;
@@ -244,15 +244,15 @@ impl<'c> Reconciler<'c> {
         };
         let mut end: Option<ClusteringKey> = None;
         while let Some(slice) = next().filter(|_| end.is_none()) {
-            let room = length_usize(self.command.page.bytes).saturating_sub(kept.bytes) / lists;
+            let bytes_left = length_usize(self.command.page.bytes).saturating_sub(retained.bytes) / lists;
             let in_memory = current.tombstones.iter();
             let mut firsts: Vec<FirstRanges> = in_memory
-                .map(|ranges| FirstRanges::of(ranges, slice, order, room))
+                .map(|ranges| FirstRanges::of(ranges, slice, order, bytes_left))
                 .collect();
             if current.stored_ranges == RangeChunks::Present {
                 let before = firsts.len();
                 for source in &mut *sources {
-                    firsts.extend(source.ranges(slice, order, room)?);
+                    firsts.extend(source.ranges(slice, order, bytes_left)?);
                 }
                 assert!(
                     firsts.len() > before,
@@ -265,12 +265,12 @@ impl<'c> Reconciler<'c> {
                     (Some(a), Some(b), Order::Reverse) => Some(a.max(b)),
                     (a, b, _) => a.or(b),
                 };
-                kept.bytes += first.ranges.heap_bytes();
+                retained.bytes += first.ranges.heap_bytes();
                 found.add(first.ranges);
             }
         }
-        kept.current.ranges = Some(found.merged());
-        kept.current.ranges_end = end;
+        retained.current.ranges = Some(found.merged());
+        retained.current.ranges_end = end;
         Ok(())
     }
 
@@ -286,27 +286,27 @@ impl<'c> Reconciler<'c> {
             (Some(end), Order::Forward) => first > *end,
             (Some(end), Order::Reverse) => first < *end,
             (None, _) => self.current.as_ref().is_none_or(|current| {
-                matches!(current.place(&first, order), SlicePosition::Behind)
+                matches!(current.locate(&first, order), SlicePosition::Behind)
             }),
         }
     }
 
     /// Puts what was read of the current partition together.
-    fn keep_partition(&mut self, is_whole: bool) {
-        let (Some(kept), Some(current)) = (&mut self.kept, &self.current) else {
+    fn retain_partition(&mut self, is_whole: bool) {
+        let (Some(retained), Some(current)) = (&mut self.retained, &self.current) else {
             return;
         };
-        let KeptPartition {
+        let RetainedPartition {
             deletion,
             static_rows,
             rows,
             narrowed,
             ranges,
             ranges_end: _,
-        } = std::mem::take(&mut kept.current);
+        } = std::mem::take(&mut retained.current);
         // Counted last: it comes with every answer, and a long one would leave room for one row each time.
         let static_bytes = static_rows.iter().map(|row| row.as_bytes().len());
-        kept.bytes += static_bytes.sum::<usize>();
+        retained.bytes += static_bytes.sum::<usize>();
         let complete_to = (!is_whole).then(|| current.last.clone());
         let read = slices_up_to(&current.slices, self.command.order, complete_to.as_ref());
         let mut update = PartitionUpdateBuilder::from(PartitionUpdate {
@@ -318,7 +318,7 @@ impl<'c> Reconciler<'c> {
         update.static_row(RowBuf::merged_all(static_rows));
         let update = update.finish();
         if complete_to.is_some() || !update.is_empty() || !narrowed.is_empty() {
-            kept.partitions.push(PartitionRows {
+            retained.partitions.push(PartitionRows {
                 token: current.token,
                 key: current.key.clone().into_owned(),
                 update,
@@ -348,18 +348,18 @@ fn merged(mut rows: Vec<(ClusteringKey, RowBuf)>) -> Vec<(ClusteringKey, RowBuf)
 }
 
 /// A source, and copies of what was taken out of it.
-struct Watched<'s, S> {
+struct RecordingSource<'s, S> {
     source: &'s mut S,
     taken: Vec<(ClusteringKey, RowBuf)>,
     bytes: usize,
     /// Where the last part begins that was asked for in the current row: parts are asked for more than once.
-    last_part: Option<CellPlace>,
+    last_part: Option<CellPosition>,
     /// Of a longer row it takes no cells: that is narrowed.
     whole_bytes: usize,
     takes_parts: bool,
 }
 
-impl<'s, S> Watched<'s, S> {
+impl<'s, S> RecordingSource<'s, S> {
     fn new(source: &'s mut S, whole_bytes: usize, takes_parts: bool) -> Self {
         Self {
             source,
@@ -377,7 +377,7 @@ impl<'s, S> Watched<'s, S> {
     }
 }
 
-impl<S: RowSource> RowSource for Watched<'_, S> {
+impl<S: RowSource> RowSource for RecordingSource<'_, S> {
     type Error = S::Error;
 
     fn current(&self) -> Option<(&[u8], RowRef<'_>)> {

@@ -1,4 +1,4 @@
-//! Long values on their way into memory: out of their row without a copy.
+//! Extracts long values from their row without a copy, for the memtable.
 //!
 //! ```text
 //! row     cells before │ head, length │ value ···························· │ cells behind
@@ -13,12 +13,12 @@ use std::ops::Range;
 use bytes::Bytes;
 
 use super::head::row_of_head;
-use super::split::{CellWriter, PlacedCell, cells, size};
+use super::split::{CellWriter, PositionedCell, cells, size};
 use crate::codec::put_varint;
 use crate::row::{CellValue, Header, RowBuf, RowRef, RowWriter};
 
 /// The bytes of a row of one cell up to its value, which has so many bytes.
-fn front((number, path, cell): &PlacedCell<'_>, value_bytes: usize) -> Vec<u8> {
+fn front((number, path, cell): &PositionedCell<'_>, value_bytes: usize) -> Vec<u8> {
     let mut out = Vec::new();
     let mut writer = RowWriter::new(Header::default());
     let cell = cell.with_value(CellValue::Live(&[]));
@@ -37,8 +37,8 @@ fn front((number, path, cell): &PlacedCell<'_>, value_bytes: usize) -> Vec<u8> {
 }
 
 /// A value that makes up most of its row.
-struct Longest<'a> {
-    cell: PlacedCell<'a>,
+struct DominantValue<'a> {
+    cell: PositionedCell<'a>,
     /// Where it lies in the row.
     value: Range<usize>,
     /// The part that it becomes, up to the value.
@@ -46,7 +46,7 @@ struct Longest<'a> {
 }
 
 /// In a row of more than `row_bytes`, the value that has more than three quarters of them.
-fn longest(row: RowRef<'_>, row_bytes: usize) -> Option<Longest<'_>> {
+fn longest(row: RowRef<'_>, row_bytes: usize) -> Option<DominantValue<'_>> {
     let bytes = row.as_bytes();
     if bytes.len() <= row_bytes {
         return None;
@@ -66,7 +66,7 @@ fn longest(row: RowRef<'_>, row_bytes: usize) -> Option<Longest<'_>> {
     };
     let start = value.as_ptr().addr() - bytes.as_ptr().addr();
     let front = front(&cell, value.len());
-    (front.len() <= start).then(|| Longest {
+    (front.len() <= start).then(|| DominantValue {
         cell,
         value: start..start + value.len(),
         front,
@@ -81,7 +81,7 @@ pub(crate) fn long_value(row: RowRef<'_>, row_bytes: usize) -> Option<Range<usiz
 /// Takes the value out that makes up most of a row of more than `row_bytes`: as a part that has only its cell, in the
 /// memory of the row. The row keeps all else. Costs a copy of that. Answers the length of the value, too.
 pub(crate) fn take_long(row: &mut RowBuf, row_bytes: usize) -> Option<(Bytes, usize)> {
-    let Longest { cell, value, front } = longest(row.as_ref(), row_bytes)?;
+    let DominantValue { cell, value, front } = longest(row.as_ref(), row_bytes)?;
     let mut others = CellWriter::default();
     for other in cells(row.as_ref()) {
         if (other.0, other.1) != (cell.0, cell.1) {

@@ -1,4 +1,4 @@
-//! The partition that a reconciler is in.
+//! The state of a reconciler within its current partition.
 
 use std::borrow::Cow;
 
@@ -14,7 +14,7 @@ use crate::row::{Deletion, RowRef};
 
 /// The partition being read.
 #[derive(Debug)]
-pub(super) struct Current<'c> {
+pub(super) struct PartitionState<'c> {
     pub(super) key: Cow<'c, PartitionKey>,
     pub(super) token: Token,
     pub(super) slices: Cow<'c, [Slice]>,
@@ -33,13 +33,13 @@ pub(super) struct Current<'c> {
     /// Whether a row exists in it, shown or filtered out.
     pub(super) has_rows: bool,
     /// Whether this answer has looked at a row of it.
-    pub(super) has_looked: bool,
+    pub(super) has_scanned: bool,
     /// The last row that was looked at, by this answer or the one before.
     pub(super) last: ClusteringKey,
     pub(super) is_done: bool,
 }
 
-impl Current<'_> {
+impl PartitionState<'_> {
     /// The deletion of a range at the row that the sources stand on.
     #[inline]
     pub(super) fn range_deletion_at(&self, key: &[u8]) -> Option<Deletion> {
@@ -66,7 +66,7 @@ impl Current<'_> {
     }
 
     /// Where a row lies relative to the slices.
-    pub(super) fn place(&self, key: &[u8], order: Order) -> SlicePosition {
+    pub(super) fn locate(&self, key: &[u8], order: Order) -> SlicePosition {
         match order {
             Order::Forward => {
                 let at = self
@@ -123,7 +123,7 @@ pub(super) fn slices_up_to(
 }
 
 /// The slices of the command without what was read before `position`.
-pub(super) fn slices_behind<'c>(
+pub(super) fn slices_after<'c>(
     command: &'c ReadCommand,
     position: Option<&Position>,
 ) -> Cow<'c, [Slice]> {

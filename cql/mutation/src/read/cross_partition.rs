@@ -8,13 +8,13 @@ use cql_types::{
     BoundKind, bound_bytes, decode_clustering, encode_clustering_prefix, length_u32, length_usize,
 };
 
-use super::result::{ITEM_ALONE, ITEM_PARTITION, ITEM_ROW};
+use super::result::{ITEM_STATIC_ONLY, ITEM_PARTITION, ITEM_ROW};
 use super::{Order, ReadResult, ResultRow, ResultRows};
 use crate::codec::put_bytes;
 
 /// How the rows of several partitions are ordered and limited together.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Across {
+pub struct CrossPartitionOrder {
     /// By how many clustering columns, from the first on.
     pub columns: usize,
     /// The clustering order or its reverse.
@@ -26,7 +26,7 @@ pub struct Across {
 impl ReadResult {
     /// The rows of a whole answer in that order. Equal ones stay as they are.
     #[must_use]
-    pub fn across(&self, table: &Table, across: Across) -> Self {
+    pub fn sort_across_partitions(&self, table: &Table, across: CrossPartitionOrder) -> Self {
         let mut rows: Vec<(Vec<u8>, ResultRow<'_>)> = self
             .iter()
             .map(|row| (row.prefix_range(table, across.columns).start, row))
@@ -49,27 +49,27 @@ impl ReadResult {
 
 /// Merges answers that are in one order each into parts that are in it together.
 #[derive(Debug)]
-pub struct AcrossParts<'a> {
+pub struct CrossPartitionMerge<'a> {
     table: &'a Table,
-    across: Across,
-    answers: Vec<ResultRows<'a>>,
+    across: CrossPartitionOrder,
+    responses: Vec<ResultRows<'a>>,
     /// The next row of each answer, by its key and the place of the answer.
     next: BTreeMap<(Vec<u8>, usize), ResultRow<'a>>,
     left: u64,
 }
 
-impl<'a> AcrossParts<'a> {
-    /// Begins with what [`ReadResult::across`] made of the parts of one answer.
+impl<'a> CrossPartitionMerge<'a> {
+    /// Begins with what [`ReadResult::sort_across_partitions`] made of the parts of one answer.
     #[must_use]
-    pub fn new(answers: &'a [ReadResult], table: &'a Table, across: Across) -> Self {
+    pub fn new(responses: &'a [ReadResult], table: &'a Table, across: CrossPartitionOrder) -> Self {
         let mut parts = Self {
             table,
             across,
-            answers: answers.iter().map(ReadResult::iter).collect(),
+            responses: responses.iter().map(ReadResult::iter).collect(),
             next: BTreeMap::new(),
             left: across.limit.unwrap_or(u64::MAX),
         };
-        (0..answers.len()).for_each(|answer| parts.advance(answer));
+        (0..responses.len()).for_each(|response| parts.advance(response));
         parts
     }
 
@@ -77,28 +77,28 @@ impl<'a> AcrossParts<'a> {
     pub fn next_part(&mut self, bytes: usize) -> Option<ReadResult> {
         let mut items = Items::default();
         while self.left > 0 && items.bytes.len() < bytes {
-            let next = match self.across.order {
+            let next = match self.sort_across_partitions.order {
                 Order::Forward => self.next.pop_first(),
                 Order::Reverse => self.next.pop_last(),
             };
             let Some(((_, place), row)) = next else { break };
             items.push(&row);
             self.left -= 1;
-            self.advance(self.place(place));
+            self.advance(self.locate(place));
         }
         (items.rows > 0).then(|| items.finish())
     }
 
-    fn advance(&mut self, answer: usize) {
-        if let Some(row) = self.answers.get_mut(answer).and_then(Iterator::next) {
-            let key = row.prefix_range(self.table, self.across.columns).start;
-            self.next.insert((key, self.place(answer)), row);
+    fn advance(&mut self, response: usize) {
+        if let Some(row) = self.responses.get_mut(response).and_then(Iterator::next) {
+            let key = row.prefix_range(self.table, self.sort_across_partitions.columns).start;
+            self.next.insert((key, self.locate(response)), row);
         }
     }
 
     /// From the number of an answer to its place among equals, or back: the first answer comes first in either order.
     fn place(&self, number: usize) -> usize {
-        match self.across.order {
+        match self.sort_across_partitions.order {
             Order::Forward => number,
             Order::Reverse => usize::MAX - number,
         }
@@ -126,7 +126,7 @@ impl<'a> Items<'a> {
             put_bytes(items, static_row.map_or(&[][..], |row| row.as_bytes()));
         }
         let Some((clustering, cells)) = row.clustering.zip(row.row) else {
-            items.push(ITEM_ALONE);
+            items.push(ITEM_STATIC_ONLY);
             return;
         };
         items.push(ITEM_ROW);

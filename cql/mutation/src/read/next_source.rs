@@ -1,4 +1,4 @@
-//! Which of several sources comes first.
+//! Selects the source with the next row in read order.
 
 use std::cmp::Ordering;
 
@@ -7,13 +7,13 @@ use crate::clustering::ClusteringKey;
 
 /// The source that stands on the first row in reading order.
 #[derive(Clone, Copy)]
-pub(super) struct First {
+pub(super) struct NextSource {
     pub(super) index: usize,
     /// Whether another source has the same row.
     pub(super) is_shared: bool,
 }
 
-impl First {
+impl NextSource {
     /// The key of the row.
     pub(super) fn key<S: RowSource>(self, sources: &[S]) -> ClusteringKey {
         match sources.get(self.index).and_then(RowSource::current) {
@@ -25,14 +25,14 @@ impl First {
 
 /// The next thing of the sources.
 pub(super) enum Head<'s> {
-    Row(First),
+    Row(NextSource),
     /// A source ended early, behind this row; all others are behind it too.
     Cut(&'s [u8]),
     Nothing,
 }
 
 pub(super) fn first_source<S: RowSource>(sources: &[S], order: Order) -> Head<'_> {
-    let mut best: Option<(First, &[u8])> = None;
+    let mut best: Option<(NextSource, &[u8])> = None;
     for (index, source) in sources.iter().enumerate() {
         let Some((key, _)) = source.current() else {
             match source.end() {
@@ -42,7 +42,7 @@ pub(super) fn first_source<S: RowSource>(sources: &[S], order: Order) -> Head<'_
         };
         let Some((first, found)) = &mut best else {
             best = Some((
-                First {
+                NextSource {
                     index,
                     is_shared: false,
                 },
@@ -57,7 +57,7 @@ pub(super) fn first_source<S: RowSource>(sources: &[S], order: Order) -> Head<'_
         match compared {
             Ordering::Less => {
                 best = Some((
-                    First {
+                    NextSource {
                         index,
                         is_shared: false,
                     },
