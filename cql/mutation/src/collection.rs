@@ -126,12 +126,12 @@ pub fn assemble_collection(
     true
 }
 
-/// As [`assemble_collection`], but a list that says of each part what `fact` does of its cell.
+/// As [`assemble_collection`], but a list that says of each part what `metadata` does of its cell.
 pub fn assemble_cell_metadata<const N: usize>(
     ty: &CqlType,
     column: &ComplexRef<'_>,
     now: Seconds,
-    fact: impl Fn(&CellRef<'_>) -> Option<[u8; N]>,
+    metadata: impl Fn(&CellRef<'_>) -> Option<[u8; N]>,
     out: &mut Vec<u8>,
 ) -> bool {
     let mut live: Vec<(&[u8], CellRef<'_>)> = column
@@ -157,8 +157,8 @@ pub fn assemble_cell_metadata<const N: usize>(
     };
     put_len(out, cells.len());
     for cell in cells {
-        match cell.and_then(&fact) {
-            Some(fact) => put_part(out, &fact),
+        match cell.and_then(&metadata) {
+            Some(metadata) => put_part(out, &metadata),
             None => out.extend_from_slice(&(-1_i32).to_be_bytes()),
         }
     }

@@ -2,7 +2,7 @@
 
 mod cells;
 mod describe;
-mod draft;
+mod read_before_write;
 mod json;
 mod keys;
 mod list;
@@ -14,6 +14,6 @@ mod token;
 mod write;
 
 pub use describe::DescribedObject;
-pub use draft::{Draft, Writes};
+pub use read_before_write::{ReadBeforeWrite, Writes};
 pub use project::{Groups, RowContext, RowSink};
 pub use read::Paging;

@@ -1,14 +1,14 @@
 //! From the tree of a statement to its plan: names are looked up, types are checked, and what is wrong has its place in the
 //! text.
 
-mod absent;
-mod arrange;
+mod drop_unsupported;
+mod clustering;
 mod assignment;
-mod claim;
+mod restriction_kind;
 mod ddl;
 mod describe;
 mod explain;
-mod fact;
+mod cell_metadata;
 mod group;
 mod list;
 mod modify;

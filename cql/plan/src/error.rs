@@ -17,30 +17,30 @@ pub struct PlanError {
     /// How to fix it.
     pub help: Option<String>,
     /// Where it is explained; without one, by its error code.
-    pub topic: Option<Topic>,
+    pub diagnostic_code: Option<DiagnosticCode>,
 }
 
-macro_rules! topics {
-    ($(#[doc = $doc:literal] $topic:ident = $code:literal,)+) => {
-        /// What an error is about: a section of `docs/reference/errors.md`.
+macro_rules! diagnostic_codes {
+    ($(#[doc = $doc:literal] $diagnostic_code:ident = $code:literal,)+) => {
+        /// The stable code at the end of an error message: a section of `docs/reference/errors.md`.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-        pub enum Topic {
-            $(#[doc = $doc] $topic,)+
+        pub enum DiagnosticCode {
+            $(#[doc = $doc] $diagnostic_code,)+
         }
 
-        impl Topic {
+        impl DiagnosticCode {
             /// The name of its section, which never changes.
             #[must_use]
-            pub const fn code(self) -> &'static str {
+            pub const fn as_str(self) -> &'static str {
                 match self {
-                    $(Self::$topic => $code,)+
+                    $(Self::$diagnostic_code => $code,)+
                 }
             }
         }
     };
 }
 
-topics! {
+diagnostic_codes! {
     /// No keyspace is named, or it does not exist.
     Keyspace = "unknown-keyspace",
     /// The table does not exist.
@@ -74,22 +74,22 @@ topics! {
     /// What a batch may hold.
     Batch = "batch",
     /// CREATE, ALTER or DROP.
-    Definition = "definition",
+    Ddl = "definition",
     /// The statement asks for more than is allowed at once.
     Limit = "limit",
     /// This version lacks the feature.
     Unsupported = "unsupported",
 }
 
-/// Gives the errors of a whole clause their topic.
-pub(crate) trait About {
-    /// As [`PlanError::about`].
-    fn about(self, topic: Topic) -> Self;
+/// Gives the errors of a whole clause their diagnostic code.
+pub(crate) trait WithCode {
+    /// As [`PlanError::with_code`].
+    fn with_code(self, diagnostic_code: DiagnosticCode) -> Self;
 }
 
-impl<T> About for Result<T, PlanError> {
-    fn about(self, topic: Topic) -> Self {
-        self.map_err(|error| error.about(topic))
+impl<T> WithCode for Result<T, PlanError> {
+    fn with_code(self, diagnostic_code: DiagnosticCode) -> Self {
+        self.map_err(|error| error.with_code(diagnostic_code))
     }
 }
 
@@ -128,7 +128,7 @@ impl PlanError {
             message: message.into(),
             span: None,
             help: None,
-            topic: None,
+            diagnostic_code: None,
         }
     }
 
@@ -143,7 +143,7 @@ impl PlanError {
     /// A feature that the database lacks.
     pub(crate) fn unsupported(what: impl fmt::Display, span: Span) -> Self {
         Self::invalid(format!("{what} is not supported yet"))
-            .about(Topic::Unsupported)
+            .with_code(DiagnosticCode::Unsupported)
             .at(span)
             .help("the page /limits at the node's REST address lists what is missing")
     }
@@ -155,10 +155,10 @@ impl PlanError {
         self
     }
 
-    /// With a topic, unless it has a narrower one.
+    /// With a diagnostic code, unless it has a narrower one.
     #[must_use]
-    pub fn about(mut self, topic: Topic) -> Self {
-        self.topic.get_or_insert(topic);
+    pub fn with_code(mut self, diagnostic_code: DiagnosticCode) -> Self {
+        self.diagnostic_code.get_or_insert(diagnostic_code);
         self
     }
 
@@ -169,7 +169,7 @@ impl PlanError {
         self
     }
 
-    /// With the cure.
+    /// With the hint.
     #[must_use]
     pub(crate) fn help(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
@@ -192,7 +192,7 @@ impl PlanError {
         }
     }
 
-    /// One line for the client: the message, then the place, then the cure.
+    /// One line for the client: the message, then the place, then the hint.
     #[must_use]
     pub fn render(&self, text: &str) -> String {
         let mut line = self.message.clone();
@@ -217,6 +217,6 @@ impl PlanError {
 
 impl From<cql_types::ValueError> for PlanError {
     fn from(error: cql_types::ValueError) -> Self {
-        Self::invalid(error.to_string()).about(Topic::Value)
+        Self::invalid(error.to_string()).with_code(DiagnosticCode::Value)
     }
 }

@@ -8,7 +8,7 @@
 
 mod aggregate;
 mod arithmetic;
-mod choose;
+mod overload;
 mod compile;
 mod constant;
 mod functions;
@@ -22,13 +22,13 @@ mod values;
 pub use markers::{Variable, check_count};
 pub use values::{BindContext, BindValues, KeyLimits};
 
-pub(crate) use aggregate::{Aggregate, Total};
-pub(crate) use choose::call;
+pub(crate) use aggregate::{Aggregate, Accumulator};
+pub(crate) use overload::call;
 pub(crate) use compile::{Compiler, Names, cast, named_call};
 pub(crate) use typed::Typed;
-pub(crate) use constant::{is_open, usual_type};
+pub(crate) use constant::{is_open, default_type};
 pub(crate) use functions::{
-    ELEMENT, FACT, FACT_OF_PART, FACT_OF_SLICE, FACTS_OF_SLICE, FIELD, Function, GREATEST,
+    ELEMENT, METADATA, METADATA_OF_PART, METADATA_OF_SLICE, ELEMENT_METADATA_OF_SLICE, FIELD, Function, GREATEST,
     JSON_ROW, LIST, ONLY_FIELDS, SLICE, is_monotonic, mix, token_by,
 };
 pub(crate) use label::{Labels, is_constant, label};

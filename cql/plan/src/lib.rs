@@ -2,15 +2,15 @@
 //! result.
 //!
 //! ```text
-//! Statement ─ prepare(schema, keyspace) ─► Prepared ─ bind(values, clock) ─► Mutation | Draft | ReadCommand | Change
+//! Statement ─ prepare(schema, keyspace) ─► Prepared ─ bind(values, clock) ─► Mutation | ReadBeforeWrite | ReadCommand | Change
 //!                                                                ReadResult ─ Projection ─► cells
-//!                                                                ReadResult ─ Draft ─► Mutation
+//!                                                                ReadResult ─ ReadBeforeWrite ─► Mutation
 //! ```
 //!
-//! Four rooms: `expr` computes, `plan` says what a statement does, `compile` makes plans, and `bind` carries them out with the
+//! Four modules: `expr` computes, `plan` says what a statement does, `compile` makes plans, and `bind` carries them out with the
 //! values of a request. The last two know the others and not each other.
 //!
-//! Pure: no clock, no chance, no I/O; what a request needs of them comes with its [`BindContext`].
+//! Pure: no clock, no randomness, no I/O; what a request needs of them comes with its [`BindContext`].
 //! Everything that a statement says is resolved when it is prepared, so that a bound request only evaluates terms.
 
 mod bind;
@@ -19,9 +19,9 @@ mod error;
 mod expr;
 mod plan;
 
-pub use bind::{DescribedObject, Draft, Groups, Paging, RowContext, RowSink, Writes};
+pub use bind::{DescribedObject, ReadBeforeWrite, Groups, Paging, RowContext, RowSink, Writes};
 pub use compile::prepare;
-pub use error::{FailedCall, PlanError, PlanErrorKind, Topic};
+pub use error::{FailedCall, PlanError, PlanErrorKind, DiagnosticCode};
 pub use expr::{BindContext, BindValues, KeyLimits, Variable, check_count};
 pub use plan::{
     BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, Projection, ReadPlan,

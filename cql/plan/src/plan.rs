@@ -1,6 +1,6 @@
 //! Statement plans, as plain values: made by `compile`, read by `bind` and by EXPLAIN.
 
-mod choice;
+mod key_values;
 mod prepared;
 mod projection;
 mod read;
@@ -12,7 +12,7 @@ pub use projection::{Projection, ResultColumn};
 pub use read::ReadPlan;
 pub use write::{BatchPlan, WritePlan};
 
-pub(crate) use choice::{Choice, TupleChoice, TupleTerm};
+pub(crate) use key_values::{ValueSet, TupleSet, TupleTerm};
 pub(crate) use projection::{Aggregated, Grouping, Item, Source};
 pub(crate) use restrictions::{
     ClusteringRestriction, FilterTerm, FilterTest, PrefixPart, RangeBound, RangeOp, Restrictions,

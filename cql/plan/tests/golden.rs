@@ -35,7 +35,7 @@ const CTX: BindContext = BindContext {
     now: Seconds(100),
     unique: 7,
     statement: 0,
-    key_limits: cql_plan::KeyLimits::USUAL,
+    key_limits: cql_plan::KeyLimits::DEFAULT,
 };
 
 const PAGING: Paging<'static> = Paging {
@@ -109,7 +109,7 @@ impl Runner for Planner {
 fn answer(outcome: Outcome) -> (String, Option<Box<Prepared>>) {
     let mut out = String::new();
     match outcome {
-        Outcome::Refused(code, error) => write!(out, "{code}: {error}").unwrap(),
+        Outcome::Forbidden(code, error) => write!(out, "{code}: {error}").unwrap(),
         Outcome::Changed(delta) => {
             for event in &delta.events {
                 let (change, target) = (event.change.as_str(), event.target.as_str());
@@ -249,9 +249,9 @@ fn bind(prepared: &Prepared, text: &str, values: &[Bound<&[u8]>], out: &mut Stri
 /// What is written, and what is read for it first.
 fn show_writes(writes: &Writes, tables: &[&std::sync::Arc<Table>], out: &mut String) {
     show_mutations(&writes.mutations, tables, out);
-    for draft in &writes.drafts {
+    for pending in &writes.read_before_writes {
         out.push_str("after a read: ");
-        show_command(draft.command(), draft.table(), out);
+        show_command(pending.command(), pending.table(), out);
     }
 }
 
@@ -353,25 +353,25 @@ fn show_command(command: &ReadCommand, table: &Table, out: &mut String) {
         .iter()
         .filter_map(|number| Some(&*table.column_by_number(number)?.name))
         .collect();
-    let mut facts = vec![format!("columns [{}]", columns.join(", "))];
+    let mut element_metadata = vec![format!("columns [{}]", columns.join(", "))];
     if command.order == Order::Reverse {
-        facts.push("reverse".to_owned());
+        element_metadata.push("reverse".to_owned());
     }
     match command.statics {
         Statics::Skip => {}
-        Statics::Fetch => facts.push("statics".to_owned()),
-        Statics::StandAlone => facts.push("statics alone".to_owned()),
+        Statics::Fetch => element_metadata.push("statics".to_owned()),
+        Statics::StandAlone => element_metadata.push("statics alone".to_owned()),
     }
     if let Some(limit) = command.row_limit {
-        facts.push(format!("limit {limit}"));
+        element_metadata.push(format!("limit {limit}"));
     }
     if let Some(limit) = command.per_partition_limit {
-        facts.push(format!("limit {limit} a partition"));
+        element_metadata.push(format!("limit {limit} a partition"));
     }
     if ![5000, u64::MAX].contains(&command.page.rows) {
-        facts.push(format!("page {}", command.page.rows));
+        element_metadata.push(format!("page {}", command.page.rows));
     }
-    writeln!(out, "{}", facts.join(", ")).unwrap();
+    writeln!(out, "{}", element_metadata.join(", ")).unwrap();
     for comparison in command.filter.comparisons() {
         let (column, predicate) = (&comparison.column, &comparison.predicate);
         writeln!(out, "filter: {column:?} {predicate:?}").unwrap();

@@ -32,14 +32,14 @@ fn is_plain(ty: &CqlType) -> bool {
 fn written(ty: &CqlType, literal: &str) -> Option<Result<Vec<u8>, String>> {
     let mut session = Session::new();
     let create = format!("CREATE TABLE t (p int PRIMARY KEY, v {ty})");
-    if let Outcome::Refused(..) = session.run(&create) {
+    if let Outcome::Forbidden(..) = session.run(&create) {
         return None; // such as a set of durations
     }
     let insert = format!("INSERT INTO t (p, v) VALUES (1, {literal})");
     let prepared = match session.run(&insert) {
         Outcome::Prepared(prepared) => prepared,
         Outcome::Changed(_) => panic!("{insert} changed the schema"),
-        Outcome::Refused(_, error) => return Some(Err(error)),
+        Outcome::Forbidden(_, error) => return Some(Err(error)),
     };
     let PreparedKind::Write(plan) = &prepared.kind else {
         panic!("{insert} is no write");
@@ -50,7 +50,7 @@ fn written(ty: &CqlType, literal: &str) -> Option<Result<Vec<u8>, String>> {
         now: Seconds(1),
         unique: 1,
         statement: 0,
-        key_limits: cql_plan::KeyLimits::USUAL,
+        key_limits: cql_plan::KeyLimits::DEFAULT,
     };
     let none: &[Bound<&[u8]>] = &[];
     let mut writes = Writes::default();

@@ -272,7 +272,7 @@ fn check(case: &Case) -> Result<(), TestCaseError> {
         now: Seconds(1),
         unique: 1,
         statement: 0,
-        key_limits: cql_plan::KeyLimits::USUAL,
+        key_limits: cql_plan::KeyLimits::DEFAULT,
     };
     let paging = Paging {
         rows: None,

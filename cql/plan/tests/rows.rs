@@ -94,7 +94,7 @@ fn run(session: &mut Session, store: &mut Store, text: &str, ctx: &BindContext) 
     let prepared = match session.run(text) {
         Outcome::Prepared(prepared) => prepared,
         Outcome::Changed(_) => return String::new(),
-        Outcome::Refused(code, error) => return format!("{code}: {error}\n"),
+        Outcome::Forbidden(code, error) => return format!("{code}: {error}\n"),
     };
     let none: &[Bound<&[u8]>] = &[];
     let mut writes = Writes::default();
@@ -110,8 +110,8 @@ fn run(session: &mut Session, store: &mut Store, text: &str, ctx: &BindContext) 
             };
             let command = plan.bind(none, ctx, &paging).unwrap();
             let mut result = read(store, plan.table(), &command);
-            if let Some(across) = plan.across(none, ctx).unwrap() {
-                result = result.across(plan.table(), across);
+            if let Some(cross_partition_order) = plan.cross_partition_order(none, ctx).unwrap() {
+                result = result.cross_partition_order(plan.table(), cross_partition_order);
             }
             let mut sink = Text {
                 columns: prepared.columns.as_ref().unwrap(),
@@ -148,12 +148,12 @@ fn run(session: &mut Session, store: &mut Store, text: &str, ctx: &BindContext) 
     }
     let Writes {
         mut mutations,
-        drafts,
+        read_before_writes,
         ..
     } = writes;
-    for draft in drafts {
-        let found = read(store, draft.table(), draft.command());
-        if let Err(error) = draft.finish(&found, &mut mutations) {
+    for pending in read_before_writes {
+        let found = read(store, pending.table(), pending.command());
+        if let Err(error) = pending.finish(&found, &mut mutations) {
             return format!("refused: {}\n", error.render(text));
         }
     }
@@ -194,7 +194,7 @@ impl Runner for Written {
             now: Seconds(100),
             unique: u64::try_from(self.time)?,
             statement: 0,
-            key_limits: cql_plan::KeyLimits::USUAL,
+            key_limits: cql_plan::KeyLimits::DEFAULT,
         };
         Ok(run(&mut self.session, &mut self.store, &command.name, &ctx))
     }
@@ -209,7 +209,7 @@ fn changes_of_lists_by_index_are_bounded() {
         format!("UPDATE t SET {} WHERE id = 1", changes.join(", "))
     };
     assert!(matches!(session.run(&update(100)), Outcome::Prepared(_)));
-    let Outcome::Refused(code, text) = session.run(&update(101)) else {
+    let Outcome::Forbidden(code, text) = session.run(&update(101)) else {
         panic!("too many changes were planned");
     };
     assert_eq!(code, "INVALID");
@@ -227,7 +227,7 @@ fn expired_elements_have_no_index() {
             now: Seconds(now),
             unique: 1,
             statement: 0,
-            key_limits: cql_plan::KeyLimits::USUAL,
+            key_limits: cql_plan::KeyLimits::DEFAULT,
         };
         run(&mut session, &mut store, text, &ctx)
     };
@@ -260,7 +260,7 @@ fn long_numbers_are_stored_and_not_calculated_with() {
         now: Seconds(1),
         unique: 1,
         statement: 0,
-        key_limits: cql_plan::KeyLimits::USUAL,
+        key_limits: cql_plan::KeyLimits::DEFAULT,
     };
     let mut run = |text: &str| run(&mut session, &mut store, text, &ctx);
     run("CREATE TABLE t (id int PRIMARY KEY, v varint, d decimal)");

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_plan::Draft;
+use cql_plan::ReadBeforeWrite;
 use cql_protocol::{ErrorBody, ErrorKind};
 use cql_schema::{SchemaError, Table};
 use cql_syntax::Permission;
@@ -125,7 +125,7 @@ impl Caller {
 
     /// Keeps the lists that a write must read from a role that may not select them.
     #[inline]
-    pub(crate) fn conceal(&self, drafts: &mut [Draft], text: &str) -> Result<(), ErrorBody> {
+    pub(crate) fn conceal(&self, drafts: &mut [ReadBeforeWrite], text: &str) -> Result<(), ErrorBody> {
         for draft in drafts {
             if self.check_table(Permission::Select, draft.table()).is_err() {
                 draft

@@ -1,6 +1,6 @@
 //! Failures as reported to the client: code, fields, message.
 
-use cql_plan::{PlanError, PlanErrorKind, Topic};
+use cql_plan::{PlanError, PlanErrorKind, DiagnosticCode};
 use cql_protocol::{Consistency, ErrorBody, ErrorKind, Failures, WriteType};
 use cql_schema::{SchemaError, SchemaErrorKind};
 use cql_syntax::{Problem, SyntaxError};
@@ -15,7 +15,7 @@ pub(crate) fn invalid(message: impl Into<String>) -> ErrorBody {
 
 pub(crate) fn syntax(error: &SyntaxError) -> ErrorBody {
     if let Problem::Unsupported(_) = error.problem {
-        return invalid(error.to_string()).about(Topic::Unsupported.code());
+        return invalid(error.to_string()).with_code(DiagnosticCode::Unsupported.as_str());
     }
     ErrorBody::new(ErrorKind::SyntaxError, error.to_string())
 }
@@ -33,7 +33,7 @@ pub(crate) fn plan(error: &PlanError, text: &str) -> ErrorBody {
         },
     };
     ErrorBody {
-        topic: error.topic.map(Topic::code),
+        diagnostic_code: error.diagnostic_code.map(DiagnosticCode::as_str),
         ..ErrorBody::new(kind, error.render(text))
     }
 }
@@ -245,9 +245,9 @@ pub(crate) fn definition(schema: &SchemaError, text: &str) -> ErrorBody {
         help: schema.help.clone(),
         ..PlanError::invalid(schema.message.as_str())
     };
-    let topic = (kind != ErrorKind::Unauthorized).then_some(Topic::Definition.code());
+    let topic = (kind != ErrorKind::Unauthorized).then_some(DiagnosticCode::Ddl.as_str());
     ErrorBody {
-        topic,
+        diagnostic_code: topic,
         ..ErrorBody::new(kind, shown.render(text))
     }
 }

@@ -57,7 +57,7 @@ impl Default for QueryLimits {
             batch_warn_bytes: 5 << 10,
             batch_fail_bytes: 1024 << 10,
             batch_warn_partitions: 10,
-            keys: KeyLimits::USUAL,
+            keys: KeyLimits::DEFAULT,
             guards_write_levels: false,
         }
     }

@@ -1,7 +1,7 @@
 //! Where the answer to a request goes, and in which form.
 
 use bytes::BytesMut;
-use cql_plan::Topic;
+use cql_plan::DiagnosticCode;
 use cql_protocol::{Encoder, ErrorBody, ErrorCode, Head};
 
 /// Answers one request.
@@ -37,11 +37,11 @@ impl Responder {
 
 /// The message of an error, and behind it the name of its section in `docs/reference/errors.md`.
 pub(crate) fn with_code(error: &ErrorBody) -> ErrorBody {
-    let code = error.topic.unwrap_or(match error.kind.code() {
+    let code = error.diagnostic_code.unwrap_or(match error.kind.code() {
         ErrorCode::SyntaxError => "syntax",
         ErrorCode::Invalid => "invalid",
-        ErrorCode::FunctionFailure => Topic::Function.code(),
-        ErrorCode::ConfigError | ErrorCode::AlreadyExists => Topic::Definition.code(),
+        ErrorCode::FunctionFailure => DiagnosticCode::Function.as_str(),
+        ErrorCode::ConfigError | ErrorCode::AlreadyExists => DiagnosticCode::Ddl.as_str(),
         ErrorCode::Unauthorized | ErrorCode::BadCredentials => "unauthorized",
         ErrorCode::Unprepared => "unprepared",
         ErrorCode::ProtocolError => "protocol",

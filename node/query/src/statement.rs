@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use cql_plan::{
-    BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, ReadPlan, ResultColumn, Topic,
+    BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, ReadPlan, ResultColumn, DiagnosticCode,
     Variable, WritePlan,
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
@@ -161,7 +161,7 @@ impl Statement {
             return Err(failure::invalid(format!(
                 "a statement about roles or service levels has {SHOWN_BYTES} bytes at most"
             ))
-            .about(Topic::Limit.code()));
+            .with_code(DiagnosticCode::Limit.as_str()));
         }
         Ok(Self::new(text, prepared, access, state.schema.version()))
     }
@@ -365,7 +365,7 @@ pub(crate) fn check_keyspace(state: &ClusterState, named: Option<&str>) -> Resul
         Some(name) if state.schema.keyspace(name).is_none() => Err(failure::invalid(format!(
             "Keyspace '{name}' does not exist"
         ))
-        .about(Topic::Keyspace.code())),
+        .with_code(DiagnosticCode::Keyspace.as_str())),
         _ => Ok(()),
     }
 }

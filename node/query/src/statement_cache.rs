@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_plan::Topic;
+use cql_plan::DiagnosticCode;
 use cql_protocol::{ErrorBody, Prepare};
 use moka::policy::EvictionPolicy;
 use moka::sync::Cache;
@@ -150,7 +150,7 @@ impl StatementCache {
             return Err(failure::invalid(
                 "another prepared statement has the same id, the MD5 of keyspace and text; change the text, if only by a blank",
             )
-            .about(Topic::Limit.code()));
+            .with_code(DiagnosticCode::Limit.as_str()));
         }
         statement.fingerprint = Some(fingerprint);
         statement.has_changed |=

@@ -86,7 +86,7 @@ pub(crate) fn cql(bytes: &[u8]) {
         now: Seconds(1),
         unique: 1,
         statement: 0,
-        key_limits: KeyLimits::USUAL,
+        key_limits: KeyLimits::DEFAULT,
     };
     let paging = &Paging {
         rows: None,

@@ -119,7 +119,7 @@ impl<'s> Cells<'s> {
     }
 
     /// The path of a new list element: times count up behind the middle and down before it, and so do the numbers of the
-    /// statement in its batch and of the element in the statement; then comes chance, against another node at the same
+    /// statement in its batch and of the element in the statement; then comes randomness, against another node at the same
     /// microsecond.
     fn list_path(&self, place: ListEnd, serial: u16) -> [u8; 16] {
         const MIDDLE: u64 = 1 << 63;
@@ -130,8 +130,8 @@ impl<'s> Cells<'s> {
             ListEnd::Back => (MIDDLE + time, order),
             ListEnd::Front => (MIDDLE - 1 - time, u32::MAX - order),
         };
-        let chance = mix(self.ctx.unique) >> 32;
-        let tail = (u64::from(order) << 32) | chance;
+        let random = mix(self.ctx.unique) >> 32;
+        let tail = (u64::from(order) << 32) | random;
         ((u128::from(position) << 64) | u128::from(tail)).to_be_bytes()
     }
 }

@@ -9,7 +9,7 @@ use cql_schema::{
 use cql_syntax::{DescribeTarget, Name, QualifiedName};
 use cql_types::{CqlType, UdtType, quoted};
 
-use crate::error::{PlanError, Topic};
+use crate::error::{PlanError, DiagnosticCode};
 use crate::plan::DescribePlan;
 
 /// What a row describes. Its text is made only if the row is on the page that is asked for.
@@ -98,7 +98,7 @@ impl DescribePlan {
                 match keyspace.tables.get(name.name.as_str()) {
                     Some(table) => Ok(vec![describer.table(keyspace, table)]),
                     None => Err(missing("Table", name, "keyspace ", keyspace)
-                        .about(Topic::Table)
+                        .with_code(DiagnosticCode::Table)
                         .did_you_mean(name.name.as_str(), keyspace.tables.keys().map(|n| &**n))),
                 }
             }
@@ -131,7 +131,7 @@ impl<'a> Describer<'a> {
         let Some(text) = name.map(Name::as_str).or(self.plan.keyspace.as_deref()) else {
             return Err(
                 PlanError::invalid("No keyspace specified and no current keyspace")
-                    .about(Topic::Keyspace)
+                    .with_code(DiagnosticCode::Keyspace)
                     .help("USE a keyspace first, or name one"),
             );
         };
@@ -140,7 +140,7 @@ impl<'a> Describer<'a> {
             None => {
                 let known = self.schema.keyspaces().map(|keyspace| &*keyspace.name);
                 let error = PlanError::invalid(format!("'{text}' not found in keyspaces"))
-                    .about(Topic::Keyspace)
+                    .with_code(DiagnosticCode::Keyspace)
                     .did_you_mean(text, known);
                 Err(match name {
                     Some(name) => error.at(name.span),

@@ -7,9 +7,9 @@ use bytes::Bytes;
 use cql_schema::{Column, Table};
 use cql_types::{Bound, ListIter, PartitionKey, TupleIter, compare};
 
-use crate::error::{PlanError, Topic};
+use crate::error::{PlanError, DiagnosticCode};
 use crate::expr::{BindContext, BindValues, Term};
-use crate::plan::{Choice, TupleChoice, TupleTerm};
+use crate::plan::{ValueSet, TupleSet, TupleTerm};
 
 /// Refuses more combinations of `IN` values than the option for this key allows.
 pub(crate) fn check_combinations(count: usize, most: u16, key: &str) -> Result<(), PlanError> {
@@ -17,20 +17,20 @@ pub(crate) fn check_combinations(count: usize, most: u16, key: &str) -> Result<(
         return Ok(());
     }
     let why = format!("{key} key cartesian product size {count} is greater than maximum {most}");
-    Err(PlanError::invalid(why).about(Topic::Limit).help(format!(
+    Err(PlanError::invalid(why).with_code(DiagnosticCode::Limit).help(format!(
         "ask for fewer values at a time, or raise max_{key}_key_restrictions_per_query"
     )))
 }
 
 /// Bounds what keys take that repeat a long value.
 pub(crate) fn check_key_bytes(bytes: usize) -> Result<(), PlanError> {
-    const MOST: usize = 16 << 20;
-    if bytes <= MOST {
+    const KEY_BYTES_MAX: usize = 16 << 20;
+    if bytes <= KEY_BYTES_MAX {
         return Ok(());
     }
-    let why = format!("the keys that the statement names have more than {MOST} bytes in all");
+    let why = format!("the keys that the statement names have more than {KEY_BYTES_MAX} bytes in all");
     Err(PlanError::invalid(why)
-        .about(Topic::Limit)
+        .with_code(DiagnosticCode::Limit)
         .help("ask for fewer values at a time"))
 }
 
@@ -57,7 +57,7 @@ pub(crate) fn key_value<'v, V: BindValues + ?Sized>(
 }
 
 /// Keys with more columns cost an allocation.
-const USUAL_COLUMNS: usize = 6;
+const INLINE_COLUMNS: usize = 6;
 
 /// Evaluates one term a column and hands all values over, on the stack for the usual number of columns.
 pub(crate) fn with_key<'v, V: BindValues + ?Sized, R>(
@@ -72,8 +72,8 @@ pub(crate) fn with_key<'v, V: BindValues + ?Sized, R>(
     {
         return then(&[&key_value(term, &column.name, values, ctx)?]);
     }
-    let mut few: [KeyValue<'v>; USUAL_COLUMNS] = [const { Cow::Borrowed(&[]) }; USUAL_COLUMNS];
-    let mut slices: [&[u8]; USUAL_COLUMNS] = [&[]; USUAL_COLUMNS];
+    let mut few: [KeyValue<'v>; INLINE_COLUMNS] = [const { Cow::Borrowed(&[]) }; INLINE_COLUMNS];
+    let mut slices: [&[u8]; INLINE_COLUMNS] = [&[]; INLINE_COLUMNS];
     let (Some(few), Some(slices)) = (few.get_mut(..width), slices.get_mut(..width)) else {
         let many = terms
             .map(|(term, column)| key_value(term, &column.name, values, ctx))
@@ -90,7 +90,7 @@ pub(crate) fn with_key<'v, V: BindValues + ?Sized, R>(
     then(slices)
 }
 
-impl Choice {
+impl ValueSet {
     /// The values for one request.
     pub(crate) fn values<'v, V: BindValues + ?Sized>(
         &'v self,
@@ -134,7 +134,7 @@ impl Choice {
     }
 }
 
-impl TupleChoice {
+impl TupleSet {
     /// The tuples for one request, each with `types.len()` values.
     pub(crate) fn tuples<'v, V: BindValues + ?Sized>(
         &'v self,
@@ -236,7 +236,7 @@ pub(crate) fn combinations<'v>(
 
 /// The partition keys that the choices name, each once, in the order of their values: that in which they are answered.
 pub(crate) fn partition_keys<'v, V: BindValues + ?Sized>(
-    choices: impl Iterator<Item = &'v Choice>,
+    choices: impl Iterator<Item = &'v ValueSet>,
     table: &Table,
     values: &'v V,
     ctx: &BindContext,

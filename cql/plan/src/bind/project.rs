@@ -44,7 +44,7 @@ impl RowContext {
 }
 
 impl Projection {
-    /// Clock, chance and bound values for the rows of one request.
+    /// Clock, randomness and bound values for the rows of one request.
     pub(crate) fn context<V: BindValues + ?Sized>(
         &self,
         values: &V,

@@ -14,9 +14,9 @@ use cql_types::{Bound, Token};
 use crate::bind::keys::{key_value, partition_key, partition_keys, with_key};
 use crate::bind::project::{GroupLimits, Groups, RowContext};
 use crate::bind::token::token_range;
-use crate::error::{PlanError, PlanErrorKind, Topic};
+use crate::error::{PlanError, PlanErrorKind, DiagnosticCode};
 use crate::expr::{BindContext, BindValues, Term};
-use crate::plan::{Choice, FilterTerm, FilterTest, ReadPlan};
+use crate::plan::{ValueSet, FilterTerm, FilterTest, ReadPlan};
 
 /// The request's page size and paging state.
 #[derive(Debug, Clone, Copy)]
@@ -36,7 +36,7 @@ pub struct Paging<'a> {
 const AGGREGATE_PAGE_ROWS: (u64, u64) = (100, 10_000);
 
 impl ReadPlan {
-    /// Clock, chance and bound values for the rows of one request.
+    /// Clock, randomness and bound values for the rows of one request.
     pub fn row_context<V: BindValues + ?Sized>(&self, values: &V, ctx: &BindContext) -> RowContext {
         self.projection.context(values, ctx)
     }
@@ -86,17 +86,17 @@ impl ReadPlan {
             [] => Partitions::Keys(Vec::new()),
             _ => self.partitions(values, ctx)?,
         };
-        let across = self.ordered_across.is_some()
+        let cross_partition_order = self.ordered_across.is_some()
             && matches!(&partitions, Partitions::Keys(keys) if !keys.is_empty());
-        if across && paging.rows.is_some() {
+        if cross_partition_order && paging.rows.is_some() {
             return Err(PlanError::invalid(
                 "Cannot page queries with both ORDER BY and a IN restriction on the partition key",
             )
             .help("disable paging for this query, or leave one of them out and sort in the client")
-            .about(Topic::Paging));
+            .with_code(DiagnosticCode::Paging));
         }
         // LIMIT counts in the order of all partitions; each of them may have the first rows.
-        let (row_limit, per_partition_limit) = match (across, row_limit) {
+        let (row_limit, per_partition_limit) = match (cross_partition_order, row_limit) {
             (true, Some(limit)) => {
                 let each = per_partition_limit.unwrap_or(limit);
                 (None, Some(each.min(limit)))
@@ -131,7 +131,7 @@ impl ReadPlan {
     ///
     /// # Errors
     /// As [`ReadPlan::bind`].
-    pub fn across<V: BindValues + ?Sized>(
+    pub fn cross_partition_order<V: BindValues + ?Sized>(
         &self,
         values: &V,
         ctx: &BindContext,
@@ -177,7 +177,7 @@ impl ReadPlan {
         let damaged = |why: String| {
             PlanError::invalid(format!("Invalid value for the paging state: {why}"))
                 .kind(PlanErrorKind::Protocol)
-                .about(Topic::Paging)
+                .with_code(DiagnosticCode::Paging)
         };
         let position = Position::decode(state).map_err(|error| damaged(error.to_string()))?;
         let keys = self.table.partition_key().len();
@@ -277,7 +277,7 @@ impl ReadPlan {
 }
 
 /// The term of an equality.
-fn one_of(choice: &Option<Choice>) -> Option<&Term> {
+fn one_of(choice: &Option<ValueSet>) -> Option<&Term> {
     choice.as_ref()?.single()
 }
 
@@ -327,7 +327,7 @@ fn like(pattern: Bytes) -> Result<Predicate, PlanError> {
     let is_slow = pattern.contains(&b'_') || pattern.contains(&b'\\');
     if pattern.len() > if is_slow { 64 } else { 512 } {
         let why = "a pattern of LIKE has at most 512 bytes, and 64 if it has _ or \\";
-        return Err(PlanError::invalid(why).about(Topic::Limit));
+        return Err(PlanError::invalid(why).with_code(DiagnosticCode::Limit));
     }
     Ok(Predicate::Like(pattern))
 }

@@ -74,7 +74,7 @@ impl ClusteringRestriction {
             return Ok(Slices::all());
         }
         let types = table.clustering_types();
-        if self.has_one_prefix() && self.holes.is_empty() {
+        if self.has_one_prefix() && self.exclusions.is_empty() {
             return self.with_prefix(table, values, ctx, |prefix| {
                 if prefix.len() == types.len() {
                     return Ok(Slices::new([Slice::row(&full_key(types, prefix)?)]));
@@ -85,12 +85,12 @@ impl ClusteringRestriction {
         }
         let mut slices = Vec::new();
         let prefixes = self.prefixes(table, values, ctx)?;
-        let mut holes = Vec::new();
-        for hole in &self.holes {
-            holes.append(&mut hole.tuples("NOT IN", values, ctx)?);
+        let mut exclusions = Vec::new();
+        for exclusion in &self.exclusions {
+            exclusions.append(&mut exclusion.tuples("NOT IN", values, ctx)?);
         }
-        check_rows(prefixes.len() * holes.len(), ctx)?;
-        check_key_bytes(combined_bytes(&prefixes, &holes))?;
+        check_rows(prefixes.len() * exclusions.len(), ctx)?;
+        check_key_bytes(combined_bytes(&prefixes, &exclusions))?;
         for prefix in prefixes {
             let prefix: Vec<&[u8]> = prefix.iter().map(|value| &**value).collect();
             if prefix.len() == types.len() {
@@ -115,12 +115,12 @@ impl ClusteringRestriction {
             .clustering()
             .get(from.width)
             .map_or("", |column| &*column.name);
-        let mut holes = Vec::new();
-        for hole in &self.holes {
-            holes.append(&mut hole.tuples(name, values, ctx)?);
+        let mut exclusions = Vec::new();
+        for exclusion in &self.exclusions {
+            exclusions.append(&mut exclusion.tuples(name, values, ctx)?);
         }
-        let mut intervals = (!holes.is_empty())
-            .then(|| from.around(&holes))
+        let mut intervals = (!exclusions.is_empty())
+            .then(|| from.around(&exclusions))
             .transpose()?;
         for range in &self.ranges {
             let tuple = range.tuple.values(name, range.width, values, ctx)?;
@@ -246,16 +246,16 @@ impl<'t> Encoded<'t> {
 
     /// The intervals below this prefix that begin with none of these tuples.
     fn around(&self, tuples: &[Vec<KeyValue<'_>>]) -> Result<Vec<Slice>, PlanError> {
-        let mut holes = Vec::with_capacity(tuples.len());
+        let mut exclusions = Vec::with_capacity(tuples.len());
         for tuple in tuples {
-            let hole = tuple
+            let exclusion = tuple
                 .iter()
                 .try_fold(self.clone(), |prefix, value| prefix.longer(value))?;
-            holes.push((hole.before(), hole.after()));
+            exclusions.push((exclusion.before(), exclusion.after()));
         }
-        holes.sort();
+        exclusions.sort();
         let (mut start, mut intervals) = (self.before(), Vec::new());
-        for (end, behind) in holes.into_iter().chain([(self.after(), self.after())]) {
+        for (end, behind) in exclusions.into_iter().chain([(self.after(), self.after())]) {
             if start < end {
                 intervals.push(Slice {
                     start: start.clone(),

@@ -13,7 +13,7 @@ use cql_mutation::{
 use cql_types::{Bound, ComponentOrder, CqlType, PartitionKey, WriteTime, is_exact, push_element};
 
 use crate::bind::cells::{CellStamp, Cells, PriorCells};
-use crate::bind::draft::{Draft, Writes};
+use crate::bind::read_before_write::{ReadBeforeWrite, Writes};
 use crate::bind::keys::{partition_key, partition_keys, with_key};
 use crate::bind::slices::full_key;
 use crate::bind::timeout::timeout;
@@ -30,7 +30,7 @@ const REPEATED_BYTES_MAX: usize = 32 << 20;
 /// The largest TTL: twenty years.
 const TTL_MAX: i64 = 630_720_000;
 
-fn too_much_repeated() -> PlanError {
+fn too_many_repeated_bytes() -> PlanError {
     PlanError::invalid(format!(
         "the keys and values of this statement make more than {REPEATED_BYTES_MAX} bytes; name fewer keys at a time"
     ))
@@ -39,7 +39,7 @@ fn too_much_repeated() -> PlanError {
 impl Writes {
     /// Notes the terms of a statement and of its table.
     #[inline]
-    fn meet<V: BindValues + ?Sized>(
+    fn note_limits<V: BindValues + ?Sized>(
         &mut self,
         plan: &WritePlan,
         values: &V,
@@ -85,11 +85,11 @@ impl BatchPlan {
         for (index, statement) in self.statements.iter().enumerate() {
             let ctx = ctx.of_statement(index)?;
             if statement.lists.is_some() {
-                out.meet(statement, values, &ctx)?;
+                out.note_limits(statement, values, &ctx)?;
                 // All statements share the values, so they are kept once.
                 let values = kept.get_or_insert_with(|| OwnedValues::of(values));
-                let draft = Draft::new(statement, Arc::clone(values), &ctx)?;
-                out.drafts.push(draft);
+                let pending = ReadBeforeWrite::new(statement, Arc::clone(values), &ctx)?;
+                out.read_before_writes.push(pending);
                 continue;
             }
             statement.bind(values, &ctx, out)?;
@@ -99,7 +99,7 @@ impl BatchPlan {
 }
 
 impl WritePlan {
-    /// Appends the mutations for these values, one a partition; or a draft, if the statement must read first.
+    /// Appends the mutations for these values, one a partition; or a read-before-write, if the statement must read first.
     ///
     /// # Errors
     /// `INVALID` when a value does not fit its type, a key is null or too long, or a TTL or timestamp is out of range.
@@ -109,10 +109,10 @@ impl WritePlan {
         ctx: &BindContext,
         out: &mut Writes,
     ) -> Result<(), PlanError> {
-        out.meet(self, values, ctx)?;
+        out.note_limits(self, values, ctx)?;
         if self.lists.is_some() {
-            out.drafts
-                .push(Draft::new(self, OwnedValues::of(values), ctx)?);
+            out.read_before_writes
+                .push(ReadBeforeWrite::new(self, OwnedValues::of(values), ctx)?);
             return Ok(());
         }
         match &self.json {
@@ -148,7 +148,7 @@ impl WritePlan {
         let copies = keys.len().saturating_sub(1);
         out.repeated_bytes += update.encoded_len() * copies;
         if out.repeated_bytes > REPEATED_BYTES_MAX {
-            return Err(too_much_repeated());
+            return Err(too_many_repeated_bytes());
         }
         out.mutations.extend(
             keys.into_iter()
@@ -262,7 +262,7 @@ impl WritePlan {
                 && done.insert(key.clone())
             {
                 if bytes > REPEATED_BYTES_MAX {
-                    return Err(too_much_repeated());
+                    return Err(too_many_repeated_bytes());
                 }
                 bytes += row.as_bytes().len();
                 builder.row(key, row);

@@ -255,7 +255,7 @@ fn type_text(ty: &ast::TypeName) -> Result<String, PlanError> {
 }
 
 /// Names that a type has only in quotes, beside those of the language.
-const KEPT_TYPES: [&str; 6] = [
+const RESERVED_TYPE_NAMES: [&str; 6] = [
     "bitstring",
     "byte",
     "complex",
@@ -267,7 +267,7 @@ const KEPT_TYPES: [&str; 6] = [
 fn new_type(name: &ast::Name) -> Result<String, PlanError> {
     let text = name.as_str();
     let is_native = || cql_types::parse_type(text, &|_| None).is_ok();
-    if !name.quoted && (KEPT_TYPES.contains(&text) || is_native()) {
+    if !name.quoted && (RESERVED_TYPE_NAMES.contains(&text) || is_native()) {
         return Err(
             PlanError::invalid(format!("Invalid (reserved) user type name {text}"))
                 .kind(PlanErrorKind::Syntax)

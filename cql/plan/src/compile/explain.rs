@@ -8,8 +8,8 @@ use cql_types::CqlType;
 
 use crate::error::PlanError;
 use crate::plan::{
-    Choice, ClusteringRestriction, ExplainPlan, PrefixPart, PreparedKind, ReadPlan, ResultColumn,
-    Target, TupleChoice, WritePlan,
+    ValueSet, ClusteringRestriction, ExplainPlan, PrefixPart, PreparedKind, ReadPlan, ResultColumn,
+    Target, TupleSet, WritePlan,
 };
 
 /// The column of an answer to EXPLAIN.
@@ -104,7 +104,7 @@ fn read(plan: &ReadPlan) -> Vec<String> {
         ));
         lines.extend(
             restrictions
-                .better_key(table)
+                .suggested_key(table)
                 .map(|key| format!("advice: a table with {key} needs no filter")),
         );
     }
@@ -184,7 +184,7 @@ fn name(table: &Table) -> String {
     format!("{}.{}", table.keyspace, table.name)
 }
 
-fn partitions<'c>(choices: impl Iterator<Item = &'c Choice>, table: &Table) -> String {
+fn partitions<'c>(choices: impl Iterator<Item = &'c ValueSet>, table: &Table) -> String {
     choices
         .zip(table.partition_key())
         .map(|(choice, column)| restricted(choice, column))
@@ -192,11 +192,11 @@ fn partitions<'c>(choices: impl Iterator<Item = &'c Choice>, table: &Table) -> S
         .join(" and ")
 }
 
-fn restricted(choice: &Choice, column: &Column) -> String {
+fn restricted(choice: &ValueSet, column: &Column) -> String {
     match choice {
-        Choice::One(_) => format!("{} = one value", column.name),
-        Choice::Many(terms) => format!("{} = one of {} values", column.name, terms.len()),
-        Choice::List(_) => format!("{} = one of a bound list", column.name),
+        ValueSet::One(_) => format!("{} = one value", column.name),
+        ValueSet::Many(terms) => format!("{} = one of {} values", column.name, terms.len()),
+        ValueSet::List(_) => format!("{} = one of a bound list", column.name),
     }
 }
 
@@ -222,9 +222,9 @@ fn rows(clustering: &ClusteringRestriction, table: &Table) -> String {
             },
             PrefixPart::Tuple(width, choice) => {
                 let values = match choice {
-                    TupleChoice::One(_) => "one tuple".to_owned(),
-                    TupleChoice::Many(tuples) => format!("one of {} tuples", tuples.len()),
-                    TupleChoice::List(_) => "one of a bound list of tuples".to_owned(),
+                    TupleSet::One(_) => "one tuple".to_owned(),
+                    TupleSet::Many(tuples) => format!("one of {} tuples", tuples.len()),
+                    TupleSet::List(_) => "one of a bound list of tuples".to_owned(),
                 };
                 format!("{} = {values}", names(position, *width))
             }
@@ -241,9 +241,9 @@ fn rows(clustering: &ClusteringRestriction, table: &Table) -> String {
     }
     parts.extend(
         clustering
-            .holes
+            .exclusions
             .iter()
-            .map(|hole| format!("{} but for some values", names(position, hole.width()))),
+            .map(|exclusion| format!("{} but for some values", names(position, exclusion.width()))),
     );
     parts.join(" and ")
 }

@@ -17,7 +17,7 @@ use crate::compile::resolve::{Scope, column};
 use crate::error::{PlanError, PlanErrorKind};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{
-    Action, BatchPlan, Choice, ClusteringRestriction, JsonRow, Operation, PrefixPart, Restrictions,
+    Action, BatchPlan, ValueSet, ClusteringRestriction, JsonRow, Operation, PrefixPart, Restrictions,
     Target, WritePlan,
 };
 
@@ -57,7 +57,7 @@ pub(crate) fn insert(
             (json_markers(table), Some(row))
         }
     };
-    let mut partition: Vec<Option<Choice>> = vec![None; table.partition_key().len()];
+    let mut partition: Vec<Option<ValueSet>> = vec![None; table.partition_key().len()];
     let mut clustering: Vec<Option<Term>> = vec![None; table.clustering().len()];
     let mut operations = Vec::new();
     for (column, term) in terms {
@@ -65,7 +65,7 @@ pub(crate) fn insert(
         match column.kind {
             ColumnKind::PartitionKey => {
                 if let Some(slot) = partition.get_mut(position) {
-                    *slot = Some(Choice::One(term));
+                    *slot = Some(ValueSet::One(term));
                 }
             }
             ColumnKind::Clustering => {
@@ -91,7 +91,7 @@ pub(crate) fn insert(
         Target::Insert => whole_clustering(clustering, table, insert.table.span())?,
         _ => Vec::new(),
     };
-    let using = Times::compile(&insert.using, variables)?;
+    let using = UsingClause::compile(&insert.using, variables)?;
     let (static_operations, operations) = by_number(operations);
     Ok(WritePlan {
         table: Arc::clone(table),
@@ -165,7 +165,7 @@ fn whole_clustering(
     Ok(clustering
         .into_iter()
         .flatten()
-        .map(|term| PrefixPart::Single(Choice::One(term)))
+        .map(|term| PrefixPart::Single(ValueSet::One(term)))
         .collect())
 }
 
@@ -176,8 +176,8 @@ pub(crate) fn update(
 ) -> Result<WritePlan, PlanError> {
     let table = scope.updatable(update)?;
     variables.enter(table);
-    refuse_condition(update.condition.as_ref())?;
-    let using = Times::compile(&update.using, variables)?;
+    reject_condition(update.condition.as_ref())?;
+    let using = UsingClause::compile(&update.using, variables)?;
     let mut operations = Vec::with_capacity(update.assignments.len());
     let (mut changed, mut set) = (BTreeSet::new(), BTreeSet::new());
     for assignment in &update.assignments {
@@ -254,7 +254,7 @@ pub(crate) fn delete(
 ) -> Result<WritePlan, PlanError> {
     let table = scope.writable(&delete.table)?;
     variables.enter(table);
-    refuse_condition(delete.condition.as_ref())?;
+    reject_condition(delete.condition.as_ref())?;
     let mut operations = Vec::with_capacity(delete.targets.len());
     for target in &delete.targets {
         let column = assigned(table, target)?;
@@ -263,7 +263,7 @@ pub(crate) fn delete(
             delete_action(column, target, variables)?,
         ));
     }
-    let using = Times::compile(&delete.using, variables)?;
+    let using = UsingClause::compile(&delete.using, variables)?;
     if let Some(ttl) = delete.using.ttl() {
         return Err(PlanError::invalid("a deletion has no TTL").at(ttl.span));
     }
@@ -317,7 +317,7 @@ pub(crate) fn batch(
     scope: &Scope<'_>,
     variables: &mut Variables,
 ) -> Result<BatchPlan, PlanError> {
-    let using = Times::compile(&batch.using, variables)?;
+    let using = UsingClause::compile(&batch.using, variables)?;
     if let Some(ttl) = batch.using.ttl() {
         return Err(
             PlanError::invalid("Global TTL on the BATCH statement is not supported.").at(ttl.span),
@@ -353,13 +353,13 @@ pub(crate) fn batch(
 }
 
 /// USING, compiled.
-pub(super) struct Times {
+pub(super) struct UsingClause {
     timestamp: Option<Term>,
     ttl: Option<Term>,
     pub(super) timeout: Option<Term>,
 }
 
-impl Times {
+impl UsingClause {
     pub(super) fn compile(using: &Using, variables: &mut Variables) -> Result<Self, PlanError> {
         let mut times = Self {
             timestamp: None,
@@ -403,7 +403,7 @@ fn by_number(mut operations: Vec<Operation>) -> (Vec<Operation>, Vec<Operation>)
         .partition(|operation| operation.is_static)
 }
 
-fn all_partition(choices: Vec<Option<Choice>>, table: &Table) -> Result<Vec<Choice>, PlanError> {
+fn all_partition(choices: Vec<Option<ValueSet>>, table: &Table) -> Result<Vec<ValueSet>, PlanError> {
     let missing: Vec<&str> = choices
         .iter()
         .zip(table.partition_key())
@@ -460,12 +460,12 @@ fn written_rows(
                 .help(format!("add WHERE {}", keys.join(" AND "))),
         );
     }
-    let restrictions = Restrictions::compile(relations, table, variables, Filtering::Refused)?;
-    refuse_filters(&restrictions)?;
+    let restrictions = Restrictions::compile(relations, table, variables, Filtering::Forbidden)?;
+    reject_filters(&restrictions)?;
     Ok(restrictions)
 }
 
-fn refuse_condition(condition: Option<&Condition>) -> Result<(), PlanError> {
+fn reject_condition(condition: Option<&Condition>) -> Result<(), PlanError> {
     match condition {
         None => Ok(()),
         Some(condition) => Err(PlanError::unsupported(
@@ -475,7 +475,7 @@ fn refuse_condition(condition: Option<&Condition>) -> Result<(), PlanError> {
     }
 }
 
-fn refuse_filters(restrictions: &Restrictions) -> Result<(), PlanError> {
+fn reject_filters(restrictions: &Restrictions) -> Result<(), PlanError> {
     if let Some(filter) = restrictions.filters.first() {
         return Err(PlanError::invalid(format!(
             "Non PRIMARY KEY columns found in where clause: {}",

@@ -6,10 +6,10 @@ use cql_schema::{Schema, Table};
 use cql_syntax::{Span, Statement, StatementKind};
 use cql_types::{CqlType, TableId, Uuid};
 
-use crate::compile::absent::drops_nothing;
+use crate::compile::drop_unsupported::drops_nothing;
 use crate::compile::resolve::Scope;
 use crate::compile::{ddl, describe, explain, modify, select};
-use crate::error::{About as _, PlanError, Topic};
+use crate::error::{WithCode as _, PlanError, DiagnosticCode};
 use crate::expr::Variables;
 use crate::plan::{Prepared, PreparedKind, ResultColumn};
 
@@ -78,19 +78,19 @@ fn plan(
 ) -> Result<Planned, PlanError> {
     let kind = match statement {
         StatementKind::Insert(one) => PreparedKind::Write(Arc::new(
-            modify::insert(one, scope, variables).about(Topic::Write)?,
+            modify::insert(one, scope, variables).with_code(DiagnosticCode::Write)?,
         )),
         StatementKind::Update(one) => PreparedKind::Write(Arc::new(
-            modify::update(one, scope, variables).about(Topic::Write)?,
+            modify::update(one, scope, variables).with_code(DiagnosticCode::Write)?,
         )),
         StatementKind::Delete(one) => PreparedKind::Write(Arc::new(
-            modify::delete(one, scope, variables).about(Topic::Write)?,
+            modify::delete(one, scope, variables).with_code(DiagnosticCode::Write)?,
         )),
         StatementKind::Batch(one) => {
-            PreparedKind::Batch(modify::batch(one, scope, variables).about(Topic::Batch)?)
+            PreparedKind::Batch(modify::batch(one, scope, variables).with_code(DiagnosticCode::Batch)?)
         }
         StatementKind::Select(one) => {
-            let (plan, result) = select::select(one, scope, variables).about(Topic::Selection)?;
+            let (plan, result) = select::select(one, scope, variables).with_code(DiagnosticCode::Selection)?;
             return Ok((PreparedKind::Read(plan), Some(result)));
         }
         StatementKind::Use(name) => {
@@ -100,7 +100,7 @@ fn plan(
                     "Keyspace '{}' does not exist",
                     name.as_str()
                 ))
-                .about(Topic::Keyspace)
+                .with_code(DiagnosticCode::Keyspace)
                 .at(name.span)
                 .did_you_mean(name.as_str(), known));
             }
@@ -113,7 +113,7 @@ fn plan(
         }
         other if other.is_about_access() => PreparedKind::Access,
         other if drops_nothing(other, scope)? => PreparedKind::Nothing,
-        other => match ddl::plan(other, scope).about(Topic::Definition)? {
+        other => match ddl::plan(other, scope).with_code(DiagnosticCode::Ddl)? {
             Some(change) => PreparedKind::Schema(change),
             None => return Err(PlanError::unsupported(other.verb(), span)),
         },

@@ -8,15 +8,15 @@ use cql_syntax::{
 };
 use cql_types::CqlType;
 
-use crate::compile::arrange::{Arranger, ClusteringTest, TupleTest};
+use crate::compile::clustering::{ClusteringRelations, ClusteringTest, TupleTest};
 use crate::compile::assignment::{compile_part, part_name, receiver, user_field};
-use crate::compile::claim::{Claim, Claims, Subject};
+use crate::compile::restriction_kind::{RestrictionKind, RestrictionKinds, RestrictedColumns};
 use crate::compile::resolve;
 use crate::compile::token::names_of;
-use crate::error::{About as _, PlanError, PlanErrorKind, Topic};
+use crate::error::{WithCode as _, PlanError, PlanErrorKind, DiagnosticCode};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{
-    Choice, FilterTerm, FilterTest, PrefixPart, RangeOp, Restrictions, TokenBound, TupleChoice,
+    ValueSet, FilterTerm, FilterTest, PrefixPart, RangeOp, Restrictions, TokenBound, TupleSet,
     TupleTerm,
 };
 
@@ -26,7 +26,7 @@ pub(crate) enum Filtering {
     /// ALLOW FILTERING was said.
     Allowed,
     /// It was not, or the statement writes.
-    Refused,
+    Forbidden,
 }
 
 impl Restrictions {
@@ -39,9 +39,9 @@ impl Restrictions {
     ) -> Result<Self, PlanError> {
         let mut compiler = Compiler::new(table, variables, filtering);
         for relation in relations {
-            compiler.relation(relation).about(Topic::Where)?;
+            compiler.relation(relation).with_code(DiagnosticCode::Where)?;
         }
-        compiler.finish().about(Topic::Where)
+        compiler.finish().with_code(DiagnosticCode::Where)
     }
 }
 
@@ -50,11 +50,11 @@ pub(crate) struct Compiler<'a, 'v> {
     table: &'a Table,
     variables: &'v mut Variables,
     filtering: Filtering,
-    partition: Vec<Option<Choice>>,
+    partition: Vec<Option<ValueSet>>,
     tokens: Vec<TokenBound>,
-    clustering: Arranger<'a>,
+    clustering: ClusteringRelations<'a>,
     filters: Vec<FilterTerm>,
-    claims: Claims,
+    restriction_kinds: RestrictionKinds,
 }
 
 impl<'a, 'v> Compiler<'a, 'v> {
@@ -69,9 +69,9 @@ impl<'a, 'v> Compiler<'a, 'v> {
             filtering,
             partition: vec![None; table.partition_key().len()],
             tokens: Vec::new(),
-            clustering: Arranger::new(table),
+            clustering: ClusteringRelations::new(table),
             filters: Vec::new(),
-            claims: Claims::default(),
+            restriction_kinds: RestrictionKinds::default(),
         }
     }
 
@@ -111,8 +111,8 @@ impl Compiler<'_, '_> {
             Left::Token(names) => {
                 let bound = TokenBound::compile(names, relation, self.table, self.variables)?;
                 let keys = names_of(self.table.partition_key());
-                self.claims
-                    .add(Subject::TOKEN, Claim::of(bound.op), &keys, relation.span)?;
+                self.restriction_kinds
+                    .add(RestrictedColumns::TOKEN, RestrictionKind::of(bound.op), &keys, relation.span)?;
                 self.tokens.push(bound);
                 Ok(())
             }
@@ -129,24 +129,24 @@ impl Compiler<'_, '_> {
     fn single(&mut self, name: &Name, relation: &Relation) -> Result<(), PlanError> {
         let (column, span) = (resolve::column(self.table, name)?, relation.span);
         let test = self.test(relation, receiver(column))?;
-        let claim = match &test {
-            FilterTest::Compare(op, _) => Claim::of(RangeOp::of(*op)),
-            FilterTest::In(_) => Claim::Value,
-            FilterTest::Not(_) | FilterTest::Like(_) => Claim::Hole,
-            _ => Claim::Part,
+        let restriction_kind = match &test {
+            FilterTest::Compare(op, _) => RestrictionKind::of(RangeOp::of(*op)),
+            FilterTest::In(_) => RestrictionKind::Value,
+            FilterTest::Not(_) | FilterTest::Like(_) => RestrictionKind::Exclusion,
+            _ => RestrictionKind::Part,
         };
-        self.claims
-            .add(Subject::column(column), claim, &column.name, span)?;
+        self.restriction_kinds
+            .add(RestrictedColumns::column(column), restriction_kind, &column.name, span)?;
         let position = usize::from(column.position);
         match (column.kind, test) {
             (ColumnKind::PartitionKey, FilterTest::Compare(ComparisonOperator::Equal, term)) => {
-                self.partition_choice(column, Choice::One(term))
+                self.partition_choice(column, ValueSet::One(term))
             }
             (ColumnKind::PartitionKey, FilterTest::In(choice)) => {
                 self.partition_choice(column, choice)
             }
             (ColumnKind::PartitionKey, FilterTest::Compare(..))
-                if self.filtering == Filtering::Refused =>
+                if self.filtering == Filtering::Forbidden =>
             {
                 let why = "Only EQ and IN relation are supported on the partition key (unless you use the token() function or ALLOW FILTERING)";
                 return Err(PlanError::invalid(why).at(span));
@@ -154,18 +154,18 @@ impl Compiler<'_, '_> {
             (ColumnKind::Clustering, FilterTest::Compare(op, term)) => {
                 let test = match RangeOp::of(op) {
                     Some(op) => ClusteringTest::Range(op, term),
-                    None => ClusteringTest::Choice(Choice::One(term)),
+                    None => ClusteringTest::ValueSet(ValueSet::One(term)),
                 };
                 self.clustering.single(position, test, span);
             }
             (ColumnKind::Clustering, FilterTest::In(choice)) => {
                 self.clustering
-                    .single(position, ClusteringTest::Choice(choice), span)
+                    .single(position, ClusteringTest::ValueSet(choice), span)
             }
             (ColumnKind::Clustering, FilterTest::Not(test)) => match *test {
                 FilterTest::In(choice) => {
                     self.clustering
-                        .hole(position, PrefixPart::Single(choice), span)
+                        .exclusion(position, PrefixPart::Single(choice), span)
                 }
                 _ => self.filter(column, FilterTest::Not(test), span),
             },
@@ -196,7 +196,7 @@ impl Compiler<'_, '_> {
             (Test::Compare(op, expr), _) => {
                 let term = Term::compile(expr, of, self.variables)?;
                 match op.node {
-                    ComparisonOperator::NotEqual => FilterTest::In(Choice::One(term)),
+                    ComparisonOperator::NotEqual => FilterTest::In(ValueSet::One(term)),
                     op => FilterTest::Compare(op, term),
                 }
             }
@@ -320,8 +320,8 @@ impl Compiler<'_, '_> {
 
     /// Adds a condition on a part of a column.
     fn part(&mut self, column: &Column, test: FilterTest, span: Span) -> Result<(), PlanError> {
-        self.claims
-            .add(Subject::column(column), Claim::Part, &column.name, span)?;
+        self.restriction_kinds
+            .add(RestrictedColumns::column(column), RestrictionKind::Part, &column.name, span)?;
         self.filter(column, test, span);
         Ok(())
     }
@@ -334,20 +334,20 @@ impl Compiler<'_, '_> {
         });
     }
 
-    fn partition_choice(&mut self, column: &Column, choice: Choice) {
+    fn partition_choice(&mut self, column: &Column, choice: ValueSet) {
         if let Some(slot) = self.partition.get_mut(usize::from(column.position)) {
             *slot = Some(choice);
         }
     }
 
-    fn choice(&mut self, list: &InValues, of: Receiver<'_>) -> Result<Choice, PlanError> {
+    fn choice(&mut self, list: &InValues, of: Receiver<'_>) -> Result<ValueSet, PlanError> {
         match list {
             InValues::List(items) => items
                 .iter()
                 .map(|item| Term::compile(item, of, self.variables))
                 .collect::<Result<_, _>>()
-                .map(Choice::Many),
-            InValues::Marker(marker) => Ok(Choice::List(self.list_marker(
+                .map(ValueSet::Many),
+            InValues::Marker(marker) => Ok(ValueSet::List(self.list_marker(
                 marker,
                 of.name,
                 &list_of(of.ty),
@@ -385,21 +385,21 @@ impl Compiler<'_, '_> {
                 .at(span));
             }
         }
-        let claim = match &relation.test {
-            test if is_negated(test) => Claim::Hole,
-            Test::Compare(op, _) => Claim::of(RangeOp::of(op.node)),
-            _ => Claim::Value,
+        let restriction_kind = match &relation.test {
+            test if is_negated(test) => RestrictionKind::Exclusion,
+            Test::Compare(op, _) => RestrictionKind::of(RangeOp::of(op.node)),
+            _ => RestrictionKind::Value,
         };
         let last = columns.last().unwrap_or(first);
-        let subject = Subject::columns(first, last.position - first.position + 1);
-        self.claims.add(subject, claim, &names_of(&columns), span)?;
+        let subject = RestrictedColumns::columns(first, last.position - first.position + 1);
+        self.restriction_kinds.add(subject, restriction_kind, &names_of(&columns), span)?;
         let position = usize::from(first.position);
         let test = match &relation.test {
             Test::Compare(op, expr) => {
                 let tuple = self.tuple_term(expr, &columns)?;
                 match RangeOp::of(op.node) {
                     Some(op) => TupleTest::Range(op, tuple),
-                    None => TupleTest::Choice(TupleChoice::One(tuple)),
+                    None => TupleTest::ValueSet(TupleSet::One(tuple)),
                 }
             }
             Test::In(InValues::List(items)) | Test::NotIn(InValues::List(items)) => {
@@ -407,12 +407,12 @@ impl Compiler<'_, '_> {
                     .iter()
                     .map(|item| self.tuple_term(item, &columns))
                     .collect::<Result<_, _>>()?;
-                TupleTest::Choice(TupleChoice::Many(tuples))
+                TupleTest::ValueSet(TupleSet::Many(tuples))
             }
             Test::In(InValues::Marker(marker)) | Test::NotIn(InValues::Marker(marker)) => {
                 let ty = list_of(&tuple_type(&columns));
                 let name = marker_name(&columns);
-                TupleTest::Choice(TupleChoice::List(self.list_marker(marker, &name, &ty)))
+                TupleTest::ValueSet(TupleSet::List(self.list_marker(marker, &name, &ty)))
             }
             _ => {
                 return Err(
@@ -422,9 +422,9 @@ impl Compiler<'_, '_> {
             }
         };
         match test {
-            TupleTest::Choice(choice) if claim == Claim::Hole => {
+            TupleTest::ValueSet(choice) if restriction_kind == RestrictionKind::Exclusion => {
                 self.clustering
-                    .hole(position, PrefixPart::Tuple(columns.len(), choice), span)
+                    .exclusion(position, PrefixPart::Tuple(columns.len(), choice), span)
             }
             test => self.clustering.tuple(position, columns.len(), test, span),
         }

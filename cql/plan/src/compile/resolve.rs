@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cql_schema::{Column, Keyspace, KeyspaceKind, Schema, Table};
 use cql_syntax::{Name, QualifiedName, Update};
 
-use crate::error::{PlanError, PlanErrorKind, Topic};
+use crate::error::{PlanError, PlanErrorKind, DiagnosticCode};
 
 /// The tables of the node whose rows an UPDATE changes: keyspace and name.
 const UPDATED_BY_USERS: &[(&str, &str)] = &[("system", "config")];
@@ -27,7 +27,7 @@ impl<'a> Scope<'a> {
             (None, None) => Err(PlanError::invalid(
                 "No keyspace has been specified. USE a keyspace, or explicitly specify keyspace.tablename",
             )
-            .about(Topic::Keyspace)
+            .with_code(DiagnosticCode::Keyspace)
             .at(name.span())),
         }
     }
@@ -42,7 +42,7 @@ impl<'a> Scope<'a> {
             let known = self.schema.keyspaces().map(|keyspace| &*keyspace.name);
             return Err(
                 PlanError::invalid(format!("Keyspace {keyspace_name} does not exist"))
-                    .about(Topic::Keyspace)
+                    .with_code(DiagnosticCode::Keyspace)
                     .at(name.span())
                     .did_you_mean(&keyspace_name, known),
             );
@@ -51,7 +51,7 @@ impl<'a> Scope<'a> {
             Some(table) => Ok((keyspace, table)),
             None => Err(
                 PlanError::invalid(format!("unconfigured table {}", name.name.as_str()))
-                    .about(Topic::Table)
+                    .with_code(DiagnosticCode::Table)
                     .at(name.name.span)
                     .did_you_mean(
                         name.name.as_str(),
@@ -102,7 +102,7 @@ pub(crate) fn column<'t>(table: &'t Table, name: &Name) -> Result<&'t Column, Pl
             table.keyspace,
             table.name
         ))
-        .about(Topic::Column)
+        .with_code(DiagnosticCode::Column)
         .at(name.span)
         .did_you_mean(
             name.as_str(),

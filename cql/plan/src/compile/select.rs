@@ -7,10 +7,10 @@ use cql_schema::{Column, ColumnKind, Table};
 use cql_syntax::{OrderBy, OrderByColumn, Select};
 use cql_types::{ComponentOrder, CqlType};
 
-use crate::compile::modify::Times;
+use crate::compile::modify::UsingClause;
 use crate::compile::relation::Filtering;
 use crate::compile::resolve::{Scope, column};
-use crate::error::{About as _, PlanError, Topic};
+use crate::error::{WithCode as _, PlanError, DiagnosticCode};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{FilterTerm, Projection, ReadPlan, Restrictions, ResultColumn};
 
@@ -24,16 +24,16 @@ pub(crate) fn select(
     variables.enter(table);
     let filtering = match select.allow_filtering {
         Some(_) => Filtering::Allowed,
-        None => Filtering::Refused,
+        None => Filtering::Forbidden,
     };
     let restrictions = Restrictions::compile(&select.relations, table, variables, filtering)?;
     let projection = Projection::compile(select, &restrictions, table, keyspace, variables)
-        .about(Topic::Selection)?;
+        .with_code(DiagnosticCode::Selection)?;
     let is_one_row = projection.is_aggregate() && projection.grouping.is_none();
     if select.distinct {
-        check_distinct(select, &projection, &restrictions, table).about(Topic::Distinct)?;
+        check_distinct(select, &projection, &restrictions, table).with_code(DiagnosticCode::Distinct)?;
     }
-    check_restrictions(select, &restrictions, table).about(Topic::Filtering)?;
+    check_restrictions(select, &restrictions, table).with_code(DiagnosticCode::Filtering)?;
     check_statics(select, &projection, &restrictions, table)?;
     if let (Some(limit), true) = (&select.per_partition_limit, is_one_row) {
         return Err(PlanError::invalid(
@@ -41,7 +41,7 @@ pub(crate) fn select(
         )
         .at(limit.span));
     }
-    let order = order(select, &restrictions, table).about(Topic::OrderBy)?;
+    let order = order(select, &restrictions, table).with_code(DiagnosticCode::OrderBy)?;
     let ordered_across = select
         .order_by
         .iter()
@@ -96,7 +96,7 @@ pub(crate) fn select(
         ordered_across,
         limit,
         per_partition_limit,
-        timeout: Times::compile(&select.using, variables)?.timeout,
+        timeout: UsingClause::compile(&select.using, variables)?.timeout,
         warnings,
     };
     Ok((plan, result))
@@ -224,7 +224,7 @@ fn check_restrictions(
             .collect();
         return Err(if restrictions.filters.is_empty() {
             error.help(format!("or restrict {} too", missing.join(", ")))
-        } else if let Some(key) = restrictions.better_key(table) {
+        } else if let Some(key) = restrictions.suggested_key(table) {
             error.help(format!("or keep the rows in a table with {key}"))
         } else {
             error

@@ -6,14 +6,14 @@ use cql_schema::{Keyspace, Table};
 use cql_syntax::{Expr, ExprKind, Literal, QualifiedName, Select, Selector, Selectors, Span};
 use cql_types::{ComponentOrder, CqlType, UdtType};
 
-use crate::compile::fact::cell_fact;
+use crate::compile::cell_metadata::cell_metadata;
 use crate::compile::group::grouping;
 use crate::compile::resolve::column;
-use crate::error::{About as _, PlanError, Topic};
+use crate::error::{WithCode as _, PlanError, DiagnosticCode};
 use crate::expr::{
     Aggregate, Compiler, ELEMENT, FIELD, Function, JSON_ROW, LIST, Labels, Names, Receiver, SLICE,
     Term, Typed, Variables, call, cast, is_constant, is_open, label, named_call, token_by,
-    usual_type,
+    default_type,
 };
 use crate::plan::{Item, Projection, Restrictions, Source};
 
@@ -27,9 +27,9 @@ pub(crate) struct Selection<'a> {
     is_in_key: bool,
 }
 
-pub(crate) type Selected = Typed<Source>;
+pub(crate) type TypedSelector = Typed<Source>;
 
-pub(crate) type Selecting<'c, 'a> = Compiler<'c, Selection<'a>>;
+pub(crate) type SelectorCompiler<'c, 'a> = Compiler<'c, Selection<'a>>;
 
 /// The name that drivers see for a marker in a selection.
 const MARKER: &str = "[selection]";
@@ -66,7 +66,7 @@ impl Projection {
         projection.grouping = by
             .collect::<Result<_, _>>()
             .and_then(|by| grouping(by, select, restrictions, table))
-            .about(Topic::GroupBy)?;
+            .with_code(DiagnosticCode::GroupBy)?;
         if select.json {
             items = vec![as_json(items, select.from.span())];
         }
@@ -75,7 +75,7 @@ impl Projection {
     }
 }
 
-fn item(compiler: &mut Selecting<'_, '_>, selector: &Selector) -> Result<Item, PlanError> {
+fn item(compiler: &mut SelectorCompiler<'_, '_>, selector: &Selector) -> Result<Item, PlanError> {
     let Typed { term, ty } = compiler.typed(&selector.expr)?;
     let name = match &selector.alias {
         Some(alias) => Arc::from(alias.as_str()),
@@ -109,7 +109,7 @@ impl Names for Selection<'_> {
         self.is_in_key
     }
 
-    fn named(compiler: &mut Compiler<'_, Self>, expr: &Expr) -> Result<Selected, PlanError> {
+    fn named(compiler: &mut Compiler<'_, Self>, expr: &Expr) -> Result<TypedSelector, PlanError> {
         match &expr.kind {
             ExprKind::Column(name) => {
                 let Selection {
@@ -123,7 +123,7 @@ impl Names for Selection<'_> {
             }
             ExprKind::Field { base, field } => field_of(compiler, base, field, expr.span),
             ExprKind::CountRows => Ok(compiler.names.aggregate(Aggregate::Count, rows())),
-            ExprKind::CellFact { fact, of } => cell_fact(compiler, *fact, of, expr.span),
+            ExprKind::CellMetadata { metadata, of } => cell_metadata(compiler, *metadata, of, expr.span),
             ExprKind::Token(arguments) => token(compiler, arguments, expr.span),
             ExprKind::Cast { value, to } => {
                 let from = compiler.typed(value)?;
@@ -174,7 +174,7 @@ impl Names for Selection<'_> {
         name: &QualifiedName,
         arguments: &[Expr],
         span: Span,
-    ) -> Result<Selected, PlanError> {
+    ) -> Result<TypedSelector, PlanError> {
         let text = name.name.as_str();
         let is_native = name
             .keyspace
@@ -209,7 +209,7 @@ impl Names for Selection<'_> {
                     ty: CqlType::Blob,
                 }
             }
-            (true, _) => compiler.usual(argument, MARKER)?,
+            (true, _) => compiler.typed_or_default(argument, MARKER)?,
         };
         if of.term.reads(&Source::is_aggregate) {
             return Err(PlanError::invalid(
@@ -237,7 +237,7 @@ impl Names for Selection<'_> {
 }
 
 impl Selection<'_> {
-    fn aggregate(&mut self, aggregate: Aggregate, of: Selected) -> Selected {
+    fn aggregate(&mut self, aggregate: Aggregate, of: TypedSelector) -> TypedSelector {
         let ty = match aggregate {
             Aggregate::Count => CqlType::BigInt,
             _ => of.ty.clone(),
@@ -248,7 +248,7 @@ impl Selection<'_> {
 }
 
 /// What `count(*)` counts: something that is never null.
-fn rows() -> Selected {
+fn rows() -> TypedSelector {
     Typed {
         term: Term::Constant(Arc::from([])),
         ty: CqlType::Blob,
@@ -265,11 +265,11 @@ fn untyped(expr: &Expr) -> PlanError {
 }
 
 fn field_of(
-    compiler: &mut Selecting<'_, '_>,
+    compiler: &mut SelectorCompiler<'_, '_>,
     base: &Expr,
     field: &cql_syntax::Name,
     span: Span,
-) -> Result<Selected, PlanError> {
+) -> Result<TypedSelector, PlanError> {
     let whole = compiler.typed(base)?;
     let name = label(base);
     let CqlType::Udt { def, .. } = &whole.ty else {
@@ -299,10 +299,10 @@ fn field_of(
 }
 
 fn token(
-    compiler: &mut Selecting<'_, '_>,
+    compiler: &mut SelectorCompiler<'_, '_>,
     arguments: &[Expr],
     span: Span,
-) -> Result<Selected, PlanError> {
+) -> Result<TypedSelector, PlanError> {
     let keys = compiler.names.table.partition_key();
     if arguments.len() != keys.len() {
         return Err(PlanError::invalid(format!(
@@ -338,12 +338,12 @@ fn token(
 
 /// An element or a slice of a set or map.
 fn part(
-    compiler: &mut Selecting<'_, '_>,
+    compiler: &mut SelectorCompiler<'_, '_>,
     base: &Expr,
     keys: &[Option<&Expr>],
     function: &'static Function,
     span: Span,
-) -> Result<Selected, PlanError> {
+) -> Result<TypedSelector, PlanError> {
     let whole = compiler.typed(base)?;
     let name = label(base);
     let index = Arc::new(CqlType::Int);
@@ -390,7 +390,7 @@ fn part(
 }
 
 /// A constant, or a value with parts, where nothing asks for a type. Each part is compiled once, however deep it lies.
-fn constructor(compiler: &mut Selecting<'_, '_>, expr: &Expr) -> Result<Selected, PlanError> {
+fn constructor(compiler: &mut SelectorCompiler<'_, '_>, expr: &Expr) -> Result<TypedSelector, PlanError> {
     let frozen = false;
     let (ty, parts) = match &expr.kind {
         ExprKind::Tuple(items) => {
@@ -406,7 +406,7 @@ fn constructor(compiler: &mut Selecting<'_, '_>, expr: &Expr) -> Result<Selected
             (CqlType::Tuple(types.into()), parts)
         }
         ExprKind::List(items) => {
-            let (element, parts) = alike(compiler, items.iter(), expr)?;
+            let (element, parts) = uniform_elements(compiler, items.iter(), expr)?;
             let parts = parts
                 .into_iter()
                 .map(|term| Typed {
@@ -422,12 +422,12 @@ fn constructor(compiler: &mut Selecting<'_, '_>, expr: &Expr) -> Result<Selected
             ));
         }
         ExprKind::Set(items) => {
-            let (element, parts) = alike(compiler, items.iter(), expr)?;
+            let (element, parts) = uniform_elements(compiler, items.iter(), expr)?;
             (CqlType::Set { element, frozen }, parts)
         }
         ExprKind::Map(entries) => {
-            let (key, keys) = alike(compiler, entries.iter().map(|entry| &entry.0), expr)?;
-            let (value, values) = alike(compiler, entries.iter().map(|entry| &entry.1), expr)?;
+            let (key, keys) = uniform_elements(compiler, entries.iter().map(|entry| &entry.0), expr)?;
+            let (value, values) = uniform_elements(compiler, entries.iter().map(|entry| &entry.1), expr)?;
             (
                 CqlType::Map { key, value, frozen },
                 keys.into_iter()
@@ -437,7 +437,7 @@ fn constructor(compiler: &mut Selecting<'_, '_>, expr: &Expr) -> Result<Selected
             )
         }
         _ => {
-            let ty = match usual_type(expr).ok_or_else(|| untyped(expr))? {
+            let ty = match default_type(expr).ok_or_else(|| untyped(expr))? {
                 CqlType::Ascii => CqlType::Text,
                 ty => ty,
             };
@@ -463,8 +463,8 @@ fn constructor(compiler: &mut Selecting<'_, '_>, expr: &Expr) -> Result<Selected
 }
 
 /// The elements of a collection, with the type of the first that has one of its own.
-fn alike<'e>(
-    compiler: &mut Selecting<'_, '_>,
+fn uniform_elements<'e>(
+    compiler: &mut SelectorCompiler<'_, '_>,
     items: impl Iterator<Item = &'e Expr> + Clone,
     whole: &Expr,
 ) -> Result<(Arc<CqlType>, Vec<Term<Source>>), PlanError> {

@@ -42,7 +42,7 @@ impl Aggregate {
 
 /// An aggregate over the values so far.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub(crate) struct Total {
+pub(crate) struct Accumulator {
     count: i64,
     /// The first, the least or the greatest value.
     value: Option<Vec<u8>>,
@@ -81,9 +81,9 @@ impl FloatSum {
     }
 }
 
-impl Total {
+impl Accumulator {
     /// Bytes of the value that it keeps.
-    pub(crate) fn kept_bytes(&self) -> usize {
+    pub(crate) fn retained_bytes(&self) -> usize {
         self.value.as_ref().map_or(0, Vec::len)
     }
 

@@ -7,7 +7,7 @@ use cql_types::CqlType;
 
 use crate::error::PlanError;
 use crate::expr::compile::{Compiler, Names};
-use crate::expr::constant::{is_open, may_be};
+use crate::expr::constant::{is_open, is_coercible};
 use crate::expr::functions::{operator, result_of};
 use crate::expr::markers::Receiver;
 use crate::expr::term::{Call, Term};
@@ -63,8 +63,8 @@ impl<N: Names> Compiler<'_, N> {
             ExprKind::Binary { .. } | ExprKind::Negate(_) => self.arithmetic(expr, wanted),
             _ if !is_open(expr) => self.typed_for(expr, name),
             _ => {
-                let Some(ty) = wanted.filter(|ty| may_be(expr, ty)).cloned() else {
-                    return self.usual(expr, name);
+                let Some(ty) = wanted.filter(|ty| is_coercible(expr, ty)).cloned() else {
+                    return self.typed_or_default(expr, name);
                 };
                 let term = self.receive(expr, Receiver { name, ty: &ty })?;
                 Ok(Typed { term, ty })

@@ -8,9 +8,9 @@ use std::sync::Arc;
 use cql_syntax::{Expr, ExprKind, QualifiedName, Span, TypeName};
 use cql_types::{CqlType, UdtType, parse_type};
 
-use crate::error::{About as _, PlanError, Topic};
-use crate::expr::choose::{self, Argument};
-use crate::expr::constant::{constant, is_open, usual_type, without_parentheses};
+use crate::error::{WithCode as _, PlanError, DiagnosticCode};
+use crate::expr::overload::{self, Argument};
+use crate::expr::constant::{constant, is_open, default_type, without_parentheses};
 use crate::expr::functions::{CAST, TO_JSON, can_cast};
 use crate::expr::label::label;
 use crate::expr::markers::{Receiver, Variables};
@@ -67,11 +67,11 @@ impl Names for NoRow {
             ExprKind::Cast { value, to } => {
                 let function = format!("cast_as_{to}");
                 let name = &Self::argument(&function, 0);
-                let from = compiler.usual(without_parentheses(value), name)?;
+                let from = compiler.typed_or_default(without_parentheses(value), name)?;
                 return cast(compiler, value, from, to, expr.span);
             }
             ExprKind::Tuple(items) if items.len() == 1 => {
-                return compiler.usual(without_parentheses(expr), &Self::argument("", 0));
+                return compiler.typed_or_default(without_parentheses(expr), &Self::argument("", 0));
             }
             ExprKind::Column(name) => PlanError::invalid(format!(
                 "the column {} cannot be used as a value here",
@@ -100,7 +100,7 @@ pub(crate) fn named_call<N: Names>(
     span: Span,
 ) -> Result<Typed<N::Column>, PlanError> {
     let text = name.name.as_str();
-    let overloads = choose::overloads(name, arguments.len(), span)?;
+    let overloads = overload::overloads(name, arguments.len(), span)?;
     let given = (0..)
         .zip(arguments)
         .map(|(position, argument)| {
@@ -113,7 +113,7 @@ pub(crate) fn named_call<N: Names>(
             }
         })
         .collect::<Result<Vec<_>, _>>()?;
-    let (function, types) = choose::resolve(text, &overloads, arguments, &given, span)?;
+    let (function, types) = overload::resolve(text, &overloads, arguments, &given, span)?;
     let mut terms = Vec::with_capacity(given.len());
     for (position, (argument, ty)) in given.into_iter().zip(&types).enumerate() {
         terms.push(match argument {
@@ -128,12 +128,12 @@ pub(crate) fn named_call<N: Names>(
     if function.names == TO_JSON && terms.iter().any(|term| term.nesting(TO_JSON) >= 3) {
         return Err(PlanError::invalid("to_json nests at most 3 deep")
             .at(span)
-            .about(Topic::Limit));
+            .with_code(DiagnosticCode::Limit));
     }
-    let returns = choose::returned(&function.returns, &types);
+    let returns = overload::returned(&function.returns, &types);
     let arguments = terms.into_iter().zip(types);
     let arguments = arguments.map(|(term, ty)| Typed { term, ty }).collect();
-    Ok(choose::call(function, arguments, returns, span))
+    Ok(overload::call(function, arguments, returns, span))
 }
 
 /// Compiles `CAST(value AS to)`; `from` is the compiled value.
@@ -156,7 +156,7 @@ pub(crate) fn cast<N: Names>(
         ))
         .at(span));
     }
-    Ok(choose::call(&CAST, vec![from], to, span))
+    Ok(overload::call(&CAST, vec![from], to, span))
 }
 
 impl<N: Names> Compiler<'_, N> {
@@ -218,11 +218,11 @@ impl<N: Names> Compiler<'_, N> {
                 function,
                 arguments,
             } if let [argument] = arguments.as_slice()
-                && let Some((chosen, ty)) = choose::by_result(function, argument, to.ty) =>
+                && let Some((chosen, ty)) = overload::by_result(function, argument, to.ty) =>
             {
                 let name = &N::argument(function.name.as_str(), 0);
                 let term = self.receive(argument, Receiver { name, ty: &ty })?;
-                choose::call(chosen, vec![Typed { term, ty }], to.ty.clone(), expr.span).term
+                overload::call(chosen, vec![Typed { term, ty }], to.ty.clone(), expr.span).term
             }
             // Where the type is not known, the hint is no more than a comment.
             ExprKind::TypeHint { ty, value } if self.hint(ty, expr.span).is_err() => {
@@ -265,7 +265,7 @@ impl<N: Names> Compiler<'_, N> {
             ExprKind::Call {
                 function,
                 arguments,
-            } => N::call(self, function, arguments, expr.span).about(Topic::Function),
+            } => N::call(self, function, arguments, expr.span).with_code(DiagnosticCode::Function),
             ExprKind::TypeHint { ty, value } => {
                 let ty = self.hint(ty, expr.span)?;
                 let term = self.receive(value, Receiver { name, ty: &ty })?;
@@ -276,12 +276,12 @@ impl<N: Names> Compiler<'_, N> {
         }
     }
 
-    /// Compiles an expression for a function; one without a type has the usual one.
-    pub(crate) fn usual(&mut self, expr: &Expr, name: &str) -> Result<Typed<N::Column>, PlanError> {
+    /// Compiles an expression for a function; one without a type has the default one.
+    pub(crate) fn typed_or_default(&mut self, expr: &Expr, name: &str) -> Result<Typed<N::Column>, PlanError> {
         if !is_open(expr) {
             return self.typed_for(expr, name);
         }
-        let Some(ty) = usual_type(expr) else {
+        let Some(ty) = default_type(expr) else {
             return Err(
                 PlanError::invalid(format!("Ambiguous operation with {}", label(expr)))
                     .at(expr.span)
@@ -446,7 +446,7 @@ impl Term {
         let names = &mut NoRow;
         Compiler { names, variables }
             .receive(expr, to)
-            .about(Topic::Value)
+            .with_code(DiagnosticCode::Value)
     }
 }
 

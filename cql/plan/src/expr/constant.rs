@@ -100,7 +100,7 @@ pub(super) fn without_parentheses(expr: &Expr) -> &Expr {
 }
 
 /// Whether an open expression may become a value of a type.
-pub(crate) fn may_be(expr: &Expr, ty: &CqlType) -> bool {
+pub(crate) fn is_coercible(expr: &Expr, ty: &CqlType) -> bool {
     match &expr.kind {
         ExprKind::Literal(literal) => takes_constant(ty, literal),
         ExprKind::Marker(_) => true,
@@ -113,7 +113,7 @@ pub(crate) fn may_be(expr: &Expr, ty: &CqlType) -> bool {
         ExprKind::Map(_) => matches!(ty, CqlType::Map { .. }),
         ExprKind::Udt(_) => matches!(ty, CqlType::Udt { .. }),
         ExprKind::Tuple(items) => match items.as_slice() {
-            [only] => may_be(only, ty) || matches!(ty, CqlType::Tuple(_)),
+            [only] => is_coercible(only, ty) || matches!(ty, CqlType::Tuple(_)),
             _ => matches!(ty, CqlType::Tuple(_) | CqlType::Udt { .. }),
         },
         _ => false,
@@ -121,7 +121,7 @@ pub(crate) fn may_be(expr: &Expr, ty: &CqlType) -> bool {
 }
 
 /// The type that an open expression has as the argument of a function that takes many types.
-pub(crate) fn usual_type(expr: &Expr) -> Option<CqlType> {
+pub(crate) fn default_type(expr: &Expr) -> Option<CqlType> {
     Some(match &expr.kind {
         ExprKind::Literal(literal) => match literal {
             Literal::Null => return None,
@@ -138,15 +138,15 @@ pub(crate) fn usual_type(expr: &Expr) -> Option<CqlType> {
             Literal::Duration(_) => CqlType::Duration,
         },
         ExprKind::List(items) => CqlType::List {
-            element: Arc::new(usual_type(items.first()?)?),
+            element: Arc::new(default_type(items.first()?)?),
             frozen: true,
         },
         ExprKind::Set(items) => CqlType::Set {
-            element: Arc::new(usual_type(items.first()?)?),
+            element: Arc::new(default_type(items.first()?)?),
             frozen: true,
         },
         ExprKind::Tuple(items) => {
-            CqlType::Tuple(items.iter().map(usual_type).collect::<Option<_>>()?)
+            CqlType::Tuple(items.iter().map(default_type).collect::<Option<_>>()?)
         }
         _ => return None,
     })

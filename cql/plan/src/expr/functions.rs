@@ -4,7 +4,7 @@
 //! name, arguments ─ choose ─► &'static Function ─ Given { values, types, returns } ─► bytes
 //! ```
 //!
-//! A function takes serialized arguments and gives a serialized value; clock and chance come with the [`BindContext`].
+//! A function takes serialized arguments and gives a serialized value; clock and randomness come with the [`BindContext`].
 //! One name may have several rows; the types of the arguments choose among them.
 
 mod blob;
@@ -16,18 +16,18 @@ mod mask;
 mod math;
 mod operator;
 mod part;
-mod precise;
+mod big_math;
 mod text;
 mod time;
 mod vector;
 
 pub(crate) use collection::{GREATEST, LIST};
 pub(crate) use convert::{CAST, can_cast};
-pub(crate) use function::{Function, Given, Returned, Shape};
+pub(crate) use function::{Function, Invocation, ReturnType, ParameterType};
 pub(crate) use ids::mix;
 pub(crate) use operator::{operator, result_of};
 pub(crate) use part::{
-    ELEMENT, FACT, FACT_OF_PART, FACT_OF_SLICE, FACTS_OF_SLICE, FIELD, ONLY_FIELDS, SLICE,
+    ELEMENT, METADATA, METADATA_OF_PART, METADATA_OF_SLICE, ELEMENT_METADATA_OF_SLICE, FIELD, ONLY_FIELDS, SLICE,
 };
 pub(crate) use text::TO_JSON;
 pub(crate) use text::{FROM_JSON, JSON_ROW};

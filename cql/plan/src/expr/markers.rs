@@ -6,7 +6,7 @@ use cql_schema::{ColumnKind, Table};
 use cql_syntax::Marker;
 use cql_types::CqlType;
 
-use crate::error::{PlanError, Topic};
+use crate::error::{PlanError, DiagnosticCode};
 use crate::expr::term::Term;
 
 /// The column, argument or clause that a term is for.
@@ -43,7 +43,7 @@ pub fn check_count(markers: &[Variable], values: usize) -> Result<(), PlanError>
         "Invalid amount of bind variables: expected {} but {values} were bound",
         markers.len()
     ))
-    .about(Topic::Markers))
+    .with_code(DiagnosticCode::Markers))
 }
 
 /// Collects the markers while a statement is compiled.

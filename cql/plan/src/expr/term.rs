@@ -11,8 +11,8 @@ use cql_types::{
     Bound, CqlType, normalize, push_count, push_element, push_vector_element, validate,
 };
 
-use crate::error::{PlanError, PlanErrorKind, Topic};
-use crate::expr::functions::{Function, Given};
+use crate::error::{PlanError, PlanErrorKind, DiagnosticCode};
+use crate::expr::functions::{Function, Invocation};
 use crate::expr::values::{BindContext, BindValues};
 
 /// A compiled term; `C` is what it can read of a row, nothing outside of selections.
@@ -67,7 +67,7 @@ impl<C> Call<C> {
             failed.name = name;
             failed.argument_types = self.types.iter().map(ToString::to_string).collect();
         }
-        error.about(Topic::Function)
+        error.with_code(DiagnosticCode::Function)
     }
 }
 
@@ -180,7 +180,7 @@ impl<C> Term<C> {
             Self::Marker { index, ty, name } => match values.get(*index) {
                 Bound::Value(bytes) => normalize(ty, bytes).map(Bound::Value).map_err(|error| {
                     PlanError::invalid(format!("Invalid value for {name}: {error}"))
-                        .about(Topic::Value)
+                        .with_code(DiagnosticCode::Value)
                 })?,
                 Bound::Null => Bound::Null,
                 Bound::Unset => Bound::Unset,
@@ -194,7 +194,7 @@ impl<C> Term<C> {
             Self::Call(call) => {
                 let inside =
                     (!call.function.takes_unset()).then_some("the arguments of a function");
-                let given = Given {
+                let given = Invocation {
                     values: &all_set(&call.arguments, inside, row, values, ctx)?,
                     types: &call.types,
                     returns: &call.returns,

@@ -33,7 +33,7 @@ impl BindValues for [Bound<&[u8]>] {
     }
 }
 
-/// The node's clock and chance, read once a request.
+/// The node's clock and randomness, read once a request.
 #[derive(Debug, Clone, Copy)]
 pub struct BindContext {
     /// The write time in µs when the statement has none of its own: the client's, else the node's.
@@ -62,7 +62,7 @@ pub struct KeyLimits {
 
 impl KeyLimits {
     /// Those of a node that is not told otherwise.
-    pub const USUAL: Self = Self {
+    pub const DEFAULT: Self = Self {
         partitions: 20_000,
         rows: 20_000,
     };

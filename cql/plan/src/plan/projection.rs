@@ -76,12 +76,12 @@ pub(crate) enum Source {
     Ttl(usize),
     Token,
     /// An aggregate, known after the last row.
-    Total(usize),
+    Accumulator(usize),
 }
 
 impl Source {
     pub(crate) fn is_aggregate(&self) -> bool {
-        matches!(self, Self::Total(_))
+        matches!(self, Self::Accumulator(_))
     }
 }
 
@@ -166,7 +166,7 @@ impl Projection {
         ty: CqlType,
     ) -> Term<Source> {
         self.aggregates.push(Aggregated { aggregate, of, ty });
-        Term::Column(Source::Total(self.aggregates.len() - 1))
+        Term::Column(Source::Accumulator(self.aggregates.len() - 1))
     }
 
     /// Whether a row of the result is about all rows, or about a group.

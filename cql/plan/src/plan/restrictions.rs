@@ -5,13 +5,13 @@ use cql_syntax::{ComparisonOperator, Span};
 use cql_types::quoted;
 
 use crate::expr::Term;
-use crate::plan::choice::{Choice, TupleChoice, TupleTerm};
+use crate::plan::key_values::{ValueSet, TupleSet, TupleTerm};
 
 /// A compiled WHERE clause.
 #[derive(Debug)]
 pub(crate) struct Restrictions {
     /// The choice of each partition key column; `None` where there is none.
-    pub(crate) partition: Vec<Option<Choice>>,
+    pub(crate) partition: Vec<Option<ValueSet>>,
     /// Bounds on the token.
     pub(crate) tokens: Vec<TokenBound>,
     /// The rows of each partition.
@@ -77,7 +77,7 @@ impl Restrictions {
 
     /// A primary key under which these relations need no filter, if there is one: first the columns with values, then the one with
     /// a range, then what keeps the rows apart.
-    pub(crate) fn better_key(&self, table: &Table) -> Option<String> {
+    pub(crate) fn suggested_key(&self, table: &Table) -> Option<String> {
         let (named, rest) = table.clustering().split_at(self.clustering.prefix_len());
         let partition = table
             .partition_key()
@@ -148,7 +148,7 @@ pub(crate) enum FilterTest {
     /// A comparison.
     Compare(ComparisonOperator, Term),
     /// `IN`.
-    In(Choice),
+    In(ValueSet),
     /// `CONTAINS`: an element or a value.
     Contains(Term),
     /// `CONTAINS KEY`.
@@ -170,8 +170,8 @@ pub(crate) struct ClusteringRestriction {
     pub(crate) prefix: Vec<PrefixPart>,
     /// Ranges over the columns that follow the prefix.
     pub(crate) ranges: Vec<RangeBound>,
-    /// `!=` and `NOT IN` of these: holes in the range.
-    pub(crate) holes: Vec<PrefixPart>,
+    /// `!=` and `NOT IN` of these: exclusions from the range.
+    pub(crate) exclusions: Vec<PrefixPart>,
 }
 
 impl ClusteringRestriction {
@@ -187,7 +187,7 @@ impl ClusteringRestriction {
 
     /// Whether something is said of the columns behind the prefix.
     pub(crate) fn has_range(&self) -> bool {
-        !self.ranges.is_empty() || !self.holes.is_empty()
+        !self.ranges.is_empty() || !self.exclusions.is_empty()
     }
 
     /// Whether it names one row.
@@ -199,7 +199,7 @@ impl ClusteringRestriction {
     pub(crate) fn has_one_prefix(&self) -> bool {
         self.prefix
             .iter()
-            .all(|part| matches!(part, PrefixPart::Single(Choice::One(_))))
+            .all(|part| matches!(part, PrefixPart::Single(ValueSet::One(_))))
     }
 }
 
@@ -207,9 +207,9 @@ impl ClusteringRestriction {
 #[derive(Debug, Clone)]
 pub(crate) enum PrefixPart {
     /// One column.
-    Single(Choice),
+    Single(ValueSet),
     /// Several columns, restricted together.
-    Tuple(usize, TupleChoice),
+    Tuple(usize, TupleSet),
 }
 
 impl PrefixPart {

@@ -8,14 +8,14 @@ use cql_syntax::{JsonDefault, Span};
 use cql_types::CqlType;
 
 use crate::expr::Term;
-use crate::plan::choice::Choice;
+use crate::plan::key_values::ValueSet;
 use crate::plan::restrictions::ClusteringRestriction;
 
 /// A planned INSERT, UPDATE or DELETE.
 #[derive(Debug)]
 pub struct WritePlan {
     pub(crate) table: Arc<Table>,
-    pub(crate) partition: Vec<Choice>,
+    pub(crate) partition: Vec<ValueSet>,
     pub(crate) clustering: ClusteringRestriction,
     pub(crate) target: Target,
     /// Changes of static columns, by number.

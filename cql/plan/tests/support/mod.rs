@@ -47,7 +47,7 @@ pub(crate) enum Outcome {
     #[allow(dead_code, reason = "not every test needs it")]
     Changed(Box<Delta>),
     /// It was refused: the code and the text.
-    Refused(String, String),
+    Forbidden(String, String),
 }
 
 impl Session {
@@ -75,13 +75,13 @@ impl Session {
     pub(crate) fn run(&mut self, text: &str) -> Outcome {
         let statement = match parse_statement(text) {
             Ok(statement) => statement,
-            Err(error) => return Outcome::Refused("SYNTAX".to_owned(), error.to_string()),
+            Err(error) => return Outcome::Forbidden("SYNTAX".to_owned(), error.to_string()),
         };
         let prepared = match prepare(&statement, &self.schema, self.keyspace.as_deref()) {
             Ok(prepared) => prepared,
             Err(error) => {
                 let code = format!("{:?}", error.kind).to_uppercase();
-                return Outcome::Refused(code, error.render(text));
+                return Outcome::Forbidden(code, error.render(text));
             }
         };
         match &prepared.kind {
@@ -93,7 +93,7 @@ impl Session {
                 Err(error) => {
                     let kind = format!("{:?}", error.kind);
                     let code = kind.split([' ', '{']).next().unwrap().to_uppercase();
-                    Outcome::Refused(code, error.to_string())
+                    Outcome::Forbidden(code, error.to_string())
                 }
             },
             PreparedKind::Use(keyspace) => {
@@ -121,7 +121,7 @@ impl Session {
         match self.run(text) {
             Outcome::Prepared(prepared) => *prepared,
             Outcome::Changed(_) => panic!("{text} changed the schema"),
-            Outcome::Refused(code, error) => panic!("{text}: {code} {error}"),
+            Outcome::Forbidden(code, error) => panic!("{text}: {code} {error}"),
         }
     }
 }

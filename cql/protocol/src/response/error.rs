@@ -20,7 +20,7 @@ pub use fields::{Failures, RateLimitedOperation, WriteType};
 macro_rules! errors {
     ($(
         #[doc = $doc:literal]
-        $name:ident = $code:literal $({ $( #[doc = $about:literal] $field:ident: $type:ty, )+ })?;
+        $name:ident = $code:literal $({ $( #[doc = $with_code:literal] $field:ident: $type:ty, )+ })?;
     )+) => {
         /// Code of an error.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -30,7 +30,7 @@ macro_rules! errors {
         /// An error code with the fields of its body.
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub enum ErrorKind {
-            $( #[doc = $doc] $name $({ $( #[doc = $about] $field: $type, )+ })?, )+
+            $( #[doc = $doc] $name $({ $( #[doc = $with_code] $field: $type, )+ })?, )+
         }
 
         impl ErrorCode {
@@ -194,7 +194,7 @@ pub struct ErrorBody {
     /// For a program: the code and its fields.
     pub kind: ErrorKind,
     /// Where a server explains it, if not under its code. It is not sent by itself.
-    pub topic: Option<&'static str>,
+    pub diagnostic_code: Option<&'static str>,
 }
 
 impl ErrorKind {
@@ -251,14 +251,14 @@ impl ErrorBody {
         Self {
             message: message.into(),
             kind,
-            topic: None,
+            diagnostic_code: None,
         }
     }
 
-    /// The same with a topic.
+    /// The same with a diagnostic code.
     #[must_use]
-    pub fn about(mut self, topic: &'static str) -> Self {
-        self.topic = Some(topic);
+    pub fn with_code(mut self, diagnostic_code: &'static str) -> Self {
+        self.diagnostic_code = Some(diagnostic_code);
         self
     }
 
@@ -310,7 +310,7 @@ impl ErrorBody {
         Ok(Self {
             message,
             kind: ErrorKind::read_fields(code, reader, version)?,
-            topic: None,
+            diagnostic_code: None,
         })
     }
 }

@@ -52,9 +52,9 @@ pub enum ExprKind {
     /// `token(a, b)`.
     Token(Vec<Expr>),
     /// `writetime(c)`, `maxwritetime(c)`, `ttl(c)`.
-    CellFact {
+    CellMetadata {
         /// Which fact.
-        fact: CellFact,
+        metadata: CellMetadata,
         /// The column, field or element.
         of: Box<Expr>,
     },
@@ -148,9 +148,9 @@ impl Literal {
     }
 }
 
-/// A fact of a cell that a selector can ask for.
+/// Metadata of a cell that a selector can ask for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum CellFact {
+pub enum CellMetadata {
     /// `writetime(c)`: microseconds since the epoch.
     WriteTime,
     /// `maxwritetime(c)`: the largest write time of a collection.
@@ -159,7 +159,7 @@ pub enum CellFact {
     Ttl,
 }
 
-impl CellFact {
+impl CellMetadata {
     /// The name of its function.
     #[must_use]
     pub const fn name(self) -> &'static str {
@@ -213,7 +213,7 @@ impl Expr {
             } => highest(items),
             ExprKind::Map(entries) => highest(entries.iter().flat_map(|(key, value)| [key, value])),
             ExprKind::Udt(fields) => highest(fields.iter().map(|(_, value)| value)),
-            ExprKind::CellFact { of: only, .. }
+            ExprKind::CellMetadata { of: only, .. }
             | ExprKind::Cast { value: only, .. }
             | ExprKind::TypeHint { value: only, .. }
             | ExprKind::Negate(only)

@@ -8,7 +8,7 @@ use super::tokens::{
     string_content, symbol,
 };
 use super::types::type_name;
-use crate::ast::{ArithmeticOp, CellFact, Expr, ExprKind, Literal, Marker, TypeName, TypeNameKind};
+use crate::ast::{ArithmeticOp, CellMetadata, Expr, ExprKind, Literal, Marker, TypeName, TypeNameKind};
 use crate::error::Problem;
 use crate::keyword::Keyword;
 use crate::token::{Symbol, Token, TokenKind};
@@ -214,12 +214,12 @@ fn call(input: Tokens<'_>, names: Names) -> Parsed<'_, ExprKind> {
             Ok((rest, ExprKind::CountRows))
         }
         Some(Keyword::Writetime) if names == Names::Columns => {
-            cell_fact(arguments, CellFact::WriteTime)
+            cell_metadata(arguments, CellMetadata::WriteTime)
         }
         Some(Keyword::Maxwritetime) if names == Names::Columns => {
-            cell_fact(arguments, CellFact::MaxWriteTime)
+            cell_metadata(arguments, CellMetadata::MaxWriteTime)
         }
-        Some(Keyword::Ttl) if names == Names::Columns => cell_fact(arguments, CellFact::Ttl),
+        Some(Keyword::Ttl) if names == Names::Columns => cell_metadata(arguments, CellMetadata::Ttl),
         _ => plain_call(input, names),
     }
 }
@@ -232,13 +232,13 @@ fn counts_rows(input: Tokens<'_>) -> bool {
     all && input.is_symbol(2, Symbol::RightParen)
 }
 
-fn cell_fact(input: Tokens<'_>, fact: CellFact) -> Parsed<'_, ExprKind> {
+fn cell_metadata(input: Tokens<'_>, metadata: CellMetadata) -> Parsed<'_, ExprKind> {
     let (rest, of) = in_parens(|input: Tokens<'_>| {
         let (rest, kind) = column(input)?;
         suffixes(rest, expr(input, rest, kind))
     })(input)?;
     let of = Box::new(of);
-    Ok((rest, ExprKind::CellFact { fact, of }))
+    Ok((rest, ExprKind::CellMetadata { metadata, of }))
 }
 
 fn plain_call(input: Tokens<'_>, names: Names) -> Parsed<'_, ExprKind> {

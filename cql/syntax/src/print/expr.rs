@@ -74,7 +74,7 @@ impl Display for Expr {
                 f.write_str("token")?;
                 in_parens(f, of)
             }
-            ExprKind::CellFact { fact, of } => write!(f, "{}({of})", fact.name()),
+            ExprKind::CellMetadata { metadata, of } => write!(f, "{}({of})", metadata.name()),
             ExprKind::Cast { value, to } => write!(f, "CAST({value} AS {to})"),
             ExprKind::TypeHint { ty, value } => write!(f, "({ty}) {value}"),
             ExprKind::Binary { op, left, right } => {

@@ -94,7 +94,7 @@ impl Aggregation {
                 self.reply.context.advance(rows);
                 yield_now().await;
             }
-            self.command.resume = groups.read_on(page.more.take());
+            self.command.resume = groups.resume_position(page.more.take());
             if self.command.resume.is_none() {
                 return Ok(Ok(groups));
             }

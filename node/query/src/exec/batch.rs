@@ -69,10 +69,10 @@ impl Binding {
         MarkerValues::new(&one.values, &statement.markers)
             .and_then(|values| plan.bind(&values, &context.of_statement(index)?, writes))
             .map_err(|error| failure::plan(&error, &statement.text))?;
-        caller.conceal(&mut writes.drafts, &statement.text)?;
+        caller.conceal(&mut writes.read_before_writes, &statement.text)?;
         self.writing.reply.terms.timeout = writes.timeout.or(caller.timeout);
         self.writing.reply.is_limited = writes.is_limited;
-        let drafts = std::mem::take(&mut writes.drafts);
+        let drafts = std::mem::take(&mut writes.read_before_writes);
         self.drafts
             .extend(StatementDraft::all_of(&statement.text, drafts));
         Ok(())

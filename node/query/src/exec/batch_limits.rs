@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cql_mutation::Mutation;
-use cql_plan::Topic;
+use cql_plan::DiagnosticCode;
 use cql_protocol::{ErrorBody, WriteType};
 use cql_schema::Schema;
 
@@ -20,7 +20,7 @@ pub(super) fn check_bytes(bytes: usize, most: usize) -> Result<(), ErrorBody> {
     Err(failure::invalid(format!(
         "Batch too large: {bytes} bytes, at most {most} are allowed; write it in parts"
     ))
-    .about(Topic::Limit.code()))
+    .with_code(DiagnosticCode::Limit.as_str()))
 }
 
 /// The warnings of a batch that may be written. Drivers know them by their first words.

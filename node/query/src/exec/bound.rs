@@ -76,7 +76,7 @@ impl Executor {
                 self.fetch(state, &command, reply, out)
             }
             Bound::Write(text, reply, writes) => {
-                let drafts = StatementDraft::all_of(&text, writes.drafts).collect();
+                let drafts = StatementDraft::all_of(&text, writes.read_before_writes).collect();
                 self.writing(state, reply)
                     .run(writes.mutations, drafts, out)
             }

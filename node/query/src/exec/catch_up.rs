@@ -15,7 +15,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use cql_plan::Topic;
+use cql_plan::DiagnosticCode;
 use cql_protocol::{ErrorBody, ErrorKind, Frame, Request};
 use cql_types::{HostId, Uuid};
 use node_coordinator::ShardView;
@@ -59,10 +59,10 @@ impl Barriers {
 
 /// Whether a newer schema may exist, and may make the statement valid.
 fn may_be_behind(state: &ShardView, error: &ErrorBody) -> bool {
-    let is_about = |topic: Topic| error.topic == Some(topic.code());
+    let is_about = |topic: DiagnosticCode| error.diagnostic_code == Some(topic.as_str());
     error.kind == ErrorKind::Invalid
-        && !is_about(Topic::Limit)
-        && !is_about(Topic::Unsupported)
+        && !is_about(DiagnosticCode::Limit)
+        && !is_about(DiagnosticCode::Unsupported)
         && state.topology.nodes.len() > 1
 }
 

@@ -88,7 +88,7 @@ fn tokens(bound: &Bound) -> Tokens {
         Bound::Read(read) => read_tokens(read.1.select.plan.table(), &read.0.partitions),
         Bound::Write(_, _, writes) => {
             let drafts = writes
-                .drafts
+                .read_before_writes
                 .iter()
                 .flat_map(|draft| read_tokens(draft.table(), &draft.command().partitions));
             writes

@@ -93,7 +93,7 @@ impl RowsReply {
             },
             routing: None,
             context: select.plan.row_context(values, context),
-            across: select.plan.across(values, context).map_err(failed)?,
+            across: select.plan.cross_partition_order(values, context).map_err(failed)?,
             described: match parameters.metadata_id {
                 Some(id) if id != select.columns.id() => Described::AsChanged,
                 _ if parameters.skip_metadata => Described::No,

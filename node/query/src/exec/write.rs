@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{Mutation, MutationsByPartition, PageLimit, ReadCommand, ReadResult};
-use cql_plan::{Draft, Topic, Writes};
+use cql_plan::{ReadBeforeWrite, DiagnosticCode, Writes};
 use cql_protocol::{ErrorBody, ErrorKind, RateLimitedOperation, WriteType};
 use node_auth::Inspection;
 use node_coordinator::{
@@ -48,12 +48,12 @@ const CONCEALED_BYTES_MAX: usize = 1 << 20;
 /// A write that must read first, and the text of its statement, into which errors point.
 pub(super) struct StatementDraft {
     text: Arc<str>,
-    draft: Draft,
+    draft: ReadBeforeWrite,
 }
 
 impl StatementDraft {
     /// The drafts of one statement.
-    pub(super) fn all_of(text: &Arc<str>, drafts: Vec<Draft>) -> impl Iterator<Item = Self> {
+    pub(super) fn all_of(text: &Arc<str>, drafts: Vec<ReadBeforeWrite>) -> impl Iterator<Item = Self> {
         drafts.into_iter().map(|draft| Self {
             text: Arc::clone(text),
             draft,
@@ -87,7 +87,7 @@ impl Execution<'_> {
         };
         bound.map_err(|error| failure::plan(&error, &self.statement.text))?;
         self.caller
-            .conceal(&mut writes.drafts, &self.statement.text)?;
+            .conceal(&mut writes.read_before_writes, &self.statement.text)?;
         let mut reply = WriteReply::new(self.responder, self.parameters.consistency, kind);
         reply.terms.timeout = writes.timeout.or(self.caller.timeout);
         reply.is_limited = writes.is_limited;
@@ -105,7 +105,7 @@ impl Executor {
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         let (reply, writes) = execution.writes(statement)?;
-        let drafts = StatementDraft::all_of(&execution.statement.text, writes.drafts).collect();
+        let drafts = StatementDraft::all_of(&execution.statement.text, writes.read_before_writes).collect();
         let writing = self.writing(state, reply);
         writing.run(writes.mutations, drafts, out)
     }
@@ -231,7 +231,7 @@ impl WriteExecution {
                 .iter()
                 .filter_map(|one| Some((one, schema.table_by_id(one.table)?)))
         };
-        let refused = |why| failure::invalid(why).about(Topic::Limit.code());
+        let refused = |why| failure::invalid(why).with_code(DiagnosticCode::Limit.as_str());
         // The statement that takes a guardrail away must get past it.
         if tables().any(|(_, table)| &*table.keyspace != "system") {
             inspection
@@ -337,7 +337,7 @@ impl WriteExecution {
     }
 
     /// Reads what a draft must know, at the level of the write.
-    async fn read(&self, draft: &Draft) -> Result<(ReadResult, LogPosition), ErrorBody> {
+    async fn read(&self, draft: &ReadBeforeWrite) -> Result<(ReadResult, LogPosition), ErrorBody> {
         let checked = self.coordinator.check_clock([draft.table().id]);
         checked.map_err(failure::clock)?;
         let command = ReadCommand {

@@ -11,12 +11,12 @@ use cql_types::{Bound, PartitionKey, Token, TupleIter, length_usize, push_elemen
 
 use crate::bind::project::row::{RowCells, View};
 use crate::bind::project::{RowContext, RowSink};
-use crate::error::{PlanError, Topic};
-use crate::expr::{BindContext, Row, Total, mix};
+use crate::error::{PlanError, DiagnosticCode};
+use crate::expr::{BindContext, Row, Accumulator, mix};
 use crate::plan::{Aggregated, Projection, ReadPlan, Source};
 
 /// The most bytes that the values of all aggregates of a statement may have: it can name the same large one many times.
-const KEPT_BYTES_MAX: usize = 32 << 20;
+const AGGREGATE_BYTES_MAX: usize = 32 << 20;
 
 /// How many groups a statement and its page may have, and how many bytes the page.
 #[derive(Debug, Clone, Copy)]
@@ -48,7 +48,7 @@ struct OpenGroup {
     keys: Range<Vec<u8>>,
     function: Option<Vec<u8>>,
     rank: Vec<u8>,
-    totals: Vec<Total>,
+    totals: Vec<Accumulator>,
 }
 
 #[derive(Debug)]
@@ -145,7 +145,7 @@ impl Groups {
 
     /// Where to read on, behind rows that were added and end at `more`; `None` if the page needs no more.
     #[must_use]
-    pub fn read_on(&self, more: Option<Box<Position>>) -> Option<Box<Position>> {
+    pub fn resume_position(&self, more: Option<Box<Position>>) -> Option<Box<Position>> {
         let mut more = more.filter(|_| !self.is_full)?;
         if self.left_in_partition == 0
             && self.open.is_none()
@@ -172,7 +172,7 @@ impl Groups {
             // The first groups may be among those that were not read.
             let why = "the groups of these partitions are too large to be ordered together";
             return Err(PlanError::invalid(why)
-                .about(Topic::Limit)
+                .with_code(DiagnosticCode::Limit)
                 .help("ask for one partition at a time"));
         }
         let left = self.limits.all.saturating_sub(self.closed.len() as u64);
@@ -227,14 +227,14 @@ impl Groups {
             return Ok(());
         };
         let (projection, count) = (&plan.projection, self.closed.len() as u64 + 1);
-        totals.resize(projection.aggregates.len(), Total::default());
+        totals.resize(projection.aggregates.len(), Accumulator::default());
         let totals = projection
             .aggregates
             .iter()
             .zip(&totals)
             .map(|(of, total)| total.finish(of.aggregate, &of.ty));
         let totals = Finished(totals.collect::<Result<_, _>>()?);
-        // Each group has chance of its own.
+        // Each group has randomness of its own.
         let own = BindContext {
             unique: mix(ctx.ctx.unique.wrapping_sub(count)),
             ..ctx.ctx
@@ -245,7 +245,7 @@ impl Groups {
                 Bound::Value(bytes) => push_element(Some(&bytes), &mut cells)?,
                 Bound::Null | Bound::Unset => push_element(None, &mut cells)?,
             }
-            check_kept(cells.len())?;
+            check_aggregate_bytes(cells.len())?;
         }
         self.bytes += (size_of::<ClosedGroup>() + rank.len() + cells.len()) as u64;
         self.closed.push(ClosedGroup { rank, cells });
@@ -259,7 +259,7 @@ impl Groups {
 impl OpenGroup {
     fn add(&mut self, projection: &Projection, view: &mut View<'_, '_>) -> Result<(), PlanError> {
         self.totals
-            .resize_with(projection.aggregates.len(), Total::default);
+            .resize_with(projection.aggregates.len(), Accumulator::default);
         let mut kept = 0;
         for (Aggregated { aggregate, of, ty }, total) in
             projection.aggregates.iter().zip(&mut self.totals)
@@ -267,21 +267,21 @@ impl OpenGroup {
             if total.is_open(*aggregate) {
                 view.emit(of, |value| total.add(*aggregate, ty, value))?;
             }
-            kept += total.kept_bytes();
-            check_kept(kept)?;
+            kept += total.retained_bytes();
+            check_aggregate_bytes(kept)?;
         }
         Ok(())
     }
 }
 
-fn check_kept(bytes: usize) -> Result<(), PlanError> {
-    if bytes <= KEPT_BYTES_MAX {
+fn check_aggregate_bytes(bytes: usize) -> Result<(), PlanError> {
+    if bytes <= AGGREGATE_BYTES_MAX {
         return Ok(());
     }
     let why = format!(
-        "the aggregates of this statement keep more than {KEPT_BYTES_MAX} bytes; ask for fewer at a time"
+        "the aggregates of this statement keep more than {AGGREGATE_BYTES_MAX} bytes; ask for fewer at a time"
     );
-    Err(PlanError::invalid(why).about(Topic::Limit))
+    Err(PlanError::invalid(why).with_code(DiagnosticCode::Limit))
 }
 
 /// The results of all aggregates.
@@ -290,7 +290,7 @@ struct Finished(Vec<Option<Vec<u8>>>);
 impl Row<Source> for Finished {
     fn value(&self, source: &Source) -> Option<Cow<'_, [u8]>> {
         match source {
-            Source::Total(index) => self.0.get(*index)?.as_deref().map(Cow::Borrowed),
+            Source::Accumulator(index) => self.0.get(*index)?.as_deref().map(Cow::Borrowed),
             // Beside aggregates everything else is one too.
             other => unreachable!("{other:?} after the last row"),
         }

@@ -12,11 +12,11 @@ use crate::expr::{BindContext, Row, Term, mix};
 use crate::plan::{Projection, Source};
 
 /// Results that look at more columns than this cost an allocation.
-const USUAL_COLUMNS: usize = 8;
+const INLINE_COLUMNS: usize = 8;
 
 /// The cells of one row, by slot.
 pub(super) struct RowCells<'r> {
-    few: [Option<ColumnRef<'r>>; USUAL_COLUMNS],
+    few: [Option<ColumnRef<'r>>; INLINE_COLUMNS],
     many: Vec<Option<ColumnRef<'r>>>,
 }
 
@@ -25,8 +25,8 @@ impl<'r> RowCells<'r> {
     pub(super) fn new(projection: &Projection) -> Self {
         let slots = projection.slots.len();
         Self {
-            few: [const { None }; USUAL_COLUMNS],
-            many: if slots > USUAL_COLUMNS {
+            few: [const { None }; INLINE_COLUMNS],
+            many: if slots > INLINE_COLUMNS {
                 vec![None; slots]
             } else {
                 Vec::new()
@@ -172,7 +172,7 @@ impl<'r, 'c> View<'r, 'c> {
         &'v self,
         term: &'v Term<Source>,
     ) -> Result<Option<Cow<'v, [u8]>>, PlanError> {
-        // Each row has chance of its own.
+        // Each row has randomness of its own.
         let ctx = BindContext {
             unique: mix(self.ctx.ctx.unique.wrapping_add(self.rows)),
             ..self.ctx.ctx
@@ -197,16 +197,16 @@ impl<'r, 'c> View<'r, 'c> {
     }
 
     /// What is said of a cell, or the list of it for all parts of a collection.
-    fn fact<const N: usize>(
+    fn metadata<const N: usize>(
         &self,
         slot: usize,
-        fact: impl Fn(&CellRef<'_>) -> Option<[u8; N]>,
+        metadata: impl Fn(&CellRef<'_>) -> Option<[u8; N]>,
     ) -> Option<Cow<'_, [u8]>> {
         match self.column(slot)? {
-            (_, ColumnRef::Simple(cell)) => Some(Cow::Owned(fact(&cell)?.to_vec())),
+            (_, ColumnRef::Simple(cell)) => Some(Cow::Owned(metadata(&cell)?.to_vec())),
             (ty, ColumnRef::Complex(complex)) => {
-                let (now, mut facts) = (self.ctx.ctx.now, Vec::new());
-                assemble_cell_metadata(ty, &complex, now, fact, &mut facts).then_some(Cow::Owned(facts))
+                let (now, mut element_metadata) = (self.ctx.ctx.now, Vec::new());
+                assemble_cell_metadata(ty, &complex, now, metadata, &mut element_metadata).then_some(Cow::Owned(element_metadata))
             }
         }
     }
@@ -233,16 +233,16 @@ impl Row<Source> for View<'_, '_> {
                 }
             },
             Source::WriteTime(slot) => {
-                self.fact(*slot, |cell| Some(cell.timestamp.0.to_be_bytes()))
+                self.metadata(*slot, |cell| Some(cell.timestamp.0.to_be_bytes()))
             }
-            Source::Ttl(slot) => self.fact(*slot, |cell| {
+            Source::Ttl(slot) => self.metadata(*slot, |cell| {
                 Some(i32::try_from(cell.ttl_left(now)?).ok()?.to_be_bytes())
             }),
             Source::Token => {
                 let token = self.row?.partition.token.0;
                 Some(Cow::Owned(token.to_be_bytes().to_vec()))
             }
-            Source::Total(_) => unreachable!("an aggregate before the last row"),
+            Source::Accumulator(_) => unreachable!("an aggregate before the last row"),
         }
     }
 }

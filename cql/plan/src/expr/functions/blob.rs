@@ -2,7 +2,7 @@
 
 use cql_types::{CqlType, validate};
 
-use super::function::{Answer, Function, Given, Returned, Shape};
+use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
 use crate::error::PlanError;
 
 /// Two functions a type, each with its old spelling.
@@ -11,14 +11,14 @@ macro_rules! conversions {
         &[$(
             Function::new(
                 &[$to, $old_to],
-                &[Shape::Is(CqlType::$ty)],
-                Returned::Is(CqlType::Blob),
+                &[ParameterType::Is(CqlType::$ty)],
+                ReturnType::Is(CqlType::Blob),
                 as_is,
             ),
             Function::new(
                 &[$from, $old_from],
-                &[Shape::Is(CqlType::Blob)],
-                Returned::Is(CqlType::$ty),
+                &[ParameterType::Is(CqlType::Blob)],
+                ReturnType::Is(CqlType::$ty),
                 checked,
             ),
         )*]
@@ -48,11 +48,11 @@ pub(super) static TABLE: &[Function] = conversions! {
     Varint: "varint_as_blob" "varintasblob" "blob_as_varint" "blobasvarint";
 };
 
-fn as_is(given: &Given<'_>) -> Answer {
+fn as_is(given: &Invocation<'_>) -> FunctionResult {
     Ok(given.value(0).map(<[u8]>::to_vec))
 }
 
-fn checked(given: &Given<'_>) -> Answer {
+fn checked(given: &Invocation<'_>) -> FunctionResult {
     let Some(bytes) = given.value(0) else {
         return Ok(None);
     };

@@ -2,20 +2,20 @@
 
 use cql_types::{CqlType, ListIter, MapIter, push_count, push_element};
 
-use super::function::{Answer, Function, Given, Returned, Shape};
-use crate::expr::aggregate::{Aggregate, Total};
+use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
+use crate::expr::aggregate::{Aggregate, Accumulator};
 
 pub(super) static TABLE: &[Function] = &[
-    Function::new(&["map_keys"], &[Shape::Map], Returned::Keys, |given| {
+    Function::new(&["map_keys"], &[ParameterType::Map], ReturnType::Keys, |given| {
         sequence(entries(given).map(|(key, _)| Some(key)))
     }),
-    Function::new(&["map_values"], &[Shape::Map], Returned::Values, |given| {
+    Function::new(&["map_values"], &[ParameterType::Map], ReturnType::Values, |given| {
         sequence(entries(given).map(|(_, value)| Some(value)))
     }),
     Function::new(
         &["collection_count"],
-        &[Shape::Collection],
-        Returned::Is(CqlType::Int),
+        &[ParameterType::Collection],
+        ReturnType::Is(CqlType::Int),
         // The count stands before the elements.
         |given| {
             Ok(given
@@ -25,47 +25,47 @@ pub(super) static TABLE: &[Function] = &[
     ),
     Function::new(
         &["collection_min"],
-        &[Shape::ListOrSet],
-        Returned::Element,
+        &[ParameterType::ListOrSet],
+        ReturnType::Element,
         |given| total(given, Aggregate::Min),
     ),
     Function::new(
         &["collection_max"],
-        &[Shape::ListOrSet],
-        Returned::Element,
+        &[ParameterType::ListOrSet],
+        ReturnType::Element,
         |given| total(given, Aggregate::Max),
     ),
     Function::new(
         &["collection_sum"],
-        &[Shape::Numbers],
-        Returned::Element,
+        &[ParameterType::Numbers],
+        ReturnType::Element,
         |given| total(given, Aggregate::Sum),
     ),
     Function::new(
         &["collection_avg"],
-        &[Shape::Numbers],
-        Returned::Element,
+        &[ParameterType::Numbers],
+        ReturnType::Element,
         |given| total(given, Aggregate::Average),
     ),
 ];
 
 /// The greatest of what `writetime` says of the parts of a value.
-pub(crate) static GREATEST: Function = Function::new(&[], &[], Returned::First, |given| {
+pub(crate) static GREATEST: Function = Function::new(&[], &[], ReturnType::First, |given| {
     total(given, Aggregate::Max)
 });
 
 /// `[a, b]` in a selection, whose columns may be null.
-pub(crate) static LIST: Function = Function::new(&[], &[], Returned::First, |given| {
+pub(crate) static LIST: Function = Function::new(&[], &[], ReturnType::First, |given| {
     sequence(given.values.iter().map(Option::as_deref))
 })
 .with_nulls();
 
-fn entries<'m>(given: &'m Given<'_>) -> MapIter<'m> {
+fn entries<'m>(given: &'m Invocation<'_>) -> MapIter<'m> {
     MapIter::trusted(given.value(0).unwrap_or_default())
 }
 
 /// A list, or a set if the parts are in order.
-fn sequence<'m>(parts: impl Iterator<Item = Option<&'m [u8]>> + Clone) -> Answer {
+fn sequence<'m>(parts: impl Iterator<Item = Option<&'m [u8]>> + Clone) -> FunctionResult {
     let mut out = Vec::new();
     push_count(parts.clone().count(), &mut out)?;
     for part in parts {
@@ -74,8 +74,8 @@ fn sequence<'m>(parts: impl Iterator<Item = Option<&'m [u8]>> + Clone) -> Answer
     Ok(Some(out))
 }
 
-fn total(given: &Given<'_>, aggregate: Aggregate) -> Answer {
-    let mut total = Total::default();
+fn total(given: &Invocation<'_>, aggregate: Aggregate) -> FunctionResult {
+    let mut total = Accumulator::default();
     for element in ListIter::trusted(given.value(0).unwrap_or_default()) {
         total.add(aggregate, given.returns, element)?;
     }

@@ -2,12 +2,12 @@
 
 use cql_types::{CqlType, to_text};
 
-use super::function::{Answer, Function, Given, Returned};
+use super::function::{FunctionResult, Function, Invocation, ReturnType};
 use super::time::date;
 use crate::expr::number::{Number, check_digits, is_number};
 
 /// `CAST(x AS t)`: the type of the result is the one that is asked for.
-pub(crate) static CAST: Function = Function::new(&[], &[], Returned::First, cast);
+pub(crate) static CAST: Function = Function::new(&[], &[], ReturnType::First, cast);
 
 /// Whether a value of one type can become one of the other.
 pub(crate) fn can_cast(from: &CqlType, to: &CqlType) -> bool {
@@ -35,7 +35,7 @@ pub(crate) fn can_cast(from: &CqlType, to: &CqlType) -> bool {
     }
 }
 
-fn cast(given: &Given<'_>) -> Answer {
+fn cast(given: &Invocation<'_>) -> FunctionResult {
     let Some(bytes) = given.value(0) else {
         return Ok(None);
     };

@@ -9,21 +9,21 @@ use crate::error::PlanError;
 use crate::expr::values::BindContext;
 
 /// A serialized value, or null.
-pub(crate) type Answer = Result<Option<Vec<u8>>, PlanError>;
+pub(crate) type FunctionResult = Result<Option<Vec<u8>>, PlanError>;
 
 /// A native function.
 pub(crate) struct Function {
     /// Its name, then its older spelling if it has one. Without any only the planner can call it.
     pub(crate) names: &'static [&'static str],
-    pub(crate) arguments: &'static [Shape],
-    pub(crate) returns: Returned,
+    pub(crate) arguments: &'static [ParameterType],
+    pub(crate) returns: ReturnType,
     pub(crate) nulls: Nulls,
-    pub(crate) run: fn(&Given<'_>) -> Answer,
+    pub(crate) run: fn(&Invocation<'_>) -> FunctionResult,
 }
 
 /// The type that an argument must have.
 #[derive(Debug, Clone)]
-pub(crate) enum Shape {
+pub(crate) enum ParameterType {
     Is(CqlType),
     /// Of the type of the first argument.
     First,
@@ -41,7 +41,7 @@ pub(crate) enum Shape {
 
 /// The type of a result.
 #[derive(Debug, Clone)]
-pub(crate) enum Returned {
+pub(crate) enum ReturnType {
     Is(CqlType),
     /// That of the first argument.
     First,
@@ -65,7 +65,7 @@ pub(crate) enum Nulls {
 }
 
 /// The arguments of a call, and everything else that it may depend on.
-pub(crate) struct Given<'a> {
+pub(crate) struct Invocation<'a> {
     pub(crate) values: &'a [Option<Cow<'a, [u8]>>],
     pub(crate) types: &'a [CqlType],
     pub(crate) returns: &'a CqlType,
@@ -78,9 +78,9 @@ impl Function {
     /// A function of which any null makes the result null.
     pub(super) const fn new(
         names: &'static [&'static str],
-        arguments: &'static [Shape],
-        returns: Returned,
-        run: fn(&Given<'_>) -> Answer,
+        arguments: &'static [ParameterType],
+        returns: ReturnType,
+        run: fn(&Invocation<'_>) -> FunctionResult,
     ) -> Self {
         Self {
             names,
@@ -109,7 +109,7 @@ impl Function {
     }
 
     /// Evaluates the function.
-    pub(crate) fn call(&self, given: &Given<'_>) -> Answer {
+    pub(crate) fn call(&self, given: &Invocation<'_>) -> FunctionResult {
         let has_null = given.values.iter().any(Option::is_none);
         if has_null && self.nulls == Nulls::GiveNull {
             Ok(None)
@@ -125,7 +125,7 @@ impl fmt::Debug for Function {
     }
 }
 
-impl Given<'_> {
+impl Invocation<'_> {
     /// The bytes of an argument; none if it is null or was not given.
     pub(super) fn value(&self, index: usize) -> Option<&[u8]> {
         self.values.get(index)?.as_deref()

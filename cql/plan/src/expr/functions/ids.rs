@@ -2,10 +2,10 @@
 
 use cql_types::{CqlType, Uuid, timeuuid_from};
 
-use super::function::{Answer, Function, Given, Returned};
+use super::function::{FunctionResult, Function, Invocation, ReturnType};
 use crate::expr::values::BindContext;
 
-const TIMEUUID: Returned = Returned::Is(CqlType::TimeUuid);
+const TIMEUUID: ReturnType = ReturnType::Is(CqlType::TimeUuid);
 
 pub(super) static TABLE: &[Function] = &[
     Function::new(&["now"], &[], TIMEUUID, new_timeuuid),
@@ -15,12 +15,12 @@ pub(super) static TABLE: &[Function] = &[
         TIMEUUID,
         new_timeuuid,
     ),
-    Function::new(&["uuid"], &[], Returned::Is(CqlType::Uuid), random_uuid),
+    Function::new(&["uuid"], &[], ReturnType::Is(CqlType::Uuid), random_uuid),
 ];
 
 /// A timeuuid of the node's time. The statements of a batch share that time, and their ids ascend by the 16 bits after it.
-fn new_timeuuid(given: &Given<'_>) -> Answer {
-    let [_, _, mut node @ ..] = chance(given.ctx, given.serial).to_be_bytes();
+fn new_timeuuid(given: &Invocation<'_>) -> FunctionResult {
+    let [_, _, mut node @ ..] = random(given.ctx, given.serial).to_be_bytes();
     let [_, low] = given.ctx.statement.to_be_bytes();
     // These bytes compare as signed numbers, so their upper bits are flipped.
     let sequence = (given.ctx.statement >> 2) ^ 0x80;
@@ -30,8 +30,8 @@ fn new_timeuuid(given: &Given<'_>) -> Answer {
     Ok(Some(uuid.as_bytes().to_vec()))
 }
 
-fn random_uuid(given: &Given<'_>) -> Answer {
-    let high = chance(given.ctx, given.serial);
+fn random_uuid(given: &Invocation<'_>) -> FunctionResult {
+    let high = random(given.ctx, given.serial);
     let low = mix(high ^ given.ctx.node_time.cast_unsigned());
     let bits = (u128::from(high) << 64) | u128::from(low);
     let version = (bits & !(0xf << 76)) | (0x4 << 76);
@@ -40,7 +40,7 @@ fn random_uuid(given: &Given<'_>) -> Answer {
 }
 
 /// A number for one call of one request.
-fn chance(ctx: &BindContext, serial: u64) -> u64 {
+fn random(ctx: &BindContext, serial: u64) -> u64 {
     mix(mix(ctx.unique).wrapping_add(serial))
 }
 

@@ -5,62 +5,62 @@ use md5::{Digest as _, Md5};
 use sha1::Sha1;
 use sha2::{Sha224, Sha256, Sha384, Sha512, Sha512_224, Sha512_256};
 
-use super::function::{Answer, Function, Given, Returned, Shape};
+use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
 use crate::error::PlanError;
 
-const INT: Shape = Shape::Is(CqlType::Int);
+const INT: ParameterType = ParameterType::Is(CqlType::Int);
 
-const TEXT: Shape = Shape::Is(CqlType::Text);
+const TEXT: ParameterType = ParameterType::Is(CqlType::Text);
 
-const BLOB: Returned = Returned::Is(CqlType::Blob);
+const BLOB: ReturnType = ReturnType::Is(CqlType::Blob);
 
 pub(super) static TABLE: &[Function] = &[
-    Function::new(&["mask_null"], &[Shape::Any], Returned::First, |_| Ok(None)),
-    Function::new(&["mask_default"], &[Shape::Any], Returned::First, |given| {
+    Function::new(&["mask_null"], &[ParameterType::Any], ReturnType::First, |_| Ok(None)),
+    Function::new(&["mask_default"], &[ParameterType::Any], ReturnType::First, |given| {
         hidden(given.returns).map(Some)
     })
     .with_nulls(),
     Function::new(
         &["mask_replace"],
-        &[Shape::Any, Shape::First],
-        Returned::First,
+        &[ParameterType::Any, ParameterType::First],
+        ReturnType::First,
         |given| Ok(given.value(1).map(<[u8]>::to_vec)),
     )
     .with_nulls(),
-    Function::new(&["mask_hash"], &[Shape::Any], BLOB, hash).with_nulls(),
-    Function::new(&["mask_hash"], &[Shape::Any, TEXT], BLOB, hash).with_nulls(),
+    Function::new(&["mask_hash"], &[ParameterType::Any], BLOB, hash).with_nulls(),
+    Function::new(&["mask_hash"], &[ParameterType::Any, TEXT], BLOB, hash).with_nulls(),
     Function::new(
         &["mask_inner"],
-        &[Shape::Text, INT, INT],
-        Returned::First,
+        &[ParameterType::Text, INT, INT],
+        ReturnType::First,
         inner,
     )
     .with_nulls(),
     Function::new(
         &["mask_inner"],
-        &[Shape::Text, INT, INT, TEXT],
-        Returned::First,
+        &[ParameterType::Text, INT, INT, TEXT],
+        ReturnType::First,
         inner,
     )
     .with_nulls(),
     Function::new(
         &["mask_outer"],
-        &[Shape::Text, INT, INT],
-        Returned::First,
+        &[ParameterType::Text, INT, INT],
+        ReturnType::First,
         outer,
     )
     .with_nulls(),
     Function::new(
         &["mask_outer"],
-        &[Shape::Text, INT, INT, TEXT],
-        Returned::First,
+        &[ParameterType::Text, INT, INT, TEXT],
+        ReturnType::First,
         outer,
     )
     .with_nulls(),
 ];
 
 /// The digest of a value, by the name that Java has for the algorithm.
-fn hash(given: &Given<'_>) -> Answer {
+fn hash(given: &Invocation<'_>) -> FunctionResult {
     let Some(value) = given.value(0) else {
         return Ok(None);
     };
@@ -140,16 +140,16 @@ fn hidden_fields<'t>(types: impl Iterator<Item = &'t CqlType>) -> Result<Vec<u8>
 }
 
 /// Covers all but so many characters at both ends.
-fn inner(given: &Given<'_>) -> Answer {
+fn inner(given: &Invocation<'_>) -> FunctionResult {
     covered(given, |at, begin, end| at >= begin && at < end)
 }
 
 /// Covers so many characters at both ends.
-fn outer(given: &Given<'_>) -> Answer {
+fn outer(given: &Invocation<'_>) -> FunctionResult {
     covered(given, |at, begin, end| at < begin || at >= end)
 }
 
-fn covered(given: &Given<'_>, is_covered: fn(usize, usize, usize) -> bool) -> Answer {
+fn covered(given: &Invocation<'_>, is_covered: fn(usize, usize, usize) -> bool) -> FunctionResult {
     let Some(text) = given.value(0).map(String::from_utf8_lossy) else {
         return Ok(None);
     };

@@ -3,15 +3,15 @@
 use cql_types::Decimal;
 use num_bigint::BigInt;
 
-use super::function::{Answer, Function, Given, Returned, Shape};
-use super::precise;
+use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
+use super::big_math;
 use crate::error::PlanError;
 use crate::expr::number::Number;
 
-const NUMBER: &[Shape] = &[Shape::Number];
+const NUMBER: &[ParameterType] = &[ParameterType::Number];
 
 pub(super) static TABLE: &[Function] = &[
-    Function::new(&["abs"], NUMBER, Returned::First, |given| {
+    Function::new(&["abs"], NUMBER, ReturnType::First, |given| {
         number(given, |number| {
             Ok(match number {
                 Number::Whole(whole) => Number::Whole(whole.wrapping_abs()),
@@ -25,21 +25,21 @@ pub(super) static TABLE: &[Function] = &[
             })
         })
     }),
-    Function::new(&["exp"], NUMBER, Returned::First, |given| {
-        number(given, |number| either(&number, f64::exp, precise::exp))
+    Function::new(&["exp"], NUMBER, ReturnType::First, |given| {
+        number(given, |number| either(&number, f64::exp, big_math::exp))
     }),
-    Function::new(&["log"], NUMBER, Returned::First, |given| {
-        number(given, |number| either(&number, f64::ln, precise::ln))
+    Function::new(&["log"], NUMBER, ReturnType::First, |given| {
+        number(given, |number| either(&number, f64::ln, big_math::ln))
     }),
-    Function::new(&["log10"], NUMBER, Returned::First, |given| {
-        number(given, |number| either(&number, f64::log10, precise::log10))
+    Function::new(&["log10"], NUMBER, ReturnType::First, |given| {
+        number(given, |number| either(&number, f64::log10, big_math::log10))
     }),
-    Function::new(&["round"], NUMBER, Returned::First, |given| {
+    Function::new(&["round"], NUMBER, ReturnType::First, |given| {
         number(given, rounded)
     }),
 ];
 
-fn number(given: &Given<'_>, run: fn(Number) -> Result<Number, PlanError>) -> Answer {
+fn number(given: &Invocation<'_>, run: fn(Number) -> Result<Number, PlanError>) -> FunctionResult {
     let bytes = given.value(0).unwrap_or_default();
     Number::decode(given.ty(0), bytes)?
         .map(|number| run(number)?.encode(given.returns))

@@ -3,28 +3,28 @@
 use cql_syntax::ArithmeticOp;
 use cql_types::{CqlDuration, CqlType};
 
-use super::function::{Answer, Function, Given, Returned};
+use super::function::{FunctionResult, Function, Invocation, ReturnType};
 use super::time::date;
 use crate::error::PlanError;
 use crate::expr::number::{Number, is_number};
 
-static ADD: Function = Function::new(&[], &[], Returned::First, |given| {
+static ADD: Function = Function::new(&[], &[], ReturnType::First, |given| {
     calculate(ArithmeticOp::Add, given)
 });
 
-static SUBTRACT: Function = Function::new(&[], &[], Returned::First, |given| {
+static SUBTRACT: Function = Function::new(&[], &[], ReturnType::First, |given| {
     calculate(ArithmeticOp::Subtract, given)
 });
 
-static MULTIPLY: Function = Function::new(&[], &[], Returned::First, |given| {
+static MULTIPLY: Function = Function::new(&[], &[], ReturnType::First, |given| {
     calculate(ArithmeticOp::Multiply, given)
 });
 
-static DIVIDE: Function = Function::new(&[], &[], Returned::First, |given| {
+static DIVIDE: Function = Function::new(&[], &[], ReturnType::First, |given| {
     calculate(ArithmeticOp::Divide, given)
 });
 
-static REMAINDER: Function = Function::new(&[], &[], Returned::First, |given| {
+static REMAINDER: Function = Function::new(&[], &[], ReturnType::First, |given| {
     calculate(ArithmeticOp::Remainder, given)
 });
 
@@ -82,7 +82,7 @@ fn wider(left: &CqlType, right: &CqlType) -> CqlType {
     clippy::cast_precision_loss,
     reason = "a bigint beside a decimal is rounded in the ecosystem, too"
 )]
-fn calculate(op: ArithmeticOp, given: &Given<'_>) -> Answer {
+fn calculate(op: ArithmeticOp, given: &Invocation<'_>) -> FunctionResult {
     let (left, right) = (
         given.value(0).unwrap_or_default(),
         given.value(1).unwrap_or_default(),

@@ -4,10 +4,10 @@ use std::cmp::Ordering;
 
 use cql_types::{CqlType, ListIter, MapIter, TupleIter, compare, push_count, push_element};
 
-use super::function::{Answer, Function, Given, Returned};
+use super::function::{FunctionResult, Function, Invocation, ReturnType};
 
 /// A field of a user type: the value, and the number of the field as an `int`.
-pub(crate) static FIELD: Function = Function::new(&[], &[], Returned::First, |given| {
+pub(crate) static FIELD: Function = Function::new(&[], &[], ReturnType::First, |given| {
     let number = given.fixed(1).map(i32::from_be_bytes);
     let fields = TupleIter::trusted(given.value(0).unwrap_or_default());
     let found = number
@@ -17,7 +17,7 @@ pub(crate) static FIELD: Function = Function::new(&[], &[], Returned::First, |gi
 });
 
 /// Of a list of tuples with one field a list of those.
-pub(crate) static ONLY_FIELDS: Function = Function::new(&[], &[], Returned::First, |given| {
+pub(crate) static ONLY_FIELDS: Function = Function::new(&[], &[], ReturnType::First, |given| {
     let tuples = ListIter::trusted(given.value(0).unwrap_or_default()).flatten();
     let mut out = Vec::new();
     push_count(tuples.clone().count(), &mut out)?;
@@ -28,7 +28,7 @@ pub(crate) static ONLY_FIELDS: Function = Function::new(&[], &[], Returned::Firs
 });
 
 /// The value of a map's key or a list's index, or the element of a set if it is there.
-pub(crate) static ELEMENT: Function = Function::new(&[], &[], Returned::First, |given| {
+pub(crate) static ELEMENT: Function = Function::new(&[], &[], ReturnType::First, |given| {
     let (whole, key) = (
         given.value(0).unwrap_or_default(),
         given.value(1).unwrap_or_default(),
@@ -50,9 +50,9 @@ pub(crate) static ELEMENT: Function = Function::new(&[], &[], Returned::First, |
 
 /// The entries of a map, or elements of a set, between two keys; a null is no bound.
 pub(crate) static SLICE: Function =
-    Function::new(&[], &[], Returned::First, slice).with_open_ends();
+    Function::new(&[], &[], ReturnType::First, slice).with_open_ends();
 
-fn slice(given: &Given<'_>) -> Answer {
+fn slice(given: &Invocation<'_>) -> FunctionResult {
     let Some(whole) = given.value(0) else {
         return Ok(None);
     };
@@ -89,18 +89,18 @@ fn slice(given: &Given<'_>) -> Answer {
 }
 
 /// The fact of a value that is stored whole, if its part is there: the part, and the fact.
-pub(crate) static FACT: Function = Function::new(&[], &[], Returned::First, |given| {
+pub(crate) static METADATA: Function = Function::new(&[], &[], ReturnType::First, |given| {
     Ok(given.value(1).map(<[u8]>::to_vec))
 });
 
 /// The same for a slice, which is there if it has an element.
-pub(crate) static FACT_OF_SLICE: Function = Function::new(&[], &[], Returned::First, |given| {
+pub(crate) static METADATA_OF_SLICE: Function = Function::new(&[], &[], ReturnType::First, |given| {
     let has_element = given.keys().next().is_some();
     Ok(given.value(1).filter(|_| has_element).map(<[u8]>::to_vec))
 });
 
 /// The fact of one cell of several: the whole value, the key or the number of the field, and the facts of all cells.
-pub(crate) static FACT_OF_PART: Function = Function::new(&[], &[], Returned::First, |given| {
+pub(crate) static METADATA_OF_PART: Function = Function::new(&[], &[], ReturnType::First, |given| {
     let wanted = given.value(1).unwrap_or_default();
     let place = match given.ty(0) {
         CqlType::Udt { .. } | CqlType::List { .. } => given.fixed(1).map(i32::from_be_bytes),
@@ -109,35 +109,35 @@ pub(crate) static FACT_OF_PART: Function = Function::new(&[], &[], Returned::Fir
             .find(|(_, (ty, key))| compare(ty, key, wanted).is_eq())
             .map(|(place, _)| place),
     };
-    let mut facts = ListIter::trusted(given.value(2).unwrap_or_default());
-    let fact = place.and_then(|place| facts.nth(usize::try_from(place).ok()?).flatten());
-    Ok(fact.map(<[u8]>::to_vec))
+    let mut element_metadata = ListIter::trusted(given.value(2).unwrap_or_default());
+    let metadata = place.and_then(|place| element_metadata.nth(usize::try_from(place).ok()?).flatten());
+    Ok(metadata.map(<[u8]>::to_vec))
 });
 
 /// The facts of the cells of a slice: the whole value, both bounds, and the facts of all cells.
-pub(crate) static FACTS_OF_SLICE: Function =
-    Function::new(&[], &[], Returned::First, facts_of_slice).with_open_ends();
+pub(crate) static ELEMENT_METADATA_OF_SLICE: Function =
+    Function::new(&[], &[], ReturnType::First, element_metadata_of_slice).with_open_ends();
 
-fn facts_of_slice(given: &Given<'_>) -> Answer {
+fn element_metadata_of_slice(given: &Invocation<'_>) -> FunctionResult {
     let all = ListIter::trusted(given.value(3).unwrap_or_default());
     let inside: Vec<Option<&[u8]>> = given
         .keys()
         .zip(all)
         .filter(|((ty, key), _)| given.is_between(ty, key))
-        .map(|(_, fact)| fact)
+        .map(|(_, metadata)| metadata)
         .collect();
     if inside.is_empty() {
         return Ok(None);
     }
     let mut out = Vec::new();
     push_count(inside.len(), &mut out)?;
-    for fact in inside {
-        push_element(fact, &mut out)?;
+    for metadata in inside {
+        push_element(metadata, &mut out)?;
     }
     Ok(Some(out))
 }
 
-impl Given<'_> {
+impl Invocation<'_> {
     /// The keys of the first argument, a map or a set, with their type.
     fn keys(&self) -> impl Iterator<Item = (&CqlType, &[u8])> {
         let whole = self.value(0).unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use cql_types::{CqlDuration, CqlType, Uuid, timeuuid_max, timeuuid_micros, timeuuid_min};
 
-use super::function::{Answer, Function, Given, Returned, Shape};
+use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
 use crate::error::PlanError;
 
 const DAY_MS: i64 = 86_400_000;
@@ -10,23 +10,23 @@ const DAY_MS: i64 = 86_400_000;
 /// The serialized form of 1970-01-01.
 const DATE_ZERO: i64 = 1 << 31;
 
-const TIMESTAMP: Shape = Shape::Is(CqlType::Timestamp);
+const TIMESTAMP: ParameterType = ParameterType::Is(CqlType::Timestamp);
 
-const TIMEUUID: Shape = Shape::Is(CqlType::TimeUuid);
+const TIMEUUID: ParameterType = ParameterType::Is(CqlType::TimeUuid);
 
-const DATE: Shape = Shape::Is(CqlType::Date);
+const DATE: ParameterType = ParameterType::Is(CqlType::Date);
 
-const TIME: Shape = Shape::Is(CqlType::Time);
+const TIME: ParameterType = ParameterType::Is(CqlType::Time);
 
-const DURATION: Shape = Shape::Is(CqlType::Duration);
+const DURATION: ParameterType = ParameterType::Is(CqlType::Duration);
 
-const NEW_TIMESTAMP: Returned = Returned::Is(CqlType::Timestamp);
+const NEW_TIMESTAMP: ReturnType = ReturnType::Is(CqlType::Timestamp);
 
-const NEW_DATE: Returned = Returned::Is(CqlType::Date);
+const NEW_DATE: ReturnType = ReturnType::Is(CqlType::Date);
 
-const NEW_BIGINT: Returned = Returned::Is(CqlType::BigInt);
+const NEW_BIGINT: ReturnType = ReturnType::Is(CqlType::BigInt);
 
-const NEW_TIMEUUID: Returned = Returned::Is(CqlType::TimeUuid);
+const NEW_TIMEUUID: ReturnType = ReturnType::Is(CqlType::TimeUuid);
 
 /// The constant `'now'`, too.
 pub(crate) static CURRENT_TIMESTAMP: Function =
@@ -48,7 +48,7 @@ pub(super) static TABLE: &[Function] = &[
     Function::new(
         &["current_time", "currenttime"],
         &[],
-        Returned::Is(CqlType::Time),
+        ReturnType::Is(CqlType::Time),
         time_of_day,
     ),
     Function::new(
@@ -92,7 +92,7 @@ pub(super) static TABLE: &[Function] = &[
     Function::new(
         FLOOR,
         &[TIME, DURATION],
-        Returned::Is(CqlType::Time),
+        ReturnType::Is(CqlType::Time),
         floor_time,
     ),
 ];
@@ -102,63 +102,63 @@ pub(crate) fn is_monotonic(function: &Function) -> bool {
     [FLOOR, TO_DATE, TO_TIMESTAMP, TO_UNIX].contains(&function.names)
 }
 
-fn now_ms(given: &Given<'_>) -> Answer {
+fn now_ms(given: &Invocation<'_>) -> FunctionResult {
     Ok(Some(bigint(given.ctx.node_time.div_euclid(1_000))))
 }
 
-fn today(given: &Given<'_>) -> Answer {
+fn today(given: &Invocation<'_>) -> FunctionResult {
     Ok(Some(date(given.ctx.node_time.div_euclid(1_000))))
 }
 
-fn time_of_day(given: &Given<'_>) -> Answer {
+fn time_of_day(given: &Invocation<'_>) -> FunctionResult {
     let micros = given.ctx.node_time.rem_euclid(DAY_MS * 1_000);
     Ok(Some(bigint(micros * 1_000)))
 }
 
-fn first_id(given: &Given<'_>) -> Answer {
+fn first_id(given: &Invocation<'_>) -> FunctionResult {
     Ok(given
         .millis(0)
         .map(|ms| timeuuid_min(ms).as_bytes().to_vec()))
 }
 
-fn last_id(given: &Given<'_>) -> Answer {
+fn last_id(given: &Invocation<'_>) -> FunctionResult {
     Ok(given
         .millis(0)
         .map(|ms| timeuuid_max(ms).as_bytes().to_vec()))
 }
 
 /// The result of `to_timestamp` and of `to_unix_timestamp`: the same bytes.
-fn to_ms(given: &Given<'_>) -> Answer {
+fn to_ms(given: &Invocation<'_>) -> FunctionResult {
     Ok(given.millis(0).map(bigint))
 }
 
-fn to_date(given: &Given<'_>) -> Answer {
+fn to_date(given: &Invocation<'_>) -> FunctionResult {
     Ok(given.millis(0).map(date))
 }
 
-fn floor_ms(given: &Given<'_>) -> Answer {
+fn floor_ms(given: &Invocation<'_>) -> FunctionResult {
     let Some((millis, span)) = given.millis(0).zip(given.span(1)) else {
         return Ok(None);
     };
     if span.nanos % 1_000_000 != 0 {
-        return Err(too_fine(span, "1 millisecond"));
+        return Err(precision_error(span, "1 millisecond"));
     }
     let start = given.millis(2).unwrap_or(0);
     Ok(Some(bigint(floor(millis, span, start)?)))
 }
 
-fn floor_date(given: &Given<'_>) -> Answer {
+fn floor_date(given: &Invocation<'_>) -> FunctionResult {
     let Some((millis, span)) = given.millis(0).zip(given.span(1)) else {
         return Ok(None);
     };
     if span.nanos != 0 {
-        return Err(too_fine(span, "1 day"));
+        return Err(precision_error(span, "1 day"));
     }
     let start = given.millis(2).unwrap_or(0);
     Ok(Some(date(floor(millis, span, start)?)))
 }
 
-fn floor_time(given: &Given<'_>) -> Answer {
+fn floor_time(given: &Invocation<'_>) -> FunctionResult {
     let Some((nanos, span)) = given.fixed(0).map(i64::from_be_bytes).zip(given.span(1)) else {
         return Ok(None);
     };
@@ -196,13 +196,13 @@ fn negative() -> PlanError {
     PlanError::invalid("Negative durations are not supported by the floor function")
 }
 
-fn too_fine(span: CqlDuration, least: &str) -> PlanError {
+fn precision_error(span: CqlDuration, least: &str) -> PlanError {
     PlanError::invalid(format!(
         "The floor cannot be computed for the {span} duration as precision is below {least}"
     ))
 }
 
-impl Given<'_> {
+impl Invocation<'_> {
     /// Milliseconds since the epoch of a timeuuid, a timestamp or a date.
     pub(super) fn millis(&self, index: usize) -> Option<i64> {
         let bytes = self.value(index)?;

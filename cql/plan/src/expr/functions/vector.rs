@@ -2,12 +2,12 @@
 
 use cql_types::{CqlType, PartitionKey, Partitioner};
 
-use super::function::{Answer, Function, Given, Returned, Shape};
+use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
 use crate::error::PlanError;
 
-const VECTORS: &[Shape] = &[Shape::Vector, Shape::Vector];
+const VECTORS: &[ParameterType] = &[ParameterType::Vector, ParameterType::Vector];
 
-const FLOAT: Returned = Returned::Is(CqlType::Float);
+const FLOAT: ReturnType = ReturnType::Is(CqlType::Float);
 
 pub(super) static TABLE: &[Function] = &[
     Function::new(&["similarity_cosine"], VECTORS, FLOAT, |given| {
@@ -41,7 +41,7 @@ pub(super) static TABLE: &[Function] = &[
 
 /// The token of values for all columns of a partition key.
 pub(crate) fn token_by(partitioner: Partitioner) -> &'static Function {
-    const TOKEN: Returned = Returned::Is(CqlType::BigInt);
+    const TOKEN: ReturnType = ReturnType::Is(CqlType::BigInt);
     static MURMUR3: Function =
         Function::new(&[], &[], TOKEN, |given| token(given, Partitioner::Murmur3));
     static FIXED_SHARD: Function = Function::new(&[], &[], TOKEN, |given| {
@@ -53,7 +53,7 @@ pub(crate) fn token_by(partitioner: Partitioner) -> &'static Function {
     }
 }
 
-fn token(given: &Given<'_>, partitioner: Partitioner) -> Answer {
+fn token(given: &Invocation<'_>, partitioner: Partitioner) -> FunctionResult {
     let values = given.values.iter().flatten();
     let values: Vec<&[u8]> = values.map(|value| &**value).collect();
     let key = PartitionKey::from_components(&values)
@@ -62,7 +62,7 @@ fn token(given: &Given<'_>, partitioner: Partitioner) -> Answer {
     Ok(Some(token.0.to_be_bytes().to_vec()))
 }
 
-fn vectors(given: &Given<'_>) -> Result<(Vec<f32>, Vec<f32>), PlanError> {
+fn vectors(given: &Invocation<'_>) -> Result<(Vec<f32>, Vec<f32>), PlanError> {
     let read = |index| -> Vec<f32> {
         let (floats, _) = given.value(index).unwrap_or_default().as_chunks::<4>();
         floats
@@ -84,6 +84,6 @@ fn dot(a: &[f32], b: &[f32]) -> f32 {
     a.iter().zip(b).map(|(a, b)| a * b).sum()
 }
 
-fn similarity(value: f32) -> Answer {
+fn similarity(value: f32) -> FunctionResult {
     Ok(Some(value.to_be_bytes().to_vec()))
 }

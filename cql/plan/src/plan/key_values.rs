@@ -6,7 +6,7 @@ use crate::expr::{FIELD, ONLY_FIELDS, Term};
 
 /// The values that one column may have.
 #[derive(Debug, Clone)]
-pub(crate) enum Choice {
+pub(crate) enum ValueSet {
     /// `= term`.
     One(Term),
     /// `IN (term, ...)`.
@@ -17,7 +17,7 @@ pub(crate) enum Choice {
 
 /// The values that several columns may have together.
 #[derive(Debug, Clone)]
-pub(crate) enum TupleChoice {
+pub(crate) enum TupleSet {
     /// `= (term, ...)`.
     One(TupleTerm),
     /// `IN ((term, ...), ...)`.
@@ -35,7 +35,7 @@ pub(crate) enum TupleTerm {
     Marker(Term),
 }
 
-impl Choice {
+impl ValueSet {
     /// The one term of an equality.
     pub(crate) fn single(&self) -> Option<&Term> {
         match self {
@@ -54,25 +54,25 @@ impl Choice {
     }
 }
 
-impl TupleChoice {
-    /// As [`Choice::is_single_valued`].
+impl TupleSet {
+    /// As [`ValueSet::is_single_valued`].
     pub(crate) fn is_single_valued(&self) -> bool {
         matches!(self, Self::One(_)) || matches!(self, Self::Many(tuples) if tuples.len() == 1)
     }
 
     /// The same as a choice for each column; none if only the columns together have it.
-    pub(crate) fn by_column(self, width: usize) -> Option<Vec<Choice>> {
+    pub(crate) fn by_column(self, width: usize) -> Option<Vec<ValueSet>> {
         match self {
-            Self::One(tuple) => Some(tuple.fields(width).map(Choice::One).collect()),
+            Self::One(tuple) => Some(tuple.fields(width).map(ValueSet::One).collect()),
             Self::Many(mut tuples) if tuples.len() == 1 => {
                 let tuple = tuples.pop()?;
-                Some(tuple.fields(width).map(Choice::One).collect())
+                Some(tuple.fields(width).map(ValueSet::One).collect())
             }
             Self::Many(tuples) if width == 1 => {
                 let terms = tuples.into_iter().flat_map(|tuple| tuple.fields(width));
-                Some(vec![Choice::Many(terms.collect())])
+                Some(vec![ValueSet::Many(terms.collect())])
             }
-            Self::List(tuples) if width == 1 => Some(vec![Choice::List(unwrapped(tuples))]),
+            Self::List(tuples) if width == 1 => Some(vec![ValueSet::List(unwrapped(tuples))]),
             Self::Many(_) | Self::List(_) => None,
         }
     }

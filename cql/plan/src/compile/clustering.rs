@@ -9,40 +9,40 @@ use crate::compile::relation::Filtering;
 use crate::error::PlanError;
 use crate::expr::Term;
 use crate::plan::{
-    Choice, ClusteringRestriction, FilterTerm, FilterTest, PrefixPart, RangeBound, RangeOp,
-    TupleChoice, TupleTerm,
+    ValueSet, ClusteringRestriction, FilterTerm, FilterTest, PrefixPart, RangeBound, RangeOp,
+    TupleSet, TupleTerm,
 };
 
 /// A single-column relation on a clustering column.
 pub(crate) enum ClusteringTest {
-    Choice(Choice),
+    ValueSet(ValueSet),
     Range(RangeOp, Term),
 }
 
 /// A relation on several clustering columns.
 pub(crate) enum TupleTest {
-    Choice(TupleChoice),
+    ValueSet(TupleSet),
     Range(RangeOp, TupleTerm),
 }
 
 /// The relations on clustering columns, in the order of the text.
-pub(crate) struct Arranger<'a> {
+pub(crate) struct ClusteringRelations<'a> {
     table: &'a Table,
     /// By the position of the column.
     singles: Vec<(usize, ClusteringTest, Span)>,
     /// By the position of the first column and the number of columns.
     tuples: Vec<(usize, usize, TupleTest, Span)>,
     /// `!=` and `NOT IN`, by the position of the first column.
-    holes: Vec<(usize, PrefixPart, Span)>,
+    exclusions: Vec<(usize, PrefixPart, Span)>,
 }
 
-impl<'a> Arranger<'a> {
+impl<'a> ClusteringRelations<'a> {
     pub(crate) fn new(table: &'a Table) -> Self {
         Self {
             table,
             singles: Vec::new(),
             tuples: Vec::new(),
-            holes: Vec::new(),
+            exclusions: Vec::new(),
         }
     }
 
@@ -54,13 +54,13 @@ impl<'a> Arranger<'a> {
         self.tuples.push((position, width, test, span));
     }
 
-    pub(crate) fn hole(&mut self, position: usize, values: PrefixPart, span: Span) {
-        self.holes.push((position, values, span));
+    pub(crate) fn exclusion(&mut self, position: usize, values: PrefixPart, span: Span) {
+        self.exclusions.push((position, values, span));
     }
 
     /// The restriction, and what must be filtered.
     ///
-    /// No two relations are about the same column, but a lower and an upper bound: [`crate::compile::claim::Claims`] sees to it.
+    /// No two relations are about the same column, but a lower and an upper bound: [`crate::compile::restriction_kind::RestrictionKinds`] sees to it.
     pub(crate) fn finish(
         mut self,
         filtering: Filtering,
@@ -74,14 +74,14 @@ impl<'a> Arranger<'a> {
             clustering.prefix.push(part);
         }
         clustering.ranges = self.ranges_at(next);
-        clustering.holes = self
-            .holes
-            .extract_if(.., |hole| hole.0 == next)
-            .map(|hole| hole.1)
+        clustering.exclusions = self
+            .exclusions
+            .extract_if(.., |exclusion| exclusion.0 == next)
+            .map(|exclusion| exclusion.1)
             .collect();
         match filtering {
-            Filtering::Refused => {
-                self.refuse_rest(next, clustering.has_range())?;
+            Filtering::Forbidden => {
+                self.reject_rest(next, clustering.has_range())?;
                 Ok((clustering, Vec::new()))
             }
             Filtering::Allowed => {
@@ -92,11 +92,11 @@ impl<'a> Arranger<'a> {
     }
 
     /// Refuses what follows a column without a relation, or one with a range.
-    fn refuse_rest(&self, next: usize, ranged: bool) -> Result<(), PlanError> {
+    fn reject_rest(&self, next: usize, ranged: bool) -> Result<(), PlanError> {
         let single = self.singles.first().map(|(at, _, span)| (*at, *span));
         let tuple = self.tuples.first().map(|(at, _, _, span)| (*at, *span));
-        let hole = self.holes.first().map(|(at, _, span)| (*at, *span));
-        let Some((position, span)) = single.or(tuple).or(hole) else {
+        let exclusion = self.exclusions.first().map(|(at, _, span)| (*at, *span));
+        let Some((position, span)) = single.or(tuple).or(exclusion) else {
             return Ok(());
         };
         let (column, before) = (self.name_at(position), self.name_at(next));
@@ -117,11 +117,11 @@ impl<'a> Arranger<'a> {
         let mut singles = self.singles;
         for (position, width, test, span) in self.tuples {
             match test {
-                TupleTest::Choice(choice) => {
+                TupleTest::ValueSet(choice) => {
                     let choices = choice.by_column(width).ok_or_else(|| {
                         PlanError::invalid("Multicolumn IN filters are not supported").at(span)
                     })?;
-                    let tests = choices.into_iter().map(ClusteringTest::Choice);
+                    let tests = choices.into_iter().map(ClusteringTest::ValueSet);
                     singles.extend((position..).zip(tests).map(|(at, test)| (at, test, span)));
                 }
                 TupleTest::Range(..) => {
@@ -134,7 +134,7 @@ impl<'a> Arranger<'a> {
         }
         let columns = self.table.clustering();
         let mut filters = Vec::new();
-        for (position, values, span) in self.holes {
+        for (position, values, span) in self.exclusions {
             let (PrefixPart::Single(choice), Some(column)) =
                 (values, columns.get(position).cloned())
             else {
@@ -153,10 +153,10 @@ impl<'a> Arranger<'a> {
             .filter_map(|(position, test, span)| {
                 let column = columns.get(position)?.clone();
                 let test = match test {
-                    ClusteringTest::Choice(Choice::One(term)) => {
+                    ClusteringTest::ValueSet(ValueSet::One(term)) => {
                         FilterTest::Compare(ComparisonOperator::Equal, term)
                     }
-                    ClusteringTest::Choice(choice) => FilterTest::In(choice),
+                    ClusteringTest::ValueSet(choice) => FilterTest::In(choice),
                     ClusteringTest::Range(op, term) => FilterTest::Compare(op.comparison(), term),
                 };
                 Some(FilterTerm { column, test, span })
@@ -175,16 +175,16 @@ impl<'a> Arranger<'a> {
     /// Takes the `=` or `IN` that begins at a column.
     fn choice_at(&mut self, position: usize) -> Option<PrefixPart> {
         let single = self.singles.extract_if(.., |(at, test, _)| {
-            *at == position && matches!(test, ClusteringTest::Choice(_))
+            *at == position && matches!(test, ClusteringTest::ValueSet(_))
         });
-        if let Some((_, ClusteringTest::Choice(choice), _)) = single.last() {
+        if let Some((_, ClusteringTest::ValueSet(choice), _)) = single.last() {
             return Some(PrefixPart::Single(choice));
         }
         let tuple = self.tuples.extract_if(.., |(at, _, test, _)| {
-            *at == position && matches!(test, TupleTest::Choice(_))
+            *at == position && matches!(test, TupleTest::ValueSet(_))
         });
         match tuple.last() {
-            Some((_, width, TupleTest::Choice(choice), _)) => {
+            Some((_, width, TupleTest::ValueSet(choice), _)) => {
                 Some(PrefixPart::Tuple(width, choice))
             }
             _ => None,
@@ -203,7 +203,7 @@ impl<'a> Arranger<'a> {
                     width: 1,
                     tuple: TupleTerm::Terms(vec![term]),
                 }),
-                ClusteringTest::Choice(_) => None,
+                ClusteringTest::ValueSet(_) => None,
             })
             .collect();
         let tuples = self.tuples.extract_if(.., |(at, _, test, _)| {
@@ -211,7 +211,7 @@ impl<'a> Arranger<'a> {
         });
         ranges.extend(tuples.filter_map(|(_, width, test, _)| match test {
             TupleTest::Range(op, tuple) => Some(RangeBound { op, width, tuple }),
-            TupleTest::Choice(_) => None,
+            TupleTest::ValueSet(_) => None,
         }));
         ranges
     }

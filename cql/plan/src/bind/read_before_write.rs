@@ -1,12 +1,12 @@
-//! Writes that must know a list before they are made: elements named by index or by value.
+//! Read-before-write: updates of list elements by index or by value.
 //!
 //! ```text
 //! bind ─► Writes ─┬─ mutations: ready
-//!                 └─ Draft ─ command() ─► read ─ finish(ReadResult) ─► mutations
+//!                 └─ ReadBeforeWrite ─ command() ─► read ─ finish(ReadResult) ─► mutations
 //! ```
 //!
 //! A list's element is stored under a path that only a read can tell.
-//! A [`Draft`] keeps what its statement was bound with, so that the request itself is not needed any more.
+//! A [`ReadBeforeWrite`] keeps what its statement was bound with, so that the request itself is not needed any more.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ pub struct Writes {
     /// Mutations that need no read.
     pub mutations: Vec<Mutation>,
     /// Writes that need a read first. All of it is read before anything of the request is written.
-    pub drafts: Vec<Draft>,
+    pub read_before_writes: Vec<ReadBeforeWrite>,
     /// The longest `USING TIMEOUT` among the statements.
     pub timeout: Option<Duration>,
     /// Whether one of the tables limits the rate or the size of writes.
@@ -39,7 +39,7 @@ pub struct Writes {
 
 /// A bound write that lacks what a read will tell.
 #[derive(Debug)]
-pub struct Draft {
+pub struct ReadBeforeWrite {
     plan: Arc<WritePlan>,
     values: Arc<OwnedValues>,
     ctx: BindContext,
@@ -48,7 +48,7 @@ pub struct Draft {
     disclosure: Disclosure,
 }
 
-impl Draft {
+impl ReadBeforeWrite {
     pub(crate) fn new(
         plan: &Arc<WritePlan>,
         values: Arc<OwnedValues>,
@@ -117,7 +117,7 @@ impl Draft {
         Ok(())
     }
 
-    /// Whether [`Draft::conceal`] was called.
+    /// Whether [`ReadBeforeWrite::conceal`] was called.
     #[must_use]
     pub fn is_concealed(&self) -> bool {
         self.disclosure != Disclosure::Full
@@ -131,10 +131,10 @@ impl Draft {
         self.mutations(found, self.disclosure, out)
     }
 
-    /// The mutations by which limits and warnings measure it. Those of a concealed draft are as if no element had a value to remove.
+    /// The mutations by which limits and warnings measure it. Those of a concealed read-before-write are as if no element had a value to remove.
     ///
     /// # Errors
-    /// As [`Draft::finish`].
+    /// As [`ReadBeforeWrite::finish`].
     pub fn measure(&self, found: &ReadResult, out: &mut Vec<Mutation>) -> Result<(), PlanError> {
         let disclosure = if self.is_concealed() {
             Disclosure::Nothing

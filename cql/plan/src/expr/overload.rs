@@ -7,8 +7,8 @@ use cql_types::CqlType;
 
 use super::functions::FROM_JSON;
 use crate::error::PlanError;
-use crate::expr::constant::{is_open, may_be, usual_type, without_parentheses};
-use crate::expr::functions::{Function, Returned, Shape, all};
+use crate::expr::constant::{is_open, is_coercible, default_type, without_parentheses};
+use crate::expr::functions::{Function, ReturnType, ParameterType, all};
 use crate::expr::label::label;
 use crate::expr::number::is_number;
 use crate::expr::term::{Call, Term};
@@ -24,7 +24,7 @@ pub(super) enum Argument<'e, C> {
 
 /// How well arguments fit a function.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Fit {
+enum MatchQuality {
     /// Some can stand for what is wanted.
     Loose,
     /// Each is of the type that is wanted.
@@ -74,9 +74,9 @@ pub(super) fn resolve<C>(text: &str, overloads: &[&'static Function], arguments:
             .at(span)
             .help("write the type before an argument, as (int) ?"));
         }
-        (None, _) => return Err(misfit(text, arguments, given, span)),
+        (None, _) => return Err(no_matching_overload(text, arguments, given, span)),
     };
-    if let ([Shape::Vector, Shape::Vector], [a, b]) = (function.arguments, &types[..])
+    if let ([ParameterType::Vector, ParameterType::Vector], [a, b]) = (function.arguments, &types[..])
         && a != b
     {
         return Err(
@@ -104,7 +104,7 @@ pub(crate) fn by_result(
     let keeps_type = |function: &&Function| {
         matches!(
             (function.arguments, &function.returns),
-            ([Shape::Number], Returned::First)
+            ([ParameterType::Number], ReturnType::First)
         )
     };
     Some((rows(name).find(keeps_type)?, result.clone()))
@@ -176,7 +176,7 @@ fn unknown(name: &QualifiedName) -> PlanError {
     }
 }
 
-fn misfit<C>(name: &str, written: &[Expr], given: &[Argument<'_, C>], span: Span) -> PlanError {
+fn no_matching_overload<C>(name: &str, written: &[Expr], given: &[Argument<'_, C>], span: Span) -> PlanError {
     let shown: Vec<String> = written
         .iter()
         .zip(given)
@@ -193,26 +193,26 @@ fn misfit<C>(name: &str, written: &[Expr], given: &[Argument<'_, C>], span: Span
 }
 
 /// The types that the arguments will have; none if some cannot be what the function wants.
-fn types<C>(shapes: &[Shape], given: &[Argument<'_, C>]) -> Option<(Vec<CqlType>, Fit)> {
+fn types<C>(shapes: &[ParameterType], given: &[Argument<'_, C>]) -> Option<(Vec<CqlType>, MatchQuality)> {
     let mut types: Vec<CqlType> = Vec::with_capacity(shapes.len());
-    let mut fit = Fit::Exact;
+    let mut fit = MatchQuality::Exact;
     for (shape, argument) in shapes.iter().zip(given) {
         let (ty, one) = match shape {
-            Shape::Is(ty) => (ty.clone(), as_type(argument, ty)?),
-            Shape::First => {
+            ParameterType::Is(ty) => (ty.clone(), as_type(argument, ty)?),
+            ParameterType::First => {
                 let first = types.first()?.clone();
                 let fit = as_type(argument, &first)?;
                 (first, fit)
             }
-            Shape::Vector => (vector(argument, given)?, Fit::Exact),
+            ParameterType::Vector => (vector(argument, given)?, MatchQuality::Exact),
             class => {
                 let ty = match argument {
                     Argument::Typed(typed) => typed.ty.clone(),
-                    Argument::Open(expr) => usual_type(expr)
+                    Argument::Open(expr) => default_type(expr)
                         .filter(|ty| class.has(ty))
-                        .or_else(|| usual_type(without_parentheses(expr)))?,
+                        .or_else(|| default_type(without_parentheses(expr)))?,
                 };
-                (class.has(&ty).then_some(ty)?, Fit::Exact)
+                (class.has(&ty).then_some(ty)?, MatchQuality::Exact)
             }
         };
         fit = fit.min(one);
@@ -221,12 +221,12 @@ fn types<C>(shapes: &[Shape], given: &[Argument<'_, C>]) -> Option<(Vec<CqlType>
     Some((types, fit))
 }
 
-fn as_type<C>(argument: &Argument<'_, C>, wanted: &CqlType) -> Option<Fit> {
+fn as_type<C>(argument: &Argument<'_, C>, wanted: &CqlType) -> Option<MatchQuality> {
     match argument {
-        Argument::Typed(typed) if typed.ty == *wanted => Some(Fit::Exact),
-        Argument::Typed(typed) => assignable(&typed.ty, wanted).then_some(Fit::Loose),
-        Argument::Open(expr) if usual_type(expr).as_ref() == Some(wanted) => Some(Fit::Exact),
-        Argument::Open(expr) => may_be(expr, wanted).then_some(Fit::Loose),
+        Argument::Typed(typed) if typed.ty == *wanted => Some(MatchQuality::Exact),
+        Argument::Typed(typed) => assignable(&typed.ty, wanted).then_some(MatchQuality::Loose),
+        Argument::Open(expr) if default_type(expr).as_ref() == Some(wanted) => Some(MatchQuality::Exact),
+        Argument::Open(expr) => is_coercible(expr, wanted).then_some(MatchQuality::Loose),
     }
 }
 
@@ -234,7 +234,7 @@ fn as_type<C>(argument: &Argument<'_, C>, wanted: &CqlType) -> Option<Fit> {
 /// with.
 fn vector<C>(argument: &Argument<'_, C>, given: &[Argument<'_, C>]) -> Option<CqlType> {
     let typed = |argument: &Argument<'_, C>| match argument {
-        Argument::Typed(typed) if Shape::Vector.has(&typed.ty) => Some(typed.ty.clone()),
+        Argument::Typed(typed) if ParameterType::Vector.has(&typed.ty) => Some(typed.ty.clone()),
         Argument::Typed(_) | Argument::Open(_) => None,
     };
     let written = |argument: &Argument<'_, C>| match argument {
@@ -253,12 +253,12 @@ fn vector<C>(argument: &Argument<'_, C>, given: &[Argument<'_, C>]) -> Option<Cq
     let known = given.iter().find_map(typed);
     let known = known.or_else(|| given.iter().find_map(written))?;
     match argument {
-        Argument::Open(expr) => may_be(expr, &known).then_some(known),
+        Argument::Open(expr) => is_coercible(expr, &known).then_some(known),
         Argument::Typed(_) => None,
     }
 }
 
-impl Shape {
+impl ParameterType {
     /// Whether a type is of this class.
     fn has(&self, ty: &CqlType) -> bool {
         match self {
@@ -281,18 +281,18 @@ impl Shape {
     }
 }
 
-pub(super) fn returned(returned: &Returned, types: &[CqlType]) -> CqlType {
+pub(super) fn returned(returned: &ReturnType, types: &[CqlType]) -> CqlType {
     match (returned, types.first()) {
-        (Returned::Is(ty), _) => ty.clone(),
-        (Returned::First, Some(first)) => first.clone(),
-        (Returned::Element, Some(CqlType::List { element, .. } | CqlType::Set { element, .. })) => {
+        (ReturnType::Is(ty), _) => ty.clone(),
+        (ReturnType::First, Some(first)) => first.clone(),
+        (ReturnType::Element, Some(CqlType::List { element, .. } | CqlType::Set { element, .. })) => {
             (**element).clone()
         }
-        (Returned::Keys, Some(CqlType::Map { key, .. })) => CqlType::Set {
+        (ReturnType::Keys, Some(CqlType::Map { key, .. })) => CqlType::Set {
             element: Arc::clone(key),
             frozen: false,
         },
-        (Returned::Values, Some(CqlType::Map { value, .. })) => CqlType::List {
+        (ReturnType::Values, Some(CqlType::Map { value, .. })) => CqlType::List {
             element: Arc::clone(value),
             frozen: false,
         },

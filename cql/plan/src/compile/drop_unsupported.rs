@@ -28,15 +28,15 @@ pub(crate) fn drops_nothing(
         StatementKind::DropTrigger(drop) => {
             scope.keyspace_of(&drop.table)?;
             let name = drop.name.as_str();
-            return answer(drop.if_exists, "Trigger", name, drop.name.span);
+            return not_found(drop.if_exists, "Trigger", name, drop.name.span);
         }
         _ => return Ok(false),
     };
     let full = format!("{}.{}", scope.keyspace_of(name)?, name.name.as_str());
-    answer(if_exists, what, &full, span)
+    not_found(if_exists, what, &full, span)
 }
 
-fn answer(if_exists: bool, what: &str, name: &str, span: Span) -> Result<bool, PlanError> {
+fn not_found(if_exists: bool, what: &str, name: &str, span: Span) -> Result<bool, PlanError> {
     if if_exists {
         Ok(true)
     } else {

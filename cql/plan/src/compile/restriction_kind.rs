@@ -9,7 +9,7 @@ use crate::plan::RangeOp;
 
 /// The restriction that a relation puts on its columns.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Claim {
+pub(crate) enum RestrictionKind {
     /// `=` and `IN`.
     Value,
     /// `>` and `>=`.
@@ -19,10 +19,10 @@ pub(crate) enum Claim {
     /// `CONTAINS` and `[key] =`.
     Part,
     /// `!=`, `NOT IN` and `LIKE`, which leave out some of a range.
-    Hole,
+    Exclusion,
 }
 
-impl Claim {
+impl RestrictionKind {
     /// Of `=` (`None`) or a range.
     pub(crate) fn of(op: Option<RangeOp>) -> Self {
         match op {
@@ -35,14 +35,14 @@ impl Claim {
 
 /// The left side of a relation: neighbouring columns of a key, one other column, or the token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Subject {
+pub(crate) struct RestrictedColumns {
     /// `None` is the token.
     kind: Option<ColumnKind>,
     first: u16,
     width: u16,
 }
 
-impl Subject {
+impl RestrictedColumns {
     pub(crate) const TOKEN: Self = Self {
         kind: None,
         first: 0,
@@ -69,7 +69,7 @@ impl Subject {
         }
     }
 
-    fn meets(self, other: Self) -> bool {
+    fn overlaps(self, other: Self) -> bool {
         self.kind == other.kind
             && self.first < other.first + other.width
             && other.first < self.first + self.width
@@ -78,39 +78,39 @@ impl Subject {
 
 /// The relations of a clause so far.
 #[derive(Debug, Default)]
-pub(crate) struct Claims(Vec<(Subject, Claim)>);
+pub(crate) struct RestrictionKinds(Vec<(RestrictedColumns, RestrictionKind)>);
 
-impl Claims {
+impl RestrictionKinds {
     /// Adds a relation; `name` is that of its columns.
     pub(crate) fn add(
         &mut self,
-        subject: Subject,
-        claim: Claim,
+        subject: RestrictedColumns,
+        restriction_kind: RestrictionKind,
         name: &str,
         span: Span,
     ) -> Result<(), PlanError> {
-        for (other, earlier) in self.0.iter().filter(|(other, _)| other.meets(subject)) {
-            let message = match (earlier, claim) {
-                (Claim::Part | Claim::Hole, Claim::Part | Claim::Hole)
-                | (Claim::Hole, Claim::Start | Claim::End)
-                | (Claim::Start | Claim::End, Claim::Hole) => continue,
-                (Claim::Start | Claim::End, Claim::Start | Claim::End)
+        for (other, earlier) in self.0.iter().filter(|(other, _)| other.overlaps(subject)) {
+            let message = match (earlier, restriction_kind) {
+                (RestrictionKind::Part | RestrictionKind::Exclusion, RestrictionKind::Part | RestrictionKind::Exclusion)
+                | (RestrictionKind::Exclusion, RestrictionKind::Start | RestrictionKind::End)
+                | (RestrictionKind::Start | RestrictionKind::End, RestrictionKind::Exclusion) => continue,
+                (RestrictionKind::Start | RestrictionKind::End, RestrictionKind::Start | RestrictionKind::End)
                     if other.first != subject.first =>
                 {
                     format!(
                         "{name} cannot be restricted by inequalities that begin with different columns"
                     )
                 }
-                (Claim::Start, Claim::End) | (Claim::End, Claim::Start) => continue,
-                (Claim::Start, Claim::Start) | (Claim::End, Claim::End) => {
-                    let side = if claim == Claim::Start {
+                (RestrictionKind::Start, RestrictionKind::End) | (RestrictionKind::End, RestrictionKind::Start) => continue,
+                (RestrictionKind::Start, RestrictionKind::Start) | (RestrictionKind::End, RestrictionKind::End) => {
+                    let side = if restriction_kind == RestrictionKind::Start {
                         "start"
                     } else {
                         "end"
                     };
                     format!("More than one restriction was found for the {side} bound on {name}")
                 }
-                (Claim::Value, _) | (_, Claim::Value) | (Claim::Part, _) | (_, Claim::Part) => {
+                (RestrictionKind::Value, _) | (_, RestrictionKind::Value) | (RestrictionKind::Part, _) | (_, RestrictionKind::Part) => {
                     format!(
                         "{name} cannot be restricted by more than one relation if it includes an Equal"
                     )
@@ -119,8 +119,8 @@ impl Claims {
             return Err(PlanError::invalid(message).at(span));
         }
         // Each once, or a long clause would be compared with all of itself.
-        if !self.0.contains(&(subject, claim)) {
-            self.0.push((subject, claim));
+        if !self.0.contains(&(subject, restriction_kind)) {
+            self.0.push((subject, restriction_kind));
         }
         Ok(())
     }
