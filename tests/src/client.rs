@@ -220,7 +220,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
             other => return Err(ClientError::Unexpected(Box::new(other))),
         };
         connection.segments =
-            Segments::agreed(version, compression).map_err(ClientError::Message)?;
+            Segments::negotiated(version, compression).map_err(ClientError::Message)?;
         let compression = compression.filter(|_| connection.segments.is_none());
         connection.encoder.compression = compression;
         connection.decoder.set_compression(compression);

@@ -16,7 +16,7 @@ pub enum Compression {
 }
 
 /// Bodies below this many bytes are sent as they are.
-pub(crate) const WORTHWHILE: usize = 512;
+pub(crate) const COMPRESS_BYTES_MIN: usize = 512;
 
 /// Bodies above this many bytes are, too: they are compressed in one piece, and others wait meanwhile.
 const LONGEST: usize = 2 << 20;
@@ -25,7 +25,7 @@ const LONGEST: usize = 2 << 20;
 const MAX_GROWTH: usize = 255;
 
 /// The plain length stands within so many first bytes of a body.
-pub(crate) const CLAIM_BYTES: usize = 5;
+pub(crate) const LENGTH_PREFIX_BYTES: usize = 5;
 
 fn corrupt(error: impl std::fmt::Display) -> ProtocolError {
     ProtocolError::Rule(format!("Compressed body is corrupt: {error}").into())
@@ -65,16 +65,16 @@ impl Compression {
     /// It is impossible, or above `max`.
     pub(crate) fn plain_length(
         self,
-        claim: &[u8],
+        length_prefix: &[u8],
         compressed: usize,
         max: usize,
     ) -> Result<usize, ProtocolError> {
         let length = match self {
-            Self::Lz4 => Reader::new(claim)
+            Self::Lz4 => Reader::new(length_prefix)
                 .int("length of the compressed body")?
                 .into(),
             Self::Snappy => {
-                (snap::raw::decompress_len(claim).map_err(corrupt)? as u64).cast_signed()
+                (snap::raw::decompress_len(length_prefix).map_err(corrupt)? as u64).cast_signed()
             }
         };
         let most = compressed.saturating_mul(MAX_GROWTH);
@@ -127,11 +127,11 @@ impl Compression {
     /// Gives whether it did: small and very large bodies, and those that would not shrink, stay as they are.
     pub(crate) fn compress_tail(self, out: &mut BytesMut, start: usize) -> bool {
         let (_, plain) = out.split_at(start);
-        if !(WORTHWHILE..=LONGEST).contains(&plain.len()) {
+        if !(COMPRESS_BYTES_MIN..=LONGEST).contains(&plain.len()) {
             return false;
         }
         let length = length_u32(plain.len()).to_be_bytes();
-        let (claim, block): (&[u8], _) = match self {
+        let (length_prefix, block): (&[u8], _) = match self {
             Self::Lz4 => (&length, lz4_flex::block::compress(plain)),
             Self::Snappy => (
                 &[],
@@ -140,10 +140,10 @@ impl Compression {
                     .expect("Snappy takes up to 4 GiB"),
             ),
         };
-        let shrinks = claim.len() + block.len() < plain.len();
+        let shrinks = length_prefix.len() + block.len() < plain.len();
         if shrinks {
             out.truncate(start);
-            out.extend_from_slice(claim);
+            out.extend_from_slice(length_prefix);
             out.extend_from_slice(&block);
         }
         shrinks

@@ -3,7 +3,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 use cql_types::Uuid;
 
-use crate::compression::{CLAIM_BYTES, Compression};
+use crate::compression::{LENGTH_PREFIX_BYTES, Compression};
 use crate::error::ProtocolError;
 use crate::opcode::Opcode;
 use crate::read::Reader;
@@ -77,28 +77,28 @@ impl Frame {
 /// A frame that is refused although its end is known is skipped, and the next one can be read; after any other error the
 /// stream has no frame boundaries any more: [`FrameError::ends_connection`].
 ///
-/// Frames that take more memory than there is room for stay in the buffer; [`FrameDecoder::large`] tells of them.
+/// Frames that take more memory than the memory limit allows stay in the buffer; [`FrameDecoder::large`] tells of them.
 #[derive(Debug)]
 pub struct FrameDecoder {
     peer: Peer,
     limits: Limits,
-    room: usize,
+    memory_limit: usize,
     started: bool,
     has_metadata_ids: bool,
     version: Option<Version>,
     compression: Option<Compression>,
-    refused: Option<Refused>,
+    discarded: Option<DiscardedFrame>,
 }
 
 /// A frame of which nothing is kept, and why.
 #[derive(Debug)]
-struct Refused {
+struct DiscardedFrame {
     /// Bytes that have not come yet.
     left: usize,
     error: FrameError,
 }
 
-/// A frame that takes more memory than there is room for.
+/// A frame that takes more memory than the memory limit allows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct LargeFrame {
     /// Its bytes, from header to end.
@@ -124,18 +124,18 @@ impl FrameDecoder {
         Self {
             peer,
             limits,
-            room: usize::MAX,
+            memory_limit: usize::MAX,
             started: false,
             has_metadata_ids: false,
             version: None,
             compression: None,
-            refused: None,
+            discarded: None,
         }
     }
 
     /// From now on a frame may take so many bytes of memory; without this, as many as it likes.
-    pub fn set_room(&mut self, bytes: usize) {
-        self.room = bytes;
+    pub fn set_memory_limit(&mut self, bytes: usize) {
+        self.memory_limit = bytes;
     }
 
     /// The handshake has got so far that the full limit applies.
@@ -159,15 +159,15 @@ impl FrameDecoder {
         self.version
     }
 
-    /// The frame that `buffer` begins with, if it takes more than there is room for.
+    /// The frame that `buffer` begins with, if it takes more than the memory limit allows.
     #[must_use]
     pub fn large(&self, buffer: &[u8]) -> Option<LargeFrame> {
-        if self.refused.is_some() {
+        if self.discarded.is_some() {
             return None;
         }
         let header = self.header(buffer).ok()??;
         let memory = self.memory(&header, buffer)?;
-        (memory > self.room).then_some(LargeFrame {
+        (memory > self.memory_limit).then_some(LargeFrame {
             length: HEADER + header.length,
             memory,
             version: header.version,
@@ -177,24 +177,24 @@ impl FrameDecoder {
 
     /// Refuses the large frame that `buffer` begins with: nothing of it is kept, and when all of it has come,
     /// [`FrameDecoder::decode`] gives the error.
-    pub fn give_up(&mut self, frame: LargeFrame, buffer: &mut BytesMut, error: ProtocolError) {
+    pub fn discard(&mut self, frame: LargeFrame, buffer: &mut BytesMut, error: ProtocolError) {
         let come = buffer.len().min(frame.length);
         buffer.advance(come);
-        self.refused = Some(Refused {
+        self.discarded = Some(DiscardedFrame {
             left: frame.length - come,
             error: FrameError::in_frame(frame.version, frame.stream, error),
         });
     }
 
-    /// Takes the next frame out of `buffer`; `None` if it has not come whole, or there is no room for it.
+    /// Takes the next frame out of `buffer`; `None` if it has not come whole, or exceeds the memory limit.
     ///
     /// The body shares the memory of `buffer` unless it was compressed.
     ///
     /// # Errors
     /// A frame against the rules, once it has come whole or the connection must end.
     pub fn decode(&mut self, buffer: &mut BytesMut) -> Result<Option<Frame>, FrameError> {
-        if let Some(refused) = self.refused.take() {
-            return self.skip(refused, buffer);
+        if let Some(discarded) = self.discarded.take() {
+            return self.skip(discarded, buffer);
         }
         let Some(header) = self.header(buffer)? else {
             return Ok(None);
@@ -202,13 +202,13 @@ impl FrameDecoder {
         let whole = HEADER + header.length;
         if let Err(error) = self.check(&header) {
             let error = FrameError::in_frame(header.version, header.stream, error);
-            return self.skip(Refused { left: whole, error }, buffer);
+            return self.skip(DiscardedFrame { left: whole, error }, buffer);
         }
         if buffer.len() < whole {
             return Ok(None);
         }
         let is_compressed = header.flags & COMPRESSED != 0;
-        if (whole > self.room || is_compressed) && self.memory(&header, buffer) > Some(self.room) {
+        if (whole > self.memory_limit || is_compressed) && self.memory(&header, buffer) > Some(self.memory_limit) {
             return Ok(None);
         }
         self.version = Some(header.version);
@@ -249,25 +249,25 @@ impl FrameDecoder {
             Some(compression) if header.flags & COMPRESSED != 0 && header.length > 0 => compression,
             _ => return Some(whole),
         };
-        let claim = buffer.get(HEADER..HEADER + CLAIM_BYTES.min(header.length))?;
+        let length_prefix = buffer.get(HEADER..HEADER + LENGTH_PREFIX_BYTES.min(header.length))?;
         // A body that claims what cannot be is refused before it is decompressed.
-        let plain = compression.plain_length(claim, header.length, self.max_body());
+        let plain = compression.plain_length(length_prefix, header.length, self.max_body());
         Some(whole + plain.unwrap_or(0))
     }
 
     /// Throws away what has come of a refused frame; gives the error when it is gone.
     fn skip(
         &mut self,
-        mut refused: Refused,
+        mut discarded: DiscardedFrame,
         buffer: &mut BytesMut,
     ) -> Result<Option<Frame>, FrameError> {
-        let bytes = refused.left.min(buffer.len());
+        let bytes = discarded.left.min(buffer.len());
         buffer.advance(bytes);
-        refused.left -= bytes;
-        if refused.left == 0 {
-            return Err(refused.error);
+        discarded.left -= bytes;
+        if discarded.left == 0 {
+            return Err(discarded.error);
         }
-        self.refused = Some(refused);
+        self.discarded = Some(discarded);
         Ok(None)
     }
 
@@ -302,7 +302,7 @@ impl FrameDecoder {
 
     /// Reads the header; an error says that what follows may be anything.
     fn header(&self, buffer: &[u8]) -> Result<Option<Header>, FrameError> {
-        if let Some(error) = self.refused_version(buffer) {
+        if let Some(error) = self.unsupported_version(buffer) {
             return Err(error);
         }
         let Some([version, flags, s0, s1, opcode, l0, l1, l2, l3]) = buffer.first_chunk::<HEADER>()
@@ -359,7 +359,7 @@ impl FrameDecoder {
     }
 
     /// The error for a version that is not spoken here, as soon as its header has come.
-    fn refused_version(&self, buffer: &[u8]) -> Option<FrameError> {
+    fn unsupported_version(&self, buffer: &[u8]) -> Option<FrameError> {
         let number = buffer.first()? & !RESPONSE;
         if Version::from_number(number).is_some() {
             return None;
@@ -396,7 +396,7 @@ impl FrameDecoder {
     }
 }
 
-/// Why a frame is no request, and how to say so: [`crate::Encoder::refuse`] writes the answer.
+/// Why a frame is no request, and how to say so: [`crate::Encoder::reject`] writes the answer.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{error}")]
 pub struct FrameError {

@@ -44,7 +44,7 @@ pub use frame::{Frame, FrameDecoder, FrameError, LargeFrame, Limits, Peer, Prelu
 pub use opcode::Opcode;
 pub use request::{
     Batch, BatchKind, BatchStatement, BatchStatements, BytesMap, EventType, EventTypes, Execute,
-    KeptStatements, OutgoingBatch, OutgoingBatchStatement, OutgoingParameters, OutgoingValues,
+    OwnedBatchStatements, OutgoingBatch, OutgoingBatchStatement, OutgoingParameters, OutgoingValues,
     Prepare, Query, QueryParameters, Request, RequestEncoder, Startup, StatementSource, StringMap,
     Values,
 };

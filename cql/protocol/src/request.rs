@@ -9,7 +9,7 @@ mod query;
 mod values;
 
 pub use batch::{
-    Batch, BatchKind, BatchStatement, BatchStatements, KeptStatements, StatementSource,
+    Batch, BatchKind, BatchStatement, BatchStatements, OwnedBatchStatements, StatementSource,
 };
 pub use encode::{
     OutgoingBatch, OutgoingBatchStatement, OutgoingParameters, OutgoingValues, RequestEncoder,

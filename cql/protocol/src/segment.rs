@@ -12,7 +12,7 @@
 use bytes::{Buf, BufMut, BytesMut};
 use crc::{Algorithm, CRC_24_OPENPGP, Crc};
 
-use crate::compression::{Compression, WORTHWHILE};
+use crate::compression::{Compression, COMPRESS_BYTES_MIN};
 use crate::error::ProtocolError;
 use crate::frame::HEADER;
 use crate::version::Version;
@@ -56,11 +56,11 @@ pub enum Segments {
 }
 
 impl Segments {
-    /// Those of a connection that has agreed on this; `None` before version 5.
+    /// Those of a connection that has negotiated this; `None` before version 5.
     ///
     /// # Errors
     /// Version 5 has no Snappy.
-    pub fn agreed(
+    pub fn negotiated(
         version: Version,
         compression: Option<Compression>,
     ) -> Result<Option<Self>, ProtocolError> {
@@ -137,7 +137,7 @@ impl Segments {
     }
 
     fn write(self, plain: &[u8], is_self_contained: bool, out: &mut BytesMut) {
-        let block = (self == Self::Lz4 && plain.len() >= WORTHWHILE)
+        let block = (self == Self::Lz4 && plain.len() >= COMPRESS_BYTES_MIN)
             .then(|| lz4_flex::block::compress(plain));
         let whole = u64::from(is_self_contained);
         let (payload, upper) = match (self, &block) {

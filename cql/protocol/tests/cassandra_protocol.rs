@@ -285,7 +285,7 @@ fn it_understands_why_version_6_is_refused() {
         .decode(&mut hello)
         .unwrap_err();
     let mut out = BytesMut::new();
-    Encoder::refuse(&mut out, &error);
+    Encoder::reject(&mut out, &error);
     let ResponseBody::Error(error) = envelope(&out, TheirCompression::None)
         .response_body()
         .unwrap()

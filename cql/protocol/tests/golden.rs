@@ -108,7 +108,7 @@ fn refused_versions(#[case] request: &str, #[case] answer: &str, #[case] number:
         .decode(&mut buffer)
         .unwrap_err();
     let mut out = BytesMut::new();
-    Encoder::refuse(&mut out, &error);
+    Encoder::reject(&mut out, &error);
     let text = format!(
         "Invalid or unsupported protocol version ({number}); the lowest supported version is 3 and the greatest is 5"
     );
@@ -123,7 +123,7 @@ fn an_old_frame_after_startup_is_refused_with_the_usual_header() {
         .decode(&mut BytesMut::from(&from_hex("02000105 0000000000")[..]))
         .unwrap_err();
     let mut out = BytesMut::new();
-    Encoder::refuse(&mut out, &error);
+    Encoder::reject(&mut out, &error);
     assert!(hex(&out).starts_with("8500000000"));
 }
 

@@ -263,7 +263,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         self.service.counters.requests.add(1);
         let out = &mut self.outbound.bytes;
         let start = out.len();
-        Encoder::refuse(out, error);
+        Encoder::reject(out, error);
         self.count_answer(self.outbound.bytes.get(start..));
         if !error.ends_connection {
             tracing::info!(%error, "a client's request is refused");

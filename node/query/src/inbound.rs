@@ -168,7 +168,7 @@ impl Inbound {
         counters: Arc<RequestCounters>,
     ) -> Self {
         let mut decoder = FrameDecoder::new(Peer::Client, limits);
-        decoder.set_room(BUFFER_BYTES);
+        decoder.set_memory_limit(BUFFER_BYTES);
         Self {
             decoder,
             buffer: BytesMut::with_capacity(BUFFER_BYTES),
@@ -281,7 +281,7 @@ impl Inbound {
     }
 
     fn begin_large(&mut self, frame: LargeFrame, room: Room) {
-        self.decoder.set_room(frame.memory);
+        self.decoder.set_memory_limit(frame.memory);
         if self.buffer.capacity() < frame.length {
             let mut larger = BytesMut::with_capacity(frame.length);
             larger.extend_from_slice(&self.buffer);
@@ -293,7 +293,7 @@ impl Inbound {
 
     /// The large frame is out of the buffer; gives its room.
     fn end_large(&mut self) -> Option<Room> {
-        self.decoder.set_room(BUFFER_BYTES);
+        self.decoder.set_memory_limit(BUFFER_BYTES);
         // Nothing was read behind a frame with a buffer of its own, which goes with it.
         if self.buffer.is_empty() {
             self.buffer = BytesMut::with_capacity(BUFFER_BYTES);
@@ -311,7 +311,7 @@ impl Inbound {
         );
         self.counters.given_up.add(1);
         let error = ProtocolError::Overloaded(why.into());
-        self.decoder.give_up(frame, &mut self.buffer, error);
+        self.decoder.discard(frame, &mut self.buffer, error);
         self.end_large();
     }
 }

@@ -147,7 +147,7 @@ pub async fn turn_away(mut socket: impl AsyncRead + AsyncWrite + Unpin, error: &
                 }
                 Ok(None) => {}
                 // A driver comes again with a version in which it can be told.
-                Err(mistake) => Encoder::refuse(&mut out, &mistake),
+                Err(mistake) => Encoder::reject(&mut out, &mistake),
             }
         }
         socket.write_all(&out).await?;

@@ -92,7 +92,7 @@ impl Session {
         startup.cql_version()?;
         let compression = startup.compression()?;
         let wants = |extension| startup.options.get(extension).is_some();
-        self.segments = Segments::agreed(self.encoder.version, compression)?;
+        self.segments = Segments::negotiated(self.encoder.version, compression)?;
         self.encoder.compression = compression.filter(|_| self.segments.is_none());
         self.encoder.extensions.metadata_id = wants(METADATA_ID);
         self.encoder.extensions.rate_limit_error = wants(RATE_LIMIT_ERROR);

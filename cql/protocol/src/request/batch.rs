@@ -128,8 +128,8 @@ impl<'a> Batch<'a> {
 
     /// A copy of the statements.
     #[must_use]
-    pub fn keep(&self) -> KeptStatements {
-        KeptStatements {
+    pub fn owned_statements(&self) -> OwnedBatchStatements {
+        OwnedBatchStatements {
             bytes: self.statements.to_vec(),
             count: self.count,
             version: self.version,
@@ -149,13 +149,13 @@ impl<'a> Batch<'a> {
 
 /// The statements of a batch, for those who need them longer than the request is there.
 #[derive(Debug, Clone)]
-pub struct KeptStatements {
+pub struct OwnedBatchStatements {
     bytes: Vec<u8>,
     count: u16,
     version: Version,
 }
 
-impl KeptStatements {
+impl OwnedBatchStatements {
     /// The statements in order.
     #[must_use]
     pub fn iter(&self) -> BatchStatements<'_> {

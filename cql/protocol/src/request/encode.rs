@@ -22,7 +22,7 @@ use crate::write;
 pub struct RequestEncoder {
     /// The version that frames are written in.
     pub version: Version,
-    /// Compression agreed on.
+    /// The negotiated compression.
     pub compression: Option<Compression>,
 }
 

@@ -35,7 +35,7 @@ const MAX_BODY: usize = 256 << 20;
 pub struct Encoder {
     /// Version of the connection.
     pub version: Version,
-    /// Compression agreed on.
+    /// The negotiated compression.
     pub compression: Option<Compression>,
     /// Extensions the client asked for.
     pub extensions: Extensions,
@@ -225,7 +225,7 @@ impl Encoder {
 
     /// The answer to bytes that end the connection, in a form that the client can read: its own
     /// version, or the greatest if it asked for one that is not spoken here.
-    pub fn refuse(out: &mut BytesMut, error: &FrameError) {
+    pub fn reject(out: &mut BytesMut, error: &FrameError) {
         let body = ErrorBody::from(&error.error);
         let Some(old) = error.old_header else {
             let encoder = Self::new(error.version.unwrap_or(Version::GREATEST));
@@ -382,7 +382,7 @@ impl FrameWriter<'_> {
 
     /// Whether the body has room for so many bytes. If not, they are to be left out, and the frame cannot be finished.
     #[inline]
-    pub(crate) fn takes(&mut self, bytes: usize) -> bool {
+    pub(crate) fn fits(&mut self, bytes: usize) -> bool {
         let fits = self.len() + bytes <= self.max_body;
         if !fits {
             self.left_out += bytes;
@@ -390,7 +390,7 @@ impl FrameWriter<'_> {
         fits
     }
 
-    /// Compresses the body if agreed and worthwhile, and writes its length into the header.
+    /// Compresses the body if negotiated and worthwhile, and writes its length into the header.
     ///
     /// # Errors
     /// The body is larger than a frame may be; nothing of it is left in the buffer.

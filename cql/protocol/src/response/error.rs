@@ -189,7 +189,7 @@ errors! {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{:?}: {message}", kind.code())]
 pub struct ErrorBody {
-    /// For a person: the mistake, and a cure if there is one.
+    /// For a person: the mistake, and a hint if there is one.
     pub message: String,
     /// For a program: the code and its fields.
     pub kind: ErrorKind,
@@ -199,7 +199,7 @@ pub struct ErrorBody {
 
 impl ErrorKind {
     /// The same as clients of `version`, with or without the extension, understand it.
-    fn understood_by(&self, version: Version, rate_limit_error: bool) -> Self {
+    fn downgraded_for(&self, version: Version, rate_limit_error: bool) -> Self {
         match *self {
             Self::CasWriteUnknown {
                 consistency,
@@ -282,7 +282,7 @@ impl ErrorBody {
         rate_limit_error: bool,
         node: IpAddr,
     ) {
-        let mut kind = self.kind.understood_by(version, rate_limit_error);
+        let mut kind = self.kind.downgraded_for(version, rate_limit_error);
         if let ErrorKind::ReadFailure { failures, .. } | ErrorKind::WriteFailure { failures, .. } =
             &mut kind
             && let [(replica, _)] = &mut failures.reasons[..]

@@ -35,7 +35,7 @@ impl<'a> RowsWriter<'a> {
     #[inline]
     pub fn cell(&mut self, value: &[u8]) {
         // As many short ones as a statement can name do no harm, and they are the usual ones.
-        if value.len() <= SHORT || self.frame.takes(4 + value.len()) {
+        if value.len() <= SHORT || self.frame.fits(4 + value.len()) {
             write::bytes(self.frame.body(), value);
         }
     }

@@ -8,7 +8,7 @@ use bytes::BytesMut;
 use cql_mutation::{Mutation, MutationsByPartition};
 use cql_plan::{BindContext, Writes};
 use cql_protocol::{
-    Batch, BatchKind, BatchStatement, ErrorBody, KeptStatements, StatementSource, WriteType,
+    Batch, BatchKind, BatchStatement, ErrorBody, OwnedBatchStatements, StatementSource, WriteType,
 };
 use cql_types::{Seconds, WriteTime};
 use tokio::task::yield_now;
@@ -83,7 +83,7 @@ impl Binding {
         mut self,
         executor: Executor,
         mut caller: Caller,
-        statements: KeptStatements,
+        statements: OwnedBatchStatements,
     ) -> Result<Answer, ErrorBody> {
         let gathered = match self.gather(&executor.clients, &caller, &statements).await {
             Ok(gathered) => gathered,
@@ -106,7 +106,7 @@ impl Binding {
         &mut self,
         clients: &Clients,
         caller: &Caller,
-        statements: &KeptStatements,
+        statements: &OwnedBatchStatements,
     ) -> Result<MutationsByPartition, ErrorBody> {
         let mut gathered = MutationsByPartition::default();
         let mut bytes = 0;
@@ -165,7 +165,7 @@ impl Executor {
             recent: Recent::default(),
         };
         if batch.len() > STATEMENTS_PER_TURN {
-            let binding = binding.in_turns(self.clone(), session.caller.for_later(), batch.keep());
+            let binding = binding.in_turns(self.clone(), session.caller.for_later(), batch.owned_statements());
             return Ok(Outcome::later(responder, binding));
         }
         binding.writes.mutations.reserve(batch.len());

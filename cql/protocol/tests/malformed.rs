@@ -172,7 +172,7 @@ fn header(version: u8, flags: u8, opcode: u8, length: u32) -> BytesMut {
 }
 
 /// What is wrong with a frame without body after which the connection ends.
-fn refused(decoder: &mut FrameDecoder, mut buffer: BytesMut) -> String {
+fn discarded(decoder: &mut FrameDecoder, mut buffer: BytesMut) -> String {
     let error = decoder.decode(&mut buffer).unwrap_err();
     assert_eq!((error.stream, error.ends_connection), (9, true));
     error.to_string()
@@ -207,7 +207,7 @@ fn limits_come_before_memory() {
     );
     assert_eq!(decoder.decode(&mut header(4, 0, 1, 1_000)).unwrap(), None);
     decoder.start();
-    assert!(refused(&mut decoder, header(4, 0, 7, u32::MAX)).contains("impossible length -1"));
+    assert!(discarded(&mut decoder, header(4, 0, 7, u32::MAX)).contains("impossible length -1"));
     let mut claims_much = header(4, 0, 7, 256 << 20);
     assert_eq!(decoder.decode(&mut claims_much).unwrap(), None);
     assert!(claims_much.capacity() < 2 << 20);
@@ -247,15 +247,15 @@ fn limits_come_before_memory() {
 fn headers_against_the_rules() {
     let mut decoder = FrameDecoder::new(Peer::Client, Limits::default());
     assert_eq!(
-        refused(&mut decoder, header(4, 0, 0x55, 0)),
+        discarded(&mut decoder, header(4, 0, 0x55, 0)),
         "Unknown opcode 85"
     );
     assert_eq!(
-        refused(&mut decoder, header(4, 0, 8, 0)),
+        discarded(&mut decoder, header(4, 0, 8, 0)),
         "Wrong protocol direction: a request is expected, got RESULT"
     );
     assert_eq!(
-        refused(&mut decoder, header(0x84, 0, 7, 0)),
+        discarded(&mut decoder, header(0x84, 0, 7, 0)),
         "Wrong protocol direction: a request is expected, got QUERY"
     );
     assert_eq!(
