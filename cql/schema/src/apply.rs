@@ -1,7 +1,7 @@
 //! Applies a change to a schema: every rule of DDL, and nothing but rules.
 //!
 //! Each statement has its function in a file of its own; it reads the schema, refuses or
-//! builds the new object, and hands it to [`Work`], which makes the next schema and the delta.
+//! builds the new object, and hands it to [`Transaction`], which makes the next schema and the delta.
 
 mod alter_table;
 mod keyspace;
@@ -9,7 +9,7 @@ mod proposer;
 mod replication;
 mod table;
 mod user_type;
-mod work;
+mod transaction;
 
 pub use proposer::{DataCenter, Proposer};
 
@@ -17,7 +17,7 @@ use crate::change::Change;
 use crate::delta::Delta;
 use crate::error::SchemaError;
 use crate::schema::Schema;
-use work::Work;
+use transaction::Transaction;
 
 /// Checks `change` against `schema` and says what becomes of it.
 ///
@@ -31,16 +31,16 @@ pub fn apply(
     schema: &Schema,
     proposer: &mut dyn Proposer,
 ) -> Result<Delta, SchemaError> {
-    let mut work = Work { schema, proposer };
+    let mut transaction = Transaction { schema, proposer };
     match change {
-        Change::CreateKeyspace(create) => keyspace::create(create, &mut work),
-        Change::AlterKeyspace(alter) => keyspace::alter(alter, &mut work),
-        Change::DropKeyspace(drop) => keyspace::drop_keyspace(drop, &mut work),
-        Change::CreateTable(create) => table::create(create, &mut work),
-        Change::AlterTable(alter) => alter_table::alter(alter, &mut work),
-        Change::DropTable(drop) => table::drop_table(drop, &mut work),
-        Change::CreateType(create) => user_type::create(create, &mut work),
-        Change::AlterType(alter) => user_type::alter(alter, &mut work),
-        Change::DropType(drop) => user_type::drop_type(drop, &mut work),
+        Change::CreateKeyspace(create) => keyspace::create(create, &mut transaction),
+        Change::AlterKeyspace(alter) => keyspace::alter(alter, &mut transaction),
+        Change::DropKeyspace(drop) => keyspace::drop_keyspace(drop, &mut transaction),
+        Change::CreateTable(create) => table::create(create, &mut transaction),
+        Change::AlterTable(alter) => alter_table::alter(alter, &mut transaction),
+        Change::DropTable(drop) => table::drop_table(drop, &mut transaction),
+        Change::CreateType(create) => user_type::create(create, &mut transaction),
+        Change::AlterType(alter) => user_type::alter(alter, &mut transaction),
+        Change::DropType(drop) => user_type::drop_type(drop, &mut transaction),
     }
 }

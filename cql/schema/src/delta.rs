@@ -42,7 +42,7 @@ impl Delta {
     }
 
     /// What the statement did, after everything that changed with it.
-    pub(crate) fn tell(&mut self, change: SchemaChange) {
+    pub(crate) fn push_event(&mut self, change: SchemaChange) {
         self.events.push(change.clone());
         self.done = Some(change);
     }

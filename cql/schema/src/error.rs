@@ -2,7 +2,7 @@
 
 /// A refused change: what the client is told, and with which error code.
 ///
-/// `Display` gives the message followed by the cure, if one is known.
+/// `Display` gives the message followed by the hint, if one is known.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}{}", help.as_ref().map(|help| format!(" ({help})")).unwrap_or_default())]
 pub struct SchemaError {
@@ -95,7 +95,7 @@ impl SchemaError {
         self
     }
 
-    /// Adds the cure.
+    /// Adds the hint.
     #[must_use]
     pub fn help(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());

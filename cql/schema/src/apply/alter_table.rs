@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cql_types::{ComponentOrder, CqlType, WriteTime};
 
 use super::table::{MAX_COLUMNS, find, read_column, static_without_clustering};
-use super::work::{Work, table_refused};
+use super::transaction::{Transaction, table_error};
 use crate::apply::table::NOT_COMPACT;
 use crate::change::{AlterTable, AlterTableAction, ColumnDefinition, PropertyValue};
 use crate::delta::Delta;
@@ -15,12 +15,12 @@ use crate::names;
 use crate::table::{Column, ColumnKind, ColumnNumber, DroppedColumn, Table, TableParts};
 use crate::types;
 
-pub(super) fn alter(alter: &AlterTable, work: &mut Work<'_>) -> Result<Delta, SchemaError> {
-    let Some(keyspace) = work.keyspace_if(&alter.keyspace, alter.if_exists)?.cloned() else {
-        return Ok(work.nothing());
+pub(super) fn alter(alter: &AlterTable, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
+    let Some(keyspace) = transaction.keyspace_if(&alter.keyspace, alter.if_exists)?.cloned() else {
+        return Ok(transaction.nothing());
     };
     let Some(table) = find(&keyspace, &alter.name, alter.if_exists)? else {
-        return Ok(work.nothing());
+        return Ok(transaction.nothing());
     };
     let mut parts = table.to_parts();
     let mut warnings = Vec::new();
@@ -36,7 +36,7 @@ pub(super) fn alter(alter: &AlterTable, work: &mut Work<'_>) -> Result<Delta, Sc
             if_exists,
             timestamp,
         } => {
-            let dropped_at = timestamp.unwrap_or_else(|| work.proposer.write_time());
+            let dropped_at = timestamp.unwrap_or_else(|| transaction.proposer.write_time());
             drop_columns(&mut parts, table, columns, *if_exists, dropped_at)?;
         }
         AlterTableAction::DropCompactStorage => warnings.push(NOT_COMPACT.to_owned()),
@@ -57,12 +57,12 @@ pub(super) fn alter(alter: &AlterTable, work: &mut Work<'_>) -> Result<Delta, Sc
     if unchanged(&parts, table) {
         return Ok(Delta {
             warnings,
-            ..work.nothing()
+            ..transaction.nothing()
         });
     }
-    parts.version = work.proposer.version();
-    let table = Table::from_parts(parts).map_err(|error| table_refused(&error))?;
-    let mut delta = work.put_table(&keyspace, table);
+    parts.version = transaction.proposer.version();
+    let table = Table::from_parts(parts).map_err(|error| table_error(&error))?;
+    let mut delta = transaction.put_table(&keyspace, table);
     delta.warnings = warnings;
     Ok(delta)
 }
@@ -107,7 +107,7 @@ fn add(
         }
         let place = match parts.dropped.iter().find(|dropped| dropped.name == name) {
             Some(dropped) => {
-                check_again(dropped, &ty, kind)?;
+                check_re_add(dropped, &ty, kind)?;
                 (dropped.number, Some(dropped.dropped_at))
             }
             None => (new_number(parts, table, &name)?, None),
@@ -127,7 +127,7 @@ fn add(
 }
 
 /// Refuses to add a column again as what it was not: values that are younger than the drop come back with it.
-fn check_again(dropped: &DroppedColumn, ty: &CqlType, kind: ColumnKind) -> Result<(), SchemaError> {
+fn check_re_add(dropped: &DroppedColumn, ty: &CqlType, kind: ColumnKind) -> Result<(), SchemaError> {
     let DroppedColumn { name, .. } = dropped;
     let refuse = |what: String| {
         Err(SchemaError::invalid(format!(

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::replication;
-use super::work::{Work, event, table_event, type_event};
+use super::transaction::{Transaction, event, table_event, type_event};
 use crate::change::{AlterKeyspace, CreateKeyspace, DropKeyspace, PropertyValue};
 use crate::delta::{ChangeKind, ChangeTarget, Delta, Diff};
 use crate::error::SchemaError;
@@ -13,7 +13,7 @@ use crate::options::Reader;
 use crate::replication::Replication;
 
 /// The number of copies to recommend where there are enough nodes.
-const USUAL_FACTOR: u32 = 3;
+const RECOMMENDED_FACTOR: u32 = 3;
 
 const KNOWN: [&str; 5] = [
     "consistency",
@@ -33,69 +33,69 @@ struct Settings {
     warnings: Vec<String>,
 }
 
-pub(super) fn create(create: &CreateKeyspace, work: &mut Work<'_>) -> Result<Delta, SchemaError> {
+pub(super) fn create(create: &CreateKeyspace, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
     let name = create.name.as_str();
     // A mistake of the statement itself, whatever the schema has.
     if create.properties.is_empty() {
-        return Err(without_replication(SchemaError::syntax, work));
+        return Err(without_replication(SchemaError::syntax, transaction));
     }
-    if work.schema.keyspace(name).is_some() {
+    if transaction.schema.keyspace(name).is_some() {
         return if create.if_not_exists {
-            Ok(work.nothing())
+            Ok(transaction.nothing())
         } else {
             Err(SchemaError::keyspace_exists(name))
         };
     }
     names::check_keyspace(name)?;
-    let set = read(&create.properties, None, work)?;
+    let set = read(&create.properties, None, transaction)?;
     let replication = set
         .replication
-        .ok_or_else(|| without_replication(SchemaError::invalid, work))?;
-    let data_centers = work.proposer.data_centers();
+        .ok_or_else(|| without_replication(SchemaError::invalid, transaction))?;
+    let data_centers = transaction.proposer.data_centers();
     let warning = replication::too_few_nodes(name, &replication, &data_centers);
     let mut keyspace = Keyspace::new(name, KeyspaceKind::User, replication);
     keyspace.durable_writes = set.durable_writes.unwrap_or(true);
     keyspace.tablets = set.tablets.filter(|tablets| tablets.enabled);
-    let version = work.proposer.version();
-    let mut delta = work.put_keyspace(keyspace, version);
+    let version = transaction.proposer.version();
+    let mut delta = transaction.put_keyspace(keyspace, version);
     delta.warnings.extend(warning);
     delta.warnings.extend(set.warnings);
     Ok(delta)
 }
 
-fn without_replication(kind: fn(&'static str) -> SchemaError, work: &Work<'_>) -> SchemaError {
-    let data_centers = work.proposer.data_centers();
+fn without_replication(kind: fn(&'static str) -> SchemaError, transaction: &Transaction<'_>) -> SchemaError {
+    let data_centers = transaction.proposer.data_centers();
     let nodes = data_centers.iter().map(|dc| dc.nodes).min();
-    let factor = nodes.unwrap_or(1).clamp(1, USUAL_FACTOR);
+    let factor = nodes.unwrap_or(1).clamp(1, RECOMMENDED_FACTOR);
     kind("Missing mandatory option 'replication'").help(format!(
         "add WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {factor}}}"
     ))
 }
 
-pub(super) fn alter(alter: &AlterKeyspace, work: &mut Work<'_>) -> Result<Delta, SchemaError> {
+pub(super) fn alter(alter: &AlterKeyspace, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
     // Every guide and script that sets up a cluster of Cassandra raises their factors.
     if let "system_auth" | "system_distributed" | "system_traces" = alter.name.as_str() {
-        read(&alter.properties, None, work)?;
-        let mut delta = work.nothing();
+        read(&alter.properties, None, transaction)?;
+        let mut delta = transaction.nothing();
         delta.warnings.push(format!(
             "{} needs no replication: every node has all roles and traces. Nothing was changed",
             alter.name
         ));
         return Ok(delta);
     }
-    let Some(before) = work.keyspace_if(&alter.name, alter.if_exists)?.cloned() else {
-        return Ok(work.nothing());
+    let Some(before) = transaction.keyspace_if(&alter.name, alter.if_exists)?.cloned() else {
+        return Ok(transaction.nothing());
     };
     if alter.properties.is_empty() {
         return Err(SchemaError::syntax(
             "ALTER KEYSPACE changes nothing without WITH",
         ));
     }
-    let set = read(&alter.properties, Some(&before), work)?;
+    let set = read(&alter.properties, Some(&before), transaction)?;
     let mut keyspace = Keyspace::clone(&before);
     let mut warning = None;
     if let Some(replication) = set.replication {
-        let data_centers = work.proposer.data_centers();
+        let data_centers = transaction.proposer.data_centers();
         warning = replication::too_few_nodes(&alter.name, &replication, &data_centers);
         keyspace.replication = replication;
     }
@@ -116,10 +116,10 @@ pub(super) fn alter(alter: &AlterKeyspace, work: &mut Work<'_>) -> Result<Delta,
         keyspace.tablets = tablets.enabled.then_some(tablets);
     }
     let mut delta = if keyspace == *before {
-        work.nothing()
+        transaction.nothing()
     } else {
-        let version = work.proposer.version();
-        work.put_keyspace(keyspace, version)
+        let version = transaction.proposer.version();
+        transaction.put_keyspace(keyspace, version)
     };
     delta.warnings.extend(warning);
     delta.warnings.extend(set.warnings);
@@ -128,26 +128,26 @@ pub(super) fn alter(alter: &AlterKeyspace, work: &mut Work<'_>) -> Result<Delta,
 
 pub(super) fn drop_keyspace(
     drop: &DropKeyspace,
-    work: &mut Work<'_>,
+    transaction: &mut Transaction<'_>,
 ) -> Result<Delta, SchemaError> {
-    let Some(keyspace) = work.keyspace_if(&drop.name, drop.if_exists)?.cloned() else {
-        return Ok(work.nothing());
+    let Some(keyspace) = transaction.keyspace_if(&drop.name, drop.if_exists)?.cloned() else {
+        return Ok(transaction.nothing());
     };
-    let version = work.proposer.version();
+    let version = transaction.proposer.version();
     let mut delta = Delta {
-        schema: work.schema.without_keyspace(&drop.name, version),
-        ..work.nothing()
+        schema: transaction.schema.without_keyspace(&drop.name, version),
+        ..transaction.nothing()
     };
     for table in keyspace.tables.values() {
-        delta.tell(table_event(ChangeKind::Dropped, table));
+        delta.push_event(table_event(ChangeKind::Dropped, table));
         delta.tables.push(Diff::Dropped(Arc::clone(table)));
     }
     for def in keyspace.types.values() {
-        delta.tell(type_event(ChangeKind::Dropped, def));
+        delta.push_event(type_event(ChangeKind::Dropped, def));
         delta.types.push(Diff::Dropped(Arc::clone(def)));
     }
     let (kind, target) = (ChangeKind::Dropped, ChangeTarget::Keyspace);
-    delta.tell(event(kind, target, &keyspace.name, None));
+    delta.push_event(event(kind, target, &keyspace.name, None));
     delta.keyspaces.push(Diff::Dropped(keyspace));
     Ok(delta)
 }
@@ -155,14 +155,14 @@ pub(super) fn drop_keyspace(
 fn read(
     properties: &[(String, PropertyValue)],
     before: Option<&Keyspace>,
-    work: &Work<'_>,
+    transaction: &Transaction<'_>,
 ) -> Result<Settings, SchemaError> {
     let mut set = Settings::default();
     for property in Reader::all(properties)? {
         match property.name {
             "replication" => {
                 let before = before.map(|keyspace| &keyspace.replication);
-                let after = replication::read(property, before, &work.proposer.data_centers())?;
+                let after = replication::read(property, before, &transaction.proposer.data_centers())?;
                 set.warnings
                     .extend(replication::ignored_factor(&property.map()?, &after));
                 set.replication = Some(after);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cql_types::{ComponentOrder, CqlType, Partitioner, is_reversed};
 
-use super::work::{Work, table_event, table_refused};
+use super::transaction::{Transaction, table_event, table_error};
 use crate::change::{ColumnDefinition, CreateTable, DropTable};
 use crate::delta::{ChangeKind, Delta, Diff};
 use crate::error::SchemaError;
@@ -20,11 +20,11 @@ pub(super) const MAX_COLUMNS: usize = 8_192;
 pub(super) const NOT_COMPACT: &str =
     "COMPACT STORAGE has no effect here: the table is an ordinary one with the same columns";
 
-pub(super) fn create(create: &CreateTable, work: &mut Work<'_>) -> Result<Delta, SchemaError> {
-    let keyspace = Arc::clone(work.keyspace(&create.keyspace)?);
+pub(super) fn create(create: &CreateTable, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
+    let keyspace = Arc::clone(transaction.keyspace(&create.keyspace)?);
     if keyspace.tables.contains_key(create.name.as_str()) {
         return if create.if_not_exists {
-            Ok(work.nothing())
+            Ok(transaction.nothing())
         } else {
             Err(SchemaError::table_exists(&create.keyspace, &create.name))
         };
@@ -33,7 +33,7 @@ pub(super) fn create(create: &CreateTable, work: &mut Work<'_>) -> Result<Delta,
     let (columns, options) = match &create.like {
         None => (columns(create, &keyspace)?, TableOptions::default()),
         Some((home, name)) => {
-            let Some(model) = find(work.keyspace(home)?, name, false)? else {
+            let Some(model) = find(transaction.keyspace(home)?, name, false)? else {
                 unreachable!("a missing table is an error")
             };
             (
@@ -68,7 +68,7 @@ pub(super) fn create(create: &CreateTable, work: &mut Work<'_>) -> Result<Delta,
         )
     }));
     let id = match altered.id {
-        Some(id) => match work.schema.table_by_id(id) {
+        Some(id) => match transaction.schema.table_by_id(id) {
             None => id,
             Some(other) => {
                 return Err(SchemaError::invalid(format!(
@@ -78,7 +78,7 @@ pub(super) fn create(create: &CreateTable, work: &mut Work<'_>) -> Result<Delta,
                 .at("id"));
             }
         },
-        None => work.proposer.table_id(),
+        None => transaction.proposer.table_id(),
     };
     let next_column = columns
         .iter()
@@ -88,7 +88,7 @@ pub(super) fn create(create: &CreateTable, work: &mut Work<'_>) -> Result<Delta,
         id,
         keyspace: Arc::clone(&keyspace.name),
         name: Arc::from(create.name.as_str()),
-        version: work.proposer.version(),
+        version: transaction.proposer.version(),
         partitioner: Partitioner::default(),
         columns,
         // There are MAX_COLUMNS at most.
@@ -96,8 +96,8 @@ pub(super) fn create(create: &CreateTable, work: &mut Work<'_>) -> Result<Delta,
         dropped: Vec::new(),
         options: altered.options,
     })
-    .map_err(|error| table_refused(&error))?;
-    let mut delta = work.put_table(&keyspace, table);
+    .map_err(|error| table_error(&error))?;
+    let mut delta = transaction.put_table(&keyspace, table);
     delta.warnings = altered.warnings;
     Ok(delta)
 }
@@ -303,18 +303,18 @@ fn clustering_orders(create: &CreateTable) -> Result<Vec<ComponentOrder>, Schema
     Ok(written.chain(rest).take(create.clustering.len()).collect())
 }
 
-pub(super) fn drop_table(drop: &DropTable, work: &mut Work<'_>) -> Result<Delta, SchemaError> {
-    let Some(keyspace) = work.keyspace_if(&drop.keyspace, drop.if_exists)?.cloned() else {
-        return Ok(work.nothing());
+pub(super) fn drop_table(drop: &DropTable, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
+    let Some(keyspace) = transaction.keyspace_if(&drop.keyspace, drop.if_exists)?.cloned() else {
+        return Ok(transaction.nothing());
     };
     let Some(table) = find(&keyspace, &drop.name, drop.if_exists)? else {
-        return Ok(work.nothing());
+        return Ok(transaction.nothing());
     };
     let mut next = Keyspace::clone(&keyspace);
     next.tables.remove_mut(&table.name);
-    let version = work.proposer.version();
-    let mut delta = work.replace_table(next, &table.name, version);
-    delta.tell(table_event(ChangeKind::Dropped, table));
+    let version = transaction.proposer.version();
+    let mut delta = transaction.replace_table(next, &table.name, version);
+    delta.push_event(table_event(ChangeKind::Dropped, table));
     delta.tables.push(Diff::Dropped(Arc::clone(table)));
     Ok(delta)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cql_types::{CqlType, MAX_TYPE_DEPTH, UdtType};
 
-use super::work::{Work, table_event, table_refused, type_event};
+use super::transaction::{Transaction, table_event, table_error, type_event};
 use crate::change::{AlterType, AlterTypeAction, CreateType, DropType};
 use crate::delta::{ChangeKind, Delta, Diff};
 use crate::error::SchemaError;
@@ -17,12 +17,12 @@ use crate::types;
 /// Most fields of a user type.
 const MAX_FIELDS: usize = 32_768;
 
-pub(super) fn create(create: &CreateType, work: &mut Work<'_>) -> Result<Delta, SchemaError> {
-    let keyspace = Arc::clone(work.keyspace(&create.keyspace)?);
+pub(super) fn create(create: &CreateType, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
+    let keyspace = Arc::clone(transaction.keyspace(&create.keyspace)?);
     let name = create.name.as_str();
     if keyspace.types.contains_key(name) {
         return if create.if_not_exists {
-            Ok(work.nothing())
+            Ok(transaction.nothing())
         } else {
             Err(
                 SchemaError::invalid(format!("A user type with name '{name}' already exists"))
@@ -54,12 +54,12 @@ pub(super) fn create(create: &CreateType, work: &mut Work<'_>) -> Result<Delta, 
         added: 0,
     });
     check_whole(&def)?;
-    let version = work.proposer.version();
-    let mut delta = work.replace(
+    let version = transaction.proposer.version();
+    let mut delta = transaction.replace(
         Keyspace::clone(&keyspace).with_type(Arc::clone(&def)),
         version,
     );
-    delta.tell(type_event(ChangeKind::Created, &def));
+    delta.push_event(type_event(ChangeKind::Created, &def));
     delta.types.push(Diff::Created(def));
     Ok(delta)
 }
@@ -90,12 +90,12 @@ fn read_field(field: &str, text: &str, keyspace: &Keyspace) -> Result<CqlType, S
     Ok(ty)
 }
 
-pub(super) fn alter(alter: &AlterType, work: &mut Work<'_>) -> Result<Delta, SchemaError> {
-    let Some(keyspace) = work.keyspace_if(&alter.keyspace, alter.if_exists)?.cloned() else {
-        return Ok(work.nothing());
+pub(super) fn alter(alter: &AlterType, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
+    let Some(keyspace) = transaction.keyspace_if(&alter.keyspace, alter.if_exists)?.cloned() else {
+        return Ok(transaction.nothing());
     };
     let Some(before) = find(&keyspace, &alter.name, alter.if_exists)? else {
-        return Ok(work.nothing());
+        return Ok(transaction.nothing());
     };
     let mut def = UdtType::clone(before);
     match &alter.action {
@@ -118,9 +118,9 @@ pub(super) fn alter(alter: &AlterType, work: &mut Work<'_>) -> Result<Delta, Sch
         }
     }
     if def == **before {
-        return Ok(work.nothing());
+        return Ok(transaction.nothing());
     }
-    change_type(&keyspace, Arc::new(def), work)
+    change_type(&keyspace, Arc::new(def), transaction)
 }
 
 fn add_field(
@@ -212,10 +212,10 @@ fn renamed(
 fn change_type(
     keyspace: &Keyspace,
     def: Arc<UdtType>,
-    work: &mut Work<'_>,
+    transaction: &mut Transaction<'_>,
 ) -> Result<Delta, SchemaError> {
     let changed = types::changed_with(Arc::clone(&def), &keyspace.types);
-    let version = work.proposer.version();
+    let version = transaction.proposer.version();
     let mut next = keyspace.clone();
     let mut type_diffs = Vec::new();
     for (name, after) in &changed {
@@ -244,7 +244,7 @@ fn change_type(
         };
         let mut parts = after.to_parts();
         parts.version = version;
-        let after = Arc::new(Table::from_parts(parts).map_err(|error| table_refused(&error))?);
+        let after = Arc::new(Table::from_parts(parts).map_err(|error| table_error(&error))?);
         next.tables
             .insert_mut(Arc::clone(&after.name), Arc::clone(&after));
         table_diffs.push(Diff::Updated {
@@ -252,7 +252,7 @@ fn change_type(
             after,
         });
     }
-    let mut delta = work.replace(next, version);
+    let mut delta = transaction.replace(next, version);
     let types = type_diffs.iter().filter_map(Diff::after);
     let tables = table_diffs.iter().filter_map(Diff::after);
     delta.events = types
@@ -290,18 +290,18 @@ fn retyped(
     if any {
         Table::from_parts(parts)
             .map(Some)
-            .map_err(|error| table_refused(&error))
+            .map_err(|error| table_error(&error))
     } else {
         Ok(None)
     }
 }
 
-pub(super) fn drop_type(drop: &DropType, work: &mut Work<'_>) -> Result<Delta, SchemaError> {
-    let Some(keyspace) = work.keyspace_if(&drop.keyspace, drop.if_exists)?.cloned() else {
-        return Ok(work.nothing());
+pub(super) fn drop_type(drop: &DropType, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
+    let Some(keyspace) = transaction.keyspace_if(&drop.keyspace, drop.if_exists)?.cloned() else {
+        return Ok(transaction.nothing());
     };
     let Some(def) = find(&keyspace, &drop.name, drop.if_exists)? else {
-        return Ok(work.nothing());
+        return Ok(transaction.nothing());
     };
     let refuse = |kind: &str, users: &[String]| {
         Err(SchemaError::invalid(format!(
@@ -332,9 +332,9 @@ pub(super) fn drop_type(drop: &DropType, work: &mut Work<'_>) -> Result<Delta, S
     }
     let mut next = Keyspace::clone(&keyspace);
     next.types.remove(&def.name);
-    let version = work.proposer.version();
-    let mut delta = work.replace(next, version);
-    delta.tell(type_event(ChangeKind::Dropped, def));
+    let version = transaction.proposer.version();
+    let mut delta = transaction.replace(next, version);
+    delta.push_event(type_event(ChangeKind::Dropped, def));
     delta.types.push(Diff::Dropped(Arc::clone(def)));
     Ok(delta)
 }

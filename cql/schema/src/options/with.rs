@@ -14,7 +14,7 @@ use crate::options::{MAX_TTL_SECONDS, TableOptions, speculative};
 
 /// Options after a statement's properties were applied.
 #[derive(Debug)]
-pub(crate) struct Altered {
+pub(crate) struct AlteredOptions {
     pub(crate) options: TableOptions,
     /// `WITH ID = ...`.
     pub(crate) id: Option<TableId>,
@@ -68,8 +68,8 @@ impl TableOptions {
     pub(crate) fn with(
         &self,
         properties: &[(String, PropertyValue)],
-    ) -> Result<Altered, SchemaError> {
-        let mut altered = Altered {
+    ) -> Result<AlteredOptions, SchemaError> {
+        let mut altered = AlteredOptions {
             options: self.clone(),
             id: None,
             warnings: Vec::new(),
@@ -92,7 +92,7 @@ impl TableOptions {
     }
 }
 
-impl Altered {
+impl AlteredOptions {
     fn apply(&mut self, property: Reader<'_>) -> Result<(), SchemaError> {
         let options = &mut self.options;
         match property.name {
@@ -200,7 +200,7 @@ fn accept_without_effect(property: Reader<'_>) -> Result<Option<String>, SchemaE
         "synchronous_updates" | "in_memory" => !property.boolean()?,
         "paxos_grace_seconds" => property.integer(0, MAX_INT)? == 864_000,
         "dclocal_read_repair_chance" | "read_repair_chance" => share(property)? == 0.0,
-        "cdc" => return refuse_unless_off(property, "cdc is not supported yet"),
+        "cdc" => return reject_unless_off(property, "cdc is not supported yet"),
         "tablets" => {
             property.map()?;
             false
@@ -229,7 +229,7 @@ fn accept_without_effect(property: Reader<'_>) -> Result<Option<String>, SchemaE
 }
 
 /// `false`, or a map with `enabled: false`.
-fn refuse_unless_off(property: Reader<'_>, message: &str) -> Result<Option<String>, SchemaError> {
+fn reject_unless_off(property: Reader<'_>, message: &str) -> Result<Option<String>, SchemaError> {
     let on = match property.map() {
         Ok(map) => map
             .get("enabled")

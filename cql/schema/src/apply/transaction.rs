@@ -1,4 +1,4 @@
-//! A change in the making: look-ups that refuse, deltas, and events.
+//! A schema change in progress: failing look-ups, deltas, and events.
 
 use std::sync::Arc;
 
@@ -12,12 +12,12 @@ use crate::schema::Schema;
 use crate::table::{Table, TablePartsError};
 
 /// A change in the making.
-pub(super) struct Work<'a> {
+pub(super) struct Transaction<'a> {
     pub(super) schema: &'a Schema,
     pub(super) proposer: &'a mut dyn Proposer,
 }
 
-impl Work<'_> {
+impl Transaction<'_> {
     pub(super) fn nothing(&self) -> Delta {
         Delta::nothing(self.schema)
     }
@@ -92,7 +92,7 @@ impl Work<'_> {
                 ChangeKind::Created
             }
         };
-        delta.tell(event(kind, ChangeTarget::Keyspace, &after.name, None));
+        delta.push_event(event(kind, ChangeTarget::Keyspace, &after.name, None));
         delta
     }
 
@@ -113,7 +113,7 @@ impl Work<'_> {
             None => (ChangeKind::Created, Diff::Created(Arc::clone(&after))),
         };
         delta.tables.push(diff);
-        delta.tell(table_event(kind, &after));
+        delta.push_event(table_event(kind, &after));
         delta
     }
 }
@@ -146,6 +146,6 @@ pub(super) fn event(
 }
 
 /// The rules above [`Table::from_parts`] leave nothing for it to refuse; what it still refuses is told.
-pub(super) fn table_refused(error: &TablePartsError) -> SchemaError {
+pub(super) fn table_error(error: &TablePartsError) -> SchemaError {
     SchemaError::invalid(error.to_string())
 }
