@@ -13,21 +13,21 @@ const EXPECTED_MAX: usize = 10;
 
 /// Why a text is not CQL, where, and what could help.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{position} {problem}{}", help.as_ref().map(|help| format!("; {help}")).unwrap_or_default())]
+#[error("{position} {kind}{}", help.as_ref().map(|help| format!("; {help}")).unwrap_or_default())]
 pub struct SyntaxError {
     /// The token or the characters that do not fit.
     pub span: Span,
     /// The line and column of the span.
     pub position: Position,
     /// The mistake, with the words that were found and expected.
-    pub problem: Problem,
-    /// A cure, as a phrase: `did you mean FROM?`
+    pub kind: SyntaxErrorKind,
+    /// A hint, as a phrase: `did you mean FROM?`
     pub help: Option<String>,
 }
 
 /// The ways in which a text is not CQL.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum Problem {
+pub enum SyntaxErrorKind {
     /// A token that cannot stand here.
     #[error(fmt = unexpected)]
     Unexpected {
@@ -38,19 +38,19 @@ pub enum Problem {
     },
     /// A string without its closing quote.
     #[error("this string has no closing quote; one inside of it is written twice")]
-    OpenString,
+    UnterminatedString,
     /// A string without its closing `$$`.
     #[error("this string has no closing $$")]
-    OpenDollarString,
+    UnterminatedDollarString,
     /// A quoted name without its closing quote.
     #[error("this name has no closing quote")]
-    OpenName,
+    UnterminatedName,
     /// `""`
     #[error("a name cannot be empty")]
     EmptyName,
     /// A comment without its `*/`.
     #[error("this comment has no closing */")]
-    OpenComment,
+    UnterminatedComment,
     /// A character that no token starts with.
     #[error("no word or operator starts with '{}'", .0.escape_debug())]
     UnknownCharacter(char),
@@ -75,11 +75,11 @@ pub enum Problem {
 }
 
 impl SyntaxError {
-    pub(crate) fn new(problem: Problem, span: Span, text: &str) -> Self {
+    pub(crate) fn new(kind: SyntaxErrorKind, span: Span, text: &str) -> Self {
         Self {
             span,
             position: span.position(text),
-            problem,
+            kind,
             help: None,
         }
     }

@@ -4,7 +4,7 @@
 //! Comments and white space vanish; the last token is always [`TokenKind::End`].
 
 use crate::Span;
-use crate::error::{Problem, SyntaxError};
+use crate::error::{SyntaxErrorKind, SyntaxError};
 use crate::keyword::Keyword;
 use crate::token::{Symbol, Token, TokenKind};
 
@@ -13,12 +13,12 @@ use crate::token::{Symbol, Token, TokenKind};
 pub(crate) const TOKENS_MAX: usize = 1 << 20;
 
 /// Longer texts get no more room for tokens in advance.
-const USUAL_BYTES: usize = 64 << 10;
+const PREALLOCATED_BYTES: usize = 64 << 10;
 
 /// All tokens of `text`.
 pub(crate) fn lex(text: &str) -> Result<Vec<Token>, SyntaxError> {
     if u32::try_from(text.len()).is_err() {
-        return Err(SyntaxError::new(Problem::TooLong, Span::default(), text));
+        return Err(SyntaxError::new(SyntaxErrorKind::TooLong, Span::default(), text));
     }
     let mut lexer = Lexer {
         text,
@@ -27,11 +27,11 @@ pub(crate) fn lex(text: &str) -> Result<Vec<Token>, SyntaxError> {
     };
     // CQL has about one token in five bytes; a short guess costs one more allocation.
     // A long text is mostly one long value.
-    let mut tokens = Vec::with_capacity(text.len().min(USUAL_BYTES) / 4 + 4);
+    let mut tokens = Vec::with_capacity(text.len().min(PREALLOCATED_BYTES) / 4 + 4);
     loop {
         let token = lexer.next()?;
         if tokens.len() >= TOKENS_MAX {
-            return Err(SyntaxError::new(Problem::TooManyTokens, token.span, text));
+            return Err(SyntaxError::new(SyntaxErrorKind::TooManyTokens, token.span, text));
         }
         tokens.push(token);
         if token.kind == TokenKind::End {
@@ -63,17 +63,17 @@ impl Lexer<'_> {
             None => (TokenKind::End, 0),
             Some(b'a'..=b'z' | b'A'..=b'Z') => self.word(),
             Some(b'0'..=b'9') => self.number(),
-            Some(b'\'') => (TokenKind::String, self.quoted(b'\'', Problem::OpenString)?),
+            Some(b'\'') => (TokenKind::String, self.quoted(b'\'', SyntaxErrorKind::UnterminatedString)?),
             Some(b'"') => {
-                let length = self.quoted(b'"', Problem::OpenName)?;
+                let length = self.quoted(b'"', SyntaxErrorKind::UnterminatedName)?;
                 if length == 2 {
-                    return Err(self.fail(Problem::EmptyName, 2));
+                    return Err(self.fail(SyntaxErrorKind::EmptyName, 2));
                 }
                 (TokenKind::QuotedName, length)
             }
             Some(b'$') if self.peek(1) == Some(b'$') => match find(self.rest(2), b"$$") {
                 Some(inside) => (TokenKind::DollarString, inside + 4),
-                None => return Err(self.fail(Problem::OpenDollarString, 2)),
+                None => return Err(self.fail(SyntaxErrorKind::UnterminatedDollarString, 2)),
             },
             Some(byte) => self.symbol(byte)?,
         };
@@ -93,8 +93,8 @@ impl Lexer<'_> {
         Span::new(start as u32, end as u32)
     }
 
-    fn fail(&self, problem: Problem, length: usize) -> SyntaxError {
-        SyntaxError::new(problem, self.span(self.at, self.at + length), self.text)
+    fn fail(&self, kind: SyntaxErrorKind, length: usize) -> SyntaxError {
+        SyntaxError::new(kind, self.span(self.at, self.at + length), self.text)
     }
 
     fn skip_blanks(&mut self) -> Result<(), SyntaxError> {
@@ -108,7 +108,7 @@ impl Lexer<'_> {
                 }
                 (Some(b'/'), Some(b'*')) => match find(self.rest(2), b"*/") {
                     Some(inside) => self.at += inside + 4,
-                    None => return Err(self.fail(Problem::OpenComment, 2)),
+                    None => return Err(self.fail(SyntaxErrorKind::UnterminatedComment, 2)),
                 },
                 _ => return Ok(()),
             }
@@ -116,7 +116,7 @@ impl Lexer<'_> {
     }
 
     /// The length of a quoted text, its quotes included; a doubled quote does not end it.
-    fn quoted(&self, quote: u8, open: Problem) -> Result<usize, SyntaxError> {
+    fn quoted(&self, quote: u8, open: SyntaxErrorKind) -> Result<usize, SyntaxError> {
         let mut length = 1;
         loop {
             let rest = self.text.get(self.at + length..).unwrap_or("");
@@ -210,8 +210,8 @@ impl Lexer<'_> {
             _ => {
                 let rest = self.text.get(self.at..).unwrap_or("");
                 let character = rest.chars().next().unwrap_or(char::REPLACEMENT_CHARACTER);
-                let problem = Problem::UnknownCharacter(character);
-                return Err(self.fail(problem, character.len_utf8()));
+                let kind = SyntaxErrorKind::UnknownCharacter(character);
+                return Err(self.fail(kind, character.len_utf8()));
             }
         };
         Ok((TokenKind::Symbol(symbol), length))

@@ -88,9 +88,9 @@ fn whole<T>(text: &str, rule: impl Fn(Tokens<'_>) -> Parsed<'_, T>) -> Result<T,
     if let Ok((_, node)) = rule(Tokens::new(&tokens, &quick)) {
         return Ok(node);
     }
-    let noting = Context::noting(text);
-    match rule(Tokens::new(&tokens, &noting)) {
+    let with_diagnostics = Context::with_diagnostics(text);
+    match rule(Tokens::new(&tokens, &with_diagnostics)) {
         Ok((_, node)) => Ok(node),
-        Err(_) => Err(noting.into_error(&tokens)),
+        Err(_) => Err(with_diagnostics.into_error(&tokens)),
     }
 }

@@ -35,10 +35,10 @@ pub(crate) fn is_password(tokens: &[Token], at: usize) -> bool {
     use Keyword::{And, Exists, Login, Password, Superuser, With};
     let word = |index: Option<usize>| keyword(tokens.get(index?)?);
     let before = |steps| word(at.checked_sub(steps));
-    let is_behind_word = (1..=3).find_map(before) == Some(Password);
+    let follows_word = (1..=3).find_map(before) == Some(Password);
     match tokens.get(at).map(|token| token.kind) {
         None | Some(TokenKind::Symbol(_) | TokenKind::End | TokenKind::Word(Some(_))) => false,
-        Some(TokenKind::String | TokenKind::DollarString) if is_behind_word => true,
+        Some(TokenKind::String | TokenKind::DollarString) if follows_word => true,
         // The name of an option, or what should be true or false.
         Some(TokenKind::Word(_) | TokenKind::Integer)
             if matches!(

@@ -4,12 +4,12 @@
 
 use std::path::PathBuf;
 
-use cql_syntax::{Problem, StatementKind, parse_statement, parse_statements, parse_type};
+use cql_syntax::{SyntaxErrorKind, StatementKind, parse_statement, parse_statements, parse_type};
 
 /// A small generator of numbers, so that a failure can be run again.
-struct Chance(u64);
+struct Rng(u64);
 
-impl Chance {
+impl Rng {
     fn below(&mut self, bound: usize) -> usize {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
@@ -69,12 +69,12 @@ fn token_soup_never_panics() {
     let glue = [
         " ", " ", " ", "", "\n", ",", "(", ")", "'", "\"", "$$", "/*", "\u{e9}", ":", ".",
     ];
-    let mut chance = Chance(0x1234_5678_9abc_def1);
+    let mut rng = Rng(0x1234_5678_9abc_def1);
     for _ in 0..5_000 {
         let mut text = String::new();
-        for _ in 0..1 + chance.below(12) {
-            text.push_str(chance.pick(&words).as_str());
-            let piece: &&str = chance.pick(&glue);
+        for _ in 0..1 + rng.below(12) {
+            text.push_str(rng.pick(&words).as_str());
+            let piece: &&str = rng.pick(&glue);
             text.push_str(piece);
         }
         exercise(&text);
@@ -109,20 +109,20 @@ fn mutated_statements_never_panic() {
         "NULL",
         "\u{1F600}",
     ];
-    let mut chance = Chance(0x0dd0_5eed_0dd0_5eed);
+    let mut rng = Rng(0x0dd0_5eed_0dd0_5eed);
     for _ in 0..5_000 {
-        let mut text: Vec<char> = chance.pick(&texts).chars().collect();
-        for _ in 0..1 + chance.below(3) {
+        let mut text: Vec<char> = rng.pick(&texts).chars().collect();
+        for _ in 0..1 + rng.below(3) {
             if text.is_empty() {
                 break;
             }
-            let at = chance.below(text.len());
-            match chance.below(4) {
+            let at = rng.below(text.len());
+            match rng.below(4) {
                 0 => drop(text.remove(at)),
                 1 => text.truncate(at),
-                2 => drop(text.splice(at..at, chance.pick(&bits).chars())),
+                2 => drop(text.splice(at..at, rng.pick(&bits).chars())),
                 _ => {
-                    let other = chance.below(text.len());
+                    let other = rng.below(text.len());
                     text.swap(at, other);
                 }
             }
@@ -158,7 +158,7 @@ fn endless_nesting_is_refused() {
     ] {
         let text = format!("{before}{}{after}", open.repeat(many));
         let error = parse_statement(&text).expect_err(open);
-        let deep = error.problem == Problem::TooDeep;
+        let deep = error.kind == SyntaxErrorKind::TooDeep;
         assert!(deep || open == "[a", "{before}{open}: {error}");
     }
 }
@@ -198,7 +198,7 @@ fn chains_on_top_of_each_other_count_together() {
                 text = format!("{before}{text}{after}{}", link.repeat(20));
             }
             let error = parse_statement(&format!("SELECT {text} FROM t")).expect_err(link);
-            assert_eq!(error.problem, Problem::TooDeep, "{text}");
+            assert_eq!(error.kind, SyntaxErrorKind::TooDeep, "{text}");
         }
     }
 }
@@ -216,5 +216,5 @@ fn long_flat_statements_are_fine() {
     assert_eq!(batch.statements.len(), 5_000);
     let values = vec!["?"; 70_000].join(", ");
     let error = parse_statement(&format!("SELECT * FROM t WHERE a IN ({values})")).unwrap_err();
-    assert_eq!(error.problem, Problem::TooManyMarkers);
+    assert_eq!(error.kind, SyntaxErrorKind::TooManyMarkers);
 }

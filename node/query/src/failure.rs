@@ -3,7 +3,7 @@
 use cql_plan::{PlanError, PlanErrorKind, DiagnosticCode};
 use cql_protocol::{Consistency, ErrorBody, ErrorKind, Failures, WriteType};
 use cql_schema::{SchemaError, SchemaErrorKind};
-use cql_syntax::{Problem, SyntaxError};
+use cql_syntax::{SyntaxErrorKind, SyntaxError};
 use node_coordinator::{ClockOutvoted, ReadError, Unavailable, WriteError};
 use node_group0::Group0Error;
 
@@ -14,7 +14,7 @@ pub(crate) fn invalid(message: impl Into<String>) -> ErrorBody {
 }
 
 pub(crate) fn syntax(error: &SyntaxError) -> ErrorBody {
-    if let Problem::Unsupported(_) = error.problem {
+    if let SyntaxErrorKind::Unsupported(_) = error.kind {
         return invalid(error.to_string()).with_code(DiagnosticCode::Unsupported.as_str());
     }
     ErrorBody::new(ErrorKind::SyntaxError, error.to_string())

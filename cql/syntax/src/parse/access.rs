@@ -8,7 +8,7 @@ use super::ddl::{keyspace_word, literal_map, properties, table_word};
 use super::objects::signature;
 use super::tokens::{
     Expected, Parsed, Tokens, after, after_one, and_list, comma_list, given, if_exists,
-    if_not_exists, keyword, name, phrase, qualified, refuse, string, string_content, symbol,
+    if_not_exists, keyword, name, phrase, qualified, reject_unsupported, string, string_content, symbol,
 };
 use crate::ast::{
     AddIdentity, AlterRole, AlterServiceLevel, AlterUser, AttachServiceLevel, CreateRole,
@@ -161,7 +161,7 @@ fn assigned<'a, T, const N: usize>(
 }
 
 fn access_option(input: Tokens<'_>) -> Parsed<'_, RoleOption> {
-    refuse(
+    reject_unsupported(
         input,
         [Keyword::Access, Keyword::From, Keyword::Cidrs],
         "ACCESS FROM CIDRS",
@@ -347,8 +347,8 @@ fn resource(input: Tokens<'_>) -> Parsed<'_, Resource> {
     let keyspace = || name("a keyspace");
     alt((
         phrase([Keyword::All, Keyword::Keyspaces]).map(|_| Resource::AllKeyspaces),
-        behind(keyspace_word, keyspace()).map(Resource::Keyspace),
-        behind(
+        preceded_by(keyspace_word, keyspace()).map(Resource::Keyspace),
+        preceded_by(
             phrase([
                 Keyword::All,
                 Keyword::Tables,
@@ -359,29 +359,29 @@ fn resource(input: Tokens<'_>) -> Parsed<'_, Resource> {
         )
         .map(Resource::AllTables),
         phrase([Keyword::All, Keyword::Roles]).map(|_| Resource::AllRoles),
-        behind(keyword(Keyword::Role), role).map(Resource::Role),
-        behind(
+        preceded_by(keyword(Keyword::Role), role).map(Resource::Role),
+        preceded_by(
             phrase([Keyword::All, Keyword::Functions]),
             after_one([Keyword::In, Keyword::Keyspace], keyspace()),
         )
         .map(Resource::AllFunctions),
-        behind(keyword(Keyword::Function), |input| {
+        preceded_by(keyword(Keyword::Function), |input| {
             let (input, function) = qualified("a function")(input)?;
             let (input, types) = signature(input)?;
             Ok((input, Resource::Function(function, types)))
         }),
         phrase([Keyword::All, Keyword::Mbeans]).map(|_| Resource::AllMbeans),
-        behind(keyword(Keyword::Mbean), string).map(Resource::Mbean),
-        behind(keyword(Keyword::Mbeans), string).map(Resource::Mbean),
-        behind(keyword(Keyword::All), service_levels_words).map(|_| Resource::AllServiceLevels),
-        behind(service_level_words, service_level).map(Resource::ServiceLevel),
-        behind(opt(table_word), qualified("a table")).map(Resource::Table),
+        preceded_by(keyword(Keyword::Mbean), string).map(Resource::Mbean),
+        preceded_by(keyword(Keyword::Mbeans), string).map(Resource::Mbean),
+        preceded_by(keyword(Keyword::All), service_levels_words).map(|_| Resource::AllServiceLevels),
+        preceded_by(service_level_words, service_level).map(Resource::ServiceLevel),
+        preceded_by(opt(table_word), qualified("a table")).map(Resource::Table),
     ))
     .parse(input)
 }
 
 /// What `rule` reads behind `words`.
-fn behind<'a, W, T>(
+fn preceded_by<'a, W, T>(
     mut words: impl nom::Parser<Tokens<'a>, Output = W, Error = super::tokens::Mismatch>,
     rule: impl Fn(Tokens<'a>) -> Parsed<'a, T>,
 ) -> impl FnMut(Tokens<'a>) -> Parsed<'a, T> {
@@ -425,13 +425,13 @@ fn list_permissions(input: Tokens<'_>) -> Parsed<'_, ListPermissions> {
 
 fn list_service_levels(input: Tokens<'_>) -> Parsed<'_, ListServiceLevels> {
     alt((
-        behind(
+        preceded_by(
             phrase([Keyword::All, Keyword::Attached]),
             service_levels_words,
         )
         .map(|_| ListServiceLevels::AllAttached),
-        behind(keyword(Keyword::All), service_levels_words).map(|_| ListServiceLevels::All),
-        behind(
+        preceded_by(keyword(Keyword::All), service_levels_words).map(|_| ListServiceLevels::All),
+        preceded_by(
             (
                 keyword(Keyword::Attached),
                 service_level_words,
@@ -440,7 +440,7 @@ fn list_service_levels(input: Tokens<'_>) -> Parsed<'_, ListServiceLevels> {
             role,
         )
         .map(ListServiceLevels::AttachedTo),
-        behind(
+        preceded_by(
             (
                 keyword(Keyword::Effective),
                 service_level_words,
@@ -449,7 +449,7 @@ fn list_service_levels(input: Tokens<'_>) -> Parsed<'_, ListServiceLevels> {
             role,
         )
         .map(ListServiceLevels::EffectiveFor),
-        behind(service_level_words, service_level).map(ListServiceLevels::One),
+        preceded_by(service_level_words, service_level).map(ListServiceLevels::One),
     ))
     .parse(input)
 }

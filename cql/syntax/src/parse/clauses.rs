@@ -34,7 +34,7 @@ pub(super) fn relation(input: Tokens<'_>) -> Parsed<'_, Relation> {
     if !input.is_symbol(0, Symbol::LeftParen) {
         return condition(input);
     }
-    let columns = input.try_out(in_parens(comma_list(name("a column"))));
+    let columns = input.speculate(in_parens(comma_list(name("a column"))));
     if let Some((rest, columns)) = columns {
         return tested(input, rest, Left::Columns(columns));
     }

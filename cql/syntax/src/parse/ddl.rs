@@ -7,7 +7,7 @@ use nom::combinator::opt;
 use super::expr::literal;
 use super::tokens::{
     Expected, Parsed, Tokens, VALUE, after, and_list, comma_list, given, if_exists, if_not_exists,
-    in_parens, is_name, keyword, loose_list, name, phrase, qualified, refuse, symbol,
+    in_parens, is_name, keyword, loose_list, name, phrase, qualified, reject_unsupported, symbol,
 };
 use super::types::type_name;
 use crate::ast::{
@@ -159,7 +159,7 @@ fn column_definition(input: Tokens<'_>) -> Parsed<'_, ColumnDefinition> {
     let (input, name) = name("a column")(input)?;
     let (input, ty) = type_name(input)?;
     let (input, is_static) = opt(keyword(Keyword::Static)).parse(input)?;
-    refuse(input, [Keyword::Masked, Keyword::With], "MASKED WITH")?;
+    reject_unsupported(input, [Keyword::Masked, Keyword::With], "MASKED WITH")?;
     let (input, primary_key) = opt(phrase([Keyword::Primary, Keyword::Key])).parse(input)?;
     let column = ColumnDefinition {
         name,
@@ -325,8 +325,8 @@ fn retype(input: Tokens<'_>) -> Parsed<'_, (Name, TypeName)> {
     let (input, _) = keyword(Keyword::Alter)(input)?;
     let (input, _) = if_exists(input)?;
     let (input, name) = name("a name")(input)?;
-    refuse(input, [Keyword::Masked, Keyword::With], "MASKED WITH")?;
-    refuse(input, [Keyword::Drop, Keyword::Masked], "DROP MASKED")?;
+    reject_unsupported(input, [Keyword::Masked, Keyword::With], "MASKED WITH")?;
+    reject_unsupported(input, [Keyword::Drop, Keyword::Masked], "DROP MASKED")?;
     let (input, _) = keyword(Keyword::Type)(input)?;
     let (input, ty) = type_name(input)?;
     Ok((input, (name, ty)))

@@ -55,11 +55,11 @@ fn target(input: Tokens<'_>) -> Parsed<'_, DescribeTarget> {
         }
         Some(Keyword::Keyspaces) => DescribeTarget::Keyspaces,
         Some(Keyword::Keyspace) => {
-            return perhaps_name.map(DescribeTarget::Keyspace).parse(rest);
+            return optional_name.map(DescribeTarget::Keyspace).parse(rest);
         }
         Some(Keyword::Only) if rest.keyword_at(0) == Some(Keyword::Keyspace) => {
             let rest = rest.advance();
-            return perhaps_name.map(DescribeTarget::OnlyKeyspace).parse(rest);
+            return optional_name.map(DescribeTarget::OnlyKeyspace).parse(rest);
         }
         Some(Keyword::Tables | Keyword::Columnfamilies) => DescribeTarget::Tables,
         Some(Keyword::Table | Keyword::Columnfamily) => {
@@ -106,6 +106,6 @@ fn named(input: Tokens<'_>) -> Parsed<'_, DescribeTarget> {
     qualified("a name").map(DescribeTarget::Named).parse(input)
 }
 
-fn perhaps_name(input: Tokens<'_>) -> Parsed<'_, Option<Name>> {
+fn optional_name(input: Tokens<'_>) -> Parsed<'_, Option<Name>> {
     opt(name("a keyspace")).parse(input)
 }

@@ -209,7 +209,7 @@ fn if_clause(input: Tokens<'_>) -> Parsed<'_, Option<Condition>> {
     // A column may be called `exists`, but then something follows.
     let exists = given([Keyword::Exists])(rest)
         .ok()
-        .filter(|(behind, given)| *given && !starts_test(*behind));
+        .filter(|(preceded_by, given)| *given && !starts_test(*preceded_by));
     let (rest, kind) = match exists {
         Some((rest, _)) => (rest, ConditionKind::Exists),
         None => {

@@ -9,7 +9,7 @@ use super::tokens::{
 };
 use super::types::type_name;
 use crate::ast::{ArithmeticOp, CellMetadata, Expr, ExprKind, Literal, Marker, TypeName, TypeNameKind};
-use crate::error::Problem;
+use crate::error::SyntaxErrorKind;
 use crate::keyword::Keyword;
 use crate::token::{Symbol, Token, TokenKind};
 use crate::{Span, Spanned};
@@ -84,7 +84,7 @@ fn chain<'a>(
         };
         let below = height.unwrap_or_else(|| expr.height()).max(right.height());
         if below >= HEIGHT_MAX {
-            return rest.fatal(Problem::TooDeep, token.span);
+            return rest.fatal(SyntaxErrorKind::TooDeep, token.span);
         }
         height = Some(below + 1);
         expr = Expr {
@@ -316,7 +316,7 @@ fn parens(input: Tokens<'_>, names: Names) -> Parsed<'_, ExprKind> {
         TokenKind::Word(_) | TokenKind::QuotedName
     );
     if named
-        && let Some((rest, ty)) = input.try_out(|input| in_parens(type_name)(input))
+        && let Some((rest, ty)) = input.speculate(|input| in_parens(type_name)(input))
         && starts_hinted_value(rest, names, &ty)
     {
         let (rest, value) = factor(rest.deeper()?, names)?;
@@ -396,7 +396,7 @@ fn suffixes(input: Tokens<'_>, mut base: Expr) -> Parsed<'_, Expr> {
         };
     }
     if base.span != start && base.height() > HEIGHT_MAX {
-        return rest.fatal(Problem::TooDeep, base.span);
+        return rest.fatal(SyntaxErrorKind::TooDeep, base.span);
     }
     Ok((rest.back_to(input), base))
 }

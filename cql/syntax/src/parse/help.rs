@@ -8,14 +8,14 @@ use crate::secret::is_password;
 use crate::token::{Symbol, Token, TokenKind};
 
 /// The token that does not fit, among its neighbours.
-pub(super) struct Around<'a> {
+pub(super) struct TokenContext<'a> {
     text: &'a str,
     tokens: &'a [Token],
     at: usize,
     found: Token,
 }
 
-impl<'a> Around<'a> {
+impl<'a> TokenContext<'a> {
     /// `found` is one of `tokens`, all of `text`.
     pub(super) fn new(text: &'a str, tokens: &'a [Token], found: Token) -> Self {
         let at = tokens.partition_point(|token| token.span.start < found.span.start);
@@ -64,9 +64,9 @@ impl<'a> Around<'a> {
     }
 }
 
-/// A cure for the token, which stands where `expected` should.
-pub(super) fn help(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
-    habit(around, expected)
+/// A hint for the token, which stands where `expected` should.
+pub(super) fn help(around: &TokenContext<'_>, expected: &[Expected]) -> Option<String> {
+    sql_dialect_hint(around, expected)
         .or_else(|| near_word(around, expected))
         .or_else(|| wrong_kind(around, expected))
         .or_else(|| near_word_before(around, expected))
@@ -85,7 +85,7 @@ fn expects_name(expected: &[Expected]) -> bool {
 }
 
 /// What other databases write, and what CQL writes instead.
-fn habit(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
+fn sql_dialect_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<String> {
     let expects = |keyword| expected.contains(&Expected::Keyword(keyword));
     if around.at == 0 && around.is(0, "SHOW") {
         let objects = match around.written(1).to_ascii_uppercase().as_str() {
@@ -104,7 +104,7 @@ fn habit(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
         "CQL has no OR; use IN for several values of one column, else several statements"
     } else if expects(Keyword::Where) && joins(around) {
         "CQL has no joins; a statement reads one table"
-    } else if expects(Keyword::Where) && around.is(-2, "FROM") && names_again(around) {
+    } else if expects(Keyword::Where) && around.is(-2, "FROM") && is_table_alias(around) {
         "a table has no other name in a statement, which reads one table only"
     } else if around.is(0, "OFFSET") || (around.is(0, ",") && around.is(-2, "LIMIT")) {
         "CQL has no OFFSET; drivers go on from page to page"
@@ -124,7 +124,7 @@ fn habit(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
     } else if around.is(-2, "LIST") && around.is(0, "LEVELS") {
         "did you mean LIST ALL SERVICE LEVELS?"
     } else if around.defines() {
-        return habit_of_definitions(around, expected);
+        return sql_ddl_hint(around, expected);
     } else {
         return None;
     };
@@ -132,7 +132,7 @@ fn habit(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
 }
 
 /// `FROM orders o` or `FROM orders AS o`.
-fn names_again(around: &Around<'_>) -> bool {
+fn is_table_alias(around: &TokenContext<'_>) -> bool {
     let found = around.found.kind;
     let ends = around.token(1).map(|token| token.kind);
     let goes_on = |word| around.is(1, word);
@@ -142,12 +142,12 @@ fn names_again(around: &Around<'_>) -> bool {
                 || ["WHERE", "JOIN", ",", ";"].into_iter().any(goes_on))
 }
 
-fn joins(around: &Around<'_>) -> bool {
+fn joins(around: &TokenContext<'_>) -> bool {
     let words = ["JOIN", "INNER", "LEFT", "RIGHT", "CROSS", "OUTER", ","];
     words.iter().any(|word| around.is(0, word))
 }
 
-fn habit_of_definitions(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
+fn sql_ddl_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<String> {
     if around.at == 1 && around.is(0, "DATABASE") {
         return Some("did you mean KEYSPACE?".to_owned());
     }
@@ -183,7 +183,7 @@ fn habit_of_definitions(around: &Around<'_>, expected: &[Expected]) -> Option<St
 }
 
 /// A misspelt keyword, or a reserved word where a name should stand.
-fn near_word(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
+fn near_word(around: &TokenContext<'_>, expected: &[Expected]) -> Option<String> {
     let TokenKind::Word(keyword) = around.found.kind else {
         return None;
     };
@@ -213,7 +213,7 @@ fn near_word(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
 
 /// Whether a reserved word stands where a name should, or a clause begins because the name was forgotten:
 /// `SELECT from, to FROM t` and `SELECT FROM t`.
-fn is_used_as_name(around: &Around<'_>) -> bool {
+fn is_used_as_name(around: &TokenContext<'_>) -> bool {
     let starts_clause = matches!(
         around.keyword(0),
         Some(
@@ -242,7 +242,7 @@ fn is_used_as_name(around: &Around<'_>) -> bool {
 }
 
 /// Quotes of the wrong kind, or none.
-fn wrong_kind(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
+fn wrong_kind(around: &TokenContext<'_>, expected: &[Expected]) -> Option<String> {
     let expects_value = expected.contains(&Expected::Kind(VALUE));
     match around.found.kind {
         TokenKind::Word(keyword) if expects_value => {
@@ -260,7 +260,7 @@ fn wrong_kind(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
 }
 
 /// A misspelt keyword that passed for a name: `DELETE FORM t`.
-fn near_word_before(around: &Around<'_>, expected: &[Expected]) -> Option<String> {
+fn near_word_before(around: &TokenContext<'_>, expected: &[Expected]) -> Option<String> {
     if around.token(-1)?.kind != TokenKind::Word(None) {
         return None;
     }

@@ -141,7 +141,7 @@ fn replaceable<'a>(input: Tokens<'a>, word: Keyword) -> Parsed<'a, (bool, bool, 
 }
 
 /// Items in parentheses, perhaps none.
-fn perhaps_none<'a, T>(
+fn possibly_empty_list<'a, T>(
     input: Tokens<'a>,
     item: impl Fn(Tokens<'a>) -> Parsed<'a, T>,
 ) -> Parsed<'a, Vec<T>> {
@@ -156,13 +156,13 @@ fn perhaps_none<'a, T>(
 
 /// The types of parameters in parentheses, perhaps none.
 pub(super) fn signature(input: Tokens<'_>) -> Parsed<'_, Vec<TypeName>> {
-    perhaps_none(input, type_name)
+    possibly_empty_list(input, type_name)
 }
 
 /// `CREATE FUNCTION`
 pub(super) fn create_function(input: Tokens<'_>) -> Parsed<'_, CreateFunction> {
     let (input, (or_replace, if_not_exists, function)) = replaceable(input, Keyword::Function)?;
-    let (input, parameters) = perhaps_none(input, field)?;
+    let (input, parameters) = possibly_empty_list(input, field)?;
     let (input, on_null) = alt((
         keyword(Keyword::Called).map(|_| OnNull::Called),
         phrase([Keyword::Returns, Keyword::Null]).map(|_| OnNull::ReturnsNull),

@@ -8,10 +8,10 @@ use nom::combinator::opt;
 use nom::error::{ErrorKind, ParseError};
 use nom::{Input, Parser as _};
 
-use super::help::{Around, help};
+use super::help::{TokenContext, help};
 use crate::Span;
 use crate::ast::{Marker, Name, QualifiedName};
-use crate::error::{Problem, SyntaxError, shorten};
+use crate::error::{SyntaxErrorKind, SyntaxError, shorten};
 use crate::keyword::Keyword;
 use crate::secret::HIDDEN;
 use crate::token::{Symbol, Token, TokenKind};
@@ -56,16 +56,16 @@ pub(super) const VALUE: &str = "a value";
 pub(super) struct Context<'a> {
     text: &'a str,
     markers: RefCell<Vec<Marker>>,
-    notes: Option<RefCell<Notes>>,
+    notes: Option<RefCell<Diagnostics>>,
 }
 
 /// Why the furthest failure happened.
 #[derive(Default)]
-struct Notes {
+struct Diagnostics {
     found: Option<Token>,
     expected: Vec<Expected>,
     /// Set once; what follows a fatal problem is not looked at.
-    fatal: Option<(Problem, Span)>,
+    fatal: Option<(SyntaxErrorKind, Span)>,
 }
 
 impl<'a> Context<'a> {
@@ -79,7 +79,7 @@ impl<'a> Context<'a> {
     }
 
     /// For the second pass.
-    pub(super) fn noting(text: &'a str) -> Self {
+    pub(super) fn with_diagnostics(text: &'a str) -> Self {
         Self {
             notes: Some(RefCell::default()),
             ..Self::quick(text)
@@ -89,16 +89,16 @@ impl<'a> Context<'a> {
     /// The error of a pass over `tokens` that failed.
     pub(super) fn into_error(self, tokens: &[Token]) -> SyntaxError {
         let notes = self.notes.map(RefCell::into_inner).unwrap_or_default();
-        if let Some((problem, span)) = notes.fatal {
-            return SyntaxError::new(problem, span, self.text);
+        if let Some((kind, span)) = notes.fatal {
+            return SyntaxError::new(kind, span, self.text);
         }
         let end = tokens.last().copied();
         let found = notes
             .found
             .or(end)
             .unwrap_or_else(|| unreachable!("the lexer ends every text with a token"));
-        let around = Around::new(self.text, tokens, found);
-        let problem = Problem::Unexpected {
+        let around = TokenContext::new(self.text, tokens, found);
+        let kind = SyntaxErrorKind::Unexpected {
             found: match (found.kind, around.is_secret()) {
                 (TokenKind::End, _) => String::new(),
                 (_, true) => HIDDEN.to_owned(),
@@ -106,8 +106,8 @@ impl<'a> Context<'a> {
             },
             expected: notes.expected.iter().map(Expected::describe).collect(),
         };
-        let mut error = SyntaxError::new(problem, found.span, self.text);
-        // Some cures repeat the token.
+        let mut error = SyntaxError::new(kind, found.span, self.text);
+        // Some hints repeat the token.
         error.help = help(&around, &notes.expected).filter(|help| {
             !around.is_secret()
                 || !help.contains(found.span.text(self.text).trim_matches(['"', '\'']))
@@ -240,9 +240,9 @@ impl<'a> Tokens<'a> {
     }
 
     /// Fails for good, for a reason that no other rule can mend.
-    pub(super) fn fatal<T>(self, problem: Problem, span: Span) -> Parsed<'a, T> {
+    pub(super) fn fatal<T>(self, kind: SyntaxErrorKind, span: Span) -> Parsed<'a, T> {
         if let Some(notes) = &self.context.notes {
-            notes.borrow_mut().fatal.get_or_insert((problem, span));
+            notes.borrow_mut().fatal.get_or_insert((kind, span));
         }
         Err(nom::Err::Failure(Mismatch))
     }
@@ -251,7 +251,7 @@ impl<'a> Tokens<'a> {
     pub(super) fn deeper(self) -> Result<Self, nom::Err<Mismatch>> {
         if self.depth >= DEPTH_MAX {
             return Err(
-                match self.fatal::<()>(Problem::TooDeep, self.first().span) {
+                match self.fatal::<()>(SyntaxErrorKind::TooDeep, self.first().span) {
                     Ok(_) => nom::Err::Failure(Mismatch),
                     Err(error) => error,
                 },
@@ -272,7 +272,7 @@ impl<'a> Tokens<'a> {
     }
 
     /// What `rule` reads here, if it fits; if not, nobody is told.
-    pub(super) fn try_out<T>(self, rule: impl FnOnce(Self) -> Parsed<'a, T>) -> Option<(Self, T)> {
+    pub(super) fn speculate<T>(self, rule: impl FnOnce(Self) -> Parsed<'a, T>) -> Option<(Self, T)> {
         let muted = Self {
             muted: true,
             ..self
@@ -294,7 +294,7 @@ impl<'a> Tokens<'a> {
     pub(super) fn marker(self, rest: Self, name: Option<Name>) -> Parsed<'a, Marker> {
         let span = self.span_to(rest);
         let Some(markers) = self.markers.checked_add(1) else {
-            return self.fatal(Problem::TooManyMarkers, span);
+            return self.fatal(SyntaxErrorKind::TooManyMarkers, span);
         };
         let marker = Marker {
             index: self.markers,
@@ -618,7 +618,7 @@ pub(super) fn after<'a, T, const N: usize>(
 }
 
 /// Ends the statement if these words of a missing feature come next. No message proposes them.
-pub(super) fn refuse<'a, const N: usize>(
+pub(super) fn reject_unsupported<'a, const N: usize>(
     input: Tokens<'a>,
     words: [Keyword; N],
     feature: &'static str,
@@ -627,7 +627,7 @@ pub(super) fn refuse<'a, const N: usize>(
         .zip(words)
         .all(|(ahead, word)| input.keyword_at(ahead) == Some(word))
     {
-        return input.fatal(Problem::Unsupported(feature), input.first().span);
+        return input.fatal(SyntaxErrorKind::Unsupported(feature), input.first().span);
     }
     Ok((input, ()))
 }

@@ -3,7 +3,7 @@
 use super::tokens::{Expected, Parsed, Tokens, comma_list, qualified, string_content, symbol};
 use crate::Spanned;
 use crate::ast::{TypeName, TypeNameKind};
-use crate::error::Problem;
+use crate::error::SyntaxErrorKind;
 use crate::keyword::Keyword;
 use crate::token::{Symbol, TokenKind};
 
@@ -82,6 +82,6 @@ fn dimensions(input: Tokens<'_>) -> Parsed<'_, Spanned<u32>> {
     }
     match input.text_of(token.span).parse() {
         Ok(count) => Ok((input.advance(), Spanned::new(count, token.span))),
-        Err(_) => input.fatal(Problem::NumberTooLarge, token.span),
+        Err(_) => input.fatal(SyntaxErrorKind::NumberTooLarge, token.span),
     }
 }
