@@ -58,7 +58,7 @@ mod tests {
     use super::did_you_mean;
 
     #[test]
-    fn slips_are_found_and_strangers_are_not() {
+    fn typos_are_found_and_unrelated_words_are_not() {
         let names = [
             "comment",
             "compaction",

@@ -7,7 +7,7 @@
 //! vector      the elements; each preceded by its length as a variable-length integer unless all are equally long
 //! ```
 //!
-//! Each iterator has two doors: `parse` checks the frame first, `trusted` is for bytes that were validated
+//! Each iterator has two constructors: `parse` checks the frame first, `trusted` is for bytes that were validated
 //! and simply ends where they turn out to be malformed. Neither looks into the elements.
 
 use crate::error::ValueError;
@@ -288,7 +288,7 @@ pub(crate) fn take_element(bytes: &[u8]) -> Option<(Option<&[u8]>, &[u8])> {
 }
 
 /// Whether every null among these elements has the length -1. Clients may send any length below 0.
-pub(crate) fn has_usual_nulls(mut elements: &[u8]) -> bool {
+pub(crate) fn has_canonical_nulls(mut elements: &[u8]) -> bool {
     while let Some((element, rest)) = take_element(elements) {
         if element.is_none() && !elements.starts_with(&(-1_i32).to_be_bytes()) {
             return false;

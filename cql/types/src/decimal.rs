@@ -118,12 +118,12 @@ impl Decimal {
             0.. => quotient(
                 &with_zeros(&self.unscaled, zeros)?,
                 &other.unscaled,
-                Half::Up,
+                Rounding::Up,
             ),
             _ => quotient(
                 &self.unscaled,
                 &with_zeros(&other.unscaled, zeros)?,
-                Half::Up,
+                Rounding::Up,
             ),
         };
         let scale = i32::try_from(scale).ok()?;
@@ -167,7 +167,7 @@ impl Decimal {
             0 => self.clone(),
             dropped => Self {
                 scale: self.scale - dropped.cast_signed(),
-                unscaled: quotient(&self.unscaled, &BigInt::from(10).pow(dropped), Half::Even),
+                unscaled: quotient(&self.unscaled, &BigInt::from(10).pow(dropped), Rounding::Even),
             },
         }
     }
@@ -203,7 +203,7 @@ impl Decimal {
     pub fn divided(&self, parts: i64) -> Self {
         Self {
             scale: self.scale,
-            unscaled: quotient(&self.unscaled, &BigInt::from(parts), Half::Even),
+            unscaled: quotient(&self.unscaled, &BigInt::from(parts), Rounding::Even),
         }
     }
 
@@ -255,7 +255,7 @@ fn with_zeros(number: &BigInt, zeros: u32) -> Option<BigInt> {
 
 /// Where a quotient goes that lies halfway between two integers.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Half {
+enum Rounding {
     /// To the even one.
     Even,
     /// Away from zero.
@@ -263,12 +263,12 @@ enum Half {
 }
 
 /// The nearest integer.
-fn quotient(number: &BigInt, parts: &BigInt, half: Half) -> BigInt {
+fn quotient(number: &BigInt, parts: &BigInt, half: Rounding) -> BigInt {
     let quotient = number / parts;
     let twice = (number % parts).magnitude() * 2_u8;
     let up = match twice.cmp(parts.magnitude()) {
         Ordering::Less => false,
-        Ordering::Equal => half == Half::Up || quotient.bit(0),
+        Ordering::Equal => half == Rounding::Up || quotient.bit(0),
         Ordering::Greater => true,
     };
     let same_signs = (number.sign() == Sign::Minus) == (parts.sign() == Sign::Minus);

@@ -194,9 +194,9 @@ const FORMAT: &str =
 impl Total {
     fn add(&mut self, count: u64, unit: &Unit) -> Result<(), &'static str> {
         let target = match unit.of {
-            Of::Months => &mut self.months,
-            Of::Days => &mut self.days,
-            Of::Nanos => &mut self.nanos,
+            Component::Months => &mut self.months,
+            Component::Days => &mut self.days,
+            Component::Nanos => &mut self.nanos,
         };
         let sum = count
             .checked_mul(unit.size)
@@ -226,7 +226,7 @@ impl Total {
 }
 
 #[derive(Clone, Copy)]
-enum Of {
+enum Component {
     Months,
     Days,
     Nanos,
@@ -234,11 +234,11 @@ enum Of {
 
 struct Unit {
     name: &'static str,
-    of: Of,
+    of: Component,
     size: u64,
 }
 
-const fn unit(name: &'static str, of: Of, size: i64) -> Unit {
+const fn unit(name: &'static str, of: Component, size: i64) -> Unit {
     Unit {
         name,
         of,
@@ -248,28 +248,28 @@ const fn unit(name: &'static str, of: Of, size: i64) -> Unit {
 
 /// The units of the first form, largest first.
 const UNITS: [Unit; 10] = [
-    unit("y", Of::Months, 12),
-    unit("mo", Of::Months, 1),
-    unit("w", Of::Days, 7),
-    unit("d", Of::Days, 1),
-    unit("h", Of::Nanos, NANOS_PER_HOUR),
-    unit("m", Of::Nanos, NANOS_PER_MINUTE),
-    unit("s", Of::Nanos, NANOS_PER_SECOND),
-    unit("ms", Of::Nanos, 1_000_000),
-    unit("us", Of::Nanos, 1_000),
-    unit("ns", Of::Nanos, 1),
+    unit("y", Component::Months, 12),
+    unit("mo", Component::Months, 1),
+    unit("w", Component::Days, 7),
+    unit("d", Component::Days, 1),
+    unit("h", Component::Nanos, NANOS_PER_HOUR),
+    unit("m", Component::Nanos, NANOS_PER_MINUTE),
+    unit("s", Component::Nanos, NANOS_PER_SECOND),
+    unit("ms", Component::Nanos, 1_000_000),
+    unit("us", Component::Nanos, 1_000),
+    unit("ns", Component::Nanos, 1),
 ];
 
 /// The units of ISO 8601 before and after the `T`.
 const ISO_DATE: [Unit; 3] = [
-    unit("Y", Of::Months, 12),
-    unit("M", Of::Months, 1),
-    unit("D", Of::Days, 1),
+    unit("Y", Component::Months, 12),
+    unit("M", Component::Months, 1),
+    unit("D", Component::Days, 1),
 ];
 const ISO_TIME: [Unit; 3] = [
-    unit("H", Of::Nanos, NANOS_PER_HOUR),
-    unit("M", Of::Nanos, NANOS_PER_MINUTE),
-    unit("S", Of::Nanos, NANOS_PER_SECOND),
+    unit("H", Component::Nanos, NANOS_PER_HOUR),
+    unit("M", Component::Nanos, NANOS_PER_MINUTE),
+    unit("S", Component::Nanos, NANOS_PER_SECOND),
 ];
 
 fn units(body: &str) -> Result<Total, &'static str> {
@@ -285,7 +285,7 @@ fn units(body: &str) -> Result<Total, &'static str> {
 fn iso_8601(iso: &str) -> Result<Total, &'static str> {
     let mut total = Total::default();
     if let Some(weeks) = iso.strip_suffix('W') {
-        total.add(number(weeks)?, &unit("W", Of::Days, 7))?;
+        total.add(number(weeks)?, &unit("W", Component::Days, 7))?;
         return Ok(total);
     }
     let (date, time) = iso.split_once('T').unwrap_or((iso, ""));

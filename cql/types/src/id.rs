@@ -1,7 +1,7 @@
 //! Ids: tables, hosts, and the two UUID flavours of CQL with their orders.
 //!
 //! A time UUID (version 1) holds 100-nanosecond ticks since 1582-10-15, a clock sequence and a node.
-//! Nothing here reads a clock or draws chance; callers pass them in.
+//! Nothing here reads a clock or draws randomness; callers pass them in.
 
 use std::cmp::Ordering;
 use std::fmt;

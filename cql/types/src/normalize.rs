@@ -7,7 +7,7 @@
 use std::borrow::Cow;
 
 use crate::collections::{
-    ListIter, MapIter, TupleIter, VectorIter, has_usual_nulls, push_count, push_element,
+    ListIter, MapIter, TupleIter, VectorIter, has_canonical_nulls, push_count, push_element,
     push_vector_element,
 };
 use crate::compare::compare;
@@ -94,7 +94,7 @@ fn is_normal(ty: &CqlType, bytes: &[u8]) -> bool {
     match ty {
         CqlType::List { element, .. } => {
             let mut elements = ListIter::trusted(bytes).flatten();
-            has_usual_nulls(bytes.get(4..).unwrap_or_default())
+            has_canonical_nulls(bytes.get(4..).unwrap_or_default())
                 && elements.all(|bytes| is_normal(element, bytes))
         }
         CqlType::Set { element, .. } => {
@@ -121,7 +121,7 @@ fn is_normal(ty: &CqlType, bytes: &[u8]) -> bool {
 
 fn are_normal_fields<'t>(mut types: impl Iterator<Item = &'t CqlType>, bytes: &[u8]) -> bool {
     let mut fields = TupleIter::trusted(bytes);
-    let nulls = has_usual_nulls(bytes);
+    let nulls = has_canonical_nulls(bytes);
     nulls
         && types.all(|ty| {
             fields

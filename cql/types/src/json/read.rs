@@ -81,7 +81,7 @@ fn content(ty: &CqlType, text: &str) -> Read<Vec<u8>> {
             let items: Vec<&RawValue> = from_str(text)?;
             push_count(items.len(), &mut out)?;
             for item in items {
-                push_element(Some(&element(ty, item)?), room(&mut out, text)?)?;
+                push_element(Some(&element(ty, item)?), checked_output(&mut out, text)?)?;
             }
         }
         CqlType::Map { key, value, .. } => {
@@ -89,7 +89,7 @@ fn content(ty: &CqlType, text: &str) -> Read<Vec<u8>> {
             push_count(entries.len(), &mut out)?;
             for (name, item) in entries {
                 push_element(Some(&content(key, &name)?), &mut out)?;
-                push_element(Some(&element(value, item)?), room(&mut out, text)?)?;
+                push_element(Some(&element(value, item)?), checked_output(&mut out, text)?)?;
             }
         }
         CqlType::Vector {
@@ -100,20 +100,20 @@ fn content(ty: &CqlType, text: &str) -> Read<Vec<u8>> {
                 push_vector_element(
                     &element(ty, item)?,
                     ty.vector_element_len(),
-                    room(&mut out, text)?,
+                    checked_output(&mut out, text)?,
                 )?;
             }
         }
         CqlType::Tuple(types) => {
             for (ty, item) in types.iter().zip(exactly(types.len())?) {
-                push_element(value(ty, item)?.as_deref(), room(&mut out, text)?)?;
+                push_element(value(ty, item)?.as_deref(), checked_output(&mut out, text)?)?;
             }
         }
         CqlType::Udt { def, .. } => {
             let mut fields = fields(text)?;
             for (name, ty) in &def.fields {
                 let json = from_str(fields.remove(&**name).unwrap_or("null"))?;
-                push_element(value(ty, json)?.as_deref(), room(&mut out, text)?)?;
+                push_element(value(ty, json)?.as_deref(), checked_output(&mut out, text)?)?;
             }
             if let Some(name) = fields.keys().next() {
                 return Err(format!(
@@ -131,7 +131,7 @@ fn content(ty: &CqlType, text: &str) -> Read<Vec<u8>> {
     Ok(out)
 }
 
-fn room<'o>(out: &'o mut Vec<u8>, text: &str) -> Read<&'o mut Vec<u8>> {
+fn checked_output<'o>(out: &'o mut Vec<u8>, text: &str) -> Read<&'o mut Vec<u8>> {
     let most = super::bytes_max(text.len());
     if out.len() > most {
         return Err(format!("the value would have more than {most} bytes").into());

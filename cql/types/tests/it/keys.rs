@@ -10,7 +10,7 @@ use cql_types::{
 };
 use proptest::prelude::*;
 
-use crate::draw::Draw;
+use crate::generate::Generator;
 
 fn hex(text: &str) -> Vec<u8> {
     let digits: String = text.split_whitespace().collect();
@@ -148,7 +148,7 @@ fn the_longest_decimal_is_a_key() {
 fn values() -> impl Strategy<Value = Vec<(CqlType, Vec<u8>, Vec<u8>)>> {
     let bytes = || prop::collection::vec(any::<u8>(), 0..40);
     let pair = (bytes(), bytes(), bytes(), any::<bool>()).prop_map(|(ty, a, b, alike)| {
-        let ty = Draw(&ty).ty(2);
+        let ty = Generator(&ty).ty(2);
         let b = if alike {
             // The same start, another end.
             let mut mixed = a.clone();
@@ -158,7 +158,7 @@ fn values() -> impl Strategy<Value = Vec<(CqlType, Vec<u8>, Vec<u8>)>> {
         } else {
             b
         };
-        let (a, b) = (Draw(&a).value(&ty), Draw(&b).value(&ty));
+        let (a, b) = (Generator(&a).value(&ty), Generator(&b).value(&ty));
         (ty, a, b)
     });
     prop::collection::vec(pair, 8)
@@ -217,14 +217,14 @@ proptest! {
         b in prop::collection::vec(any::<u8>(), 0..60),
         shared in 0..3_usize,
     ) {
-        let mut draw = Draw(&types);
+        let mut draw = Generator(&types);
         let types: Vec<_> = (0..3).map(|_| {
             let order = if draw.below(2) == 0 { ComponentOrder::Asc } else { ComponentOrder::Desc };
             (draw.ty(1), order)
         }).collect();
-        let mut draw = Draw(&a);
+        let mut draw = Generator(&a);
         let a: Vec<_> = types.iter().map(|(ty, _)| draw.value(ty)).collect();
-        let mut draw = Draw(&b);
+        let mut draw = Generator(&b);
         let mut b: Vec<_> = types.iter().map(|(ty, _)| draw.value(ty)).collect();
         b[..shared].clone_from_slice(&a[..shared]);
 
@@ -279,7 +279,7 @@ proptest! {
 
     #[test]
     fn other_bytes_never_panic(ty in prop::collection::vec(any::<u8>(), 0..12), bytes: Vec<u8>) {
-        let ty = Draw(&ty).ty(2);
+        let ty = Generator(&ty).ty(2);
         let mut out = Vec::new();
         let _ = encode_value(&ty, &bytes, &mut out);
         let _ = decode_value(&ty, &bytes, &mut out);

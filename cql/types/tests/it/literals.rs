@@ -4,7 +4,7 @@ use cql_types::{CqlType, Value, decode, parse_scalar, parse_type, to_literal};
 use proptest::prelude::*;
 use rstest::rstest;
 
-use crate::draw::Draw;
+use crate::generate::Generator;
 
 /// type, text of a constant, the literal that its value is shown as.
 #[rstest]
@@ -147,7 +147,7 @@ fn what_is_not_of_the_type_is_shown_as_bytes() {
 
 #[test]
 fn udt_fields_are_quoted_where_needed() {
-    let mut draw = Draw(&[10, 0, 10, 0, 10]);
+    let mut draw = Generator(&[10, 0, 10, 0, 10]);
     let ty = draw.ty(1);
     assert_eq!(ty.to_string(), "frozen<\"Pair\">");
     let bytes = [&[0, 0, 0, 8][..], &1_i64.to_be_bytes(), &[0xff; 4]].concat();
@@ -165,8 +165,8 @@ fn udt_fields_are_quoted_where_needed() {
 proptest! {
     #[test]
     fn literals_of_scalars_parse_back(ty in 0..19_u8, bytes in prop::collection::vec(any::<u8>(), 0..40)) {
-        let ty = Draw(&[ty]).ty(0);
-        let bytes = Draw(&bytes).value(&ty);
+        let ty = Generator(&[ty]).ty(0);
+        let bytes = Generator(&bytes).value(&ty);
         let literal = to_literal(&ty, &bytes);
         let constant = match literal.strip_prefix('\'').and_then(|text| text.strip_suffix('\'')) {
             Some(text) => text.replace("''", "'"),
@@ -185,7 +185,7 @@ proptest! {
 
     #[test]
     fn no_text_panics(ty in 0..19_u8, text in "\\PC{0,24}|[-+0-9.:eETPZµ ymdhs]{0,24}") {
-        let ty = Draw(&[ty]).ty(0);
+        let ty = Generator(&[ty]).ty(0);
         if let Ok(bytes) = parse_scalar(&ty, &text) {
             prop_assert!(decode(&ty, &bytes).is_ok());
         }

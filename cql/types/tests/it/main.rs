@@ -2,7 +2,7 @@
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
-mod draw;
+mod generate;
 mod keys;
 mod literals;
 mod types;

@@ -9,7 +9,7 @@ use cql_types::{
 use proptest::prelude::*;
 use rstest::rstest;
 
-use crate::draw::Draw;
+use crate::generate::Generator;
 
 fn address() -> Arc<UdtType> {
     let list = CqlType::List {
@@ -218,7 +218,7 @@ fn vectors_write_the_lengths_that_others_write() {
 proptest! {
     #[test]
     fn every_name_parses_back(bytes in prop::collection::vec(any::<u8>(), 0..20)) {
-        let ty = Draw(&bytes).ty(3);
+        let ty = Generator(&bytes).ty(3);
         let class = java_class_name(&ty);
         prop_assert_eq!(java_class_name(&parse_java_class_name(&class).unwrap()), class);
         if !ty.references_udt("ks", "Pair") {

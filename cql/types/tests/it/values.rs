@@ -9,7 +9,7 @@ use cql_types::{
 use proptest::prelude::*;
 use rstest::rstest;
 
-use crate::draw::Draw;
+use crate::generate::Generator;
 
 fn ty(text: &str) -> CqlType {
     parse_type(text, &|_| None).unwrap()
@@ -273,16 +273,16 @@ proptest! {
         a in prop::collection::vec(any::<u8>(), 0..40),
         b in prop::collection::vec(any::<u8>(), 0..40),
     ) {
-        let ty = Draw(&ty).ty(2);
-        let (a, b) = (Draw(&a).value(&ty), Draw(&b).value(&ty));
+        let ty = Generator(&ty).ty(2);
+        let (a, b) = (Generator(&a).value(&ty), Generator(&b).value(&ty));
         prop_assert!(compare(&ty, &canonical(&ty, &a), &a).is_eq());
         prop_assert_eq!(canonical(&ty, &a) == canonical(&ty, &b), compare(&ty, &a, &b).is_eq());
     }
 
     #[test]
     fn trees_and_back(ty in prop::collection::vec(any::<u8>(), 0..12), bytes in prop::collection::vec(any::<u8>(), 0..60)) {
-        let ty = Draw(&ty).ty(3);
-        let bytes = Draw(&bytes).value(&ty);
+        let ty = Generator(&ty).ty(3);
+        let bytes = Generator(&bytes).value(&ty);
         prop_assert_eq!(validate(&ty, &bytes), Ok(()));
         let again = serialized(&decode(&ty, &bytes).unwrap(), &ty);
         prop_assert_eq!(compare(&ty, &again, &bytes), Ordering::Equal);
@@ -290,8 +290,8 @@ proptest! {
 
     #[test]
     fn order_is_transitive(ty in prop::collection::vec(any::<u8>(), 0..8), bytes in prop::collection::vec(any::<u8>(), 0..90)) {
-        let ty = Draw(&ty).ty(2);
-        let mut draw = Draw(&bytes);
+        let ty = Generator(&ty).ty(2);
+        let mut draw = Generator(&bytes);
         let mut values: Vec<_> = (0..4).map(|_| draw.value(&ty)).collect();
         values.sort_by(|a, b| compare(&ty, a, b));
         for (at, a) in values.iter().enumerate() {
@@ -303,7 +303,7 @@ proptest! {
 
     #[test]
     fn any_bytes_are_judged(ty in prop::collection::vec(any::<u8>(), 0..12), bytes: Vec<u8>) {
-        let ty = Draw(&ty).ty(3);
+        let ty = Generator(&ty).ty(3);
         let verdict = validate(&ty, &bytes);
         prop_assert_eq!(verdict.is_ok(), decode(&ty, &bytes).is_ok());
         prop_assert_eq!(verdict.is_ok(), normalize(&ty, &bytes).is_ok());

@@ -10,7 +10,7 @@ use cql_types::{
 };
 
 /// Random bytes that are used up from the front.
-pub(crate) struct Draw<'a>(pub(crate) &'a [u8]);
+pub(crate) struct Generator<'a>(pub(crate) &'a [u8]);
 
 const SCALARS: [CqlType; 19] = [
     CqlType::Ascii,
@@ -34,7 +34,7 @@ const SCALARS: [CqlType; 19] = [
     CqlType::Varint,
 ];
 
-impl Draw<'_> {
+impl Generator<'_> {
     pub(crate) fn byte(&mut self) -> u8 {
         match self.0 {
             [first, rest @ ..] => {
@@ -293,9 +293,9 @@ impl Draw<'_> {
 #[test]
 fn the_same_bytes_draw_the_same_value() {
     let bytes = [7, 200, 3, 9, 45, 1, 2, 3, 4, 5];
-    let mut first = Draw(&bytes);
+    let mut first = Generator(&bytes);
     let ty = first.ty(2);
-    let mut second = Draw(&bytes);
+    let mut second = Generator(&bytes);
     assert_eq!(ty, second.ty(2));
     assert_eq!(first.value(&ty), second.value(&ty));
 }
