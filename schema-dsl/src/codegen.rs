@@ -63,7 +63,7 @@ pub fn generate(model: &Model) -> (String, Vec<Diagnostic>) {
     let diagnostics = model
         .tables
         .iter()
-        .flat_map(|table| complaints(model, table))
+        .flat_map(|table| unsupported_features(model, table))
         .collect();
     (out.finish(), diagnostics)
 }
@@ -139,7 +139,7 @@ fn lists(model: &Model, out: &mut Writer) {
 }
 
 /// Columns and options that have no generated form.
-fn complaints(model: &Model, table: &Table) -> Vec<Diagnostic> {
+fn unsupported_features(model: &Model, table: &Table) -> Vec<Diagnostic> {
     let mut diagnostics = Vec::new();
     for column in table
         .columns

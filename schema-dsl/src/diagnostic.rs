@@ -106,7 +106,7 @@ impl Diagnostic {
         self
     }
 
-    /// Adds a cure.
+    /// Adds a hint.
     #[must_use]
     pub fn help(mut self, text: impl Into<String>) -> Self {
         self.help.push(text.into());

@@ -16,7 +16,7 @@
 //! Nothing stops at the first error, and a bad file never stops the checking of a good one.
 //!
 //! Invariants:
-//! * diagnostics carry a stable code, a span, a cause and a cure, and come out sorted by place;
+//! * diagnostics carry a stable code, a span, a cause and a hint, and come out sorted by place;
 //! * `fmt` is idempotent, loses no comment, and refuses a file with syntax errors;
 //! * the number of a column never depends on later columns, so that adding one moves no stored data;
 //! * output is a function of the input text alone: no clock, no environment, no hash order.

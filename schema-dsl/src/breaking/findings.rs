@@ -75,8 +75,8 @@ impl Findings {
             finding = finding.also(other, "before");
         }
         // The last line of an explanation is what to do.
-        if let Some(cure) = code.explanation.lines().last() {
-            let (first, rest) = cure.split_at_checked(1).unwrap_or(("", cure));
+        if let Some(hint) = code.explanation.lines().last() {
+            let (first, rest) = hint.split_at_checked(1).unwrap_or(("", hint));
             finding = finding.help(format!(
                 "{}{}",
                 first.to_lowercase(),

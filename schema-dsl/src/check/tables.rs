@@ -56,13 +56,13 @@ impl Checker {
                     let first = properties.iter().find(|other| other.kind == property.kind);
                     match first.map(|first| first.keyword) {
                         Some(first) => {
-                            self.set_twice(property.kind.keyword(), first, property.keyword)
+                            self.report_duplicate(property.kind.keyword(), first, property.keyword)
                         }
                         None => properties.push(property),
                     }
                 }
                 Member::Options(options) => match blocks.first().map(|first| first.keyword) {
-                    Some(first) => self.set_twice("options", first, options.keyword),
+                    Some(first) => self.report_duplicate("options", first, options.keyword),
                     None => blocks.push(options),
                 },
                 Member::Column(column) => columns.push(column),
@@ -90,7 +90,7 @@ impl Checker {
             .unwrap_or_default();
         let options = options::check(settings, &mut self.diagnostics);
         if home == Home::Virtual {
-            self.refuse_storage_options(settings);
+            self.reject_storage_options(settings);
         }
 
         let columns = self.columns(&name.keyspace.text, home, &columns, since);
@@ -111,10 +111,10 @@ impl Checker {
         if !is_torn {
             self.table_shape(&table);
         }
-        self.table_among_others(table);
+        self.check_table_conflicts(table);
     }
 
-    fn set_twice(&mut self, what: &str, first: Span, again: Span) {
+    fn report_duplicate(&mut self, what: &str, first: Span, again: Span) {
         let diagnostic = Diagnostic::error(codes::S0105, again, format!("`{what}` is given twice"))
             .label("and again here")
             .also(first, "first here")
@@ -187,7 +187,7 @@ impl Checker {
         })
     }
 
-    fn refuse_storage_options(&mut self, settings: &[ast::Setting]) {
+    fn reject_storage_options(&mut self, settings: &[ast::Setting]) {
         for setting in settings {
             let stores = options::OPTIONS
                 .iter()
@@ -212,7 +212,7 @@ impl Checker {
         for attribute in written {
             match attribute.name.text.as_str() {
                 "since" => match (self.version(attribute), found.since) {
-                    (Some(_), Some((_, first))) => self.set_twice("@since", first, attribute.span),
+                    (Some(_), Some((_, first))) => self.report_duplicate("@since", first, attribute.span),
                     (Some(version), None) => found.since = Some((version, attribute.span)),
                     (None, _) => {}
                 },
@@ -222,7 +222,7 @@ impl Checker {
                         let diagnostic = Diagnostic::error(codes::S0003, argument.span, message);
                         self.report(diagnostic.help("write `@on_disk`"));
                     }
-                    (None, Some(first)) => self.set_twice("@on_disk", first, attribute.span),
+                    (None, Some(first)) => self.report_duplicate("@on_disk", first, attribute.span),
                     (None, None) => found.on_disk = Some(attribute.span),
                 },
                 unknown => {
@@ -355,9 +355,9 @@ impl Checker {
                 }
                 _ => None,
             };
-            if let Some((cause, cure)) = cause {
+            if let Some((cause, hint)) = cause {
                 let message = format!("`{name}` cannot be part of the key: it {cause}");
-                self.report(Diagnostic::error(codes::S0210, column.ty.span, message).help(cure));
+                self.report(Diagnostic::error(codes::S0210, column.ty.span, message).help(hint));
             }
         }
         let Some((since, span)) = since else { return };
@@ -449,7 +449,7 @@ impl Checker {
     }
 
     /// Rules that need the tables before.
-    fn table_among_others(&mut self, table: Table) {
+    fn check_table_conflicts(&mut self, table: Table) {
         let same_name =
             |keyspace: &str, name: &str| table.keyspace == keyspace && table.name == name;
         let retired = self
@@ -469,7 +469,7 @@ impl Checker {
             .get(&rust_name)
             .and_then(|place| self.model.tables.get(*place));
         let full = table.full_name();
-        let (code, message, place, remark, cure) = if let Some(retired) = retired {
+        let (code, message, place, remark, hint) = if let Some(retired) = retired {
             let message = format!("the name `{full}` belongs to a retired table");
             (
                 codes::S0405,
@@ -520,7 +520,7 @@ impl Checker {
         self.report(
             Diagnostic::error(code, table.span, message)
                 .also(place, remark)
-                .help(cure),
+                .help(hint),
         );
     }
 }

@@ -85,7 +85,7 @@ impl Checker {
                 Item::Keyspace(_) | Item::Table(_) | Item::RetiredTable(_) => {}
             }
         }
-        self.refuse_recursion();
+        self.reject_recursion();
     }
 
     fn is_first(&self, keyspace: Option<&Name>, name: &Name) -> bool {
@@ -291,7 +291,7 @@ impl Checker {
     }
 
     /// A tuple or type that contains itself would have no end; what remains is put into the order of use.
-    fn refuse_recursion(&mut self) {
+    fn reject_recursion(&mut self) {
         let name_of = |ty: &Type| match ty {
             Type::Record(name) => Some((None, name.clone())),
             Type::User { keyspace, name, .. } => Some((Some(keyspace.clone()), name.clone())),

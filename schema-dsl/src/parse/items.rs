@@ -18,7 +18,7 @@ impl Parser {
         loop {
             let margin = self.margin();
             if self.peek().kind == Kind::End {
-                self.refuse_dangling(&margin);
+                self.reject_dangling(&margin);
                 return File {
                     items,
                     tail: margin.lead,
@@ -33,7 +33,7 @@ impl Parser {
     }
 
     /// Documentation at the end of a file or block describes nothing.
-    fn refuse_dangling(&mut self, margin: &Margin) {
+    fn reject_dangling(&mut self, margin: &Margin) {
         if let Some(doc) = margin
             .lead
             .iter()
@@ -307,7 +307,7 @@ impl Parser {
         let tail = loop {
             let margin = self.margin();
             if self.is_punct('}') {
-                self.refuse_dangling(&margin);
+                self.reject_dangling(&margin);
                 self.bump();
                 break margin.lead;
             }

@@ -138,12 +138,12 @@ impl Parser {
         self.bump();
         let name = self.name("the name of a column")?;
         if self.peek().first_on_line {
-            let cure = format!(
+            let hint = format!(
                 "write the type behind the name: `{} {} text`",
                 role.keyword(),
                 name.text
             );
-            return self.fail(&format!("expected the type of `{}`", name.text), &cure);
+            return self.fail(&format!("expected the type of `{}`", name.text), &hint);
         }
         let ty = self.type_expression(0)?;
         let order = match &self.peek().kind {

@@ -95,10 +95,10 @@ impl Parser {
         self.is_punct(punct).then(|| self.bump().span)
     }
 
-    pub(super) fn expect(&mut self, punct: char, more: &str, cure: &str) -> Parsed<Span> {
+    pub(super) fn expect(&mut self, punct: char, more: &str, hint: &str) -> Parsed<Span> {
         match self.eat(punct) {
             Some(span) => Ok(span),
-            None => self.fail(&format!("expected `{punct}`{more}"), cure),
+            None => self.fail(&format!("expected `{punct}`{more}"), hint),
         }
     }
 
@@ -107,7 +107,7 @@ impl Parser {
     }
 
     /// Reports that the next token is not what was expected, and what to write.
-    pub(super) fn fail<T>(&mut self, expected: &str, cure: &str) -> Parsed<T> {
+    pub(super) fn fail<T>(&mut self, expected: &str, hint: &str) -> Parsed<T> {
         let token = self.peek();
         let (span, found) = (token.span, token.kind.describe());
         let diagnostic = match token.kind {
@@ -119,7 +119,7 @@ impl Parser {
             .label(expected.to_owned())
             .help("put `///` lines before the declaration, or at the end of its line"),
             _ => Diagnostic::error(codes::S0003, span, format!("{expected}, found {found}"))
-                .help(cure),
+                .help(hint),
         };
         self.report(diagnostic);
         Err(Skip)
