@@ -153,17 +153,18 @@ fn dispatch(
     out: &mut dyn Write,
     problems: &mut dyn Write,
 ) -> io::Result<Outcome> {
-    let matches = match command().try_get_matches_from(std::iter::once(PROGRAM.into()).chain(arguments)) {
-        Ok(matches) => matches,
-        Err(error) if error.use_stderr() => {
-            write!(problems, "{error}")?;
-            return Ok(Outcome::Impossible);
-        }
-        Err(help) => {
-            write!(out, "{help}")?;
-            return Ok(Outcome::Fine);
-        }
-    };
+    let matches =
+        match command().try_get_matches_from(std::iter::once(PROGRAM.into()).chain(arguments)) {
+            Ok(matches) => matches,
+            Err(error) if error.use_stderr() => {
+                write!(problems, "{error}")?;
+                return Ok(Outcome::Impossible);
+            }
+            Err(help) => {
+                write!(out, "{help}")?;
+                return Ok(Outcome::Fine);
+            }
+        };
     let Some((name, arguments)) = matches.subcommand() else {
         unreachable!("a subcommand is required");
     };
@@ -401,11 +402,7 @@ fn compare(
     Ok(Outcome::of(&findings))
 }
 
-fn explain(
-    id: &str,
-    out: &mut dyn Write,
-    problems: &mut dyn Write,
-) -> io::Result<Outcome> {
+fn explain(id: &str, out: &mut dyn Write, problems: &mut dyn Write) -> io::Result<Outcome> {
     match codes::find(id) {
         Some(code) => {
             writeln!(out, "{}: {}\n\n{}", code.id, code.title, code.explanation)?;

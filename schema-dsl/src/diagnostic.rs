@@ -192,7 +192,10 @@ fn group<'a>(sources: &'a Sources, diagnostic: &'a Diagnostic) -> Group<'a> {
     let snippets = files
         .iter()
         .filter_map(|(id, labels)| snippet(sources.get(*id)?, labels));
-    let title = diagnostic.severity.level().primary_title(&diagnostic.message);
+    let title = diagnostic
+        .severity
+        .level()
+        .primary_title(&diagnostic.message);
     title
         .id(diagnostic.code.id)
         .elements(snippets)
@@ -248,8 +251,8 @@ mod tests {
             let offsets = || (0..u32::try_from(text.len()).unwrap() + 3).step_by(step);
             for (start, end) in offsets().flat_map(|start| offsets().map(move |end| (start, end))) {
                 let span = Span { file, start, end };
-                let diagnostic = Diagnostic::error(codes::S0001, span, "message")
-                    .also(span.after(), "context");
+                let diagnostic =
+                    Diagnostic::error(codes::S0001, span, "message").also(span.after(), "context");
                 let rendered = render(&sources, &[diagnostic]);
                 assert!(rendered.contains("--> a.tables"), "{span:?}: {rendered}");
             }

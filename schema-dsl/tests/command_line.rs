@@ -78,7 +78,10 @@ fn breaking_compares_by_level() {
     assert_eq!(errors("api").1, 11);
     assert_eq!(errors("doc").1, 13);
     let (outcome, out, _) = command(&["breaking", "--against", &old, &old]);
-    assert_eq!((outcome, out.as_str()), (Outcome::Fine, "no breaking changes\n"));
+    assert_eq!(
+        (outcome, out.as_str()),
+        (Outcome::Fine, "no breaking changes\n")
+    );
 }
 
 #[test]
@@ -101,8 +104,14 @@ fn a_wrong_command_line_says_what_is_wrong() {
         problems
     };
     let cases: [(&[&str], &[&str]); 10] = [
-        (&["chekc", "x"], &["unrecognized subcommand 'chekc'", "'check'"]),
-        (&["check"], &["required arguments were not provided:\n  <PATH>..."]),
+        (
+            &["chekc", "x"],
+            &["unrecognized subcommand 'chekc'", "'check'"],
+        ),
+        (
+            &["check"],
+            &["required arguments were not provided:\n  <PATH>..."],
+        ),
         (&["check", "--fast", "x"], &["unexpected argument '--fast'"]),
         (&["doc", "--check", "x"], &["unexpected argument '--check'"]),
         (&["breaking", "x"], &["not provided:\n  --against <OLD>"]),
@@ -113,7 +122,10 @@ fn a_wrong_command_line_says_what_is_wrong() {
         (&["import", "x", "y"], &["unexpected argument 'y'"]),
         (&["explain"], &["not provided:\n  <CODE>"]),
         (&["completions", "dos"], &["invalid value 'dos'", "bash"]),
-        (&[], &["A compiler for table descriptions", "Usage: schema-dsl"]),
+        (
+            &[],
+            &["A compiler for table descriptions", "Usage: schema-dsl"],
+        ),
     ];
     for (arguments, phrases) in cases {
         let problems = wrong(arguments);
@@ -129,8 +141,14 @@ fn a_wrong_command_line_says_what_is_wrong() {
 #[test]
 fn released_invocations_keep_their_exit_status() {
     schema_dsl::cli::command().debug_assert();
-    let (file, other) = (data("generate/tablets.tables"), data("generate/single_row.tables"));
-    let (old, new) = (data("breaking/wire_api_doc/old.tables"), data("breaking/wire_api_doc/new.tables"));
+    let (file, other) = (
+        data("generate/tablets.tables"),
+        data("generate/single_row.tables"),
+    );
+    let (old, new) = (
+        data("breaking/wire_api_doc/old.tables"),
+        data("breaking/wire_api_doc/new.tables"),
+    );
     let cases: [(&[&str], u8); 11] = [
         (&["help"], 0),
         (&["--help"], 0),
@@ -139,8 +157,23 @@ fn released_invocations_keep_their_exit_status() {
         (&["check", "--ids", &file, "--ids"], 0),
         (&["fmt", &file, "--check", &other], 0),
         (&["breaking", &new, "--against", &old], 1),
-        (&["breaking", "--level", "doc", "--level", "disk", "--against", &old, &new], 0),
-        (&["breaking", "--against", "-missing", "--against", &new, &new], 0),
+        (
+            &[
+                "breaking",
+                "--level",
+                "doc",
+                "--level",
+                "disk",
+                "--against",
+                &old,
+                &new,
+            ],
+            0,
+        ),
+        (
+            &["breaking", "--against", "-missing", "--against", &new, &new],
+            0,
+        ),
         (&["check", ""], 1),
         (&["explain", "s0107"], 0),
     ];
@@ -148,7 +181,11 @@ fn released_invocations_keep_their_exit_status() {
         let (outcome, _, problems) = command(arguments);
         assert_eq!(outcome.exit_status(), status, "{arguments:?}: {problems}");
     }
-    assert!(command(&["help", "breaking"]).1.contains("Usage: schema-dsl breaking"));
+    assert!(
+        command(&["help", "breaking"])
+            .1
+            .contains("Usage: schema-dsl breaking")
+    );
 }
 
 #[test]
@@ -167,7 +204,11 @@ fn column_documentation_ends_before_its_version() {
     let text = "/// Rows.\ntable k.t {\nhome local\npartition k int /// the key\n\
                 column a int? @since(2) /// a phrase\ncolumn b int? @since(2) /// A sentence.\n}\n";
     let (_, page, _) = on_file(&["doc"], "a.tables", text.as_bytes());
-    for cell in ["| the key |", "| a phrase. Since version 2. |", "| A sentence. Since version 2. |"] {
+    for cell in [
+        "| the key |",
+        "| a phrase. Since version 2. |",
+        "| A sentence. Since version 2. |",
+    ] {
         assert!(page.contains(cell), "{page}");
     }
 }

@@ -308,7 +308,10 @@ mod tests {
             slice(b"x", b"x"),
         ]);
         assert_eq!(slices.as_slice(), [slice(b"a", b"c"), slice(b"d", b"f")]);
-        assert_eq!(Slices::new(vec![Slice::all(), slice(b"a", b"b")]).as_slice(), [Slice::all()]);
+        assert_eq!(
+            Slices::new(vec![Slice::all(), slice(b"a", b"b")]).as_slice(),
+            [Slice::all()]
+        );
         let mut out = Vec::new();
         slices.encode(&mut out);
         assert_eq!(Slices::decode(&mut Reader::new(&out)), Ok(slices));

@@ -18,7 +18,9 @@ pub enum DecodeError {
         what: &'static str,
     },
     /// The first byte names a format this version does not know.
-    #[error("{what} has format {found}, which this version does not know; was it written by a newer one?")]
+    #[error(
+        "{what} has format {found}, which this version does not know; was it written by a newer one?"
+    )]
     UnknownFormat {
         /// The thing that was being read.
         what: &'static str,
@@ -26,7 +28,9 @@ pub enum DecodeError {
         found: u8,
     },
     /// A flag is set that this version does not know.
-    #[error("{what} has flags {found:#04x}, which this version does not know; was it written by a newer one?")]
+    #[error(
+        "{what} has flags {found:#04x}, which this version does not know; was it written by a newer one?"
+    )]
     UnknownFlags {
         /// The part whose flags they are.
         what: &'static str,

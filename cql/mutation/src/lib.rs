@@ -47,13 +47,13 @@ mod owned;
 
 pub use clustering::{ClusteringKey, PARTITION_END, PARTITION_START, Slice, Slices};
 pub use codec::DecodeError;
-pub use collection::{assemble_collection, assemble_cell_metadata, element_cells, field_path};
+pub use collection::{assemble_cell_metadata, assemble_collection, element_cells, field_path};
 pub use digest::digest_128;
 pub use header::{PARTITION_HEADER_FORMAT, PartitionHeader, RangeChunks};
 pub use large::{
-    CellPacker, CellPosition, LargeRow, LongValue, PART_BYTES, WHOLE_ROW_PARTS_MAX, RowPart,
-    RowParts, cell_position, head_of, merge_heads, merge_window, purge, row_of_head, shadow,
-    shadow_part,
+    CellPacker, CellPosition, LargeRow, LongValue, PART_BYTES, RowPart, RowParts,
+    WHOLE_ROW_PARTS_MAX, cell_position, head_of, merge_heads, merge_window, purge, row_of_head,
+    shadow, shadow_part,
 };
 pub use merge::{Shadowed, merge};
 pub use mutation::{MUTATION_FORMAT, Mutation, MutationHeader, MutationsByPartition};
@@ -63,14 +63,14 @@ pub use range::{
     RANGE_CHUNK_FORMAT, RangeTombstone, RangeTombstoneRef, RangeTombstoneRuns, RangeTombstones,
 };
 pub use read::{
-    CrossPartitionOrder, CrossPartitionMerge, PartitionAction, ColumnSet, Comparison, Filter, FilterColumn, FirstRanges, ShortRead,
-    Narrowing, Operator, Order, PageLimit, PartitionHead, PartitionRows, Partitions, Position,
-    Predicate, Progress, ReadCommand, ReadResult, ReadStats, Reconciled, Reconciler, ReplicaRows,
-    ResultPartition, ResultRow, ResultRows, RowCopies, RowName, RowSource, SortedRows, SourceEnd,
-    Statics, FilterRow, reconcile, reconcile_narrowed,
+    ColumnSet, Comparison, CrossPartitionMerge, CrossPartitionOrder, Filter, FilterColumn,
+    FilterRow, FirstRanges, Narrowing, Operator, Order, PageLimit, PartitionAction, PartitionHead,
+    PartitionRows, Partitions, Position, Predicate, Progress, ReadCommand, ReadResult, ReadStats,
+    Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows, RowCopies,
+    RowName, RowSource, ShortRead, SortedRows, SourceEnd, Statics, reconcile, reconcile_narrowed,
 };
 pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, ROW_FORMAT,
     RowBuf, RowBuilder, RowRef, WrittenClustering,
 };
-pub use update::{OmittedValue, LongCell, PartitionUpdate, PartitionUpdateBuilder};
+pub use update::{LongCell, OmittedValue, PartitionUpdate, PartitionUpdateBuilder};

@@ -13,36 +13,36 @@
 //! Where several replicas answer and do not agree, each of them is asked for [`ReplicaRows`], with all that is dead, and
 //! [`reconcile()`] runs the reconciler once more over these.
 
-mod cross_partition;
 mod align;
-mod remaining;
 mod columns;
 mod command;
-mod partition_state;
+mod cross_partition;
 mod emit;
 mod filter;
-mod next_source;
 mod large;
 mod narrow;
+mod next_source;
 mod page;
+mod partition_state;
 mod position;
 mod reconcile;
+mod remaining;
 mod repair;
 mod replicas;
 mod result;
 mod rows;
 mod source;
 
-pub use cross_partition::{CrossPartitionOrder, CrossPartitionMerge};
 pub use align::reconcile_narrowed;
 pub use columns::ColumnSet;
 pub use command::{Order, Partitions, ReadCommand, Statics};
-pub use filter::{Comparison, Filter, FilterColumn, Operator, Predicate, FilterRow};
+pub use cross_partition::{CrossPartitionMerge, CrossPartitionOrder};
+pub use filter::{Comparison, Filter, FilterColumn, FilterRow, Operator, Predicate};
 pub use narrow::{Narrowing, RowName};
 pub use page::PageLimit;
 pub use position::Position;
 pub use reconcile::{PartitionAction, PartitionHead, Progress, Reconciler};
-pub use replicas::{ShortRead, Reconciled, reconcile};
+pub use replicas::{Reconciled, ShortRead, reconcile};
 pub use result::{ReadResult, ReadStats, ResultPartition, ResultRow, ResultRows};
 pub use rows::{PartitionRows, ReplicaRows};
 pub use source::{FirstRanges, RowCopies, RowSource, SortedRows, SourceEnd};

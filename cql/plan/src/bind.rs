@@ -2,18 +2,18 @@
 
 mod cells;
 mod describe;
-mod read_before_write;
 mod json;
 mod keys;
 mod list;
 mod project;
 mod read;
+mod read_before_write;
 mod slices;
 mod timeout;
 mod token;
 mod write;
 
 pub use describe::DescribedObject;
-pub use read_before_write::{ReadBeforeWrite, Writes};
 pub use project::{Groups, RowContext, RowSink};
 pub use read::Paging;
+pub use read_before_write::{ReadBeforeWrite, Writes};

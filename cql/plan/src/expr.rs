@@ -8,13 +8,13 @@
 
 mod aggregate;
 mod arithmetic;
-mod overload;
 mod compile;
 mod constant;
 mod functions;
 mod label;
 mod markers;
 mod number;
+mod overload;
 mod term;
 mod typed;
 mod values;
@@ -22,16 +22,16 @@ mod values;
 pub use markers::{Variable, check_count};
 pub use values::{BindContext, BindValues, KeyLimits};
 
-pub(crate) use aggregate::{Aggregate, Accumulator};
-pub(crate) use overload::call;
+pub(crate) use aggregate::{Accumulator, Aggregate};
 pub(crate) use compile::{Compiler, Names, cast, named_call};
-pub(crate) use typed::Typed;
-pub(crate) use constant::{is_open, default_type};
+pub(crate) use constant::{default_type, is_open};
 pub(crate) use functions::{
-    ELEMENT, METADATA, METADATA_OF_PART, METADATA_OF_SLICE, ELEMENT_METADATA_OF_SLICE, FIELD, Function, GREATEST,
-    JSON_ROW, LIST, ONLY_FIELDS, SLICE, is_monotonic, mix, token_by,
+    ELEMENT, ELEMENT_METADATA_OF_SLICE, FIELD, Function, GREATEST, JSON_ROW, LIST, METADATA,
+    METADATA_OF_PART, METADATA_OF_SLICE, ONLY_FIELDS, SLICE, is_monotonic, mix, token_by,
 };
 pub(crate) use label::{Labels, is_constant, label};
 pub(crate) use markers::{Receiver, Variables};
+pub(crate) use overload::call;
 pub(crate) use term::{Row, Term};
+pub(crate) use typed::Typed;
 pub(crate) use values::OwnedValues;

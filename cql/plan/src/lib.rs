@@ -19,9 +19,9 @@ mod error;
 mod expr;
 mod plan;
 
-pub use bind::{DescribedObject, ReadBeforeWrite, Groups, Paging, RowContext, RowSink, Writes};
+pub use bind::{DescribedObject, Groups, Paging, ReadBeforeWrite, RowContext, RowSink, Writes};
 pub use compile::prepare;
-pub use error::{FailedCall, PlanError, PlanErrorKind, DiagnosticCode};
+pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};
 pub use expr::{BindContext, BindValues, KeyLimits, Variable, check_count};
 pub use plan::{
     BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, Projection, ReadPlan,

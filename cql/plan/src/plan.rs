@@ -12,7 +12,7 @@ pub use projection::{Projection, ResultColumn};
 pub use read::ReadPlan;
 pub use write::{BatchPlan, WritePlan};
 
-pub(crate) use key_values::{ValueSet, TupleSet, TupleTerm};
+pub(crate) use key_values::{TupleSet, TupleTerm, ValueSet};
 pub(crate) use projection::{Aggregated, Grouping, Item, Source};
 pub(crate) use restrictions::{
     ClusteringRestriction, FilterTerm, FilterTest, PrefixPart, RangeBound, RangeOp, Restrictions,

@@ -7,7 +7,9 @@ use std::fmt;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProtocolError {
     /// The body ends before an item does.
-    #[error("Malformed message: {what} at byte {at} needs {needed} bytes, but only {left} are left")]
+    #[error(
+        "Malformed message: {what} at byte {at} needs {needed} bytes, but only {left} are left"
+    )]
     Truncated {
         /// The item that was being read, for the message.
         what: &'static str,

@@ -3,7 +3,7 @@
 use bytes::{Buf, Bytes, BytesMut};
 use cql_types::Uuid;
 
-use crate::compression::{LENGTH_PREFIX_BYTES, Compression};
+use crate::compression::{Compression, LENGTH_PREFIX_BYTES};
 use crate::error::ProtocolError;
 use crate::opcode::Opcode;
 use crate::read::Reader;
@@ -208,7 +208,9 @@ impl FrameDecoder {
             return Ok(None);
         }
         let is_compressed = header.flags & COMPRESSED != 0;
-        if (whole > self.memory_limit || is_compressed) && self.memory(&header, buffer) > Some(self.memory_limit) {
+        if (whole > self.memory_limit || is_compressed)
+            && self.memory(&header, buffer) > Some(self.memory_limit)
+        {
             return Ok(None);
         }
         self.version = Some(header.version);

@@ -44,9 +44,9 @@ pub use frame::{Frame, FrameDecoder, FrameError, LargeFrame, Limits, Peer, Prelu
 pub use opcode::Opcode;
 pub use request::{
     Batch, BatchKind, BatchStatement, BatchStatements, BytesMap, EventType, EventTypes, Execute,
-    OwnedBatchStatements, OutgoingBatch, OutgoingBatchStatement, OutgoingParameters, OutgoingValues,
-    Prepare, Query, QueryParameters, Request, RequestEncoder, Startup, StatementSource, StringMap,
-    Values,
+    OutgoingBatch, OutgoingBatchStatement, OutgoingParameters, OutgoingValues,
+    OwnedBatchStatements, Prepare, Query, QueryParameters, Request, RequestEncoder, Startup,
+    StatementSource, StringMap, Values,
 };
 pub use response::{
     ColumnSpec, ColumnsMetadata, Described, Encoder, ErrorBody, ErrorCode, ErrorKind, Event,

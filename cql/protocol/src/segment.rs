@@ -12,7 +12,7 @@
 use bytes::{Buf, BufMut, BytesMut};
 use crc::{Algorithm, CRC_24_OPENPGP, Crc};
 
-use crate::compression::{Compression, COMPRESS_BYTES_MIN};
+use crate::compression::{COMPRESS_BYTES_MIN, Compression};
 use crate::error::ProtocolError;
 use crate::frame::HEADER;
 use crate::version::Version;

@@ -8,8 +8,8 @@ mod keyspace;
 mod proposer;
 mod replication;
 mod table;
-mod user_type;
 mod transaction;
+mod user_type;
 
 pub use proposer::{DataCenter, Proposer};
 

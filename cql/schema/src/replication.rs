@@ -122,7 +122,9 @@ pub enum ReplicationError {
     #[error("SimpleStrategy requires a replication_factor strategy option.")]
     NoFactor,
     /// A factor is not a number from 0 to 1000.
-    #[error("Replication factor of '{key}' must be a number from 0 to {MAX_FACTOR}, found '{value}'")]
+    #[error(
+        "Replication factor of '{key}' must be a number from 0 to {MAX_FACTOR}, found '{value}'"
+    )]
     BadFactor {
         /// The option or data center.
         key: String,

@@ -186,7 +186,9 @@ pub enum TablePartsError {
     #[error("the table has {0} columns, more than {max}", max = ColumnNumber::MAX)]
     TooManyColumns(usize),
     /// [`Partitioner::FixedShard`] for a partition key that does not begin with a shard.
-    #[error("the partition key must start with a smallint shard column, followed by another column")]
+    #[error(
+        "the partition key must start with a smallint shard column, followed by another column"
+    )]
     NoShard,
 }
 

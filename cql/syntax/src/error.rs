@@ -64,7 +64,10 @@ pub enum SyntaxErrorKind {
     #[error("this number is too large")]
     NumberTooLarge,
     /// More words and signs than a statement may have.
-    #[error("a statement has at most {} words and signs; bind its values, or use several statements", crate::lexer::TOKENS_MAX)]
+    #[error(
+        "a statement has at most {} words and signs; bind its values, or use several statements",
+        crate::lexer::TOKENS_MAX
+    )]
     TooManyTokens,
     /// A text of 4 GiB or more.
     #[error("a statement of 4 GiB or more cannot be parsed")]

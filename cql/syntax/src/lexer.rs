@@ -4,7 +4,7 @@
 //! Comments and white space vanish; the last token is always [`TokenKind::End`].
 
 use crate::Span;
-use crate::error::{SyntaxErrorKind, SyntaxError};
+use crate::error::{SyntaxError, SyntaxErrorKind};
 use crate::keyword::Keyword;
 use crate::token::{Symbol, Token, TokenKind};
 
@@ -18,7 +18,11 @@ const PREALLOCATED_BYTES: usize = 64 << 10;
 /// All tokens of `text`.
 pub(crate) fn lex(text: &str) -> Result<Vec<Token>, SyntaxError> {
     if u32::try_from(text.len()).is_err() {
-        return Err(SyntaxError::new(SyntaxErrorKind::TooLong, Span::default(), text));
+        return Err(SyntaxError::new(
+            SyntaxErrorKind::TooLong,
+            Span::default(),
+            text,
+        ));
     }
     let mut lexer = Lexer {
         text,
@@ -31,7 +35,11 @@ pub(crate) fn lex(text: &str) -> Result<Vec<Token>, SyntaxError> {
     loop {
         let token = lexer.next()?;
         if tokens.len() >= TOKENS_MAX {
-            return Err(SyntaxError::new(SyntaxErrorKind::TooManyTokens, token.span, text));
+            return Err(SyntaxError::new(
+                SyntaxErrorKind::TooManyTokens,
+                token.span,
+                text,
+            ));
         }
         tokens.push(token);
         if token.kind == TokenKind::End {
@@ -63,7 +71,10 @@ impl Lexer<'_> {
             None => (TokenKind::End, 0),
             Some(b'a'..=b'z' | b'A'..=b'Z') => self.word(),
             Some(b'0'..=b'9') => self.number(),
-            Some(b'\'') => (TokenKind::String, self.quoted(b'\'', SyntaxErrorKind::UnterminatedString)?),
+            Some(b'\'') => (
+                TokenKind::String,
+                self.quoted(b'\'', SyntaxErrorKind::UnterminatedString)?,
+            ),
             Some(b'"') => {
                 let length = self.quoted(b'"', SyntaxErrorKind::UnterminatedName)?;
                 if length == 2 {

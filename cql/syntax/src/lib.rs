@@ -37,7 +37,7 @@ mod span;
 mod token;
 
 pub use ast::*;
-pub use error::{SyntaxErrorKind, SyntaxError, render};
+pub use error::{SyntaxError, SyntaxErrorKind, render};
 pub use find::find_name;
 pub use keyword::{is_plain_name, reserved_words};
 pub use parse::{DEPTH_MAX, parse_statement, parse_statements, parse_type};

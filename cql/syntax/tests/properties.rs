@@ -4,7 +4,7 @@
 
 use std::path::PathBuf;
 
-use cql_syntax::{SyntaxErrorKind, StatementKind, parse_statement, parse_statements, parse_type};
+use cql_syntax::{StatementKind, SyntaxErrorKind, parse_statement, parse_statements, parse_type};
 
 /// A small generator of numbers, so that a failure can be run again.
 struct Rng(u64);

@@ -16,16 +16,22 @@ const RARE_LINE_ENDS: [char; 3] = ['\u{85}', '\u{2028}', '\u{2029}'];
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// They are in a legacy encoding, and nothing says in which.
-    #[error("line {line} is not UTF-8, but perhaps Latin-1 or Windows-1252: save the file as UTF-8")]
+    #[error(
+        "line {line} is not UTF-8, but perhaps Latin-1 or Windows-1252: save the file as UTF-8"
+    )]
     NotUtf8 {
         /// The first line that is not UTF-8.
         line: usize,
     },
     /// They begin as UTF-16 or UTF-32 and do not go on so.
-    #[error("it begins as UTF-16 or UTF-32, but is cut off or goes on in another encoding: save the file as UTF-8")]
+    #[error(
+        "it begins as UTF-16 or UTF-32, but is cut off or goes on in another encoding: save the file as UTF-8"
+    )]
     BrokenUnicode,
     /// There is a NUL in the text, or nothing but NULs.
-    #[error("line {line} has NUL bytes, so the file is damaged or mixes encodings: restore it, or save it as UTF-8")]
+    #[error(
+        "line {line} has NUL bytes, so the file is damaged or mixes encodings: restore it, or save it as UTF-8"
+    )]
     Nul {
         /// The line of the first one.
         line: usize,

@@ -167,7 +167,11 @@ impl Decimal {
             0 => self.clone(),
             dropped => Self {
                 scale: self.scale - dropped.cast_signed(),
-                unscaled: quotient(&self.unscaled, &BigInt::from(10).pow(dropped), Rounding::Even),
+                unscaled: quotient(
+                    &self.unscaled,
+                    &BigInt::from(10).pow(dropped),
+                    Rounding::Even,
+                ),
             },
         }
     }

@@ -102,7 +102,9 @@ pub enum TypeParseError {
         name: String,
     },
     /// A non-frozen collection or UDT inside a collection.
-    #[error("Non-frozen collections and user types are not allowed inside collections: write frozen<{inner}>")]
+    #[error(
+        "Non-frozen collections and user types are not allowed inside collections: write frozen<{inner}>"
+    )]
     NotFrozen {
         /// The inner type.
         inner: String,

@@ -15,10 +15,10 @@ use std::ops::Bound;
 use std::sync::OnceLock;
 
 use cql_mutation::{
-    PartitionAction, ClusteringKey, Deletion, Mutation, Order, PARTITION_END, PARTITION_START, PartitionHead,
-    PartitionUpdate, PartitionUpdateBuilder, Partitions, Progress, PurgePolicy, Purged,
-    ReadCommand, ReadResult, Reconciler, RowBuf, RowPart, RowRef, RowSource, Shadowed, Slice,
-    Slices, purge, shadow,
+    ClusteringKey, Deletion, Mutation, Order, PARTITION_END, PARTITION_START, PartitionAction,
+    PartitionHead, PartitionUpdate, PartitionUpdateBuilder, Partitions, Progress, PurgePolicy,
+    Purged, ReadCommand, ReadResult, Reconciler, RowBuf, RowPart, RowRef, RowSource, Shadowed,
+    Slice, Slices, purge, shadow,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Seconds, TableId, Token, WriteTime};

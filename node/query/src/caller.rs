@@ -125,7 +125,11 @@ impl Caller {
 
     /// Keeps the lists that a write must read from a role that may not select them.
     #[inline]
-    pub(crate) fn conceal(&self, drafts: &mut [ReadBeforeWrite], text: &str) -> Result<(), ErrorBody> {
+    pub(crate) fn conceal(
+        &self,
+        drafts: &mut [ReadBeforeWrite],
+        text: &str,
+    ) -> Result<(), ErrorBody> {
         for draft in drafts {
             if self.check_table(Permission::Select, draft.table()).is_err() {
                 draft

@@ -1,9 +1,9 @@
 //! Failures as reported to the client: code, fields, message.
 
-use cql_plan::{PlanError, PlanErrorKind, DiagnosticCode};
+use cql_plan::{DiagnosticCode, PlanError, PlanErrorKind};
 use cql_protocol::{Consistency, ErrorBody, ErrorKind, Failures, WriteType};
 use cql_schema::{SchemaError, SchemaErrorKind};
-use cql_syntax::{SyntaxErrorKind, SyntaxError};
+use cql_syntax::{SyntaxError, SyntaxErrorKind};
 use node_coordinator::{ClockOutvoted, ReadError, Unavailable, WriteError};
 use node_group0::Group0Error;
 

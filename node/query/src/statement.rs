@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use cql_plan::{
-    BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, ReadPlan, ResultColumn, DiagnosticCode,
-    Variable, WritePlan,
+    BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, Prepared, PreparedKind, ReadPlan,
+    ResultColumn, Variable, WritePlan,
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
 use cql_schema::{Change, Table};

@@ -62,7 +62,9 @@ fn a_damaged_segment_is_answered_after_the_requests_before_it(
         "Ready"
     );
 
-    let segments = Segments::negotiated(Version::V5, compression).unwrap().unwrap();
+    let segments = Segments::negotiated(Version::V5, compression)
+        .unwrap()
+        .unwrap();
     let mut sent = BytesMut::new();
     encoder.options(&mut frame, STREAM);
     segments.writer(&frame).write_next(&mut sent);

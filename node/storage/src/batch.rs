@@ -2,7 +2,7 @@
 //!
 //! Its bytes, the body of a frame, are in `docs/internals/storage-format.md`.
 
-use cql_mutation::{OmittedValue, LongCell, Mutation, RowBuf};
+use cql_mutation::{LongCell, Mutation, OmittedValue, RowBuf};
 use cql_types::{Space, WriteTime, length_u32};
 
 use crate::layout::value::take_bytes;

@@ -40,8 +40,10 @@ pub(super) fn check_key(table: &Table, diagnostics: &mut Vec<Diagnostic>) {
     };
     if table.partitioner == Partitioner::FixedShard && !names_shard {
         let message = format!("no key of `{}` names a shard", table.full_name());
-        diagnostics.push(Diagnostic::error(codes::S0219, table.span, message).help(
-            "begin the key with `partition shard smallint`, and let another column follow",
-        ));
+        diagnostics.push(
+            Diagnostic::error(codes::S0219, table.span, message).help(
+                "begin the key with `partition shard smallint`, and let another column follow",
+            ),
+        );
     }
 }

@@ -3,8 +3,8 @@
 use cql_suggest::did_you_mean;
 
 use super::checker::Checker;
-use super::resolve::Outer;
 use super::partitioner;
+use super::resolve::Outer;
 use crate::ast::{self, Attribute, Member, Name, Order, PropertyKind, Role};
 use crate::codes;
 use crate::diagnostic::Diagnostic;
@@ -212,7 +212,9 @@ impl Checker {
         for attribute in written {
             match attribute.name.text.as_str() {
                 "since" => match (self.version(attribute), found.since) {
-                    (Some(_), Some((_, first))) => self.report_duplicate("@since", first, attribute.span),
+                    (Some(_), Some((_, first))) => {
+                        self.report_duplicate("@since", first, attribute.span)
+                    }
                     (Some(version), None) => found.since = Some((version, attribute.span)),
                     (None, _) => {}
                 },

@@ -28,24 +28,24 @@ pub(super) struct Parser {
 
 impl Parser {
     pub(super) fn new(file: FileId, text: &str) -> Self {
-    let (tokens, diagnostics) = lex(file, text);
-    let end = u32::try_from(text.len()).unwrap_or(u32::MAX);
-    Self {
-        end: Token {
-            kind: Kind::End,
-            span: Span {
-                file,
-                start: end,
-                end,
+        let (tokens, diagnostics) = lex(file, text);
+        let end = u32::try_from(text.len()).unwrap_or(u32::MAX);
+        Self {
+            end: Token {
+                kind: Kind::End,
+                span: Span {
+                    file,
+                    start: end,
+                    end,
+                },
+                first_on_line: true,
+                blank_before: false,
             },
-            first_on_line: true,
-            blank_before: false,
-        },
-        tokens,
-        at: 0,
-        hoisted: Vec::new(),
-        diagnostics,
-    }
+            tokens,
+            at: 0,
+            hoisted: Vec::new(),
+            diagnostics,
+        }
     }
 
     /// The token at an index, comments and documentation included.

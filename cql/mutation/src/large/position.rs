@@ -39,10 +39,22 @@ mod tests {
     fn a_part_begins_behind_the_last_cell_of_the_one_before() {
         let position = |column, path: &[u8]| cell_position(ColumnNumber(column), path);
         for (last, next, expected) in [
-            (position(1, b"abc"), position(1, b"abd12345"), position(1, b"abd")),
-            (position(1, b"abc"), position(1, b"abc\0\0"), position(1, b"abc\0")),
+            (
+                position(1, b"abc"),
+                position(1, b"abd12345"),
+                position(1, b"abd"),
+            ),
+            (
+                position(1, b"abc"),
+                position(1, b"abc\0\0"),
+                position(1, b"abc\0"),
+            ),
             (position(1, b"abc"), position(2, b"xyz"), position(2, b"")),
-            (position(1, b"abc"), position(300, b"xyz"), position(300, b"")),
+            (
+                position(1, b"abc"),
+                position(300, b"xyz"),
+                position(300, b""),
+            ),
         ] {
             let found = between(&last, &next);
             assert_eq!(found, expected);

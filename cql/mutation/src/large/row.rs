@@ -132,7 +132,12 @@ fn bytes(start: &CellPosition, part: &Bytes) -> usize {
 }
 
 /// The parts that two versions of one part become.
-fn combine(start: CellPosition, old: Bytes, new: Bytes, part_bytes: usize) -> Vec<(CellPosition, Bytes)> {
+fn combine(
+    start: CellPosition,
+    old: Bytes,
+    new: Bytes,
+    part_bytes: usize,
+) -> Vec<(CellPosition, Bytes)> {
     // Large cells beside each other stay where they are: neither is copied.
     if old.len() + new.len() > 2 * part_bytes {
         let ends = |part: &Bytes| {

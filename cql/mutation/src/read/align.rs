@@ -8,13 +8,15 @@ use std::collections::BTreeMap;
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{PartitionKey, Token};
 
-use super::remaining::RemainingPartitions;
 use super::emit::{RowFilterView, write_visible};
+use super::remaining::RemainingPartitions;
 use super::{
     ColumnSet, Narrowing, Order, PartitionRows, ReadCommand, Reconciled, ReplicaRows, RowName,
     reconcile,
 };
-use crate::large::{CellPosition, CellWriter, PositionedCell, cell_position, cells, compare_position};
+use crate::large::{
+    CellPosition, CellWriter, PositionedCell, cell_position, cells, compare_position,
+};
 use crate::row::{Header, RowBuf, RowBuilder, RowRef};
 use crate::update::PartitionUpdate;
 
@@ -45,7 +47,10 @@ pub fn reconcile_narrowed(
         void: table.void(),
         bound: None,
     };
-    for partition in responses.iter_mut().flat_map(|response| &mut response.partitions) {
+    for partition in responses
+        .iter_mut()
+        .flat_map(|response| &mut response.partitions)
+    {
         let rows = cuts.get(&(partition.token, partition.key.clone()));
         for (name, cut) in rows.into_iter().flatten() {
             let cursor = narrowing.cursor(&partition.key, name);

@@ -8,7 +8,7 @@ use cql_types::{
     BoundKind, bound_bytes, decode_clustering, encode_clustering_prefix, length_u32, length_usize,
 };
 
-use super::result::{ITEM_STATIC_ONLY, ITEM_PARTITION, ITEM_ROW};
+use super::result::{ITEM_PARTITION, ITEM_ROW, ITEM_STATIC_ONLY};
 use super::{Order, ReadResult, ResultRow, ResultRows};
 use crate::codec::put_bytes;
 
@@ -91,7 +91,9 @@ impl<'a> CrossPartitionMerge<'a> {
 
     fn advance(&mut self, response: usize) {
         if let Some(row) = self.responses.get_mut(response).and_then(Iterator::next) {
-            let key = row.prefix_range(self.table, self.sort_across_partitions.columns).start;
+            let key = row
+                .prefix_range(self.table, self.sort_across_partitions.columns)
+                .start;
             self.next.insert((key, self.locate(response)), row);
         }
     }

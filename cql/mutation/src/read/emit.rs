@@ -71,7 +71,11 @@ impl RowVisibility {
 /// Appends what a reader sees of `row`. If the row does not exist, what was appended is to be cut off.
 ///
 /// Where all columns are wanted, a row without deletions and expiry is copied as it is.
-pub(super) fn write_visible(row: RowRef<'_>, view: &RowFilterView<'_>, out: &mut Vec<u8>) -> RowVisibility {
+pub(super) fn write_visible(
+    row: RowRef<'_>,
+    view: &RowFilterView<'_>,
+    out: &mut Vec<u8>,
+) -> RowVisibility {
     let Some(front) = row.front() else {
         return RowVisibility::default();
     };
@@ -120,8 +124,8 @@ pub(super) fn write_visible(row: RowRef<'_>, view: &RowFilterView<'_>, out: &mut
             if !is_newer(column.timestamp) {
                 continue;
             }
-            let live =
-                column.is_non_expiring() || column.cell().is_some_and(|cell| cell.is_live(view.now));
+            let live = column.is_non_expiring()
+                || column.cell().is_some_and(|cell| cell.is_live(view.now));
             seen.count(live);
             if live && wanted {
                 writer.copy(&column, out);
@@ -160,7 +164,12 @@ pub(super) fn write_visible(row: RowRef<'_>, view: &RowFilterView<'_>, out: &mut
 ///
 /// Otherwise two replicas that each know one such cell, and each missed the deletion of the other's, would agree that the
 /// row exists.
-fn write_reason(row: RowRef<'_>, view: &RowFilterView<'_>, writer: &mut RowWriter<'_>, out: &mut Vec<u8>) {
+fn write_reason(
+    row: RowRef<'_>,
+    view: &RowFilterView<'_>,
+    writer: &mut RowWriter<'_>,
+    out: &mut Vec<u8>,
+) {
     let mut cells = cells(row);
     let Some((number, path, cell)) = cells.find(|(number, _, cell)| view.is_visible(*number, cell))
     else {

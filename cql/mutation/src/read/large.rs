@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use cql_schema::ColumnNumber;
 use cql_types::{WriteTime, length_usize};
 
-use super::emit::{RowVisibility, RowFilterView, without_value};
+use super::emit::{RowFilterView, RowVisibility, without_value};
 use super::narrow::NarrowedRow;
 use crate::clustering::ClusteringKey;
 use crate::large::{
@@ -151,7 +151,10 @@ impl LargeRead {
     }
 
     /// The key, the buffer with the row as a reader sees it, and what was seen on the way.
-    pub(super) fn finish(self, view: &RowFilterView<'_>) -> (ClusteringKey, Vec<u8>, RowVisibility) {
+    pub(super) fn finish(
+        self,
+        view: &RowFilterView<'_>,
+    ) -> (ClusteringKey, Vec<u8>, RowVisibility) {
         let front = front(&self.head, &self.deletions, view);
         let seen = self.seen.end(self.is_deleted);
         (self.key, self.row.finish(front), seen)
@@ -188,7 +191,10 @@ fn wanted_positions(view: &RowFilterView<'_>) -> VecDeque<(CellPosition, Option<
         let elements = view.wanted.elements(number).map(|path| {
             // Nothing lies between a path and the path with a zero byte behind it.
             let end = [path, &[0]].concat();
-            (cell_position(number, path), Some(cell_position(number, &end)))
+            (
+                cell_position(number, path),
+                Some(cell_position(number, &end)),
+            )
         });
         let before = places.len();
         places.extend(elements);

@@ -123,7 +123,12 @@ impl NarrowedRow {
     }
 
     /// Takes a cell that the search behind the wanted ones has found.
-    pub(super) fn add_other(&mut self, cell: PositionedCell<'_>, is_live: bool, wanted: &ColumnSet) {
+    pub(super) fn add_other(
+        &mut self,
+        cell: PositionedCell<'_>,
+        is_live: bool,
+        wanted: &ColumnSet,
+    ) {
         let (number, path, _) = cell;
         if self.cut.is_some() || wanted.has_cell(number, path) {
             return;

@@ -25,12 +25,14 @@ use std::sync::Arc;
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token, length_u32};
 
-use super::partition_state::{PartitionState, SlicePosition, slices_after};
-use super::emit::{RowVisibility, RowFilterView, write_visible};
-use super::next_source::{NextSource, Head, first_source};
+use super::emit::{RowFilterView, RowVisibility, write_visible};
 use super::large::{LargeRead, LargeStep};
-use super::result::{ITEM_STATIC_ONLY, ITEM_ROW};
-use super::{ColumnSet, Position, ReadCommand, ReadResult, ReadStats, RowSource, Statics, FilterRow};
+use super::next_source::{Head, NextSource, first_source};
+use super::partition_state::{PartitionState, SlicePosition, slices_after};
+use super::result::{ITEM_ROW, ITEM_STATIC_ONLY};
+use super::{
+    ColumnSet, FilterRow, Position, ReadCommand, ReadResult, ReadStats, RowSource, Statics,
+};
 use crate::clustering::{ClusteringKey, Slice};
 use crate::codec::put_bytes;
 use crate::header::RangeChunks;
@@ -211,7 +213,9 @@ impl<'c> Reconciler<'c> {
             return PartitionAction::Stop;
         }
         let retained = self.retained.as_deref();
-        if self.is_page_full() || retained.is_some_and(|retained| retained.is_full(&self.command.page)) {
+        if self.is_page_full()
+            || retained.is_some_and(|retained| retained.is_full(&self.command.page))
+        {
             self.more = self.position();
             return PartitionAction::Stop;
         }

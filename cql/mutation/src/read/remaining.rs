@@ -46,7 +46,11 @@ impl<'c> RemainingPartitions<'c> {
         is_left.then_some(rank)
     }
 
-    fn rank_in_command<'k>(&self, token: Token, key: &'k PartitionKey) -> Option<PartitionRank<'k>> {
+    fn rank_in_command<'k>(
+        &self,
+        token: Token,
+        key: &'k PartitionKey,
+    ) -> Option<PartitionRank<'k>> {
         let rank = match &self.command.partitions {
             Partitions::Keys(_) => self.keys.get(key).copied(),
             Partitions::Range { start, end } => (*start, *end).contains(&token).then_some(0),

@@ -20,7 +20,12 @@ impl ReplicaRows {
     /// They have only what the replica lacks, so no more than `self` all together. Each is about `mutation_bytes` long at
     /// most, unless a single cell is longer.
     #[must_use]
-    pub fn missing_in(&self, response: &Self, table: &Table, mutation_bytes: usize) -> Vec<Mutation> {
+    pub fn missing_in(
+        &self,
+        response: &Self,
+        table: &Table,
+        mutation_bytes: usize,
+    ) -> Vec<Mutation> {
         let answered = response.partitions.iter();
         let answered: BTreeMap<&PartitionKey, &PartitionUpdate> =
             answered.map(|one| (&one.key, &one.update)).collect();

@@ -22,11 +22,11 @@ use bytes::Bytes;
 use cql_schema::Table;
 use cql_types::Token;
 
-use super::remaining::{RemainingPartitions, PartitionRank};
 use super::command::Partitions;
+use super::remaining::{PartitionRank, RemainingPartitions};
 use super::{
-    PartitionAction, Order, PartitionHead, PartitionRows, Position, Progress, ReadCommand, ReadResult,
-    Reconciler, ReplicaRows, RowCopies, SortedRows,
+    Order, PartitionAction, PartitionHead, PartitionRows, Position, Progress, ReadCommand,
+    ReadResult, Reconciler, ReplicaRows, RowCopies, SortedRows,
 };
 use crate::DecodeError;
 use crate::clustering::ClusteringKey;
@@ -89,7 +89,10 @@ pub fn reconcile(command: &ReadCommand, table: &Table, responses: &[ReplicaRows]
         reconciler.end_after(token, key);
     }
     let (result, merged) = reconciler.finish_rows();
-    let more = result.more.as_ref().zip(command.page.remaining_after(&result));
+    let more = result
+        .more
+        .as_ref()
+        .zip(command.page.remaining_after(&result));
     let more = more.map(|(position, page)| {
         let replicas = responses.iter().enumerate();
         let replicas = replicas.filter(|(_, response)| !response.is_complete_after(position));

@@ -17,8 +17,8 @@ use bytes::Bytes;
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token};
 
-use super::remaining::RemainingPartitions;
 use super::partition_state::{slices_after, slices_up_to};
+use super::remaining::RemainingPartitions;
 use super::{Order, ReadCommand, RowName};
 use crate::clustering::{ClusteringKey, Slice};
 use crate::codec::{

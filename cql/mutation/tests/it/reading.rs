@@ -7,11 +7,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cql_mutation::{
-    CrossPartitionOrder, CrossPartitionMerge, PartitionAction, CellRef, CellValue, ColumnRef, ColumnSet, Comparison, Deletion,
-    Filter, FilterColumn, FirstRanges, LargeRow, Liveness, Operator, Order, PageLimit,
-    PartitionHead, PartitionUpdate, Partitions, Position, Predicate, Progress, RangeChunks,
-    RangeTombstones, ReadCommand, ReadResult, Reconciler, RowBuilder, RowCopies, RowPart, RowRef,
-    RowSource, Slice, Slices, SortedRows, SourceEnd, Statics,
+    CellRef, CellValue, ColumnRef, ColumnSet, Comparison, CrossPartitionMerge, CrossPartitionOrder,
+    Deletion, Filter, FilterColumn, FirstRanges, LargeRow, Liveness, Operator, Order, PageLimit,
+    PartitionAction, PartitionHead, PartitionUpdate, Partitions, Position, Predicate, Progress,
+    RangeChunks, RangeTombstones, ReadCommand, ReadResult, Reconciler, RowBuilder, RowCopies,
+    RowPart, RowRef, RowSource, Slice, Slices, SortedRows, SourceEnd, Statics,
 };
 use cql_schema::{ColumnNumber, Table};
 use cql_types::{PartitionKey, Seconds, WriteTime};

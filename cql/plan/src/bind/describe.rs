@@ -9,7 +9,7 @@ use cql_schema::{
 use cql_syntax::{DescribeTarget, Name, QualifiedName};
 use cql_types::{CqlType, UdtType, quoted};
 
-use crate::error::{PlanError, DiagnosticCode};
+use crate::error::{DiagnosticCode, PlanError};
 use crate::plan::DescribePlan;
 
 /// What a row describes. Its text is made only if the row is on the page that is asked for.

@@ -4,7 +4,7 @@ use cql_schema::Table;
 use cql_syntax::JsonDefault;
 use cql_types::{Bound, json};
 
-use crate::error::{PlanError, DiagnosticCode};
+use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::{BindContext, BindValues};
 use crate::plan::JsonRow;
 
@@ -34,7 +34,11 @@ impl JsonRow {
         values: &'v V,
         ctx: &BindContext,
     ) -> Result<WithColumns<'v, V>, PlanError> {
-        let refuse = |why: String| PlanError::invalid(why).at(self.span).with_code(DiagnosticCode::Json);
+        let refuse = |why: String| {
+            PlanError::invalid(why)
+                .at(self.span)
+                .with_code(DiagnosticCode::Json)
+        };
         let Bound::Value(text) = self.text.evaluate(values, ctx)? else {
             return Err(refuse("Got null for INSERT JSON values".to_owned()));
         };

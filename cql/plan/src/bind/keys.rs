@@ -7,9 +7,9 @@ use bytes::Bytes;
 use cql_schema::{Column, Table};
 use cql_types::{Bound, ListIter, PartitionKey, TupleIter, compare};
 
-use crate::error::{PlanError, DiagnosticCode};
+use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::{BindContext, BindValues, Term};
-use crate::plan::{ValueSet, TupleSet, TupleTerm};
+use crate::plan::{TupleSet, TupleTerm, ValueSet};
 
 /// Refuses more combinations of `IN` values than the option for this key allows.
 pub(crate) fn check_combinations(count: usize, most: u16, key: &str) -> Result<(), PlanError> {
@@ -17,9 +17,11 @@ pub(crate) fn check_combinations(count: usize, most: u16, key: &str) -> Result<(
         return Ok(());
     }
     let why = format!("{key} key cartesian product size {count} is greater than maximum {most}");
-    Err(PlanError::invalid(why).with_code(DiagnosticCode::Limit).help(format!(
-        "ask for fewer values at a time, or raise max_{key}_key_restrictions_per_query"
-    )))
+    Err(PlanError::invalid(why)
+        .with_code(DiagnosticCode::Limit)
+        .help(format!(
+            "ask for fewer values at a time, or raise max_{key}_key_restrictions_per_query"
+        )))
 }
 
 /// Bounds what keys take that repeat a long value.
@@ -28,7 +30,8 @@ pub(crate) fn check_key_bytes(bytes: usize) -> Result<(), PlanError> {
     if bytes <= KEY_BYTES_MAX {
         return Ok(());
     }
-    let why = format!("the keys that the statement names have more than {KEY_BYTES_MAX} bytes in all");
+    let why =
+        format!("the keys that the statement names have more than {KEY_BYTES_MAX} bytes in all");
     Err(PlanError::invalid(why)
         .with_code(DiagnosticCode::Limit)
         .help("ask for fewer values at a time"))

@@ -4,8 +4,8 @@ use std::ops::{self, RangeBounds as _};
 
 use bytes::Bytes;
 use cql_mutation::{
-    CrossPartitionOrder, Comparison, Filter, FilterColumn, Operator, PageLimit, Partitions, Position, Predicate,
-    ReadCommand, Slice, Slices,
+    Comparison, CrossPartitionOrder, Filter, FilterColumn, Operator, PageLimit, Partitions,
+    Position, Predicate, ReadCommand, Slice, Slices,
 };
 use cql_schema::ColumnKind;
 use cql_syntax as ast;
@@ -14,9 +14,9 @@ use cql_types::{Bound, Token};
 use crate::bind::keys::{key_value, partition_key, partition_keys, with_key};
 use crate::bind::project::{GroupLimits, Groups, RowContext};
 use crate::bind::token::token_range;
-use crate::error::{PlanError, PlanErrorKind, DiagnosticCode};
+use crate::error::{DiagnosticCode, PlanError, PlanErrorKind};
 use crate::expr::{BindContext, BindValues, Term};
-use crate::plan::{ValueSet, FilterTerm, FilterTest, ReadPlan};
+use crate::plan::{FilterTerm, FilterTest, ReadPlan, ValueSet};
 
 /// The request's page size and paging state.
 #[derive(Debug, Clone, Copy)]

@@ -13,8 +13,8 @@ use cql_mutation::{
 use cql_types::{Bound, ComponentOrder, CqlType, PartitionKey, WriteTime, is_exact, push_element};
 
 use crate::bind::cells::{CellStamp, Cells, PriorCells};
-use crate::bind::read_before_write::{ReadBeforeWrite, Writes};
 use crate::bind::keys::{partition_key, partition_keys, with_key};
+use crate::bind::read_before_write::{ReadBeforeWrite, Writes};
 use crate::bind::slices::full_key;
 use crate::bind::timeout::timeout;
 use crate::error::PlanError;
@@ -283,7 +283,8 @@ impl WritePlan {
         let key = ClusteringKey::from(full_key(types, clustering)?);
         let expiry = if stamp.ttl == 0 { 0 } else { EXPIRY_BYTES };
         let operations = self.operations.iter();
-        let mut row = RowBuilder::with_capacity(operations.map(|one| one.value_len(values) + expiry));
+        let mut row =
+            RowBuilder::with_capacity(operations.map(|one| one.value_len(values) + expiry));
         if self.target == Target::Insert {
             row.liveness(stamp.liveness());
         }

@@ -10,9 +10,12 @@ use cql_syntax::{CellMetadata, Expr, ExprKind, Name, Span};
 use cql_types::CqlType;
 
 use crate::compile::resolve::column;
-use crate::compile::selector::{TypedSelector, SelectorCompiler};
+use crate::compile::selector::{SelectorCompiler, TypedSelector};
 use crate::error::PlanError;
-use crate::expr::{METADATA, METADATA_OF_PART, METADATA_OF_SLICE, ELEMENT_METADATA_OF_SLICE, GREATEST, Term, Typed, call};
+use crate::expr::{
+    ELEMENT_METADATA_OF_SLICE, GREATEST, METADATA, METADATA_OF_PART, METADATA_OF_SLICE, Term,
+    Typed, call,
+};
 use crate::plan::Source;
 
 /// Compiles `metadata(of)`.
@@ -24,9 +27,12 @@ pub(crate) fn cell_metadata(
 ) -> Result<TypedSelector, PlanError> {
     let element_metadata = element_metadata(compiler, metadata, of, span)?;
     match (metadata, &element_metadata.ty) {
-        (CellMetadata::MaxWriteTime, CqlType::List { .. }) => {
-            Ok(call(&GREATEST, vec![element_metadata], CqlType::BigInt, span))
-        }
+        (CellMetadata::MaxWriteTime, CqlType::List { .. }) => Ok(call(
+            &GREATEST,
+            vec![element_metadata],
+            CqlType::BigInt,
+            span,
+        )),
         _ => Ok(element_metadata),
     }
 }
@@ -47,7 +53,11 @@ fn element_metadata(
     let part = compiler.typed(of)?;
     let CqlType::List { element, .. } = &element_metadata.ty else {
         let ty = element_metadata.ty.clone();
-        let function = if is_slice { &METADATA_OF_SLICE } else { &METADATA };
+        let function = if is_slice {
+            &METADATA_OF_SLICE
+        } else {
+            &METADATA
+        };
         return Ok(call(function, vec![part, element_metadata], ty, span));
     };
     let (function, ty) = if is_slice {
@@ -60,7 +70,8 @@ fn element_metadata(
         unreachable!("a part is a call: {of}");
     };
     let arguments = part.arguments.into_iter().zip(part.types);
-    let mut arguments: Vec<TypedSelector> = arguments.map(|(term, ty)| Typed { term, ty }).collect();
+    let mut arguments: Vec<TypedSelector> =
+        arguments.map(|(term, ty)| Typed { term, ty }).collect();
     arguments.push(element_metadata);
     Ok(call(function, arguments, ty, span))
 }
@@ -82,7 +93,9 @@ fn of_column(
     }
     let slot = compiler.names.projection.slot(column);
     let (source, ty) = match metadata {
-        CellMetadata::WriteTime | CellMetadata::MaxWriteTime => (Source::WriteTime(slot), CqlType::BigInt),
+        CellMetadata::WriteTime | CellMetadata::MaxWriteTime => {
+            (Source::WriteTime(slot), CqlType::BigInt)
+        }
         CellMetadata::Ttl => (Source::Ttl(slot), CqlType::Int),
     };
     let ty = if column.ty.is_multi_cell() {

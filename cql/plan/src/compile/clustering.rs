@@ -9,8 +9,8 @@ use crate::compile::relation::Filtering;
 use crate::error::PlanError;
 use crate::expr::Term;
 use crate::plan::{
-    ValueSet, ClusteringRestriction, FilterTerm, FilterTest, PrefixPart, RangeBound, RangeOp,
-    TupleSet, TupleTerm,
+    ClusteringRestriction, FilterTerm, FilterTest, PrefixPart, RangeBound, RangeOp, TupleSet,
+    TupleTerm, ValueSet,
 };
 
 /// A single-column relation on a clustering column.

@@ -8,8 +8,8 @@ use cql_types::CqlType;
 
 use crate::error::PlanError;
 use crate::plan::{
-    ValueSet, ClusteringRestriction, ExplainPlan, PrefixPart, PreparedKind, ReadPlan, ResultColumn,
-    Target, TupleSet, WritePlan,
+    ClusteringRestriction, ExplainPlan, PrefixPart, PreparedKind, ReadPlan, ResultColumn, Target,
+    TupleSet, ValueSet, WritePlan,
 };
 
 /// The column of an answer to EXPLAIN.

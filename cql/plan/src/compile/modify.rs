@@ -17,8 +17,8 @@ use crate::compile::resolve::{Scope, column};
 use crate::error::{PlanError, PlanErrorKind};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{
-    Action, BatchPlan, ValueSet, ClusteringRestriction, JsonRow, Operation, PrefixPart, Restrictions,
-    Target, WritePlan,
+    Action, BatchPlan, ClusteringRestriction, JsonRow, Operation, PrefixPart, Restrictions, Target,
+    ValueSet, WritePlan,
 };
 
 pub(crate) fn insert(
@@ -403,7 +403,10 @@ fn by_number(mut operations: Vec<Operation>) -> (Vec<Operation>, Vec<Operation>)
         .partition(|operation| operation.is_static)
 }
 
-fn all_partition(choices: Vec<Option<ValueSet>>, table: &Table) -> Result<Vec<ValueSet>, PlanError> {
+fn all_partition(
+    choices: Vec<Option<ValueSet>>,
+    table: &Table,
+) -> Result<Vec<ValueSet>, PlanError> {
     let missing: Vec<&str> = choices
         .iter()
         .zip(table.partition_key())

@@ -9,7 +9,7 @@ use cql_types::{CqlType, TableId, Uuid};
 use crate::compile::drop_unsupported::drops_nothing;
 use crate::compile::resolve::Scope;
 use crate::compile::{ddl, describe, explain, modify, select};
-use crate::error::{WithCode as _, PlanError, DiagnosticCode};
+use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::Variables;
 use crate::plan::{Prepared, PreparedKind, ResultColumn};
 
@@ -86,11 +86,12 @@ fn plan(
         StatementKind::Delete(one) => PreparedKind::Write(Arc::new(
             modify::delete(one, scope, variables).with_code(DiagnosticCode::Write)?,
         )),
-        StatementKind::Batch(one) => {
-            PreparedKind::Batch(modify::batch(one, scope, variables).with_code(DiagnosticCode::Batch)?)
-        }
+        StatementKind::Batch(one) => PreparedKind::Batch(
+            modify::batch(one, scope, variables).with_code(DiagnosticCode::Batch)?,
+        ),
         StatementKind::Select(one) => {
-            let (plan, result) = select::select(one, scope, variables).with_code(DiagnosticCode::Selection)?;
+            let (plan, result) =
+                select::select(one, scope, variables).with_code(DiagnosticCode::Selection)?;
             return Ok((PreparedKind::Read(plan), Some(result)));
         }
         StatementKind::Use(name) => {

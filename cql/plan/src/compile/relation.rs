@@ -8,16 +8,16 @@ use cql_syntax::{
 };
 use cql_types::CqlType;
 
-use crate::compile::clustering::{ClusteringRelations, ClusteringTest, TupleTest};
 use crate::compile::assignment::{compile_part, part_name, receiver, user_field};
-use crate::compile::restriction_kind::{RestrictionKind, RestrictionKinds, RestrictedColumns};
+use crate::compile::clustering::{ClusteringRelations, ClusteringTest, TupleTest};
 use crate::compile::resolve;
+use crate::compile::restriction_kind::{RestrictedColumns, RestrictionKind, RestrictionKinds};
 use crate::compile::token::names_of;
-use crate::error::{WithCode as _, PlanError, PlanErrorKind, DiagnosticCode};
+use crate::error::{DiagnosticCode, PlanError, PlanErrorKind, WithCode as _};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{
-    ValueSet, FilterTerm, FilterTest, PrefixPart, RangeOp, Restrictions, TokenBound, TupleSet,
-    TupleTerm,
+    FilterTerm, FilterTest, PrefixPart, RangeOp, Restrictions, TokenBound, TupleSet, TupleTerm,
+    ValueSet,
 };
 
 /// Whether relations that no slice expresses may be tested row by row.
@@ -39,7 +39,9 @@ impl Restrictions {
     ) -> Result<Self, PlanError> {
         let mut compiler = Compiler::new(table, variables, filtering);
         for relation in relations {
-            compiler.relation(relation).with_code(DiagnosticCode::Where)?;
+            compiler
+                .relation(relation)
+                .with_code(DiagnosticCode::Where)?;
         }
         compiler.finish().with_code(DiagnosticCode::Where)
     }
@@ -111,8 +113,12 @@ impl Compiler<'_, '_> {
             Left::Token(names) => {
                 let bound = TokenBound::compile(names, relation, self.table, self.variables)?;
                 let keys = names_of(self.table.partition_key());
-                self.restriction_kinds
-                    .add(RestrictedColumns::TOKEN, RestrictionKind::of(bound.op), &keys, relation.span)?;
+                self.restriction_kinds.add(
+                    RestrictedColumns::TOKEN,
+                    RestrictionKind::of(bound.op),
+                    &keys,
+                    relation.span,
+                )?;
                 self.tokens.push(bound);
                 Ok(())
             }
@@ -135,8 +141,12 @@ impl Compiler<'_, '_> {
             FilterTest::Not(_) | FilterTest::Like(_) => RestrictionKind::Exclusion,
             _ => RestrictionKind::Part,
         };
-        self.restriction_kinds
-            .add(RestrictedColumns::column(column), restriction_kind, &column.name, span)?;
+        self.restriction_kinds.add(
+            RestrictedColumns::column(column),
+            restriction_kind,
+            &column.name,
+            span,
+        )?;
         let position = usize::from(column.position);
         match (column.kind, test) {
             (ColumnKind::PartitionKey, FilterTest::Compare(ComparisonOperator::Equal, term)) => {
@@ -320,8 +330,12 @@ impl Compiler<'_, '_> {
 
     /// Adds a condition on a part of a column.
     fn part(&mut self, column: &Column, test: FilterTest, span: Span) -> Result<(), PlanError> {
-        self.restriction_kinds
-            .add(RestrictedColumns::column(column), RestrictionKind::Part, &column.name, span)?;
+        self.restriction_kinds.add(
+            RestrictedColumns::column(column),
+            RestrictionKind::Part,
+            &column.name,
+            span,
+        )?;
         self.filter(column, test, span);
         Ok(())
     }
@@ -392,7 +406,8 @@ impl Compiler<'_, '_> {
         };
         let last = columns.last().unwrap_or(first);
         let subject = RestrictedColumns::columns(first, last.position - first.position + 1);
-        self.restriction_kinds.add(subject, restriction_kind, &names_of(&columns), span)?;
+        self.restriction_kinds
+            .add(subject, restriction_kind, &names_of(&columns), span)?;
         let position = usize::from(first.position);
         let test = match &relation.test {
             Test::Compare(op, expr) => {
@@ -422,10 +437,9 @@ impl Compiler<'_, '_> {
             }
         };
         match test {
-            TupleTest::ValueSet(choice) if restriction_kind == RestrictionKind::Exclusion => {
-                self.clustering
-                    .exclusion(position, PrefixPart::Tuple(columns.len(), choice), span)
-            }
+            TupleTest::ValueSet(choice) if restriction_kind == RestrictionKind::Exclusion => self
+                .clustering
+                .exclusion(position, PrefixPart::Tuple(columns.len(), choice), span),
             test => self.clustering.tuple(position, columns.len(), test, span),
         }
         Ok(())

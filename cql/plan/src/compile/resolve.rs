@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cql_schema::{Column, Keyspace, KeyspaceKind, Schema, Table};
 use cql_syntax::{Name, QualifiedName, Update};
 
-use crate::error::{PlanError, PlanErrorKind, DiagnosticCode};
+use crate::error::{DiagnosticCode, PlanError, PlanErrorKind};
 
 /// The tables of the node whose rows an UPDATE changes: keyspace and name.
 const UPDATED_BY_USERS: &[(&str, &str)] = &[("system", "config")];

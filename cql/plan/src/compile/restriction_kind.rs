@@ -91,18 +91,26 @@ impl RestrictionKinds {
     ) -> Result<(), PlanError> {
         for (other, earlier) in self.0.iter().filter(|(other, _)| other.overlaps(subject)) {
             let message = match (earlier, restriction_kind) {
-                (RestrictionKind::Part | RestrictionKind::Exclusion, RestrictionKind::Part | RestrictionKind::Exclusion)
+                (
+                    RestrictionKind::Part | RestrictionKind::Exclusion,
+                    RestrictionKind::Part | RestrictionKind::Exclusion,
+                )
                 | (RestrictionKind::Exclusion, RestrictionKind::Start | RestrictionKind::End)
-                | (RestrictionKind::Start | RestrictionKind::End, RestrictionKind::Exclusion) => continue,
-                (RestrictionKind::Start | RestrictionKind::End, RestrictionKind::Start | RestrictionKind::End)
-                    if other.first != subject.first =>
-                {
+                | (RestrictionKind::Start | RestrictionKind::End, RestrictionKind::Exclusion) => {
+                    continue;
+                }
+                (
+                    RestrictionKind::Start | RestrictionKind::End,
+                    RestrictionKind::Start | RestrictionKind::End,
+                ) if other.first != subject.first => {
                     format!(
                         "{name} cannot be restricted by inequalities that begin with different columns"
                     )
                 }
-                (RestrictionKind::Start, RestrictionKind::End) | (RestrictionKind::End, RestrictionKind::Start) => continue,
-                (RestrictionKind::Start, RestrictionKind::Start) | (RestrictionKind::End, RestrictionKind::End) => {
+                (RestrictionKind::Start, RestrictionKind::End)
+                | (RestrictionKind::End, RestrictionKind::Start) => continue,
+                (RestrictionKind::Start, RestrictionKind::Start)
+                | (RestrictionKind::End, RestrictionKind::End) => {
                     let side = if restriction_kind == RestrictionKind::Start {
                         "start"
                     } else {
@@ -110,7 +118,10 @@ impl RestrictionKinds {
                     };
                     format!("More than one restriction was found for the {side} bound on {name}")
                 }
-                (RestrictionKind::Value, _) | (_, RestrictionKind::Value) | (RestrictionKind::Part, _) | (_, RestrictionKind::Part) => {
+                (RestrictionKind::Value, _)
+                | (_, RestrictionKind::Value)
+                | (RestrictionKind::Part, _)
+                | (_, RestrictionKind::Part) => {
                     format!(
                         "{name} cannot be restricted by more than one relation if it includes an Equal"
                     )

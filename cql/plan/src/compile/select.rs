@@ -10,7 +10,7 @@ use cql_types::{ComponentOrder, CqlType};
 use crate::compile::modify::UsingClause;
 use crate::compile::relation::Filtering;
 use crate::compile::resolve::{Scope, column};
-use crate::error::{WithCode as _, PlanError, DiagnosticCode};
+use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{FilterTerm, Projection, ReadPlan, Restrictions, ResultColumn};
 
@@ -31,7 +31,8 @@ pub(crate) fn select(
         .with_code(DiagnosticCode::Selection)?;
     let is_one_row = projection.is_aggregate() && projection.grouping.is_none();
     if select.distinct {
-        check_distinct(select, &projection, &restrictions, table).with_code(DiagnosticCode::Distinct)?;
+        check_distinct(select, &projection, &restrictions, table)
+            .with_code(DiagnosticCode::Distinct)?;
     }
     check_restrictions(select, &restrictions, table).with_code(DiagnosticCode::Filtering)?;
     check_statics(select, &projection, &restrictions, table)?;

@@ -9,11 +9,11 @@ use cql_types::{ComponentOrder, CqlType, UdtType};
 use crate::compile::cell_metadata::cell_metadata;
 use crate::compile::group::grouping;
 use crate::compile::resolve::column;
-use crate::error::{WithCode as _, PlanError, DiagnosticCode};
+use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::{
     Aggregate, Compiler, ELEMENT, FIELD, Function, JSON_ROW, LIST, Labels, Names, Receiver, SLICE,
-    Term, Typed, Variables, call, cast, is_constant, is_open, label, named_call, token_by,
-    default_type,
+    Term, Typed, Variables, call, cast, default_type, is_constant, is_open, label, named_call,
+    token_by,
 };
 use crate::plan::{Item, Projection, Restrictions, Source};
 
@@ -123,7 +123,9 @@ impl Names for Selection<'_> {
             }
             ExprKind::Field { base, field } => field_of(compiler, base, field, expr.span),
             ExprKind::CountRows => Ok(compiler.names.aggregate(Aggregate::Count, rows())),
-            ExprKind::CellMetadata { metadata, of } => cell_metadata(compiler, *metadata, of, expr.span),
+            ExprKind::CellMetadata { metadata, of } => {
+                cell_metadata(compiler, *metadata, of, expr.span)
+            }
             ExprKind::Token(arguments) => token(compiler, arguments, expr.span),
             ExprKind::Cast { value, to } => {
                 let from = compiler.typed(value)?;
@@ -390,7 +392,10 @@ fn part(
 }
 
 /// A constant, or a value with parts, where nothing asks for a type. Each part is compiled once, however deep it lies.
-fn constructor(compiler: &mut SelectorCompiler<'_, '_>, expr: &Expr) -> Result<TypedSelector, PlanError> {
+fn constructor(
+    compiler: &mut SelectorCompiler<'_, '_>,
+    expr: &Expr,
+) -> Result<TypedSelector, PlanError> {
     let frozen = false;
     let (ty, parts) = match &expr.kind {
         ExprKind::Tuple(items) => {
@@ -426,8 +431,10 @@ fn constructor(compiler: &mut SelectorCompiler<'_, '_>, expr: &Expr) -> Result<T
             (CqlType::Set { element, frozen }, parts)
         }
         ExprKind::Map(entries) => {
-            let (key, keys) = uniform_elements(compiler, entries.iter().map(|entry| &entry.0), expr)?;
-            let (value, values) = uniform_elements(compiler, entries.iter().map(|entry| &entry.1), expr)?;
+            let (key, keys) =
+                uniform_elements(compiler, entries.iter().map(|entry| &entry.0), expr)?;
+            let (value, values) =
+                uniform_elements(compiler, entries.iter().map(|entry| &entry.1), expr)?;
             (
                 CqlType::Map { key, value, frozen },
                 keys.into_iter()

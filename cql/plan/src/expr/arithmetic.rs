@@ -7,7 +7,7 @@ use cql_types::CqlType;
 
 use crate::error::PlanError;
 use crate::expr::compile::{Compiler, Names};
-use crate::expr::constant::{is_open, is_coercible};
+use crate::expr::constant::{is_coercible, is_open};
 use crate::expr::functions::{operator, result_of};
 use crate::expr::markers::Receiver;
 use crate::expr::term::{Call, Term};

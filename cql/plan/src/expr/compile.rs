@@ -8,12 +8,12 @@ use std::sync::Arc;
 use cql_syntax::{Expr, ExprKind, QualifiedName, Span, TypeName};
 use cql_types::{CqlType, UdtType, parse_type};
 
-use crate::error::{WithCode as _, PlanError, DiagnosticCode};
-use crate::expr::overload::{self, Argument};
-use crate::expr::constant::{constant, is_open, default_type, without_parentheses};
+use crate::error::{DiagnosticCode, PlanError, WithCode as _};
+use crate::expr::constant::{constant, default_type, is_open, without_parentheses};
 use crate::expr::functions::{CAST, TO_JSON, can_cast};
 use crate::expr::label::label;
 use crate::expr::markers::{Receiver, Variables};
+use crate::expr::overload::{self, Argument};
 use crate::expr::term::{NoRow, Term, serialize};
 use crate::expr::typed::{Typed, assignable};
 
@@ -71,7 +71,8 @@ impl Names for NoRow {
                 return cast(compiler, value, from, to, expr.span);
             }
             ExprKind::Tuple(items) if items.len() == 1 => {
-                return compiler.typed_or_default(without_parentheses(expr), &Self::argument("", 0));
+                return compiler
+                    .typed_or_default(without_parentheses(expr), &Self::argument("", 0));
             }
             ExprKind::Column(name) => PlanError::invalid(format!(
                 "the column {} cannot be used as a value here",
@@ -277,7 +278,11 @@ impl<N: Names> Compiler<'_, N> {
     }
 
     /// Compiles an expression for a function; one without a type has the default one.
-    pub(crate) fn typed_or_default(&mut self, expr: &Expr, name: &str) -> Result<Typed<N::Column>, PlanError> {
+    pub(crate) fn typed_or_default(
+        &mut self,
+        expr: &Expr,
+        name: &str,
+    ) -> Result<Typed<N::Column>, PlanError> {
         if !is_open(expr) {
             return self.typed_for(expr, name);
         }

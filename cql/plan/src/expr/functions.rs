@@ -7,6 +7,7 @@
 //! A function takes serialized arguments and gives a serialized value; clock and randomness come with the [`BindContext`].
 //! One name may have several rows; the types of the arguments choose among them.
 
+mod big_math;
 mod blob;
 mod collection;
 mod convert;
@@ -16,18 +17,18 @@ mod mask;
 mod math;
 mod operator;
 mod part;
-mod big_math;
 mod text;
 mod time;
 mod vector;
 
 pub(crate) use collection::{GREATEST, LIST};
 pub(crate) use convert::{CAST, can_cast};
-pub(crate) use function::{Function, Invocation, ReturnType, ParameterType};
+pub(crate) use function::{Function, Invocation, ParameterType, ReturnType};
 pub(crate) use ids::mix;
 pub(crate) use operator::{operator, result_of};
 pub(crate) use part::{
-    ELEMENT, METADATA, METADATA_OF_PART, METADATA_OF_SLICE, ELEMENT_METADATA_OF_SLICE, FIELD, ONLY_FIELDS, SLICE,
+    ELEMENT, ELEMENT_METADATA_OF_SLICE, FIELD, METADATA, METADATA_OF_PART, METADATA_OF_SLICE,
+    ONLY_FIELDS, SLICE,
 };
 pub(crate) use text::TO_JSON;
 pub(crate) use text::{FROM_JSON, JSON_ROW};

@@ -57,7 +57,9 @@ impl Labels {
                 (name, arguments) => format!("system.{name}({})", list(arguments)),
             },
             ExprKind::Token(arguments) => format!("system.token({})", list(arguments)),
-            ExprKind::CellMetadata { metadata, of } => format!("{}({})", metadata.name(), label(of)),
+            ExprKind::CellMetadata { metadata, of } => {
+                format!("{}({})", metadata.name(), label(of))
+            }
             ExprKind::Cast { value, to } => format!("cast({} as {to})", label(value)),
             ExprKind::TypeHint { ty, value } => format!("({ty}){}", label(value)),
             ExprKind::Binary { op, left, right } => {

@@ -6,7 +6,7 @@ use cql_schema::{ColumnKind, Table};
 use cql_syntax::Marker;
 use cql_types::CqlType;
 
-use crate::error::{PlanError, DiagnosticCode};
+use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::term::Term;
 
 /// The column, argument or clause that a term is for.

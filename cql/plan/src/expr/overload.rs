@@ -7,8 +7,8 @@ use cql_types::CqlType;
 
 use super::functions::FROM_JSON;
 use crate::error::PlanError;
-use crate::expr::constant::{is_open, is_coercible, default_type, without_parentheses};
-use crate::expr::functions::{Function, ReturnType, ParameterType, all};
+use crate::expr::constant::{default_type, is_coercible, is_open, without_parentheses};
+use crate::expr::functions::{Function, ParameterType, ReturnType, all};
 use crate::expr::label::label;
 use crate::expr::number::is_number;
 use crate::expr::term::{Call, Term};
@@ -32,7 +32,11 @@ enum MatchQuality {
 }
 
 /// The functions of a name that take `arity` arguments; at least one.
-pub(super) fn overloads(name: &QualifiedName, arity: usize, span: Span) -> Result<Vec<&'static Function>, PlanError> {
+pub(super) fn overloads(
+    name: &QualifiedName,
+    arity: usize,
+    span: Span,
+) -> Result<Vec<&'static Function>, PlanError> {
     let text = name.name.as_str();
     let mut named: Vec<&'static Function> = rows(name).collect();
     if named.is_empty() {
@@ -57,7 +61,13 @@ pub(super) fn overloads(name: &QualifiedName, arity: usize, span: Span) -> Resul
 }
 
 /// The overload that fits the arguments best, and the types that they will have.
-pub(super) fn resolve<C>(text: &str, overloads: &[&'static Function], arguments: &[Expr], given: &[Argument<'_, C>], span: Span) -> Result<(&'static Function, Vec<CqlType>), PlanError> {
+pub(super) fn resolve<C>(
+    text: &str,
+    overloads: &[&'static Function],
+    arguments: &[Expr],
+    given: &[Argument<'_, C>],
+    span: Span,
+) -> Result<(&'static Function, Vec<CqlType>), PlanError> {
     let candidates = overloads.iter().filter_map(|function| {
         let (types, fit) = types(function.arguments, given)?;
         Some((*function, types, fit))
@@ -76,7 +86,8 @@ pub(super) fn resolve<C>(text: &str, overloads: &[&'static Function], arguments:
         }
         (None, _) => return Err(no_matching_overload(text, arguments, given, span)),
     };
-    if let ([ParameterType::Vector, ParameterType::Vector], [a, b]) = (function.arguments, &types[..])
+    if let ([ParameterType::Vector, ParameterType::Vector], [a, b]) =
+        (function.arguments, &types[..])
         && a != b
     {
         return Err(
@@ -176,7 +187,12 @@ fn unknown(name: &QualifiedName) -> PlanError {
     }
 }
 
-fn no_matching_overload<C>(name: &str, written: &[Expr], given: &[Argument<'_, C>], span: Span) -> PlanError {
+fn no_matching_overload<C>(
+    name: &str,
+    written: &[Expr],
+    given: &[Argument<'_, C>],
+    span: Span,
+) -> PlanError {
     let shown: Vec<String> = written
         .iter()
         .zip(given)
@@ -193,7 +209,10 @@ fn no_matching_overload<C>(name: &str, written: &[Expr], given: &[Argument<'_, C
 }
 
 /// The types that the arguments will have; none if some cannot be what the function wants.
-fn types<C>(shapes: &[ParameterType], given: &[Argument<'_, C>]) -> Option<(Vec<CqlType>, MatchQuality)> {
+fn types<C>(
+    shapes: &[ParameterType],
+    given: &[Argument<'_, C>],
+) -> Option<(Vec<CqlType>, MatchQuality)> {
     let mut types: Vec<CqlType> = Vec::with_capacity(shapes.len());
     let mut fit = MatchQuality::Exact;
     for (shape, argument) in shapes.iter().zip(given) {
@@ -225,7 +244,9 @@ fn as_type<C>(argument: &Argument<'_, C>, wanted: &CqlType) -> Option<MatchQuali
     match argument {
         Argument::Typed(typed) if typed.ty == *wanted => Some(MatchQuality::Exact),
         Argument::Typed(typed) => assignable(&typed.ty, wanted).then_some(MatchQuality::Loose),
-        Argument::Open(expr) if default_type(expr).as_ref() == Some(wanted) => Some(MatchQuality::Exact),
+        Argument::Open(expr) if default_type(expr).as_ref() == Some(wanted) => {
+            Some(MatchQuality::Exact)
+        }
         Argument::Open(expr) => is_coercible(expr, wanted).then_some(MatchQuality::Loose),
     }
 }
@@ -285,9 +306,10 @@ pub(super) fn returned(returned: &ReturnType, types: &[CqlType]) -> CqlType {
     match (returned, types.first()) {
         (ReturnType::Is(ty), _) => ty.clone(),
         (ReturnType::First, Some(first)) => first.clone(),
-        (ReturnType::Element, Some(CqlType::List { element, .. } | CqlType::Set { element, .. })) => {
-            (**element).clone()
-        }
+        (
+            ReturnType::Element,
+            Some(CqlType::List { element, .. } | CqlType::Set { element, .. }),
+        ) => (**element).clone(),
         (ReturnType::Keys, Some(CqlType::Map { key, .. })) => CqlType::Set {
             element: Arc::clone(key),
             frozen: false,

@@ -11,7 +11,7 @@ use cql_types::{
     Bound, CqlType, normalize, push_count, push_element, push_vector_element, validate,
 };
 
-use crate::error::{PlanError, PlanErrorKind, DiagnosticCode};
+use crate::error::{DiagnosticCode, PlanError, PlanErrorKind};
 use crate::expr::functions::{Function, Invocation};
 use crate::expr::values::{BindContext, BindValues};
 

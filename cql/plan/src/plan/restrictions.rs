@@ -5,7 +5,7 @@ use cql_syntax::{ComparisonOperator, Span};
 use cql_types::quoted;
 
 use crate::expr::Term;
-use crate::plan::key_values::{ValueSet, TupleSet, TupleTerm};
+use crate::plan::key_values::{TupleSet, TupleTerm, ValueSet};
 
 /// A compiled WHERE clause.
 #[derive(Debug)]

@@ -444,7 +444,9 @@ impl Drop for FrameWriter<'_> {
 
 /// A response that does not fit into a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("The result of {bytes} bytes is larger than a frame may be ({max}); ask for smaller pages or fewer columns")]
+#[error(
+    "The result of {bytes} bytes is larger than a frame may be ({max}); ask for smaller pages or fewer columns"
+)]
 pub struct FrameTooLarge {
     /// Bytes of the body.
     pub bytes: usize,

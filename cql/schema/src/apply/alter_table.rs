@@ -15,8 +15,14 @@ use crate::names;
 use crate::table::{Column, ColumnKind, ColumnNumber, DroppedColumn, Table, TableParts};
 use crate::types;
 
-pub(super) fn alter(alter: &AlterTable, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
-    let Some(keyspace) = transaction.keyspace_if(&alter.keyspace, alter.if_exists)?.cloned() else {
+pub(super) fn alter(
+    alter: &AlterTable,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
+    let Some(keyspace) = transaction
+        .keyspace_if(&alter.keyspace, alter.if_exists)?
+        .cloned()
+    else {
         return Ok(transaction.nothing());
     };
     let Some(table) = find(&keyspace, &alter.name, alter.if_exists)? else {
@@ -127,7 +133,11 @@ fn add(
 }
 
 /// Refuses to add a column again as what it was not: values that are younger than the drop come back with it.
-fn check_re_add(dropped: &DroppedColumn, ty: &CqlType, kind: ColumnKind) -> Result<(), SchemaError> {
+fn check_re_add(
+    dropped: &DroppedColumn,
+    ty: &CqlType,
+    kind: ColumnKind,
+) -> Result<(), SchemaError> {
     let DroppedColumn { name, .. } = dropped;
     let refuse = |what: String| {
         Err(SchemaError::invalid(format!(

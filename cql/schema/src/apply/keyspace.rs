@@ -33,7 +33,10 @@ struct Settings {
     warnings: Vec<String>,
 }
 
-pub(super) fn create(create: &CreateKeyspace, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
+pub(super) fn create(
+    create: &CreateKeyspace,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
     let name = create.name.as_str();
     // A mistake of the statement itself, whatever the schema has.
     if create.properties.is_empty() {
@@ -63,7 +66,10 @@ pub(super) fn create(create: &CreateKeyspace, transaction: &mut Transaction<'_>)
     Ok(delta)
 }
 
-fn without_replication(kind: fn(&'static str) -> SchemaError, transaction: &Transaction<'_>) -> SchemaError {
+fn without_replication(
+    kind: fn(&'static str) -> SchemaError,
+    transaction: &Transaction<'_>,
+) -> SchemaError {
     let data_centers = transaction.proposer.data_centers();
     let nodes = data_centers.iter().map(|dc| dc.nodes).min();
     let factor = nodes.unwrap_or(1).clamp(1, RECOMMENDED_FACTOR);
@@ -72,7 +78,10 @@ fn without_replication(kind: fn(&'static str) -> SchemaError, transaction: &Tran
     ))
 }
 
-pub(super) fn alter(alter: &AlterKeyspace, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
+pub(super) fn alter(
+    alter: &AlterKeyspace,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
     // Every guide and script that sets up a cluster of Cassandra raises their factors.
     if let "system_auth" | "system_distributed" | "system_traces" = alter.name.as_str() {
         read(&alter.properties, None, transaction)?;
@@ -83,7 +92,10 @@ pub(super) fn alter(alter: &AlterKeyspace, transaction: &mut Transaction<'_>) ->
         ));
         return Ok(delta);
     }
-    let Some(before) = transaction.keyspace_if(&alter.name, alter.if_exists)?.cloned() else {
+    let Some(before) = transaction
+        .keyspace_if(&alter.name, alter.if_exists)?
+        .cloned()
+    else {
         return Ok(transaction.nothing());
     };
     if alter.properties.is_empty() {
@@ -130,7 +142,10 @@ pub(super) fn drop_keyspace(
     drop: &DropKeyspace,
     transaction: &mut Transaction<'_>,
 ) -> Result<Delta, SchemaError> {
-    let Some(keyspace) = transaction.keyspace_if(&drop.name, drop.if_exists)?.cloned() else {
+    let Some(keyspace) = transaction
+        .keyspace_if(&drop.name, drop.if_exists)?
+        .cloned()
+    else {
         return Ok(transaction.nothing());
     };
     let version = transaction.proposer.version();
@@ -162,7 +177,8 @@ fn read(
         match property.name {
             "replication" => {
                 let before = before.map(|keyspace| &keyspace.replication);
-                let after = replication::read(property, before, &transaction.proposer.data_centers())?;
+                let after =
+                    replication::read(property, before, &transaction.proposer.data_centers())?;
                 set.warnings
                     .extend(replication::ignored_factor(&property.map()?, &after));
                 set.replication = Some(after);

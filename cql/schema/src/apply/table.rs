@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cql_types::{ComponentOrder, CqlType, Partitioner, is_reversed};
 
-use super::transaction::{Transaction, table_event, table_error};
+use super::transaction::{Transaction, table_error, table_event};
 use crate::change::{ColumnDefinition, CreateTable, DropTable};
 use crate::delta::{ChangeKind, Delta, Diff};
 use crate::error::SchemaError;
@@ -20,7 +20,10 @@ pub(super) const MAX_COLUMNS: usize = 8_192;
 pub(super) const NOT_COMPACT: &str =
     "COMPACT STORAGE has no effect here: the table is an ordinary one with the same columns";
 
-pub(super) fn create(create: &CreateTable, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
+pub(super) fn create(
+    create: &CreateTable,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
     let keyspace = Arc::clone(transaction.keyspace(&create.keyspace)?);
     if keyspace.tables.contains_key(create.name.as_str()) {
         return if create.if_not_exists {
@@ -303,8 +306,14 @@ fn clustering_orders(create: &CreateTable) -> Result<Vec<ComponentOrder>, Schema
     Ok(written.chain(rest).take(create.clustering.len()).collect())
 }
 
-pub(super) fn drop_table(drop: &DropTable, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
-    let Some(keyspace) = transaction.keyspace_if(&drop.keyspace, drop.if_exists)?.cloned() else {
+pub(super) fn drop_table(
+    drop: &DropTable,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
+    let Some(keyspace) = transaction
+        .keyspace_if(&drop.keyspace, drop.if_exists)?
+        .cloned()
+    else {
         return Ok(transaction.nothing());
     };
     let Some(table) = find(&keyspace, &drop.name, drop.if_exists)? else {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use cql_types::{CqlType, MAX_TYPE_DEPTH, UdtType};
 
-use super::transaction::{Transaction, table_event, table_error, type_event};
+use super::transaction::{Transaction, table_error, table_event, type_event};
 use crate::change::{AlterType, AlterTypeAction, CreateType, DropType};
 use crate::delta::{ChangeKind, Delta, Diff};
 use crate::error::SchemaError;
@@ -17,7 +17,10 @@ use crate::types;
 /// Most fields of a user type.
 const MAX_FIELDS: usize = 32_768;
 
-pub(super) fn create(create: &CreateType, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
+pub(super) fn create(
+    create: &CreateType,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
     let keyspace = Arc::clone(transaction.keyspace(&create.keyspace)?);
     let name = create.name.as_str();
     if keyspace.types.contains_key(name) {
@@ -90,8 +93,14 @@ fn read_field(field: &str, text: &str, keyspace: &Keyspace) -> Result<CqlType, S
     Ok(ty)
 }
 
-pub(super) fn alter(alter: &AlterType, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
-    let Some(keyspace) = transaction.keyspace_if(&alter.keyspace, alter.if_exists)?.cloned() else {
+pub(super) fn alter(
+    alter: &AlterType,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
+    let Some(keyspace) = transaction
+        .keyspace_if(&alter.keyspace, alter.if_exists)?
+        .cloned()
+    else {
         return Ok(transaction.nothing());
     };
     let Some(before) = find(&keyspace, &alter.name, alter.if_exists)? else {
@@ -296,8 +305,14 @@ fn retyped(
     }
 }
 
-pub(super) fn drop_type(drop: &DropType, transaction: &mut Transaction<'_>) -> Result<Delta, SchemaError> {
-    let Some(keyspace) = transaction.keyspace_if(&drop.keyspace, drop.if_exists)?.cloned() else {
+pub(super) fn drop_type(
+    drop: &DropType,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
+    let Some(keyspace) = transaction
+        .keyspace_if(&drop.keyspace, drop.if_exists)?
+        .cloned()
+    else {
         return Ok(transaction.nothing());
     };
     let Some(def) = find(&keyspace, &drop.name, drop.if_exists)? else {

@@ -8,7 +8,8 @@ use super::ddl::{keyspace_word, literal_map, properties, table_word};
 use super::objects::signature;
 use super::tokens::{
     Expected, Parsed, Tokens, after, after_one, and_list, comma_list, given, if_exists,
-    if_not_exists, keyword, name, phrase, qualified, reject_unsupported, string, string_content, symbol,
+    if_not_exists, keyword, name, phrase, qualified, reject_unsupported, string, string_content,
+    symbol,
 };
 use crate::ast::{
     AddIdentity, AlterRole, AlterServiceLevel, AlterUser, AttachServiceLevel, CreateRole,
@@ -373,7 +374,8 @@ fn resource(input: Tokens<'_>) -> Parsed<'_, Resource> {
         phrase([Keyword::All, Keyword::Mbeans]).map(|_| Resource::AllMbeans),
         preceded_by(keyword(Keyword::Mbean), string).map(Resource::Mbean),
         preceded_by(keyword(Keyword::Mbeans), string).map(Resource::Mbean),
-        preceded_by(keyword(Keyword::All), service_levels_words).map(|_| Resource::AllServiceLevels),
+        preceded_by(keyword(Keyword::All), service_levels_words)
+            .map(|_| Resource::AllServiceLevels),
         preceded_by(service_level_words, service_level).map(Resource::ServiceLevel),
         preceded_by(opt(table_word), qualified("a table")).map(Resource::Table),
     ))

@@ -8,7 +8,9 @@ use super::tokens::{
     string_content, symbol,
 };
 use super::types::type_name;
-use crate::ast::{ArithmeticOp, CellMetadata, Expr, ExprKind, Literal, Marker, TypeName, TypeNameKind};
+use crate::ast::{
+    ArithmeticOp, CellMetadata, Expr, ExprKind, Literal, Marker, TypeName, TypeNameKind,
+};
 use crate::error::SyntaxErrorKind;
 use crate::keyword::Keyword;
 use crate::token::{Symbol, Token, TokenKind};
@@ -219,7 +221,9 @@ fn call(input: Tokens<'_>, names: Names) -> Parsed<'_, ExprKind> {
         Some(Keyword::Maxwritetime) if names == Names::Columns => {
             cell_metadata(arguments, CellMetadata::MaxWriteTime)
         }
-        Some(Keyword::Ttl) if names == Names::Columns => cell_metadata(arguments, CellMetadata::Ttl),
+        Some(Keyword::Ttl) if names == Names::Columns => {
+            cell_metadata(arguments, CellMetadata::Ttl)
+        }
         _ => plain_call(input, names),
     }
 }

@@ -11,7 +11,7 @@ use nom::{Input, Parser as _};
 use super::help::{TokenContext, help};
 use crate::Span;
 use crate::ast::{Marker, Name, QualifiedName};
-use crate::error::{SyntaxErrorKind, SyntaxError, shorten};
+use crate::error::{SyntaxError, SyntaxErrorKind, shorten};
 use crate::keyword::Keyword;
 use crate::secret::HIDDEN;
 use crate::token::{Symbol, Token, TokenKind};
@@ -272,7 +272,10 @@ impl<'a> Tokens<'a> {
     }
 
     /// What `rule` reads here, if it fits; if not, nobody is told.
-    pub(super) fn speculate<T>(self, rule: impl FnOnce(Self) -> Parsed<'a, T>) -> Option<(Self, T)> {
+    pub(super) fn speculate<T>(
+        self,
+        rule: impl FnOnce(Self) -> Parsed<'a, T>,
+    ) -> Option<(Self, T)> {
         let muted = Self {
             muted: true,
             ..self

@@ -89,7 +89,10 @@ fn content(ty: &CqlType, text: &str) -> Read<Vec<u8>> {
             push_count(entries.len(), &mut out)?;
             for (name, item) in entries {
                 push_element(Some(&content(key, &name)?), &mut out)?;
-                push_element(Some(&element(value, item)?), checked_output(&mut out, text)?)?;
+                push_element(
+                    Some(&element(value, item)?),
+                    checked_output(&mut out, text)?,
+                )?;
             }
         }
         CqlType::Vector {

@@ -165,7 +165,11 @@ impl Executor {
             recent: Recent::default(),
         };
         if batch.len() > STATEMENTS_PER_TURN {
-            let binding = binding.in_turns(self.clone(), session.caller.for_later(), batch.owned_statements());
+            let binding = binding.in_turns(
+                self.clone(),
+                session.caller.for_later(),
+                batch.owned_statements(),
+            );
             return Ok(Outcome::later(responder, binding));
         }
         binding.writes.mutations.reserve(batch.len());

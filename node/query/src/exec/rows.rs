@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
-use cql_mutation::{CrossPartitionOrder, CrossPartitionMerge, Position, ReadResult, ReadStats};
+use cql_mutation::{CrossPartitionMerge, CrossPartitionOrder, Position, ReadResult, ReadStats};
 use cql_plan::{Groups, PlanError, RowContext, RowSink};
 use cql_protocol::{ColumnsMetadata, Described, ErrorBody, Head, RowsMetadata, RowsWriter};
 use cql_schema::Table;
@@ -93,7 +93,10 @@ impl RowsReply {
             },
             routing: None,
             context: select.plan.row_context(values, context),
-            across: select.plan.cross_partition_order(values, context).map_err(failed)?,
+            across: select
+                .plan
+                .cross_partition_order(values, context)
+                .map_err(failed)?,
             described: match parameters.metadata_id {
                 Some(id) if id != select.columns.id() => Described::AsChanged,
                 _ if parameters.skip_metadata => Described::No,
@@ -139,7 +142,9 @@ impl RowsReply {
         };
         let mut writer = self.begin(&summary, out)?;
         let table = self.select.plan.table();
-        let ordered = self.across.map(|across| result.sort_across_partitions(table, across));
+        let ordered = self
+            .across
+            .map(|across| result.sort_across_partitions(table, across));
         self.write_rows(ordered.as_ref().unwrap_or(result), &mut writer)?;
         finish(writer)
     }
@@ -305,7 +310,11 @@ fn frame_for(read_bytes: u64) -> BytesMut {
 }
 
 /// Puts the rows of all parts into one order, a part a turn.
-async fn in_order(parts: Vec<ReadResult>, table: &Table, across: CrossPartitionOrder) -> Vec<ReadResult> {
+async fn in_order(
+    parts: Vec<ReadResult>,
+    table: &Table,
+    across: CrossPartitionOrder,
+) -> Vec<ReadResult> {
     let mut sorted = Vec::with_capacity(parts.len());
     for part in parts {
         sorted.push(part.sort_across_partitions(table, across));

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{Mutation, MutationsByPartition, PageLimit, ReadCommand, ReadResult};
-use cql_plan::{ReadBeforeWrite, DiagnosticCode, Writes};
+use cql_plan::{DiagnosticCode, ReadBeforeWrite, Writes};
 use cql_protocol::{ErrorBody, ErrorKind, RateLimitedOperation, WriteType};
 use node_auth::Inspection;
 use node_coordinator::{
@@ -53,7 +53,10 @@ pub(super) struct StatementDraft {
 
 impl StatementDraft {
     /// The drafts of one statement.
-    pub(super) fn all_of(text: &Arc<str>, drafts: Vec<ReadBeforeWrite>) -> impl Iterator<Item = Self> {
+    pub(super) fn all_of(
+        text: &Arc<str>,
+        drafts: Vec<ReadBeforeWrite>,
+    ) -> impl Iterator<Item = Self> {
         drafts.into_iter().map(|draft| Self {
             text: Arc::clone(text),
             draft,
@@ -105,7 +108,8 @@ impl Executor {
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         let (reply, writes) = execution.writes(statement)?;
-        let drafts = StatementDraft::all_of(&execution.statement.text, writes.read_before_writes).collect();
+        let drafts =
+            StatementDraft::all_of(&execution.statement.text, writes.read_before_writes).collect();
         let writing = self.writing(state, reply);
         writing.run(writes.mutations, drafts, out)
     }

@@ -106,8 +106,9 @@ impl StoredParts {
 
     /// The part that holds a place, or else the next one behind it, with references as they are stored.
     pub(crate) fn stored_part(&mut self, place: &[u8]) -> Result<Option<RowPart>, StorageError> {
-        let begins_by =
-            |part: &Option<(CellPosition, Bytes)>| part.as_ref().map(|(start, _)| **start <= *place);
+        let begins_by = |part: &Option<(CellPosition, Bytes)>| {
+            part.as_ref().map(|(start, _)| **start <= *place)
+        };
         match (begins_by(&self.current), begins_by(&self.next)) {
             (Some(true), Some(false) | None) if self.scan.is_some() => {}
             (Some(true), Some(true)) if self.next_begins_at(place) => self.advance()?,

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cql_mutation::{LargeRow, WHOLE_ROW_PARTS_MAX, RowBuf, RowParts, RowRef};
+use cql_mutation::{LargeRow, RowBuf, RowParts, RowRef, WHOLE_ROW_PARTS_MAX};
 
 /// A row of more bytes than this is a large one.
 pub(crate) const fn large_row_bytes(part_bytes: usize) -> usize {

@@ -18,9 +18,9 @@ use std::sync::Arc;
 use backend::Direction;
 use bytes::Bytes;
 use cql_mutation::{
-    CellPacker, CellPosition, ClusteringKey, Deletion, LongValue, WHOLE_ROW_PARTS_MAX, PurgePolicy,
-    Purged, RowBuf, RowBuilder, RowPart, RowParts, RowRef, Shadowed, merge_heads, merge_window,
-    row_of_head, shadow, shadow_part,
+    CellPacker, CellPosition, ClusteringKey, Deletion, LongValue, PurgePolicy, Purged, RowBuf,
+    RowBuilder, RowPart, RowParts, RowRef, Shadowed, WHOLE_ROW_PARTS_MAX, merge_heads,
+    merge_window, row_of_head, shadow, shadow_part,
 };
 use cql_types::Space;
 

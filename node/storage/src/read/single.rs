@@ -4,8 +4,8 @@
 use std::borrow::Cow;
 
 use cql_mutation::{
-    PartitionAction, Order, PartitionHead, Partitions, Progress, RangeChunks, RangeTombstone, ReadCommand,
-    Reconciler, RowRef, Slice, merge,
+    Order, PartitionAction, PartitionHead, Partitions, Progress, RangeChunks, RangeTombstone,
+    ReadCommand, Reconciler, RowRef, Slice, merge,
 };
 use cql_schema::Table;
 use cql_types::PartitionKey;

@@ -7,7 +7,7 @@ use std::collections::VecDeque;
 
 use backend::Direction;
 use cql_mutation::{
-    PartitionAction, Order, PageLimit, PartitionHead, Partitions, Position, Progress, RangeChunks,
+    Order, PageLimit, PartitionAction, PartitionHead, Partitions, Position, Progress, RangeChunks,
     ReadCommand, ReadResult, Reconciler, ReplicaRows, SortedRows,
 };
 use cql_types::{PartitionKey, Token};

@@ -16,9 +16,9 @@ use crate::clustering::{ClusteringKey, Slice};
 use crate::header::RangeChunks;
 use crate::large::{CellPosition, RowPart, row_of_head};
 use crate::range::{RangeTombstoneRuns, RangeTombstones};
-use crate::read::partition_state::{SlicePosition, slices_up_to};
-use crate::read::next_source::{Head, first_source};
 use crate::read::narrow::NarrowedRow;
+use crate::read::next_source::{Head, first_source};
+use crate::read::partition_state::{SlicePosition, slices_up_to};
 use crate::read::{
     FirstRanges, Narrowing, Order, PageLimit, PartitionHead, PartitionRows, Position, ReadCommand,
     ReadResult, ReplicaRows, RowName, RowSource, SourceEnd,
@@ -116,7 +116,10 @@ impl<'c> Reconciler<'c> {
         key: &PartitionKey,
         row: Option<&[u8]>,
     ) -> Option<NarrowedRow> {
-        let narrowing = self.retained.as_ref().and(self.command.narrowing.as_deref())?;
+        let narrowing = self
+            .retained
+            .as_ref()
+            .and(self.command.narrowing.as_deref())?;
         Some(NarrowedRow::new(
             narrowing,
             key,
@@ -125,7 +128,11 @@ impl<'c> Reconciler<'c> {
     }
 
     /// Keeps the cells of a narrowed row. The rest of it comes from its sources, or from the head of its partition.
-    pub(super) fn retain_narrowed(&mut self, key: Option<&ClusteringKey>, row: Option<NarrowedRow>) {
+    pub(super) fn retain_narrowed(
+        &mut self,
+        key: Option<&ClusteringKey>,
+        row: Option<NarrowedRow>,
+    ) {
         let (Some(retained), Some(row)) = (&mut self.retained, row) else {
             return;
         };
@@ -135,7 +142,8 @@ impl<'c> Reconciler<'c> {
             None => retained.current.static_rows.extend(pieces),
             Some(key) => {
                 retained.bytes += key.len() + bytes + cut.as_ref().map_or(0, |cut| cut.len());
-                retained.current
+                retained
+                    .current
                     .rows
                     .extend(pieces.map(|piece| (key.clone(), piece)));
             }
@@ -186,7 +194,8 @@ impl<'c> Reconciler<'c> {
     ) -> Result<Progress, S::Error> {
         self.find_ranges(sources)?;
         let end = self.work.saturating_add(budget.max(1));
-        let watch = |source| RecordingSource::new(source, self.whole_bytes, self.retains_all_columns());
+        let watch =
+            |source| RecordingSource::new(source, self.whole_bytes, self.retains_all_columns());
         let mut sources: Vec<RecordingSource<'_, S>> = sources.iter_mut().map(watch).collect();
         let retained = self.retained.as_deref();
         let ranges_end = retained.and_then(|retained| retained.current.ranges_end.clone());
@@ -244,7 +253,8 @@ impl<'c> Reconciler<'c> {
         };
         let mut end: Option<ClusteringKey> = None;
         while let Some(slice) = next().filter(|_| end.is_none()) {
-            let bytes_left = length_usize(self.command.page.bytes).saturating_sub(retained.bytes) / lists;
+            let bytes_left =
+                length_usize(self.command.page.bytes).saturating_sub(retained.bytes) / lists;
             let in_memory = current.tombstones.iter();
             let mut firsts: Vec<FirstRanges> = in_memory
                 .map(|ranges| FirstRanges::of(ranges, slice, order, bytes_left))

@@ -11,8 +11,8 @@ use cql_types::{Bound, PartitionKey, Token, TupleIter, length_usize, push_elemen
 
 use crate::bind::project::row::{RowCells, View};
 use crate::bind::project::{RowContext, RowSink};
-use crate::error::{PlanError, DiagnosticCode};
-use crate::expr::{BindContext, Row, Accumulator, mix};
+use crate::error::{DiagnosticCode, PlanError};
+use crate::expr::{Accumulator, BindContext, Row, mix};
 use crate::plan::{Aggregated, Projection, ReadPlan, Source};
 
 /// The most bytes that the values of all aggregates of a statement may have: it can name the same large one many times.

@@ -2,7 +2,9 @@
 
 use std::borrow::Cow;
 
-use cql_mutation::{CellRef, ColumnRef, ResultRow, RowRef, assemble_collection, assemble_cell_metadata};
+use cql_mutation::{
+    CellRef, ColumnRef, ResultRow, RowRef, assemble_cell_metadata, assemble_collection,
+};
 use cql_schema::Table;
 use cql_types::{Bound, ClusteringDecoder, Components, CqlType, PartitionKey, TupleIter};
 
@@ -206,7 +208,8 @@ impl<'r, 'c> View<'r, 'c> {
             (_, ColumnRef::Simple(cell)) => Some(Cow::Owned(metadata(&cell)?.to_vec())),
             (ty, ColumnRef::Complex(complex)) => {
                 let (now, mut element_metadata) = (self.ctx.ctx.now, Vec::new());
-                assemble_cell_metadata(ty, &complex, now, metadata, &mut element_metadata).then_some(Cow::Owned(element_metadata))
+                assemble_cell_metadata(ty, &complex, now, metadata, &mut element_metadata)
+                    .then_some(Cow::Owned(element_metadata))
             }
         }
     }

@@ -2,7 +2,7 @@
 
 use cql_types::{CqlType, validate};
 
-use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
+use super::function::{Function, FunctionResult, Invocation, ParameterType, ReturnType};
 use crate::error::PlanError;
 
 /// Two functions a type, each with its old spelling.

@@ -2,16 +2,22 @@
 
 use cql_types::{CqlType, ListIter, MapIter, push_count, push_element};
 
-use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
-use crate::expr::aggregate::{Aggregate, Accumulator};
+use super::function::{Function, FunctionResult, Invocation, ParameterType, ReturnType};
+use crate::expr::aggregate::{Accumulator, Aggregate};
 
 pub(super) static TABLE: &[Function] = &[
-    Function::new(&["map_keys"], &[ParameterType::Map], ReturnType::Keys, |given| {
-        sequence(entries(given).map(|(key, _)| Some(key)))
-    }),
-    Function::new(&["map_values"], &[ParameterType::Map], ReturnType::Values, |given| {
-        sequence(entries(given).map(|(_, value)| Some(value)))
-    }),
+    Function::new(
+        &["map_keys"],
+        &[ParameterType::Map],
+        ReturnType::Keys,
+        |given| sequence(entries(given).map(|(key, _)| Some(key))),
+    ),
+    Function::new(
+        &["map_values"],
+        &[ParameterType::Map],
+        ReturnType::Values,
+        |given| sequence(entries(given).map(|(_, value)| Some(value))),
+    ),
     Function::new(
         &["collection_count"],
         &[ParameterType::Collection],

@@ -2,7 +2,7 @@
 
 use cql_types::{CqlType, to_text};
 
-use super::function::{FunctionResult, Function, Invocation, ReturnType};
+use super::function::{Function, FunctionResult, Invocation, ReturnType};
 use super::time::date;
 use crate::expr::number::{Number, check_digits, is_number};
 

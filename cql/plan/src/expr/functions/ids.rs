@@ -2,7 +2,7 @@
 
 use cql_types::{CqlType, Uuid, timeuuid_from};
 
-use super::function::{FunctionResult, Function, Invocation, ReturnType};
+use super::function::{Function, FunctionResult, Invocation, ReturnType};
 use crate::expr::values::BindContext;
 
 const TIMEUUID: ReturnType = ReturnType::Is(CqlType::TimeUuid);

@@ -5,7 +5,7 @@ use md5::{Digest as _, Md5};
 use sha1::Sha1;
 use sha2::{Sha224, Sha256, Sha384, Sha512, Sha512_224, Sha512_256};
 
-use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
+use super::function::{Function, FunctionResult, Invocation, ParameterType, ReturnType};
 use crate::error::PlanError;
 
 const INT: ParameterType = ParameterType::Is(CqlType::Int);
@@ -15,10 +15,18 @@ const TEXT: ParameterType = ParameterType::Is(CqlType::Text);
 const BLOB: ReturnType = ReturnType::Is(CqlType::Blob);
 
 pub(super) static TABLE: &[Function] = &[
-    Function::new(&["mask_null"], &[ParameterType::Any], ReturnType::First, |_| Ok(None)),
-    Function::new(&["mask_default"], &[ParameterType::Any], ReturnType::First, |given| {
-        hidden(given.returns).map(Some)
-    })
+    Function::new(
+        &["mask_null"],
+        &[ParameterType::Any],
+        ReturnType::First,
+        |_| Ok(None),
+    ),
+    Function::new(
+        &["mask_default"],
+        &[ParameterType::Any],
+        ReturnType::First,
+        |given| hidden(given.returns).map(Some),
+    )
     .with_nulls(),
     Function::new(
         &["mask_replace"],

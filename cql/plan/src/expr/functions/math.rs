@@ -3,8 +3,8 @@
 use cql_types::Decimal;
 use num_bigint::BigInt;
 
-use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
 use super::big_math;
+use super::function::{Function, FunctionResult, Invocation, ParameterType, ReturnType};
 use crate::error::PlanError;
 use crate::expr::number::Number;
 

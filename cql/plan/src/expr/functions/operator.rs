@@ -3,7 +3,7 @@
 use cql_syntax::ArithmeticOp;
 use cql_types::{CqlDuration, CqlType};
 
-use super::function::{FunctionResult, Function, Invocation, ReturnType};
+use super::function::{Function, FunctionResult, Invocation, ReturnType};
 use super::time::date;
 use crate::error::PlanError;
 use crate::expr::number::{Number, is_number};

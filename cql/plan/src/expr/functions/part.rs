@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use cql_types::{CqlType, ListIter, MapIter, TupleIter, compare, push_count, push_element};
 
-use super::function::{FunctionResult, Function, Invocation, ReturnType};
+use super::function::{Function, FunctionResult, Invocation, ReturnType};
 
 /// A field of a user type: the value, and the number of the field as an `int`.
 pub(crate) static FIELD: Function = Function::new(&[], &[], ReturnType::First, |given| {
@@ -94,25 +94,28 @@ pub(crate) static METADATA: Function = Function::new(&[], &[], ReturnType::First
 });
 
 /// The same for a slice, which is there if it has an element.
-pub(crate) static METADATA_OF_SLICE: Function = Function::new(&[], &[], ReturnType::First, |given| {
-    let has_element = given.keys().next().is_some();
-    Ok(given.value(1).filter(|_| has_element).map(<[u8]>::to_vec))
-});
+pub(crate) static METADATA_OF_SLICE: Function =
+    Function::new(&[], &[], ReturnType::First, |given| {
+        let has_element = given.keys().next().is_some();
+        Ok(given.value(1).filter(|_| has_element).map(<[u8]>::to_vec))
+    });
 
 /// The fact of one cell of several: the whole value, the key or the number of the field, and the facts of all cells.
-pub(crate) static METADATA_OF_PART: Function = Function::new(&[], &[], ReturnType::First, |given| {
-    let wanted = given.value(1).unwrap_or_default();
-    let place = match given.ty(0) {
-        CqlType::Udt { .. } | CqlType::List { .. } => given.fixed(1).map(i32::from_be_bytes),
-        _ => (0..)
-            .zip(given.keys())
-            .find(|(_, (ty, key))| compare(ty, key, wanted).is_eq())
-            .map(|(place, _)| place),
-    };
-    let mut element_metadata = ListIter::trusted(given.value(2).unwrap_or_default());
-    let metadata = place.and_then(|place| element_metadata.nth(usize::try_from(place).ok()?).flatten());
-    Ok(metadata.map(<[u8]>::to_vec))
-});
+pub(crate) static METADATA_OF_PART: Function =
+    Function::new(&[], &[], ReturnType::First, |given| {
+        let wanted = given.value(1).unwrap_or_default();
+        let place = match given.ty(0) {
+            CqlType::Udt { .. } | CqlType::List { .. } => given.fixed(1).map(i32::from_be_bytes),
+            _ => (0..)
+                .zip(given.keys())
+                .find(|(_, (ty, key))| compare(ty, key, wanted).is_eq())
+                .map(|(place, _)| place),
+        };
+        let mut element_metadata = ListIter::trusted(given.value(2).unwrap_or_default());
+        let metadata =
+            place.and_then(|place| element_metadata.nth(usize::try_from(place).ok()?).flatten());
+        Ok(metadata.map(<[u8]>::to_vec))
+    });
 
 /// The facts of the cells of a slice: the whole value, both bounds, and the facts of all cells.
 pub(crate) static ELEMENT_METADATA_OF_SLICE: Function =

@@ -2,8 +2,8 @@
 
 use cql_types::{CqlType, json, length_u32};
 
-use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
-use crate::error::{PlanError, DiagnosticCode};
+use super::function::{Function, FunctionResult, Invocation, ParameterType, ReturnType};
+use crate::error::{DiagnosticCode, PlanError};
 
 const INT: ReturnType = ReturnType::Is(CqlType::Int);
 
@@ -37,8 +37,11 @@ pub(super) static TABLE: &[Function] = &[
 ];
 
 /// Its result has the type of what receives it.
-pub(crate) static FROM_JSON: Function =
-    Function::new(&["from_json", "fromjson"], &[], ReturnType::First, |given| {
+pub(crate) static FROM_JSON: Function = Function::new(
+    &["from_json", "fromjson"],
+    &[],
+    ReturnType::First,
+    |given| {
         json::from_json(given.returns, given.text(0)).map_err(|why| {
             PlanError::calculation(format!(
                 "Could not decode JSON string as {}: {why}",
@@ -46,7 +49,8 @@ pub(crate) static FROM_JSON: Function =
             ))
             .with_code(DiagnosticCode::Json)
         })
-    });
+    },
+);
 
 /// The one cell of SELECT JSON: names and values in turn.
 pub(crate) static JSON_ROW: Function = Function::new(&[], &[], ReturnType::First, |given| {

@@ -2,7 +2,7 @@
 
 use cql_types::{CqlDuration, CqlType, Uuid, timeuuid_max, timeuuid_micros, timeuuid_min};
 
-use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
+use super::function::{Function, FunctionResult, Invocation, ParameterType, ReturnType};
 use crate::error::PlanError;
 
 const DAY_MS: i64 = 86_400_000;

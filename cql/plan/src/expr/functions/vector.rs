@@ -2,7 +2,7 @@
 
 use cql_types::{CqlType, PartitionKey, Partitioner};
 
-use super::function::{FunctionResult, Function, Invocation, ReturnType, ParameterType};
+use super::function::{Function, FunctionResult, Invocation, ParameterType, ReturnType};
 use crate::error::PlanError;
 
 const VECTORS: &[ParameterType] = &[ParameterType::Vector, ParameterType::Vector];
