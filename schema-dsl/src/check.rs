@@ -69,8 +69,8 @@ impl Checker {
             {
                 let message = format!("the keyspace `{}` is declared twice", keyspace.name.text);
                 let diagnostic = Diagnostic::error(codes::S0106, keyspace.name.span, message)
-                    .label("and again here")
-                    .also(first.span, "first here")
+                    .label("repeated here")
+                    .also(first.span, "first defined here")
                     .help("remove one of them");
                 self.report(diagnostic);
                 continue;
@@ -111,15 +111,15 @@ impl Checker {
                 }
                 ("durable_writes", _) => "`true` or `false`",
                 (unknown, _) => {
-                    let message = format!("a keyspace has no `{unknown}`");
+                    let message = format!("unknown keyspace setting `{unknown}`");
                     let diagnostic = Diagnostic::error(codes::S0207, setting.name.span, message)
                         .did_you_mean(did_you_mean(unknown, SETTINGS))
-                        .help("a keyspace has `replication` and `durable_writes`");
+                        .help("valid settings are `replication` and `durable_writes`");
                     self.report(diagnostic);
                     continue;
                 }
             };
-            let message = format!("`{}` does not take this value", setting.name.text);
+            let message = format!("invalid value for `{}`", setting.name.text);
             self.report(
                 Diagnostic::error(codes::S0208, setting.value.span(), message)
                     .help(format!("write {expected}")),
@@ -166,7 +166,7 @@ impl Checker {
             .map(|((_, name), (kind, span))| (name.clone(), *kind, *span))
             .collect();
         for (name, kind, span) in unused {
-            let message = format!("the {} `{name}` is used nowhere", kind.word());
+            let message = format!("the {} `{name}` is never used", kind.word());
             self.report(
                 Diagnostic::warning(codes::S0312, span, message)
                     .help("use it in a column, or remove it"),

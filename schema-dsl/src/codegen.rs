@@ -70,7 +70,7 @@ pub fn generate(model: &Model) -> (String, Vec<Diagnostic>) {
 
 /// Everything that exists, for those who boot a node or write documents.
 fn lists(model: &Model, out: &mut Writer) {
-    out.doc("All tables, in the order in which they are described.");
+    out.doc("All tables, in declaration order.");
     out.open_with(
         &format!(
             "pub static TABLES: [&dyn AnyTable; {}] =",
@@ -109,7 +109,7 @@ fn lists(model: &Model, out: &mut Writer) {
     }
     out.close_with("];");
     out.blank();
-    out.doc("All user-defined types, each behind those that it uses.");
+    out.doc("All user-defined types, each after those that it uses.");
     out.open_with(
         &format!(
             "pub static USER_TYPES: [TypeDeclaration; {}] =",
@@ -178,9 +178,8 @@ fn unsupported_features(model: &Model, table: &Table) -> Vec<Diagnostic> {
                 spec.name, table.name
             );
             diagnostics.push(
-                Diagnostic::error(codes::S0503, table.span, message).help(
-                    "leave it out: the tables of generated code have the node's own settings",
-                ),
+                Diagnostic::error(codes::S0503, table.span, message)
+                    .help("remove it: generated tables use the node's settings"),
             );
         }
     }

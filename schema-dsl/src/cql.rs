@@ -55,7 +55,7 @@ fn user_type(model: &Model, ty: &Fields) -> String {
 fn table(model: &Model, table: &Table) -> String {
     let mut out = String::new();
     if table.home == Home::Virtual {
-        out.push_str("-- a virtual table: it exists of itself\n");
+        out.push_str("-- a virtual table: provided by the node\n");
     }
     out.push_str(&format!(
         "CREATE TABLE {}.{} (\n",

@@ -10,7 +10,7 @@ use crate::options::OptionValue;
 pub fn markdown(model: &Model) -> String {
     let mut out = String::from("# Tables\n");
     if !model.tables.is_empty() {
-        out.push_str("\n| table | home | what it is |\n|---|---|---|\n");
+        out.push_str("\n| table | home | description |\n|---|---|---|\n");
         for table in &model.tables {
             let name = table.full_name();
             let first = sentence(&table.doc);

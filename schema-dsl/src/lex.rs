@@ -45,7 +45,7 @@ impl Kind {
             Self::Uuid(uuid) => format!("`{uuid}`"),
             Self::Quoted(text) => format!("\"{text}\""),
             Self::Punct(c) => format!("`{c}`"),
-            Self::Doc(_) => "a documentation line".to_owned(),
+            Self::Doc(_) => "a doc comment".to_owned(),
             Self::Comment(_) => "a comment".to_owned(),
             Self::End => "the end of the file".to_owned(),
         }
@@ -136,15 +136,11 @@ fn bad_token<'a>(
             end: offset(text, after),
         };
         diagnostics.push(
-            Diagnostic::error(
-                codes::S0002,
-                span,
-                "the text is not closed before the end of the line",
-            )
-            .label(format!("opened by {first} here"))
-            .help(format!(
-                "close it with {first}; a quote inside is written twice"
-            )),
+            Diagnostic::error(codes::S0002, span, "unterminated string")
+                .label(format!("opened by {first} here"))
+                .help(format!(
+                    "close it with {first}; to include a quote, double it"
+                )),
         );
         return after;
     }
@@ -157,7 +153,7 @@ fn bad_token<'a>(
     let diagnostic = Diagnostic::error(
         codes::S0001,
         span,
-        format!("the character {first:?} begins nothing here"),
+        format!("unexpected character {first:?}"),
     );
     diagnostics.push(match first {
         ';' => diagnostic.help("lines end without a semicolon; remove it"),
@@ -165,7 +161,7 @@ fn bad_token<'a>(
         '/' => diagnostic.help(
             "comments begin with `//`, documentation with `///`; there are no block comments",
         ),
-        '`' => diagnostic.help("remove it; it may be left of a block of Markdown"),
+        '`' => diagnostic.help("remove it; it may be left over from a Markdown code block"),
         _ => match Lookalike::of(first) {
             Some(found) => diagnostic.help(format!("it is {found}")),
             None => diagnostic.help("remove it"),

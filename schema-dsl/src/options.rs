@@ -135,10 +135,10 @@ pub fn check(settings: &[Setting], diagnostics: &mut Vec<Diagnostic>) -> Options
                 Diagnostic::error(
                     codes::S0207,
                     setting.name.span,
-                    format!("there is no option `{name}`"),
+                    format!("unknown option `{name}`"),
                 )
                 .did_you_mean(suggestion)
-                .help(format!("options are {}", all.join(", "))),
+                .help(format!("valid options are {}", all.join(", "))),
             );
             continue;
         };
@@ -149,8 +149,8 @@ pub fn check(settings: &[Setting], diagnostics: &mut Vec<Diagnostic>) -> Options
                     setting.name.span,
                     format!("the option `{name}` is set twice"),
                 )
-                .label("and again here")
-                .also(first.name.span, "first here")
+                .label("repeated here")
+                .also(first.name.span, "first defined here")
                 .help("remove one of them"),
             );
             continue;
@@ -159,7 +159,7 @@ pub fn check(settings: &[Setting], diagnostics: &mut Vec<Diagnostic>) -> Options
         match value(spec, &setting.value) {
             Ok(value) => options.set.push((spec, value)),
             Err(expected) => {
-                let message = format!("`{name}` does not take this value");
+                let message = format!("invalid value for `{name}`");
                 diagnostics.push(
                     Diagnostic::error(codes::S0208, setting.value.span(), message)
                         .help(format!("write {expected}")),
@@ -175,20 +175,20 @@ fn value(spec: &OptionSpec, value: &Value) -> Result<OptionValue, &'static str> 
     match (spec.kind, value) {
         (OptionKind::Seconds, Value::Number(number)) => {
             seconds(&number.text).map(|seconds| OptionValue::Number(seconds.to_string())).ok_or(
-                "a time with its unit, such as `30d`, `12h`, `10m` or `0s`, of at most 2147483647 seconds",
+                "a duration with a unit, such as `30d`, `12h`, `10m` or `0s`, of at most 2147483647 seconds",
             )
         }
         (OptionKind::Milliseconds, Value::Number(number)) => seconds(&number.text)
             .and_then(|seconds| seconds.checked_mul(1000))
             .map(|milliseconds| OptionValue::Number(milliseconds.to_string()))
-            .ok_or("a time with its unit, such as `1h` or `0s`"),
-        (OptionKind::Seconds | OptionKind::Milliseconds, _) => Err("a time with its unit, such as `30d` or `0s`"),
+            .ok_or("a duration with a unit, such as `1h` or `0s`"),
+        (OptionKind::Seconds | OptionKind::Milliseconds, _) => Err("a duration with a unit, such as `30d` or `0s`"),
         (OptionKind::Number, Value::Number(number)) if !number.text.ends_with(char::is_alphabetic) => {
             Ok(OptionValue::Number(number.text.clone()))
         }
         (OptionKind::Number, _) => Err("a number without a unit"),
         (OptionKind::Text, Value::Text(text)) => Ok(OptionValue::Text(text.text.clone())),
-        (OptionKind::Text, _) => Err("a text between quotes"),
+        (OptionKind::Text, _) => Err("a quoted string"),
         (OptionKind::Caching, Value::Word(word)) => {
             let (keys, rows) = match word.text.as_str() {
                 "all" => ("ALL", "ALL"),
@@ -214,7 +214,7 @@ pub fn flat(entries: &[(crate::ast::Name, Value)]) -> Result<Vec<(String, String
             Value::Word(name) | Value::Number(name) | Value::Text(name) => {
                 Ok((key.text.clone(), name.text.clone()))
             }
-            Value::Map(..) => Err("a map whose values are words, numbers or texts"),
+            Value::Map(..) => Err("a map whose values are words, numbers or strings"),
         })
         .collect()
 }

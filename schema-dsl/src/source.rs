@@ -138,7 +138,7 @@ impl Sources {
                     let id = sources.add(path.display().to_string(), "");
                     diagnostics.push(unreadable(
                         id,
-                        "the folder holds no `.tables` file".to_owned(),
+                        "the directory contains no `.tables` file".to_owned(),
                     ));
                 }
                 Ok(files) => {
@@ -193,7 +193,7 @@ fn unreadable(file: FileId, problem: String) -> Diagnostic {
         span,
         format!("cannot read the file: {problem}"),
     )
-    .help("give `.tables` files, or folders that hold some; text is UTF-8, UTF-16 or UTF-32")
+    .help("pass `.tables` files or directories that contain them; the encoding must be UTF-8, UTF-16 or UTF-32")
 }
 
 fn read(path: &Path) -> Result<SourceFile, String> {
@@ -202,7 +202,7 @@ fn read(path: &Path) -> Result<SourceFile, String> {
         .len();
     if length > FILE_BYTES_MAX {
         return Err(format!(
-            "it has {length} bytes, and {FILE_BYTES_MAX} is the limit"
+            "its size is {length} bytes, and the limit is {FILE_BYTES_MAX}"
         ));
     }
     let bytes = std::fs::read(path).map_err(|error| error.to_string())?;

@@ -12,15 +12,13 @@
 #[non_exhaustive]
 pub enum DecodeError {
     /// The bytes end inside `what`.
-    #[error("the bytes end inside {what}")]
+    #[error("unexpected end of data in {what}")]
     Truncated {
         /// The part that was being read.
         what: &'static str,
     },
     /// The first byte names a format this version does not know.
-    #[error(
-        "{what} has format {found}, which this version does not know; was it written by a newer one?"
-    )]
+    #[error("{what} has unknown format {found}; it may have been written by a newer version")]
     UnknownFormat {
         /// The thing that was being read.
         what: &'static str,
@@ -28,9 +26,7 @@ pub enum DecodeError {
         found: u8,
     },
     /// A flag is set that this version does not know.
-    #[error(
-        "{what} has flags {found:#04x}, which this version does not know; was it written by a newer one?"
-    )]
+    #[error("{what} has unknown flags {found:#04x}; it may have been written by a newer version")]
     UnknownFlags {
         /// The part whose flags they are.
         what: &'static str,
@@ -50,7 +46,7 @@ pub enum DecodeError {
         what: &'static str,
     },
     /// Bytes after the end of `what`.
-    #[error("{count} bytes follow {what}")]
+    #[error("{count} trailing bytes after {what}")]
     Trailing {
         /// The thing that was read.
         what: &'static str,
@@ -58,7 +54,7 @@ pub enum DecodeError {
         count: usize,
     },
     /// The checksum does not fit the bytes.
-    #[error("the checksum of {what} does not fit")]
+    #[error("checksum mismatch in {what}")]
     Checksum {
         /// The thing that was being read.
         what: &'static str,
@@ -240,7 +236,7 @@ pub(crate) fn take_option<'a>(reader: &mut Reader<'a>) -> Result<Option<&'a [u8]
         0 => Ok(None),
         1 => reader.bytes().or_truncated(WHAT).map(Some),
         _ => Err(DecodeError::Invalid {
-            what: "an optional key or position is neither there nor absent",
+            what: "an optional key or position has an unknown presence flag",
         }),
     }
 }

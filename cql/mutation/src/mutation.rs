@@ -143,7 +143,7 @@ impl Mutation {
         } = read_header(&mut reader)?;
         let key = PartitionKey::from_bytes(Bytes::copy_from_slice(key)).map_err(|_| {
             DecodeError::Invalid {
-                what: "a mutation has an impossible partition key",
+                what: "a mutation has an invalid partition key",
             }
         })?;
         let update = PartitionUpdate::decode(&mut reader)?;

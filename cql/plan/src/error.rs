@@ -145,7 +145,7 @@ impl PlanError {
         Self::invalid(format!("{what} is not supported yet"))
             .with_code(DiagnosticCode::Unsupported)
             .at(span)
-            .help("the page /limits at the node's REST address lists what is missing")
+            .help("see /limits on the node's REST address for unsupported features")
     }
 
     /// With another code.
@@ -185,7 +185,7 @@ impl PlanError {
     ) -> Self {
         match cql_suggest::did_you_mean(word, candidates) {
             Some(near) if near.to_lowercase() == word => self.help(format!(
-                "write \"{near}\", in double quotes, if you mean that one"
+                "write \"{near}\", in double quotes, to match its case"
             )),
             Some(near) => self.help(format!("did you mean '{near}'?")),
             None => self,

@@ -2,8 +2,8 @@
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
-#[path = "../../types/tests/it/draw.rs"]
-mod draw;
+#[path = "../../types/tests/it/generate.rs"]
+mod generate;
 mod support;
 
 use cql_mutation::ColumnRef;
@@ -12,7 +12,7 @@ use cql_schema::ColumnNumber;
 use cql_types::{Bound, CqlType, Seconds, WriteTime, to_literal};
 use proptest::prelude::*;
 
-use draw::Draw;
+use generate::Generator;
 use support::{Outcome, Session};
 
 /// A type whose name says all about it.
@@ -67,7 +67,7 @@ fn written(ty: &CqlType, literal: &str) -> Option<Result<Vec<u8>, String>> {
 proptest! {
     #[test]
     fn the_literal_of_a_value_writes_it(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
-        let mut draw = Draw(&bytes);
+        let mut draw = Generator(&bytes);
         let ty = draw.ty(2);
         prop_assume!(is_plain(&ty));
         let literal = to_literal(&ty, &draw.value(&ty));

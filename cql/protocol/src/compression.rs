@@ -115,7 +115,7 @@ impl Compression {
         };
         if written != plain {
             return Err(ProtocolError::Rule(
-                format!("Compressed body holds {written} bytes, not the {plain} that it claims")
+                format!("Compressed body expands to {written} bytes, not the declared {plain}")
                     .into(),
             ));
         }

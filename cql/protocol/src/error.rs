@@ -21,7 +21,7 @@ pub enum ProtocolError {
         left: usize,
     },
     /// A length or count that cannot be.
-    #[error("Malformed message: {what} at byte {at} has the impossible length {length}")]
+    #[error("Malformed message: {what} at byte {at} has the invalid length {length}")]
     Length {
         /// The item that was being read, for the message.
         what: &'static str,

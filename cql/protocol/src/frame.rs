@@ -227,7 +227,8 @@ impl FrameDecoder {
         if is_compressed {
             let compression = self.compression.ok_or_else(|| {
                 ProtocolError::Rule(
-                    "A compressed frame, but no compression was agreed on in STARTUP".into(),
+                    "Received a compressed frame, but no compression was negotiated in STARTUP"
+                        .into(),
                 )
             });
             body = compression

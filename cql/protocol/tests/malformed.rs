@@ -207,7 +207,7 @@ fn limits_come_before_memory() {
     );
     assert_eq!(decoder.decode(&mut header(4, 0, 1, 1_000)).unwrap(), None);
     decoder.start();
-    assert!(discarded(&mut decoder, header(4, 0, 7, u32::MAX)).contains("impossible length -1"));
+    assert!(discarded(&mut decoder, header(4, 0, 7, u32::MAX)).contains("invalid length -1"));
     let mut claims_much = header(4, 0, 7, 256 << 20);
     assert_eq!(decoder.decode(&mut claims_much).unwrap(), None);
     assert!(claims_much.capacity() < 2 << 20);
@@ -219,7 +219,7 @@ fn limits_come_before_memory() {
     bomb.put_u32(0);
     let error = decoder.decode(&mut bomb).unwrap_err();
     assert!(!error.ends_connection);
-    assert!(error.to_string().contains("impossible length 209715200"));
+    assert!(error.to_string().contains("invalid length 209715200"));
     // One that may well be: it is refused as without compression.
     let mut large = header(4, 1, 7, 1 << 20);
     large.put_u32(200 << 20);
@@ -260,7 +260,7 @@ fn headers_against_the_rules() {
     );
     assert_eq!(
         skipped(&mut decoder, header(4, 1, 7, 0), 0),
-        "A compressed frame, but no compression was agreed on in STARTUP"
+        "Received a compressed frame, but no compression was negotiated in STARTUP"
     );
     assert_eq!(
         skipped(&mut decoder, header(3, 0, 5, 1), 1),
@@ -283,14 +283,14 @@ fn headers_against_the_rules() {
     4,
     0x07,
     "00000001 61 0001 01 0001 fffffffd",
-    "value at byte 10 has the impossible length -3"
+    "value at byte 10 has the invalid length -3"
 )]
 #[case(4, 0x07, "00000001 ff 0001 00", "statement at byte 4 is not UTF-8")]
 #[case(
     4,
     0x07,
     "ffffffff 0001 00",
-    "statement at byte 0 has the impossible length -1"
+    "statement at byte 0 has the invalid length -1"
 )]
 #[case(
     4,

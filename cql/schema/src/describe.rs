@@ -145,7 +145,9 @@ pub fn describe_virtual_table(table: &Table) -> String {
 
 /// In a comment, so that the description of everything can be run.
 fn for_reference(definition: &str) -> String {
-    format!("/*\nWarning: this is virtual, and no statement makes it.\nVIRTUAL {definition}\n*/")
+    format!(
+        "/*\nWarning: this object is virtual and cannot be recreated with CQL.\nVIRTUAL {definition}\n*/"
+    )
 }
 
 fn table_with_columns(table: &Table) -> String {

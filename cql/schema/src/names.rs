@@ -32,7 +32,7 @@ pub(crate) fn check_keyspace(name: &str) -> Result<(), SchemaError> {
     }
     if !is_plain(name) || name.len() > MAX_KEYSPACE {
         return Err(SchemaError::invalid(format!(
-            "a keyspace is called by 1 to {MAX_KEYSPACE} letters, digits and underscores (got \"{name}\")"
+            "a keyspace name must consist of 1 to {MAX_KEYSPACE} letters, digits and underscores (got \"{name}\")"
         ))
         .at(name));
     }
@@ -43,7 +43,7 @@ pub(crate) fn check_keyspace(name: &str) -> Result<(), SchemaError> {
 pub(crate) fn check_table(name: &str) -> Result<(), SchemaError> {
     if !is_plain(name) || name.len() > MAX_NAME {
         return Err(SchemaError::config(format!(
-            "a table is called by 1 to {MAX_NAME} letters, digits and underscores (got \"{name}\")"
+            "a table name must consist of 1 to {MAX_NAME} letters, digits and underscores (got \"{name}\")"
         ))
         .at(name));
     }
@@ -58,11 +58,11 @@ fn is_plain(name: &str) -> bool {
 /// Checks the name of a new user type.
 pub(crate) fn check_type(name: &str) -> Result<(), SchemaError> {
     if crate::types::is_native(name) {
-        return Err(SchemaError::invalid(format!("{name} is a type of the language")).at(name));
+        return Err(SchemaError::invalid(format!("{name} is a built-in type")).at(name));
     }
     if name.is_empty() || name.len() > MAX_NAME {
         return Err(
-            SchemaError::invalid(format!("the name of a type has 1 to {MAX_NAME} bytes")).at(name),
+            SchemaError::invalid(format!("a type name must have 1 to {MAX_NAME} bytes")).at(name),
         );
     }
     Ok(())

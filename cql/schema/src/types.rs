@@ -115,7 +115,7 @@ pub(crate) fn resolve(
 pub(crate) fn check_size(ty: &CqlType) -> Result<(), SchemaError> {
     if CqlType::have_more_parts([ty], MAX_TYPE_PARTS) {
         Err(SchemaError::invalid(format!(
-            "A type may have at most {MAX_TYPE_PARTS} parts, those of the types in it included"
+            "A type may have at most {MAX_TYPE_PARTS} components, including those of nested types"
         )))
     } else {
         Ok(())
@@ -139,7 +139,7 @@ fn check(ty: &CqlType, keyspace: &str, known: &UserTypes) -> Result<(), SchemaEr
     match ty {
         CqlType::Counter => Err(
             SchemaError::invalid("counter columns are not supported yet")
-                .help("write each change as a row with a bigint, and read their sum()"),
+                .help("store each increment as a row with a bigint, and read their sum()"),
         ),
         CqlType::List { element, .. } | CqlType::Vector { element, .. } => inner(element),
         CqlType::Set { element, .. } => {
@@ -163,10 +163,10 @@ fn check(ty: &CqlType, keyspace: &str, known: &UserTypes) -> Result<(), SchemaEr
         CqlType::Udt { def, .. } => match known.get(&def.name) {
             Some(current) if current == def => Ok(()),
             Some(_) | None if *def.keyspace == *keyspace => Err(SchemaError::invalid(format!(
-                "this class is not that of the user type {keyspace}.{}",
+                "the class name does not match the user type {keyspace}.{}",
                 def.name
             ))
-            .help("create the type, and write its name")),
+            .help("create the type and refer to it by name")),
             Some(_) | None => Err(SchemaError::invalid(format!(
                 "Statement on keyspace {keyspace} cannot refer to a user type in keyspace {}; \
                  user types can only be used in the keyspace they are defined in",
@@ -229,7 +229,7 @@ pub(crate) fn check_key_column(ty: &CqlType, column: &str) -> Result<(), SchemaE
             "duration type is not supported for PRIMARY KEY column '{column}'"
         ))
         .at(column)
-        .help("durations have no order"));
+        .help("durations are not ordered"));
     }
     Ok(())
 }

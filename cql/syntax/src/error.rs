@@ -37,35 +37,35 @@ pub enum SyntaxErrorKind {
         expected: Vec<String>,
     },
     /// A string without its closing quote.
-    #[error("this string has no closing quote; one inside of it is written twice")]
+    #[error("unterminated string; to include a quote, double it")]
     UnterminatedString,
     /// A string without its closing `$$`.
-    #[error("this string has no closing $$")]
+    #[error("unterminated string: missing closing $$")]
     UnterminatedDollarString,
     /// A quoted name without its closing quote.
-    #[error("this name has no closing quote")]
+    #[error("unterminated quoted name")]
     UnterminatedName,
     /// `""`
     #[error("a name cannot be empty")]
     EmptyName,
     /// A comment without its `*/`.
-    #[error("this comment has no closing */")]
+    #[error("unterminated comment: missing closing */")]
     UnterminatedComment,
     /// A character that no token starts with.
-    #[error("no word or operator starts with '{}'", .0.escape_debug())]
+    #[error("unexpected character '{}'", .0.escape_debug())]
     UnknownCharacter(char),
     /// Brackets or operators nested deeper than the parser goes.
-    #[error("this is nested too deeply")]
+    #[error("nesting is too deep")]
     TooDeep,
     /// More bind markers than the protocol can number.
-    #[error("a statement has at most 65535 bind markers")]
+    #[error("a statement may have at most 65535 bind markers")]
     TooManyMarkers,
     /// A number that is too large for its place.
     #[error("this number is too large")]
     NumberTooLarge,
     /// More words and signs than a statement may have.
     #[error(
-        "a statement has at most {} words and signs; bind its values, or use several statements",
+        "a statement may have at most {} tokens; use bind markers, or split the statement",
         crate::lexer::TOKENS_MAX
     )]
     TooManyTokens,

@@ -25,7 +25,7 @@ pub enum DecodeError {
     },
     /// They begin as UTF-16 or UTF-32 and do not go on so.
     #[error(
-        "it begins as UTF-16 or UTF-32, but is cut off or goes on in another encoding: save the file as UTF-8"
+        "it begins as UTF-16 or UTF-32, but is truncated or continues in another encoding: save the file as UTF-8"
     )]
     BrokenUnicode,
     /// There is a NUL in the text, or nothing but NULs.

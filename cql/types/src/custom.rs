@@ -51,8 +51,8 @@ pub fn parse_custom(class: &str, text: &str) -> Result<Vec<u8>, ValueError> {
             &ty.ok_or_else(|| error("the type has no such component"))?,
             &part.replace("\\:", ":"),
         )?;
-        let len =
-            u16::try_from(value.len()).map_err(|_| error("a component has 65535 bytes at most"))?;
+        let len = u16::try_from(value.len())
+            .map_err(|_| error("a component may have at most 65535 bytes"))?;
         out.extend([&len.to_be_bytes()[..], &value, &[0]].concat());
     }
     Ok(out)

@@ -533,7 +533,9 @@ pub(crate) fn parse(text: &str) -> Result<(i32, BigInt), ValueError> {
 pub(crate) fn parse_integer(text: &str, expected: &'static str) -> Result<BigInt, &'static str> {
     let digits = text.strip_prefix(['+', '-']).unwrap_or(text);
     if digits.len() > DIGITS_MAX as usize {
-        return Err("a constant has at most 20,000 digits; bind a longer value");
+        return Err(
+            "a literal may have at most 20,000 digits; use a bind marker for a longer value",
+        );
     }
     let is_number = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
     let number = is_number.then(|| text.strip_prefix('+').unwrap_or(text));

@@ -38,8 +38,8 @@ impl CqlDuration {
         if !rest.is_empty() {
             return Err(cut());
         }
-        let months = i32::try_from(months).map_err(|_| invalid("months do not fit 32 bits"))?;
-        let days = i32::try_from(days).map_err(|_| invalid("days do not fit 32 bits"))?;
+        let months = i32::try_from(months).map_err(|_| invalid("months do not fit in 32 bits"))?;
+        let days = i32::try_from(days).map_err(|_| invalid("days do not fit in 32 bits"))?;
         let duration = Self {
             months,
             days,
@@ -325,7 +325,7 @@ fn sequence(text: &str, units: &[Unit], total: &mut Total) -> Result<(), &'stati
             .position(|unit| unit.name == name)
             .ok_or(FORMAT)?;
         if at < next_unit {
-            return Err("units must go from large to small, each at most once");
+            return Err("units must be in descending order, each at most once");
         }
         if let Some(unit) = units.get(at) {
             total.add(number(digits)?, unit)?;

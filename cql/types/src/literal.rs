@@ -39,7 +39,7 @@ pub fn parse_scalar(ty: &CqlType, text: &str) -> Result<Vec<u8>, ValueError> {
             if text.is_ascii() {
                 text.as_bytes().to_vec()
             } else {
-                return Err(error("a character above 127"));
+                return Err(error("non-ASCII character"));
             }
         }
         CqlType::TinyInt => integer::<i8>(kind, text)?.to_be_bytes().to_vec(),

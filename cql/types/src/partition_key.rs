@@ -78,7 +78,7 @@ impl PartitionKey {
                 for _ in 0..count {
                     let Some((_, after)) = split_component(rest) else {
                         return Err(KeyError::Malformed {
-                            what: "a partition key component is cut short",
+                            what: "a partition key component is truncated",
                         });
                     };
                     rest = after;

@@ -27,7 +27,7 @@ const DATE_EPOCH: i64 = 1 << 31;
 pub(crate) fn parse_timestamp(text: &str) -> Result<i64, ValueError> {
     let error = |what: &'static str| ValueError::text("timestamp", text, what);
     if is_integer(text) {
-        return text.parse().map_err(|_| error("does not fit 64 bits"));
+        return text.parse().map_err(|_| error("does not fit in 64 bits"));
     }
     let moment = Scan(text).date_and_time().or_else(|| Scan(text).midnight());
     let Some((local, zone)) = moment.and_then(|(local, rest)| Some((local, Zone::parse(rest)?)))

@@ -19,9 +19,7 @@ use crate::ty::CqlType;
 /// What does not fit, in words for the client.
 pub fn validate(ty: &CqlType, bytes: &[u8]) -> Result<(), ValueError> {
     match ty {
-        CqlType::Ascii if !bytes.is_ascii() => {
-            Err(ValueError::invalid("ascii", "a byte above 127"))
-        }
+        CqlType::Ascii if !bytes.is_ascii() => Err(ValueError::invalid("ascii", "non-ASCII byte")),
         CqlType::Text if std::str::from_utf8(bytes).is_err() && !is_wide_utf8(bytes) => {
             Err(ValueError::invalid("text", "the bytes are not UTF-8"))
         }

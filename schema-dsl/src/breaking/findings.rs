@@ -68,7 +68,11 @@ impl Findings {
             (None, Some(before)) => (before, None),
             (None, None) => return,
         };
-        let label = if now.is_some() { "now" } else { "was here" };
+        let label = if now.is_some() {
+            "now"
+        } else {
+            "previously here"
+        };
         let message = format!("{}: {message}", category.word().to_uppercase());
         let mut finding = Diagnostic::new(severity, code, place, message).label(label);
         if let Some(other) = other {

@@ -26,7 +26,7 @@ pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
                     codes::B201,
                     Some(retired.span),
                     Some(before.span),
-                    format!("the table `{full}` is gone"),
+                    format!("the table `{full}` is not a valid longer available"),
                 );
             }
             (None, None) => {
@@ -46,7 +46,7 @@ pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
             .find(|table| table.keyspace == before.keyspace && table.name == before.name);
         if let Some(now) = now {
             let message = format!(
-                "the table `{}` was retired and is used again",
+                "the table `{}` was retired and is being reused",
                 now.full_name()
             );
             findings.add(codes::B113, Some(now.span), Some(before.span), message);
@@ -75,28 +75,31 @@ impl Pair<'_> {
         table(
             codes::B104,
             was != is,
-            format!("the home of `{full}` was `{was}` and is `{is}`"),
+            format!("the home of `{full}` changed from `{was}` to `{is}`"),
         );
         table(
             codes::B105,
             before.id != now.id,
-            format!("the id of `{full}` was {} and is {}", before.id, now.id),
+            format!(
+                "the id of `{full}` changed from {} to {}",
+                before.id, now.id
+            ),
         );
         table(
             codes::B111,
             before.partitioner != now.partitioner,
-            format!("`{full}` has another partitioner"),
+            format!("the partitioner of `{full}` changed"),
         );
         table(
             codes::B114,
             before.space != now.space,
-            format!("`{full}` has another space"),
+            format!("the space of `{full}` changed"),
         );
         let undocumented = !before.doc.is_empty() && now.doc.is_empty();
         table(
             codes::B401,
             undocumented,
-            format!("`{full}` has lost its documentation"),
+            format!("`{full}` is not a valid longer documented"),
         );
 
         self.key(findings);
@@ -122,7 +125,7 @@ impl Pair<'_> {
                     "clustering key"
                 };
                 let message = format!(
-                    "the {what} of `{}` was ({}) and is ({})",
+                    "the {what} of `{}` changed from ({}) to ({})",
                     now.full_name(),
                     was.join(", "),
                     is.join(", ")
@@ -177,7 +180,7 @@ impl Pair<'_> {
         if was != is {
             add(
                 codes::B101,
-                format!("the type of {name} was `{was}` and is `{is}`"),
+                format!("the type of {name} changed from `{was}` to `{is}`"),
             );
         } else if before.number != now.number && !before.role.is_key() && !now.role.is_key() {
             let number = |column: &Column| {
@@ -188,14 +191,17 @@ impl Pair<'_> {
             add(
                 codes::B112,
                 format!(
-                    "the number of {name} was {} and is {}",
+                    "the column number of {name} changed from {} to {}",
                     number(before),
                     number(now)
                 ),
             );
         }
         if before.order != now.order {
-            add(codes::B103, format!("the direction of {name} has changed"));
+            add(
+                codes::B103,
+                format!("the clustering order of {name} changed"),
+            );
         }
         match (before.role, now.role) {
             (was, is) if was == is => {}
@@ -204,7 +210,10 @@ impl Pair<'_> {
                 return;
             }
             (Role::Retired, _) => {
-                add(codes::B113, format!("{name} was retired and is used again"));
+                add(
+                    codes::B113,
+                    format!("{name} was retired and is being reused"),
+                );
                 return;
             }
             // Found with the key.
@@ -212,7 +221,11 @@ impl Pair<'_> {
             (was, is) => {
                 add(
                     codes::B106,
-                    format!("{name} was `{}` and is `{}`", was.keyword(), is.keyword()),
+                    format!(
+                        "{name} changed from `{}` to `{}`",
+                        was.keyword(),
+                        is.keyword()
+                    ),
                 );
             }
         }
@@ -221,15 +234,15 @@ impl Pair<'_> {
         }
         match (before.optional, now.optional) {
             (true, false) if now.role != Role::Retired => {
-                add(codes::B301, format!("{name} was optional"))
+                add(codes::B301, format!("{name} is no longer optional"))
             }
             (false, true) if now.role != Role::Retired => {
-                add(codes::B302, format!("{name} has become optional"))
+                add(codes::B302, format!("{name} is now optional"))
             }
             (true | false, _) => {}
         }
         if !before.doc.is_empty() && now.doc.is_empty() {
-            add(codes::B401, format!("{name} has lost its documentation"));
+            add(codes::B401, format!("{name} is no longer documented"));
         }
     }
 }

@@ -10,7 +10,10 @@ pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
         match new.user_type(keyspace, &before.name) {
             Some(now) => fields(old, new, before, now, findings),
             None => {
-                let message = format!("the type `{keyspace}.{}` is gone", before.name);
+                let message = format!(
+                    "the type `{keyspace}.{}` is not a valid longer available",
+                    before.name
+                );
                 findings.add(codes::B204, None, Some(before.span), message);
             }
         }
@@ -23,7 +26,10 @@ pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
                     codes::B304,
                     None,
                     Some(before.span),
-                    format!("the tuple `{}` is gone", before.name),
+                    format!(
+                        "the tuple `{}` is not a valid longer available",
+                        before.name
+                    ),
                 );
             }
             None => {}
@@ -37,7 +43,7 @@ pub(super) fn compare(old: &Model, new: &Model, findings: &mut Findings) {
                     codes::B304,
                     None,
                     Some(before.span),
-                    format!("the enum `{}` is gone", before.name),
+                    format!("the enum `{}` is not a valid longer available", before.name),
                 );
             }
             None => {}
@@ -69,7 +75,7 @@ fn fields(old: &Model, new: &Model, before: &Fields, now: &Fields, findings: &mu
         let name = format!("`{}` of `{}`", is.name, now.name);
         if old_type != new_type {
             let message = format!(
-                "field {} of `{}` was `{old_type}` and is `{new_type}`",
+                "field {} of `{}` changed from `{old_type}` to `{new_type}`",
                 place + 1,
                 now.name
             );
@@ -82,7 +88,7 @@ fn fields(old: &Model, new: &Model, before: &Fields, now: &Fields, findings: &mu
                 codes::B304
             };
             let message = format!(
-                "the field `{}` of `{}` is now called `{}`",
+                "the field `{}` of `{}` was renamed to `{}`",
                 was.name, now.name, is.name
             );
             findings.add(code, Some(is.span), Some(was.span), message);
@@ -92,14 +98,14 @@ fn fields(old: &Model, new: &Model, before: &Fields, now: &Fields, findings: &mu
                 codes::B301,
                 Some(is.span),
                 Some(was.span),
-                format!("{name} was optional"),
+                format!("{name} is no longer optional"),
             ),
             (false, true) => {
                 findings.add(
                     codes::B302,
                     Some(is.span),
                     Some(was.span),
-                    format!("{name} has become optional"),
+                    format!("{name} is now optional"),
                 );
             }
             (true, true) | (false, false) => {}
@@ -117,7 +123,7 @@ fn fields(old: &Model, new: &Model, before: &Fields, now: &Fields, findings: &mu
 fn values(before: &Enum, now: &Enum, findings: &mut Findings) {
     if before.base != now.base {
         let message = format!(
-            "the enum `{}` was stored as {} and is as {}",
+            "the enum `{}` was stored as {} and is now stored as {}",
             now.name,
             before.base.name(),
             now.base.name()
@@ -133,14 +139,14 @@ fn values(before: &Enum, now: &Enum, findings: &mut Findings) {
             (Some(is), _, _) if is.stored == was.stored => {}
             (Some(is), _, _) => {
                 let message = format!(
-                    "the value `{}` of `{}` was stored as {} and is as {}",
+                    "the value `{}` of `{}` was stored as {} and is now stored as {}",
                     was.name, now.name, was.stored, is.stored
                 );
                 findings.add(codes::B107, Some(is.span), Some(was.span), message);
             }
             (None, Some(is), _) => {
                 let message = format!(
-                    "the value `{}` of `{}` is now called `{}`",
+                    "the value `{}` of `{}` was renamed to `{}`",
                     was.name, now.name, is.name
                 );
                 findings.add(codes::B304, Some(is.span), Some(was.span), message);
@@ -159,7 +165,7 @@ fn values(before: &Enum, now: &Enum, findings: &mut Findings) {
     for was in &before.retired {
         if let Some(is) = now.values.iter().find(|value| value.stored == was.stored) {
             let message = format!(
-                "the value `{}` of `{}` was retired and is used again",
+                "the value `{}` of `{}` was retired and is being reused",
                 is.name, now.name
             );
             findings.add(codes::B113, Some(is.span), Some(was.span), message);

@@ -57,16 +57,16 @@ impl Checker {
             let lower = name.text.to_lowercase();
             let help = if names::is_plain(&lower) {
                 format!(
-                    "write `{lower}`, or `\"{}\"` if the name must be so",
+                    "write `{lower}`, or `\"{}\"` to preserve its case",
                     name.text
                 )
             } else {
                 format!(
-                    "names are letters, digits and `_`; any other stands in quotes: `\"{}\"`",
+                    "unquoted names may only contain letters, digits and `_`; quote this one: `\"{}\"`",
                     name.text
                 )
             };
-            let message = format!("CQL does not read `{}` as it is written", name.text);
+            let message = format!("`{}` is not a valid unquoted CQL name", name.text);
             self.report(Diagnostic::error(codes::S0008, name.span, message).help(help));
         }
     }
@@ -111,8 +111,8 @@ impl Checker {
             };
             self.report(
                 diagnostic
-                    .label("and again here")
-                    .also(first.span, "first here"),
+                    .label("repeated here")
+                    .also(first.span, "first defined here"),
             );
         }
     }
@@ -145,12 +145,11 @@ impl Checker {
     pub(super) fn doc(&mut self, margin: &Margin, span: Span, what: &str) -> String {
         let doc = margin.doc();
         if doc.trim().is_empty() {
-            let diagnostic = Diagnostic::warning(
-                codes::S0214,
-                span,
-                format!("{what} has no documentation"),
-            )
-            .help("say in `///` lines before it what a row is, who writes it and who reads it");
+            let diagnostic =
+                Diagnostic::warning(codes::S0214, span, format!("{what} has no documentation"))
+                    .help(
+                        "add `///` lines that describe its rows, their writers and their readers",
+                    );
             self.report(diagnostic);
         }
         doc

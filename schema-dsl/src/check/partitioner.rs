@@ -18,11 +18,11 @@ pub(super) fn resolve(written: &Name, diagnostics: &mut Vec<Diagnostic>) -> Part
     let same_name = classes
         .into_iter()
         .find(|class| without_package(class) == without_package(&written.text));
-    let message = format!("there is no partitioner `{}`", written.text);
+    let message = format!("unknown partitioner `{}`", written.text);
     diagnostics.push(
         Diagnostic::error(codes::S0218, written.span, message)
             .did_you_mean(same_name.or_else(|| did_you_mean(&written.text, classes)))
-            .help(format!("partitioners are `{}`", classes.join("`, `"))),
+            .help(format!("valid partitioners are `{}`", classes.join("`, `"))),
     );
     Partitioner::default()
 }
@@ -39,11 +39,13 @@ pub(super) fn check_key(table: &Table, diagnostics: &mut Vec<Diagnostic>) {
         other => other.is_empty(),
     };
     if table.partitioner == Partitioner::FixedShard && !names_shard {
-        let message = format!("no key of `{}` names a shard", table.full_name());
+        let message = format!(
+            "the partition key of `{}` has no shard column",
+            table.full_name()
+        );
         diagnostics.push(
-            Diagnostic::error(codes::S0219, table.span, message).help(
-                "begin the key with `partition shard smallint`, and let another column follow",
-            ),
+            Diagnostic::error(codes::S0219, table.span, message)
+                .help("start the key with `partition shard smallint`, followed by another column"),
         );
     }
 }

@@ -39,7 +39,7 @@ impl Checker {
         }
         let ty = self.resolve_name(keyspace, &expr.name, outer);
         if !expr.arguments.is_empty() && ty != Type::Unknown {
-            let message = format!("`{name}` takes no types between `<` and `>`");
+            let message = format!("`{name}` takes no type arguments");
             self.report(
                 Diagnostic::error(codes::S0302, expr.span, message).help(format!("write `{name}`")),
             );
@@ -94,7 +94,7 @@ impl Checker {
             Some((Some(other), _)) => {
                 let message = format!("the type `{}` belongs to the keyspace `{other}`", name.text);
                 Diagnostic::error(codes::S0307, name.span, message)
-                    .help("CQL looks for types in the keyspace of the table: declare it there, or use a tuple")
+                    .help("CQL resolves types in the keyspace of the table: declare it there, or use a tuple")
             }
             _ => {
                 let mut known: BTreeSet<&str> = self
@@ -111,7 +111,7 @@ impl Checker {
                     format!("the type `{}` is unknown", name.text),
                 )
                 .did_you_mean(suggestion.as_deref())
-                .help("types are CQL's, and the tuples, enums and types that the files declare")
+                .help("use a CQL type, or a tuple, enum or type declared in these files")
             }
         };
         self.report(diagnostic);
@@ -121,7 +121,7 @@ impl Checker {
     fn not_frozen(&mut self, span: Span, text: &str) {
         let message = format!("`{text}` inside a collection must be frozen");
         let diagnostic = Diagnostic::error(codes::S0303, span, message)
-            .help(format!("write `frozen<{text}>`, or freeze the whole"));
+            .help(format!("write `frozen<{text}>`, or freeze the outer type"));
         self.report(diagnostic);
     }
 
@@ -150,10 +150,9 @@ impl Checker {
             match argument {
                 TypeArgument::Type(ty) => {
                     if let Some(mark) = ty.optional {
-                        let message = "a value inside another cannot be absent";
-                        let diagnostic = Diagnostic::error(codes::S0313, mark, message).help(
-                            "remove the `?`; declare a tuple if a field must be able to be absent",
-                        );
+                        let message = "a nested value cannot be optional";
+                        let diagnostic = Diagnostic::error(codes::S0313, mark, message)
+                            .help("remove the `?`; declare a tuple if you need an optional field");
                         self.report(diagnostic);
                     }
                     types.push(self.resolve(keyspace, ty, inside));
@@ -170,12 +169,11 @@ impl Checker {
             })
             .collect();
         if matches!(name, "set" | "map") && types.first() == Some(&Type::Native(Native::Duration)) {
-            let message =
-                "a duration has no order, so it cannot be the element of a set or the key of a map";
+            let message = "durations are not ordered, so they cannot be set elements or map keys";
             let span = spans.first().copied().unwrap_or(expr.span);
             self.report(
                 Diagnostic::error(codes::S0305, span, message)
-                    .help("use `bigint` and say in which unit"),
+                    .help("use `bigint` and document the unit"),
             );
         }
         let mut arguments = types.into_iter().map(Box::new);
@@ -209,7 +207,7 @@ impl Checker {
                 "set" => "set<element>",
                 _ => "frozen<list<element>>",
             };
-            let message = format!("`{name}` has the wrong number of types between `<` and `>`");
+            let message = format!("`{name}` has the wrong number of type arguments");
             self.report(
                 Diagnostic::error(codes::S0302, expr.span, message)
                     .help(format!("write it as `{shape}`")),
@@ -221,7 +219,7 @@ impl Checker {
     fn frozen(&mut self, expr: &TypeExpr, inner: Type) -> Type {
         match inner {
             Type::Native(_) | Type::Enum(_) => {
-                let message = "`frozen` is for collections, tuples and user-defined types";
+                let message = "`frozen` only applies to collections, tuples and user-defined types";
                 self.report(
                     Diagnostic::error(codes::S0302, expr.span, message)
                         .help("remove the `frozen<...>`"),
@@ -240,7 +238,7 @@ impl Checker {
                 Type::Vector(element, dimensions)
             }
             Ok(_) | Err(_) => {
-                let message = format!("`{}` is no number of dimensions", number.text);
+                let message = format!("`{}` is not a valid number of dimensions", number.text);
                 let help = format!("use a number from 1 to {DIMENSIONS_MAX}");
                 self.report(Diagnostic::error(codes::S0306, number.span, message).help(help));
                 Type::Unknown

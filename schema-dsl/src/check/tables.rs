@@ -41,9 +41,9 @@ impl Checker {
             let diagnostic = Diagnostic::error(
                 codes::S0217,
                 mark,
-                "`@on_disk` belongs to a column, not to a table",
+                "`@on_disk` applies to columns, not to tables",
             )
-            .help("write it behind the columns whose values are large");
+            .help("put it after the columns with large values");
             self.report(diagnostic);
         }
 
@@ -115,10 +115,11 @@ impl Checker {
     }
 
     fn report_duplicate(&mut self, what: &str, first: Span, again: Span) {
-        let diagnostic = Diagnostic::error(codes::S0105, again, format!("`{what}` is given twice"))
-            .label("and again here")
-            .also(first, "first here")
-            .help("remove one of them");
+        let diagnostic =
+            Diagnostic::error(codes::S0105, again, format!("`{what}` is specified twice"))
+                .label("repeated here")
+                .also(first, "first defined here")
+                .help("remove one of them");
         self.report(diagnostic);
     }
 
@@ -127,9 +128,8 @@ impl Checker {
             .map(|home| format!("`{}`", home.keyword()))
             .join(", ");
         let Some(written) = written else {
-            let diagnostic =
-                Diagnostic::error(codes::S0202, table, "the table does not say where it lives")
-                    .help(format!("add a line `home ...` with one of {all}"));
+            let diagnostic = Diagnostic::error(codes::S0202, table, "the table has no `home`")
+                .help(format!("add a line `home ...` with one of {all}"));
             self.report(diagnostic);
             return Home::Local;
         };
@@ -139,10 +139,10 @@ impl Checker {
         {
             Some(home) => home,
             None => {
-                let message = format!("there is no home `{}`", written.text);
+                let message = format!("unknown home `{}`", written.text);
                 let diagnostic = Diagnostic::error(codes::S0206, written.span, message)
                     .did_you_mean(did_you_mean(&written.text, Home::ALL.map(Home::keyword)))
-                    .help(format!("homes are {all}"));
+                    .help(format!("valid homes are {all}"));
                 self.report(diagnostic);
                 Home::Local
             }
@@ -151,15 +151,18 @@ impl Checker {
 
     fn space(&mut self, written: &Name) -> Option<u32> {
         let Some(space) = written.text.parse().ok().filter(|space| *space > 0) else {
-            let diagnostic =
-                Diagnostic::error(codes::S0410, written.span, "a space is a number from 1 on")
-                    .help("write `space 7`, with a number that no table has");
+            let diagnostic = Diagnostic::error(
+                codes::S0410,
+                written.span,
+                "a space must be a positive integer",
+            )
+            .help("write `space 7`, with a number that no other table uses");
             self.report(diagnostic);
             return None;
         };
         let same_space = |other: &&Table| other.space == Some(space);
         if let Some(other) = self.model.tables.iter().find(same_space) {
-            let message = format!("`{}` is stored in space {space}, too", other.full_name());
+            let message = format!("`{}` is already stored in space {space}", other.full_name());
             let free = self
                 .model
                 .tables
@@ -169,7 +172,7 @@ impl Checker {
             let free = free.unwrap_or(space).saturating_add(1);
             let diagnostic = Diagnostic::error(codes::S0411, written.span, message)
                 .also(other.span, "this table")
-                .help(format!("the next number after all others is {free}"));
+                .help(format!("the next unused number is {free}"));
             self.report(diagnostic);
         }
         Some(space)
@@ -179,9 +182,10 @@ impl Checker {
         let rule = TableId::of(&name.keyspace.text, &name.name.text);
         let Some(written) = written else { return rule };
         TableId::parse(&written.text).unwrap_or_else(|| {
-            let diagnostic = Diagnostic::error(codes::S0407, written.span, "an id is a UUID").help(
-                format!("write `id {rule}`, or remove the line: that is the id by the common rule"),
-            );
+            let diagnostic = Diagnostic::error(codes::S0407, written.span, "an id must be a UUID")
+                .help(format!(
+                    "write `id {rule}`, or remove the line: that is the default id"
+                ));
             self.report(diagnostic);
             rule
         })
@@ -195,7 +199,7 @@ impl Checker {
                 .is_some_and(|spec| spec.kind != OptionKind::Text);
             if stores {
                 let message = format!(
-                    "a virtual table stores nothing, so `{}` means nothing",
+                    "a virtual table stores nothing, so `{}` has no effect",
                     setting.name.text
                 );
                 self.report(
@@ -228,10 +232,10 @@ impl Checker {
                     (None, None) => found.on_disk = Some(attribute.span),
                 },
                 unknown => {
-                    let message = format!("there is no attribute `@{unknown}`");
+                    let message = format!("unknown attribute `@{unknown}`");
                     let diagnostic = Diagnostic::error(codes::S0402, attribute.span, message)
                         .did_you_mean(did_you_mean(unknown, ["since", "on_disk"]))
-                        .help("attributes are `@since(n)` and `@on_disk`");
+                        .help("valid attributes are `@since(n)` and `@on_disk`");
                     self.report(diagnostic);
                 }
             }
@@ -245,9 +249,9 @@ impl Checker {
         let version = written.and_then(|argument| argument.text.parse::<u32>().ok());
         let version = version.filter(|version| *version > 0);
         if version.is_none() {
-            let message = "`@since` takes a version from 1 on";
+            let message = "`@since` takes a version of at least 1";
             let diagnostic = Diagnostic::error(codes::S0401, attribute.span, message)
-                .help("write `@since(2)` for something that came with version 2");
+                .help("write `@since(2)` for something introduced in version 2");
             self.report(diagnostic);
         }
         version
@@ -278,9 +282,9 @@ impl Checker {
                     column.name.text
                 );
                 let diagnostic = Diagnostic::error(codes::S0403, column.name.span, message)
-                    .label("used again here")
+                    .label("reused here")
                     .also(old.name.span, "retired here")
-                    .help("choose another name: old nodes and old files still know it with its old meaning");
+                    .help("choose another name: old nodes and files still use it with its old meaning");
                 self.report(diagnostic);
             }
         }
@@ -328,48 +332,47 @@ impl Checker {
             && column.role != Role::Clustering
         {
             let message =
-                format!("`{name}` has a direction, but only clustering columns are ordered");
+                format!("`{name}` has a sort order, but only clustering columns are ordered");
             self.report(Diagnostic::error(codes::S0211, span, message).help("remove it"));
         }
         match (column.role.is_key(), column.ty.optional) {
             (true, Some(mark)) => {
-                let message = format!("`{name}` is part of the key and can never be absent");
+                let message = format!("`{name}` is part of the primary key and cannot be optional");
                 self.report(Diagnostic::error(codes::S0209, mark, message).help("remove the `?`"));
             }
             (false, Some(mark)) if ty.is_multi_cell() => {
-                let message =
-                    format!("`{name}` is a collection of cells: it is never absent, only empty");
-                let diagnostic = Diagnostic::error(codes::S0213, mark, message).help(
-                    "remove the `?`, or freeze the type if absent and empty are different things",
+                let message = format!(
+                    "`{name}` is a non-frozen collection: it can be empty, but not optional"
                 );
+                let diagnostic = Diagnostic::error(codes::S0213, mark, message)
+                    .help("remove the `?`, or freeze the type to distinguish null from empty");
                 self.report(diagnostic);
             }
             (true | false, _) => {}
         }
         if column.role.is_key() {
             let cause = match ty {
-                ty if ty.is_multi_cell() => {
-                    Some(("is stored as many cells", "freeze it: `frozen<...>`"))
-                }
+                ty if ty.is_multi_cell() => Some(("is not frozen", "freeze it: `frozen<...>`")),
                 Type::Native(Native::Counter) => Some(("is a counter", "use `bigint`")),
                 Type::Native(Native::Duration) => {
-                    Some(("is a duration, which has no order", "use `bigint`"))
+                    Some(("is a duration, which is not ordered", "use `bigint`"))
                 }
                 _ => None,
             };
             if let Some((cause, hint)) = cause {
-                let message = format!("`{name}` cannot be part of the key: it {cause}");
+                let message = format!("`{name}` cannot be part of the primary key: it {cause}");
                 self.report(Diagnostic::error(codes::S0210, column.ty.span, message).help(hint));
             }
         }
         let Some((since, span)) = since else { return };
         if since < table_since {
-            let message =
-                format!("`{name}` is older than its table, which came with version {table_since}");
+            let message = format!(
+                "`{name}` is older than its table, which was introduced in version {table_since}"
+            );
             self.report(Diagnostic::error(codes::S0408, span, message).help("remove the `@since`"));
         } else if column.role.is_key() && since > table_since {
             let message = format!(
-                "`{name}` is part of the key, which cannot change after version {table_since}"
+                "`{name}` is part of the primary key, which cannot change after version {table_since}"
             );
             let diagnostic = Diagnostic::error(codes::S0406, span, message)
                 .help("declare a new table with the new key, and retire this one");
@@ -382,18 +385,18 @@ impl Checker {
         let name = &column.name.text;
         let message = match (column.role, home) {
             (Role::Partition | Role::Clustering, _) => {
-                format!("`{name}` is part of the key, by which rows are found in memory")
+                format!("`{name}` is part of the primary key, which must stay in memory")
             }
-            (Role::Retired, _) => format!("`{name}` is retired and has no values any more"),
+            (Role::Retired, _) => format!("`{name}` is retired and has no values"),
             (Role::Static | Role::Regular, Home::Local) => return,
             (Role::Static | Role::Regular, Home::Group0) => {
-                "nodes need all that they agree on in memory".to_owned()
+                "group 0 tables must be kept in memory entirely".to_owned()
             }
             (Role::Static | Role::Regular, Home::ShardLocal | Home::Distributed) => {
-                "this table is not kept in memory: all of it is on the disk".to_owned()
+                "this table is not kept in memory: all of it is on disk".to_owned()
             }
             (Role::Static | Role::Regular, Home::Virtual) => {
-                "a virtual table stores nothing, neither in memory nor on the disk".to_owned()
+                "a virtual table stores nothing, neither in memory nor on disk".to_owned()
             }
         };
         self.report(Diagnostic::error(codes::S0217, mark, message).help("remove the `@on_disk`"));
@@ -428,11 +431,11 @@ impl Checker {
             .filter(|column| !column.role.is_key() && column.role != Role::Retired);
         let (counters, others): (Vec<&Column>, Vec<&Column>) = counters.partition(is_counter);
         if let (Some(counter), Some(other)) = (counters.first(), others.first()) {
-            let message = "a table with counters has nothing but counters beside its key";
+            let message = "a table cannot mix counter and non-counter columns";
             let diagnostic = Diagnostic::error(codes::S0215, counter.span, message)
                 .label("a counter")
                 .also(other.span, "not a counter")
-                .help("move the counters to a table of their own");
+                .help("move the counters to a separate table");
             self.report(diagnostic);
         }
         let numbered = table
@@ -442,7 +445,7 @@ impl Checker {
             .count();
         if numbered > NUMBERED_COLUMNS_MAX {
             let message = format!(
-                "the table has more than {NUMBERED_COLUMNS_MAX} columns, retired ones included"
+                "the table has more than {NUMBERED_COLUMNS_MAX} columns, including retired ones"
             );
             self.report(
                 Diagnostic::error(codes::S0216, table.span, message).help("split the table"),
@@ -486,12 +489,12 @@ impl Checker {
                 codes::S0101,
                 message,
                 first.span,
-                "first here",
+                "first defined here",
                 "remove one of them, or rename it",
             )
         } else if let Some(other) = same_id {
             let message = format!(
-                "`{full}` has the id of `{}`, {}",
+                "`{full}` has the same id as `{}`, {}",
                 other.full_name(),
                 table.id
             );
@@ -500,7 +503,7 @@ impl Checker {
                 message,
                 other.span,
                 "the other table",
-                "give one of them another `id`",
+                "give one of them a different `id`",
             )
         } else if let Some(other) = same_rust {
             let message = format!(

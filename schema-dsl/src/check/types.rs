@@ -25,7 +25,7 @@ impl Checker {
             let builtin =
                 Native::of_name(&name.text).is_some() || CONSTRUCTORS.contains(&name.text.as_str());
             if builtin {
-                let message = format!("`{}` is a type of CQL", name.text);
+                let message = format!("`{}` is a built-in CQL type", name.text);
                 self.report(
                     Diagnostic::error(codes::S0110, name.span, message).help("choose another name"),
                 );
@@ -33,7 +33,7 @@ impl Checker {
                 self.short_name(name, "a type");
             } else if !names::is_camel(&name.text) {
                 let message = format!(
-                    "the name of a{} is written in capitals and without `_`",
+                    "the name of a{} must be in CamelCase, without `_`",
                     match kind {
                         TypeKind::Enum => "n enum",
                         TypeKind::Tuple | TypeKind::User => " tuple",
@@ -52,8 +52,8 @@ impl Checker {
                     name.span,
                     format!("`{}` is declared twice", name.text),
                 )
-                .label("and again here")
-                .also(*first, "first here")
+                .label("repeated here")
+                .also(*first, "first defined here")
                 .help("remove one of them, or rename it");
                 self.report(diagnostic);
             } else {
@@ -190,9 +190,9 @@ impl Checker {
                     enumeration.name.text
                 );
                 let diagnostic = Diagnostic::error(codes::S0107, value.name.span, message)
-                    .label("and again here")
-                    .also(*first, "first here")
-                    .help("remove one of them, or rename it; what is stored must be unique, also among retired values");
+                    .label("repeated here")
+                    .also(*first, "first defined here")
+                    .help("remove one of them, or rename it; stored values must be unique, including retired ones");
                 self.report(diagnostic);
                 continue;
             }
@@ -256,7 +256,7 @@ impl Checker {
                     let message = format!("the value `{}` is stored as {}", name.text, base.name());
                     self.report(
                         Diagnostic::error(codes::S0310, other.span(), message)
-                            .help("write a text between quotes"),
+                            .help("write a quoted string"),
                     );
                     None
                 }
@@ -266,7 +266,7 @@ impl Checker {
             Some(Value::Number(number)) => match number.text.parse::<i64>() {
                 Ok(value) if (min..=max).contains(&value) => Some(Stored::Number(value)),
                 Ok(_) | Err(_) => {
-                    let message = format!("`{}` is no {}", number.text, base.name());
+                    let message = format!("`{}` is not a valid {}", number.text, base.name());
                     let help = format!("use a number from {min} to {max}");
                     self.report(Diagnostic::error(codes::S0311, number.span, message).help(help));
                     None
@@ -280,10 +280,7 @@ impl Checker {
                     base.name()
                 );
                 let number = free.next().unwrap_or_default();
-                let help = format!(
-                    "write `{} = {number}`; numbers are never given again",
-                    name.text
-                );
+                let help = format!("write `{} = {number}`; numbers are never reused", name.text);
                 self.report(Diagnostic::error(codes::S0310, span, message).help(help));
                 None
             }
@@ -332,7 +329,7 @@ impl Checker {
                 let message = format!("`{}` contains itself", name.1);
                 self.diagnostics.push(
                     Diagnostic::error(codes::S0304, *span, message).help(
-                        "a value would have no end; refer to the other row by its key instead",
+                        "its values would be infinitely large; refer to the other row by its key instead",
                     ),
                 );
             }
@@ -356,9 +353,9 @@ fn clashes<'v>(values: impl Iterator<Item = &'v EnumValue>) -> Vec<Diagnostic> {
             );
             clashes.push(
                 Diagnostic::error(codes::S0108, value.span, message)
-                    .label("and again here")
-                    .also(first.span, "first here")
-                    .help("rename one of them; `name = \"text\"` keeps what is stored"),
+                    .label("repeated here")
+                    .also(first.span, "first defined here")
+                    .help("rename one of them; `name = \"text\"` keeps the stored value"),
             );
         }
     }

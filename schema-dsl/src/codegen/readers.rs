@@ -43,7 +43,7 @@ impl Readers<'_> {
                 self.out.doc("");
                 self.out.doc("# Errors");
                 self.out
-                    .doc("[`TableError`] if the store cannot be read or holds what it must not.");
+                    .doc("[`TableError`] if the store cannot be read or holds invalid data.");
                 ("", "&")
             }
         };
@@ -68,10 +68,7 @@ impl Readers<'_> {
         );
         self.function(
             Reading::Eager,
-            (
-                "Reads all rows, in the order of the tokens of their keys.",
-                "scan",
-            ),
+            ("Reads all rows, in token order.", "scan"),
             &[],
             (
                 "Result<Vec<(Key, Row)>, TableError>",
@@ -99,7 +96,7 @@ impl Readers<'_> {
             self.function(
                 Reading::Eager,
                 (
-                    "Reads what the rows of a partition share; none if there is no such partition.",
+                    "Reads the static columns of a partition; none if there is no such partition.",
                     "read_static",
                 ),
                 &only_key,
@@ -133,7 +130,7 @@ impl Readers<'_> {
         );
         self.function(
             Reading::Lazy,
-            ("The rows of a range, in the order of their places.", "rows"),
+            ("The rows of a range, in clustering order.", "rows"),
             &[
                 key.clone(),
                 "range: impl RangeBounds<Clustering>".to_owned(),
@@ -151,7 +148,7 @@ impl Readers<'_> {
             self.function(
                 Reading::Lazy,
                 (
-                    &format!("The rows of one {words}, in the order of their places."),
+                    &format!("The rows of one {words}, in clustering order."),
                     &format!("rows_by_{name}"),
                 ),
                 &arguments,
@@ -164,10 +161,7 @@ impl Readers<'_> {
         let statics = if code.has_statics() { "Static" } else { "()" };
         self.function(
             Reading::Eager,
-            (
-                "Reads all partitions, in the order of the tokens of their keys.",
-                "scan",
-            ),
+            ("Reads all partitions, in token order.", "scan"),
             &[],
             (
                 &format!("Result<Vec<Partition<Key, {statics}, Row>>, TableError>"),

@@ -140,7 +140,7 @@ impl TableCode<'_> {
             out.blank();
             self.record(
                 "Clustering",
-                "The place of a row in its partition.",
+                "The clustering key of a row.",
                 &clustering,
                 Default::Never,
                 out,
@@ -151,7 +151,7 @@ impl TableCode<'_> {
             out.blank();
             self.record(
                 "Static",
-                "What all rows of a partition share.",
+                "The static columns of a partition.",
                 &statics,
                 wish(&statics),
                 out,
@@ -301,7 +301,7 @@ impl TableCode<'_> {
             if with_new {
                 out.blank();
             }
-            out.doc("Its place in the partition.");
+            out.doc("Its clustering key.");
             out.line("#[must_use]");
             let fields: Vec<String> = clustering
                 .iter()

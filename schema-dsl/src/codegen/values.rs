@@ -49,7 +49,7 @@ fn enum_type(enumeration: &Enum, out: &mut Writer) {
         Stored::Number(number) => number.to_string(),
     };
     out.open(&format!("impl {name}"));
-    out.doc("All values, in the order in which they are described.");
+    out.doc("All values, in declaration order.");
     out.open_with(
         &format!("pub const ALL: [Self; {}] =", enumeration.values.len()),
         "[",
@@ -59,7 +59,7 @@ fn enum_type(enumeration: &Enum, out: &mut Writer) {
     }
     out.close_with("];");
     out.blank();
-    out.doc("What is stored for it.");
+    out.doc("Its stored form.");
     out.line("#[must_use]");
     out.open(&format!("pub const fn stored(self) -> {stored}"));
     out.open("match self");
@@ -73,7 +73,7 @@ fn enum_type(enumeration: &Enum, out: &mut Writer) {
     out.close();
     out.close();
     out.blank();
-    out.doc("The value for which this is stored.");
+    out.doc("The value with this stored form.");
     out.line("#[must_use]");
     out.open(&format!(
         "pub fn of_stored(stored: {argument}) -> Option<Self>"

@@ -58,14 +58,14 @@ impl Writers<'_, '_> {
             return;
         }
         self.function(
-            "Writes a row over what may be there: absent values are deleted.",
+            "Overwrites a row: absent values are deleted.",
             "upsert",
             &row,
             "TABLE.upsert(key, row, at)",
         );
         if self.code.has_statics() {
             self.function(
-                "Writes what the rows of a partition share: absent values are deleted.",
+                "Writes the static columns of a partition: absent values are deleted.",
                 "upsert_static",
                 &["values: &Static".to_owned()],
                 "TABLE.upsert_static(key, values, at)",
@@ -85,13 +85,7 @@ impl Writers<'_, '_> {
                 self.cells(column, &format!("Sets `{name}`."), "set", &whole, &set);
                 if form == ColumnForm::Optional {
                     let clear = format!("cells.clear({number})");
-                    self.cells(
-                        column,
-                        &format!("Makes `{name}` absent."),
-                        "clear",
-                        &[],
-                        &clear,
-                    );
+                    self.cells(column, &format!("Deletes `{name}`."), "clear", &[], &clear);
                 }
             }
             (Type::Map(key, value, _), _) => {

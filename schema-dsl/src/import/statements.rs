@@ -104,7 +104,7 @@ impl Reader<'_> {
         let last = self.tokens.last().map(|token| token.span);
         let span = self.tokens.get(self.at).map(|token| token.span).or(last);
         // There is always the token of the end.
-        span.unwrap_or_else(|| unreachable!("a script without tokens"))
+        span.unwrap_or_else(|| unreachable!("the script has no tokens"))
     }
 
     fn bump(&mut self) -> Kind {
@@ -141,7 +141,7 @@ impl Reader<'_> {
 
     fn fail<T>(&mut self, message: &str) -> Parsed<T> {
         let diagnostic = Diagnostic::error(codes::S0003, self.span(), message)
-            .help("give the output of DESCRIBE; this statement is left out");
+            .help("provide the output of DESCRIBE; this statement is skipped");
         self.diagnostics.push(diagnostic);
         Err(Skip)
     }
@@ -173,9 +173,9 @@ impl Reader<'_> {
         if alter && self.eat_word("table") {
             return self.dropped_column();
         }
-        let message = "this statement has no counterpart in the language";
+        let message = "this statement has no equivalent in the schema DSL";
         let warning = Diagnostic::warning(codes::S0004, start, message)
-            .help("keyspaces, types and tables are imported; anything else is left out");
+            .help("keyspaces, types and tables are imported; anything else is skipped");
         self.diagnostics.push(warning);
         self.skip();
         Ok(())
@@ -356,7 +356,7 @@ impl Reader<'_> {
                 }
             }
             // Old tables without rows of cells cannot be described.
-            "compact" => return self.fail("compact storage has no counterpart in the language"),
+            "compact" => return self.fail("compact storage has no equivalent in the schema DSL"),
             _ => {}
         }
         self.expect('=')?;
@@ -369,9 +369,9 @@ impl Reader<'_> {
                 .options
                 .push((spec.name, in_language(spec.kind, value))),
             (_, _, None) => {
-                let message = format!("the property `{name}` has no counterpart in the language");
+                let message = format!("the property `{name}` has no equivalent in the schema DSL");
                 let warning =
-                    Diagnostic::warning(codes::S0207, place, message).help("it is left out");
+                    Diagnostic::warning(codes::S0207, place, message).help("it is skipped");
                 self.diagnostics.push(warning);
             }
         }
@@ -404,13 +404,15 @@ impl Reader<'_> {
                 self.bump();
                 Ok(text)
             }
-            Kind::Name(_) | Kind::Punct(_) | Kind::End => self.fail("expected a text or a number"),
+            Kind::Name(_) | Kind::Punct(_) | Kind::End => {
+                self.fail("expected a string or a number")
+            }
         }
     }
 
     fn ty(&mut self, depth: usize) -> Parsed<Type> {
         if depth >= DEPTH_MAX {
-            return self.fail("the type is nested too deep");
+            return self.fail("the type is nested too deeply");
         }
         let quoted = matches!(self.peek(), Kind::Name(_));
         let name = self.name()?;
@@ -437,7 +439,7 @@ impl Reader<'_> {
         let (keyspace, name) = self.qualified_name()?;
         if !self.eat_word("drop") {
             let message = "only ALTER TABLE ... DROP is imported";
-            let help = "it is left out";
+            let help = "it is skipped";
             self.diagnostics
                 .push(Diagnostic::warning(codes::S0004, place, message).help(help));
             self.skip();

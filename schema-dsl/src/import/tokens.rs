@@ -53,7 +53,7 @@ pub(super) fn lex(file: FileId, text: &str) -> (Vec<Token>, Vec<Diagnostic>) {
         };
         let unclosed = matches!(kind, Kind::Punct('"' | '\''));
         if unclosed {
-            let message = "the text or name is not closed";
+            let message = "unterminated string or quoted name";
             diagnostics.push(
                 Diagnostic::error(codes::S0002, span, message).help("close it with the same quote"),
             );
@@ -61,7 +61,7 @@ pub(super) fn lex(file: FileId, text: &str) -> (Vec<Token>, Vec<Diagnostic>) {
         if let Kind::Punct(c) = kind
             && let Some(found) = Lookalike::of(c)
         {
-            let message = format!("the character {c:?} begins nothing here");
+            let message = format!("unexpected character {c:?}");
             diagnostics.push(
                 Diagnostic::error(codes::S0001, span, message).help(format!("it is {found}")),
             );

@@ -40,8 +40,8 @@ impl Parser {
             .find(|remark| remark.kind == RemarkKind::Doc)
         {
             self.report(
-                Diagnostic::error(codes::S0007, doc.span, "documentation of nothing")
-                    .label("nothing follows that it could describe")
+                Diagnostic::error(codes::S0007, doc.span, "dangling doc comment")
+                    .label("no declaration follows it")
                     .help("move it before what it describes, or make it a comment with `//`"),
             );
         }
@@ -52,7 +52,7 @@ impl Parser {
         let Kind::Word(keyword) = &token.kind else {
             return match token.kind {
                 Kind::Punct('}') => {
-                    let message = "this brace closes nothing";
+                    let message = "unmatched closing brace";
                     self.report(Diagnostic::error(codes::S0006, token.span, message).help("remove it"));
                     Err(Skip)
                 }
@@ -67,7 +67,7 @@ impl Parser {
             "tuple" => Item::Tuple(self.tuple()?),
             "enum" => Item::Enum(self.enumeration()?),
             unknown => {
-                let message = format!("`{unknown}` begins no item");
+                let message = format!("unknown item `{unknown}`");
                 self.report(
                     Diagnostic::error(codes::S0004, token.span, message)
                         .did_you_mean(did_you_mean(unknown, ITEM_KEYWORDS))
@@ -91,7 +91,7 @@ impl Parser {
     fn qualified_name(&mut self, what: &str) -> Parsed<QualifiedName> {
         let keyspace = self.name(&format!("the name of {what}, as `keyspace.name`"))?;
         if self.eat('.').is_none() {
-            let message = format!("the name of {what} lacks its keyspace");
+            let message = format!("the name of {what} is missing its keyspace");
             self.report(
                 Diagnostic::error(codes::S0003, keyspace.span, message).help(format!(
                     "write `keyspace.{}`; there is no default keyspace",
@@ -234,10 +234,12 @@ impl Parser {
             Kind::Number(text) => Value::Number(name(text, false)),
             Kind::Quoted(text) | Kind::Uuid(text) => Value::Text(name(text, true)),
             Kind::Punct('{') => return self.map_value(depth),
-            Kind::Punct(_) | Kind::Doc(_) | Kind::Comment(_) | Kind::End => return self.fail(
-                "expected a value",
-                "write a word, a number with its unit, a text between quotes, or a map `{ a = 1 }`",
-            ),
+            Kind::Punct(_) | Kind::Doc(_) | Kind::Comment(_) | Kind::End => {
+                return self.fail(
+                    "expected a value",
+                    "write a word, a number with a unit, a quoted string, or a map `{ a = 1 }`",
+                );
+            }
         };
         self.bump();
         Ok(value)
@@ -261,8 +263,8 @@ impl Parser {
                 Some(colon) if !is_cql => {
                     is_cql = true;
                     self.report(
-                        Diagnostic::error(codes::S0003, colon, "this map is written as in CQL")
-                            .label("here stands `=`")
+                        Diagnostic::error(codes::S0003, colon, "this map uses CQL syntax")
+                            .label("use `=` here")
                             .help("write `{ class = \"NetworkTopologyStrategy\", dc1 = 3 }`"),
                     );
                 }
@@ -273,7 +275,7 @@ impl Parser {
             if self.eat(',').is_none() && !self.is_punct('}') {
                 return self.fail(
                     "expected `,` or `}`",
-                    "separate entries by commas and close the map with `}`",
+                    "separate entries with commas and close the map with `}`",
                 );
             }
         }
@@ -283,7 +285,7 @@ impl Parser {
         let message = format!("nested deeper than {} levels", super::parser::DEPTH_MAX);
         self.report(
             Diagnostic::error(codes::S0010, span, message)
-                .help("give the inner part a name of its own"),
+                .help("declare the inner part as a named type"),
         );
     }
 
@@ -294,11 +296,7 @@ impl Parser {
         separator: Separator,
         parse: fn(&mut Self, Margin) -> Parsed<T>,
     ) -> Parsed<Block<T>> {
-        let open = self.expect(
-            '{',
-            "",
-            "what is described stands between braces: `{ ... }`",
-        )?;
+        let open = self.expect('{', "", "enclose the body in braces: `{ ... }`")?;
         let one_line = !self.raw(self.at).first_on_line;
         let mut members = Vec::new();
         let mut is_torn = false;
@@ -329,7 +327,7 @@ impl Parser {
                         },
                         "a `}` is missing before this",
                     )
-                    .help("close it with `}` in a line of its own"),
+                    .help("close it with `}` on its own line"),
                 );
                 // Documentation that was read belongs to the item that follows.
                 self.at -= margin.lead.len();
@@ -363,7 +361,7 @@ impl Parser {
             next.first_on_line || next.kind == Kind::Punct('}') || next.kind == Kind::End;
         match (separator, comma) {
             (Separator::Line, Some(span)) => {
-                let message = "columns and properties stand in lines of their own, without commas";
+                let message = "each column and property goes on its own line, without a comma";
                 self.report(
                     Diagnostic::error(codes::S0003, span, message).help("remove the comma"),
                 );
@@ -377,7 +375,7 @@ impl Parser {
             (Separator::Comma, None) if !separated => {
                 return self.fail(
                     "expected `,` or the end of the line",
-                    "separate by a comma or a new line",
+                    "separate with a comma or a new line",
                 );
             }
             (Separator::Line | Separator::Comma, None) | (Separator::Comma, Some(_)) => {}

@@ -57,7 +57,7 @@ impl Parser {
                     let diagnostic = Diagnostic::error(
                         codes::S0005,
                         token.span,
-                        format!("`{word}` begins no line of a table"),
+                        format!("unknown table member `{word}`"),
                     );
                     // `name type` is the commonest slip of those who come from CQL.
                     let looks_like_column = matches!(self.peek_ahead(1).kind, Kind::Word(_))
@@ -65,10 +65,10 @@ impl Parser {
                     let typo = did_you_mean(word, MEMBER_KEYWORDS);
                     self.report(match typo {
                         None if looks_like_column => diagnostic.help(format!(
-                            "a column begins with what it is: `partition`, `clustering`, `static` or `column {word} ...`"
+                            "a column starts with its kind: `partition`, `clustering`, `static` or `column {word} ...`"
                         )),
                         typo => diagnostic.did_you_mean(typo).help(format!(
-                            "lines of a table begin with {}",
+                            "table members start with {}",
                             MEMBER_KEYWORDS.map(|keyword| format!("`{keyword}`")).join(", ")
                         )),
                     });
@@ -114,8 +114,8 @@ impl Parser {
             PropertyKind::Partitioner => "partitioner \"class.Name\"",
         };
         self.fail(
-            &format!("expected a value behind `{}`", kind.keyword()),
-            &format!("write it so: `{example}`"),
+            &format!("expected a value after `{}`", kind.keyword()),
+            &format!("for example: `{example}`"),
         )
     }
 
@@ -139,7 +139,7 @@ impl Parser {
         let name = self.name("the name of a column")?;
         if self.peek().first_on_line {
             let hint = format!(
-                "write the type behind the name: `{} {} text`",
+                "write the type after the name: `{} {} text`",
                 role.keyword(),
                 name.text
             );
@@ -249,7 +249,7 @@ impl Parser {
             span = span.to(self.expect(
                 '>',
                 " or `,`",
-                "separate types by commas and close the list with `>`",
+                "separate types with commas and close the list with `>`",
             )?);
         }
         let optional = self.eat('?');

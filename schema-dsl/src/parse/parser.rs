@@ -114,7 +114,7 @@ impl Parser {
             Kind::Doc(_) => Diagnostic::error(
                 codes::S0007,
                 span,
-                "documentation in the middle of a declaration",
+                "doc comment in the middle of a declaration",
             )
             .label(expected.to_owned())
             .help("put `///` lines before the declaration, or at the end of its line"),
@@ -152,7 +152,7 @@ impl Parser {
             }
             _ => self.fail(
                 &format!("expected {what}"),
-                "write a word, or quote what is none: `\"Odd Name\"`",
+                "write an identifier, or quote the name: `\"Odd Name\"`",
             ),
         }
     }

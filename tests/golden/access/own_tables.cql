@@ -33,11 +33,11 @@ SELECT * FROM system.role_permissions WHERE role = 'staff';
 @as ann UPDATE system.config SET value = 'none' WHERE name = 'audit';
 -- error UNAUTHORIZED: Only superusers can change options [errors#unauthorized]
 UPDATE system.roles SET is_superuser = true WHERE role = 'ann';
--- error UNAUTHORIZED: system.roles belongs to the node and is not user-modifiable (line 1:7 'system.roles') [errors#write]
+-- error UNAUTHORIZED: system.roles is a system table and is not user-modifiable (line 1:7 'system.roles') [errors#write]
 DROP TABLE system.roles;
 -- error UNAUTHORIZED: system keyspace is not user-modifiable. (line 1:11 'system') [errors#unauthorized]
 TRUNCATE system.audit_log;
--- error UNAUTHORIZED: system.audit_log belongs to the node and is not user-modifiable (line 1:9 'system.audit_log') [errors#unauthorized]
+-- error UNAUTHORIZED: system.audit_log is a system table and is not user-modifiable (line 1:9 'system.audit_log') [errors#unauthorized]
 SELECT connection_stage, ssl_enabled FROM system_views.clients WHERE username = 'ann' ALLOW FILTERING;
 -- connection_stage text | ssl_enabled boolean
 -- 'ready'               | false
@@ -69,7 +69,7 @@ LOGIN bob $PASSWORD-wrong;
 @as bob SELECT * FROM a;
 -- error UNAUTHORIZED: User bob has no SELECT permission on <table $KS.a> or any of its parents [errors#unauthorized]
 @as bob TRUNCATE system.audit_log;
--- error UNAUTHORIZED: system.audit_log belongs to the node and is not user-modifiable (line 1:9 'system.audit_log') [errors#unauthorized]
+-- error UNAUTHORIZED: system.audit_log is a system table and is not user-modifiable (line 1:9 'system.audit_log') [errors#unauthorized]
 @as bob EXPLAIN LIST ROLES;
 -- error INVALID: LIST ROLES has no plan to explain (line 1:0 'EXPLAIN LIST ROLES') [errors#invalid]
 @as bob ALTER USER bob WITH PASSWORD '$PASSWORD';

@@ -230,12 +230,12 @@ GRANT MODIFY ON lists TO writer;
 @as writer UPDATE lists SET l[0] = 8 WHERE p = 1;
 -- ok
 @as writer UPDATE lists SET l[5] = 0 WHERE p = 1;
--- error INVALID: List index 5 out of bound (line 1:19 '5'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 5 out of bound (line 1:19 '5'); list indexes start at 0 [errors#invalid]
 @as writer DELETE l[5] FROM lists WHERE p = 2;
--- error INVALID: List index 5 out of bound (line 1:9 '5'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 5 out of bound (line 1:9 '5'); list indexes start at 0 [errors#invalid]
 @as writer UPDATE lists USING TIMESTAMP 1 SET l = l - [9], l[1] = 0 WHERE p = 1;
 -- differs from Cassandra: Without `SELECT`, a statement cannot both remove by value from a list and name an index of it: its error would tell whether the value was there.
--- error UNAUTHORIZED: removing by value and by index from one list needs the SELECT permission (line 1:50 '1'); use two statements [errors#unauthorized]
+-- error UNAUTHORIZED: removing elements by value and by index from the same list requires the SELECT permission (line 1:50 '1'); use two statements [errors#unauthorized]
 SELECT l FROM lists;
 -- l list<int>
 -- [8, 9]

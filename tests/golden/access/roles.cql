@@ -66,7 +66,7 @@ CREATE ROLE typo WITH PASSWORD = $PASSWORD;
 CREATE ROLE typo WITH PASWORD = '$PASSWORD';
 -- error SYNTAX_ERROR: line 1:22 expected PASSWORD, HASHED, LOGIN, SUPERUSER, OPTIONS or ACCESS but found 'PASWORD'; did you mean PASSWORD? [errors#syntax]
 CREATE ROLE typo WITH PASSWORD = '$PASSWORD;
--- error SYNTAX_ERROR: line 1:33 this string has no closing quote; one inside of it is written twice [errors#syntax]
+-- error SYNTAX_ERROR: line 1:33 unterminated string; to include a quote, double it [errors#syntax]
 
 # Roles are granted to roles, without circles.
 GRANT staff TO ann;

@@ -131,9 +131,9 @@ SELECT i + (int) null FROM t;
 -- i + (int)NULL int
 -- null
 SELECT i + null FROM t;
--- error INVALID: Ambiguous operation with NULL (line 1:11 'null'); write its type before it, as (int) ? [errors#selection]
+-- error INVALID: Ambiguous operation with NULL (line 1:11 'null'); add a type hint, such as (int) ? [errors#selection]
 PREPARE marked AS SELECT i + ? FROM t;
--- error INVALID: Ambiguous operation with ? (line 1:11 '?'); write its type before it, as (int) ? [errors#selection]
+-- error INVALID: Ambiguous operation with ? (line 1:11 '?'); add a type hint, such as (int) ? [errors#selection]
 PREPARE hinted AS SELECT i + (int) ? FROM t;
 -- prepared ([selection] int)
 -- returns (i + (int)? int)

@@ -121,7 +121,7 @@ SELECT v FROM t WHERE pk = 1 ORDER BY b;
 SELECT v FROM t WHERE pk = 1 ORDER BY a ASC, b DESC;
 -- error INVALID: Unsupported order by relation: it must be the clustering order or its exact reverse (line 1:45 'b') [errors#order-by]
 SELECT v FROM t WHERE v = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'v = 1'); or keep the rows in a table with PRIMARY KEY ((v), pk, a, b, c) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'v = 1'); or store the rows in a table with PRIMARY KEY ((v), pk, a, b, c) [errors#filtering]
 SELECT v FROM t WHERE pk = 1 AND a = null;
 -- error INVALID: Invalid null value in condition for column a [errors#invalid]
 CREATE TABLE d (pk int, a int, b text, v int, PRIMARY KEY (pk, a, b)) WITH CLUSTERING ORDER BY (a DESC, b ASC);

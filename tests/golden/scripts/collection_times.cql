@@ -55,7 +55,7 @@ SELECT l FROM t WHERE id = 2;
 -- l list<int>
 -- [100, 1, 2, 5]
 UPDATE t SET l[50] = 1 WHERE id = 2;
--- error INVALID: List index 50 out of bound, list has size 4 (line 1:15 '50'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 50 out of bound, list has size 4 (line 1:15 '50'); list indexes start at 0 [errors#invalid]
 UPDATE t SET m[null] = 1 WHERE id = 2;
 -- error INVALID: Invalid null map key [errors#invalid]
 UPDATE t SET m['k'] = null WHERE id = 2;

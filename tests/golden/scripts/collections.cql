@@ -50,7 +50,7 @@ INSERT INTO t (id, l) VALUES (3, {1});
 INSERT INTO t (id, s) VALUES (3, [1]);
 -- error INVALID: Invalid list literal for s of type set<text> (line 1:33 '[1]') [errors#value]
 UPDATE t SET fl = fl + [2] WHERE id = 1;
--- error INVALID: Invalid operation (+) for column fl of type frozen<list<int>> (line 1:13 'fl'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
+-- error INVALID: Invalid operation (+) for column fl of type frozen<list<int>> (line 1:13 'fl'); only elements of non-frozen collections and fields of non-frozen user types can be updated individually [errors#write]
 UPDATE t SET l += [9] WHERE id = 4;
 -- ok
 UPDATE t SET s += {'q'} WHERE id = 4;

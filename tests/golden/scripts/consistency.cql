@@ -1,7 +1,7 @@
 # Three replicas on one node: ONE is served, more is not available.
 CREATE KEYSPACE IF NOT EXISTS $KS_three WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3};
 -- created keyspace $KS_three
--- warning: keyspace $KS_three asks for 3 copies of each row, and there is 1 node; a table created now has 1 replica, also after nodes join, so QUORUM stays UNAVAILABLE until it is created anew
+-- warning: keyspace $KS_three has replication factor 3, but there is 1 node; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
 CREATE TABLE $KS_three.t (id int PRIMARY KEY, v int);
 -- created table $KS_three.t
 -- warning: the table has 1 replica, and keyspace $KS_three asks for 3: it gets no more when nodes join, so QUORUM stays UNAVAILABLE until it is created anew

@@ -48,7 +48,7 @@ SELECT column_name, kind, position, type, clustering_order FROM system_schema.co
 -- 'v'              | 'regular'       | -1           | 'int'     | 'none'
 -- 'w'              | 'regular'       | -1           | 'text'    | 'none'
 CREATE TABLE nopk (id int, v int);
--- error INVALID: No PRIMARY KEY specified (exactly one required) (line 1:13 'nopk'); add PRIMARY KEY (column, ...) behind the columns [errors#definition]
+-- error INVALID: No PRIMARY KEY specified (exactly one required) (line 1:13 'nopk'); add PRIMARY KEY (column, ...) after the columns [errors#definition]
 CREATE TABLE two (id int PRIMARY KEY, v int PRIMARY KEY);
 -- error INVALID: Multiple PRIMARY KEYs specified (exactly one required) (line 1:38 'v') [errors#definition]
 CREATE TABLE dupcol (id int PRIMARY KEY, v int, v text);
@@ -58,7 +58,7 @@ CREATE TABLE badtype (id int PRIMARY KEY, v nosuch);
 CREATE TABLE badkey (id int, PRIMARY KEY (nope));
 -- error INVALID: Unknown column 'nope' referenced in PRIMARY KEY for table 'badkey' (line 1:42 'nope') [errors#definition]
 CREATE TABLE dur (id duration PRIMARY KEY);
--- error INVALID: duration type is not supported for PRIMARY KEY column 'id' (line 1:18 'id'); durations have no order [errors#definition]
+-- error INVALID: duration type is not supported for PRIMARY KEY column 'id' (line 1:18 'id'); durations are not ordered [errors#definition]
 CREATE TABLE badorder (a int, b int, PRIMARY KEY (a, b)) WITH CLUSTERING ORDER BY (c DESC);
 -- error INVALID: Only clustering key columns can be defined in CLUSTERING ORDER directive: c is not one (line 1:83 'c') [errors#definition]
 CREATE TABLE badttl (a int PRIMARY KEY) WITH default_time_to_live = -1;
@@ -79,7 +79,7 @@ SELECT * FROM "MixedCase";
 -- Id int | select text
 -- 1      | 'x'
 SELECT * FROM MixedCase;
--- error INVALID: unconfigured table mixedcase (line 1:14 'MixedCase'); write "MixedCase", in double quotes, if you mean that one [errors#unknown-table]
+-- error INVALID: unconfigured table mixedcase (line 1:14 'MixedCase'); write "MixedCase", in double quotes, to match its case [errors#unknown-table]
 CREATE KEYSPACE nostrategy WITH replication = {'class': 'NoStrategy'};
 -- error CONFIG_ERROR: Unable to find replication strategy class 'NoStrategy' (line 1:32 'replication'); choose one of NetworkTopologyStrategy, SimpleStrategy, EverywhereStrategy [errors#definition]
 CREATE KEYSPACE norep;
@@ -96,7 +96,7 @@ DROP TABLE system.local;
 -- error UNAUTHORIZED: system keyspace is not user-modifiable. (line 1:11 'system') [errors#unauthorized]
 INSERT INTO system.local (key) VALUES ('x');
 -- differs from Cassandra: System tables are not written by statements.
--- error UNAUTHORIZED: system.local belongs to the node and is not user-modifiable (line 1:12 'system.local') [errors#write]
+-- error UNAUTHORIZED: system.local is a system table and is not user-modifiable (line 1:12 'system.local') [errors#write]
 USE nosuchkeyspace;
 -- error INVALID: Keyspace 'nosuchkeyspace' does not exist (line 1:4 'nosuchkeyspace') [errors#unknown-keyspace]
 SELECT * FROM nosuchkeyspace.t;

@@ -1,21 +1,21 @@
 # Tables and types: what is accepted, and the codes of what is refused.
 # names
 CREATE TABLE "a-b" (k int PRIMARY KEY);
--- error CONFIG_ERROR: a table is called by 1 to 222 letters, digits and underscores (got "a-b") (line 1:13 '"a-b"') [errors#definition]
+-- error CONFIG_ERROR: a table name must consist of 1 to 222 letters, digits and underscores (got "a-b") (line 1:13 '"a-b"') [errors#definition]
 CREATE TABLE "é" (k int PRIMARY KEY);
--- error CONFIG_ERROR: a table is called by 1 to 222 letters, digits and underscores (got "é") (line 1:13 '"é"') [errors#definition]
+-- error CONFIG_ERROR: a table name must consist of 1 to 222 letters, digits and underscores (got "é") (line 1:13 '"é"') [errors#definition]
 CREATE TABLE "a b" (k int PRIMARY KEY);
--- error CONFIG_ERROR: a table is called by 1 to 222 letters, digits and underscores (got "a b") (line 1:13 '"a b"') [errors#definition]
+-- error CONFIG_ERROR: a table name must consist of 1 to 222 letters, digits and underscores (got "a b") (line 1:13 '"a b"') [errors#definition]
 CREATE TABLE a12345678901234567890123456789012345678901234567 (k int PRIMARY KEY);
 -- created table $KS.a12345678901234567890123456789012345678901234567
 CREATE TABLE a123456789012345678901234567890123456789012345678 (k int PRIMARY KEY);
 -- created table $KS.a123456789012345678901234567890123456789012345678
 CREATE KEYSPACE $KS_a1234567890123456789012345678901234567890123 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
--- error INVALID: a keyspace is called by 1 to 48 letters, digits and underscores (got "$KS_a1234567890123456789012345678901234567890123") (line 1:16 '$KS_a12345678901234567890...') [errors#definition]
+-- error INVALID: a keyspace name must consist of 1 to 48 letters, digits and underscores (got "$KS_a1234567890123456789012345678901234567890123") (line 1:16 '$KS_a12345678901234567890...') [errors#definition]
 DROP KEYSPACE $KS_a1234567890123456789012345678901234567890123;
 -- error INVALID: Keyspace '$KS_a1234567890123456789012345678901234567890123' doesn't exist (line 1:14 '$KS_a12345678901234567890...') [errors#definition]
 CREATE KEYSPACE "a-b" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
--- error INVALID: a keyspace is called by 1 to 48 letters, digits and underscores (got "a-b") (line 1:16 '"a-b"') [errors#definition]
+-- error INVALID: a keyspace name must consist of 1 to 48 letters, digits and underscores (got "a-b") (line 1:16 '"a-b"') [errors#definition]
 CREATE KEYSPACE "" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
 -- error SYNTAX_ERROR: line 1:16 a name cannot be empty [errors#syntax]
 CREATE TYPE "a-b" (a int);
@@ -44,7 +44,7 @@ CREATE TYPE vector (a int);
 -- created type $KS.vector
 CREATE TYPE "int" (a int);
 -- differs from Cassandra: A user type cannot have the name of a type of the language, not even in quotes.
--- error INVALID: int is a type of the language (line 1:21 'int') [errors#definition]
+-- error INVALID: int is a built-in type (line 1:21 'int') [errors#definition]
 CREATE TYPE "interval" (a int);
 -- created type $KS.interval
 CREATE TYPE empty (a int);
@@ -77,13 +77,13 @@ BEGIN BATCH USING TTL 5 INSERT INTO t (k) VALUES (1); APPLY BATCH;
 CREATE TABLE c1 (k int PRIMARY KEY) WITH comment = 'a' AND comment = 'b';
 -- error SYNTAX_ERROR: Multiple definitions for property 'comment' (line 1:59 'comment') [errors#definition]
 CREATE TABLE c2 (k frozen<int> PRIMARY KEY);
--- error SYNTAX_ERROR: Invalid type frozen<int>: not a type: expected a collection, tuple or user type inside frozen<> at character 7 [errors#definition]
+-- error SYNTAX_ERROR: Invalid type frozen<int>: invalid type: expected a collection, tuple or user type inside frozen<> at character 7 [errors#definition]
 CREATE TABLE c3 (k int PRIMARY KEY, v frozen<text>);
--- error SYNTAX_ERROR: Invalid type frozen<text>: not a type: expected a collection, tuple or user type inside frozen<> at character 7 [errors#definition]
+-- error SYNTAX_ERROR: Invalid type frozen<text>: invalid type: expected a collection, tuple or user type inside frozen<> at character 7 [errors#definition]
 CREATE TABLE c4 (k int PRIMARY KEY, v frozen<frozen<list<int>>>);
 -- created table $KS.c4
 CREATE TABLE c5 (k int PRIMARY KEY, v list<frozen<int>>);
--- error SYNTAX_ERROR: Invalid type list<frozen<int>>: not a type: expected a collection, tuple or user type inside frozen<> at character 12 [errors#definition]
+-- error SYNTAX_ERROR: Invalid type list<frozen<int>>: invalid type: expected a collection, tuple or user type inside frozen<> at character 12 [errors#definition]
 CREATE TABLE c6 (k int PRIMARY KEY, v frozen<tuple<int>>);
 -- created table $KS.c6
 CREATE TABLE c7 (k int PRIMARY KEY, v list<list<int>>);
@@ -97,9 +97,9 @@ CREATE TABLE c10 (k int PRIMARY KEY, v map<duration, int>);
 CREATE TABLE c11 (k int PRIMARY KEY, v map<int, duration>);
 -- created table $KS.c11
 CREATE TABLE c12 (k duration PRIMARY KEY);
--- error INVALID: duration type is not supported for PRIMARY KEY column 'k' (line 1:18 'k'); durations have no order [errors#definition]
+-- error INVALID: duration type is not supported for PRIMARY KEY column 'k' (line 1:18 'k'); durations are not ordered [errors#definition]
 CREATE TABLE c13 (k int, c duration, PRIMARY KEY (k, c));
--- error INVALID: duration type is not supported for PRIMARY KEY column 'c' (line 1:53 'c'); durations have no order [errors#definition]
+-- error INVALID: duration type is not supported for PRIMARY KEY column 'c' (line 1:53 'c'); durations are not ordered [errors#definition]
 CREATE TABLE c14 (k list<int> PRIMARY KEY);
 -- error INVALID: Invalid non-frozen collection type list<int> for PRIMARY KEY column 'k' (line 1:18 'k'); write frozen<list<int>> [errors#definition]
 CREATE TABLE c15 (k frozen<list<int>> PRIMARY KEY);
@@ -115,7 +115,7 @@ CREATE TABLE c19 (k int PRIMARY KEY, v list<u1>);
 CREATE TABLE c20 (k int PRIMARY KEY, v u4);
 -- error INVALID: Non-frozen UDTs with nested non-frozen collections are not supported for column v (line 1:37 'v'); write frozen<u4> [errors#definition]
 CREATE TABLE c22 (k int PRIMARY KEY, v vector<int, 0>);
--- error INVALID: a vector has 1 to 65535 dimensions (line 1:51 '0') [errors#definition]
+-- error INVALID: a vector must have 1 to 65535 dimensions (line 1:51 '0') [errors#definition]
 CREATE TABLE c23 (k int PRIMARY KEY, v vector<int, 3>);
 -- created table $KS.c23
 CREATE TABLE c24 (k int PRIMARY KEY, v vector<text, 3>);
@@ -139,7 +139,7 @@ CREATE TABLE c33 (k int static, c int, PRIMARY KEY (k, c));
 CREATE TABLE c34 (k int, c int static, PRIMARY KEY (k, c));
 -- error INVALID: Static column 'c' cannot be part of the PRIMARY KEY (line 1:55 'c') [errors#definition]
 CREATE TABLE c35 (k int);
--- error INVALID: No PRIMARY KEY specified (exactly one required) (line 1:13 'c35'); add PRIMARY KEY (column, ...) behind the columns [errors#definition]
+-- error INVALID: No PRIMARY KEY specified (exactly one required) (line 1:13 'c35'); add PRIMARY KEY (column, ...) after the columns [errors#definition]
 CREATE TABLE c36 (k int PRIMARY KEY, c int PRIMARY KEY);
 -- error INVALID: Multiple PRIMARY KEYs specified (exactly one required) (line 1:37 'c') [errors#definition]
 CREATE TABLE c37 (k int PRIMARY KEY, c int, PRIMARY KEY (c));
@@ -178,9 +178,9 @@ CREATE TABLE o3 (a int, b int, PRIMARY KEY (a, b)) WITH CLUSTERING ORDER BY (b D
 CREATE TABLE o4 (a int, b int, PRIMARY KEY (a, b)) WITH CLUSTERING ORDER BY (b DESC, b DESC);
 -- error INVALID: Duplicate column 'b' in CLUSTERING ORDER BY clause for table 'o4' (line 1:85 'b') [errors#definition]
 CREATE TABLE o5 (a int, b int, c int, PRIMARY KEY (a, b, c)) WITH CLUSTERING ORDER BY (c DESC);
--- error INVALID: CLUSTERING ORDER BY names the first clustering columns, in the order of the key; the key has b, c [errors#definition]
+-- error INVALID: CLUSTERING ORDER BY must list a prefix of the clustering columns, in primary key order; the key has b, c [errors#definition]
 CREATE TABLE o6 (a int, b int, c int, PRIMARY KEY (a, b, c)) WITH CLUSTERING ORDER BY (c DESC, b DESC);
--- error INVALID: CLUSTERING ORDER BY names the first clustering columns, in the order of the key; the key has b, c [errors#definition]
+-- error INVALID: CLUSTERING ORDER BY must list a prefix of the clustering columns, in primary key order; the key has b, c [errors#definition]
 CREATE TABLE o7 (a int, b int, c int, PRIMARY KEY (a, b)) WITH CLUSTERING ORDER BY (c DESC);
 -- error INVALID: Only clustering key columns can be defined in CLUSTERING ORDER directive: c is not one (line 1:84 'c') [errors#definition]
 CREATE TABLE o8 (a int, b int, c int, PRIMARY KEY (a, b)) WITH CLUSTERING ORDER BY (a DESC);
@@ -219,7 +219,7 @@ ALTER TABLE t ADD a6 int PRIMARY KEY;
 ALTER TABLE t ADD x nosuch;
 -- error INVALID: unknown type 'nosuch' (line 1:20 'nosuch') [errors#definition]
 ALTER TABLE t ADD x frozen<int>;
--- error SYNTAX_ERROR: Invalid type frozen<int>: not a type: expected a collection, tuple or user type inside frozen<> at character 7 [errors#definition]
+-- error SYNTAX_ERROR: Invalid type frozen<int>: invalid type: expected a collection, tuple or user type inside frozen<> at character 7 [errors#definition]
 ALTER TABLE t ADD x duration;
 -- updated table $KS.t
 ALTER TABLE t ADD y list<duration>;

@@ -51,13 +51,13 @@ EXECUTE single ([]);
 -- v int
 -- (no rows)
 SELECT v FROM t WHERE dd > 1m ALLOW FILTERING;
--- error INVALID: Slice restrictions are not supported on dd: durations have no order (line 1:22 'dd > 1m') [errors#where]
+-- error INVALID: Slice restrictions are not supported on dd: durations are not ordered (line 1:22 'dd > 1m') [errors#where]
 SELECT v FROM t WHERE td <= (1, 1h) ALLOW FILTERING;
--- error INVALID: Slice restrictions are not supported on td: durations have no order (line 1:22 'td <= (1, 1h)') [errors#where]
+-- error INVALID: Slice restrictions are not supported on td: durations are not ordered (line 1:22 'td <= (1, 1h)') [errors#where]
 SELECT v FROM t WHERE ld < [1m] ALLOW FILTERING;
--- error INVALID: Slice restrictions are not supported on ld: durations have no order (line 1:22 'ld < [1m]') [errors#where]
+-- error INVALID: Slice restrictions are not supported on ld: durations are not ordered (line 1:22 'ld < [1m]') [errors#where]
 SELECT v FROM t WHERE fud >= {a: 1m} ALLOW FILTERING;
--- error INVALID: Slice restrictions are not supported on fud: durations have no order (line 1:22 'fud >= {a: 1m}') [errors#where]
+-- error INVALID: Slice restrictions are not supported on fud: durations are not ordered (line 1:22 'fud >= {a: 1m}') [errors#where]
 SELECT v FROM t WHERE dd = 1h ALLOW FILTERING;
 -- v int
 -- 1

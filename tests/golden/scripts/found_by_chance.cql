@@ -21,7 +21,7 @@ SELECT (decimal) 1.5 % (decimal) 2.25 AS a, (decimal) 23 % (decimal) 2.25 AS b F
 -- a decimal | b decimal
 -- 1.5       | 0.5
 SELECT (double) NaN - (decimal) 1 FROM t;
--- error FUNCTION_FAILURE: the operation 'double - decimal' failed: the number has no value of type decimal [errors#function]
+-- error FUNCTION_FAILURE: the operation 'double - decimal' failed: the number cannot be represented as decimal [errors#function]
 SELECT similarity_dot_product((vector<float, 1>) [3e38], [1.5]) AS a FROM t;
 -- a float
 -- Infinity

@@ -8,9 +8,9 @@ INSERT INTO t (p, c, b) VALUES (1, 1, CAST(3 AS bigint));
 INSERT INTO t (p, c, v) VALUES (1, 1, CAST('3' AS int));
 -- error INVALID: '3' of type ascii cannot be cast to int (line 1:38 'CAST('3' AS int)') [errors#value]
 INSERT INTO t (p, c, v) VALUES (1, 1, CAST(? AS int));
--- error INVALID: Ambiguous operation with ? (line 1:43 '?'); write its type before it, as (int) ? [errors#value]
+-- error INVALID: Ambiguous operation with ? (line 1:43 '?'); add a type hint, such as (int) ? [errors#value]
 INSERT INTO t (p, c, v) VALUES (1, 1, CAST(null AS int));
--- error INVALID: Ambiguous operation with NULL (line 1:43 'null'); write its type before it, as (int) ? [errors#value]
+-- error INVALID: Ambiguous operation with NULL (line 1:43 'null'); add a type hint, such as (int) ? [errors#value]
 UPDATE t SET v = CAST(7.9 AS int) WHERE p = 1 AND c = 3;
 -- ok
 SELECT c, v, b FROM t WHERE p = CAST(1.5 AS int);
@@ -54,7 +54,7 @@ SELECT v, mask_hash(v), mask_hash(v, 'MD5'), mask_hash(v, 'SHA-1'), mask_hash(v,
 --   0xa40dc8ca42102b7db12aeeae5f5d91a964a588a0
 --   0x88185d128d9922e0e6bcd32b07b6c7f20f27968eab447a1d8d1cdf250f79f7d3
 SELECT mask_hash(v, 'nosuch') FROM t WHERE p = 1 AND c = 2;
--- error INVALID: Hash algorithm not found: nosuch; write MD5, SHA-1, SHA-256 or another of SHA-2 or SHA-3 [errors#function]
+-- error INVALID: Hash algorithm not found: nosuch; use MD5, SHA-1, SHA-256 or another SHA-2 or SHA-3 algorithm [errors#function]
 SELECT to_date((timestamp) '1969-12-31 23:59Z'), to_date((timestamp) '1969-12-31'), CAST((timestamp) '1969-12-30 12:00Z' AS date) FROM t LIMIT 1;
 -- each row:
 --   system.to_date((timestamp)'1969-12-31 23:59Z') date

@@ -54,7 +54,7 @@ SELECT d FROM t WHERE id = 2;
 -- 0.12345678901234567890
 
 INSERT INTO t JSON '{"id": 1, "Name": "a"}';
--- error INVALID: JSON values map contains unrecognized column: name (line 1:19 ''{"id": 1, "Name": "a"}''); write "Name", in double quotes, if you mean that one [errors#json]
+-- error INVALID: JSON values map contains unrecognized column: name (line 1:19 ''{"id": 1, "Name": "a"}''); write "Name", in double quotes, to match its case [errors#json]
 INSERT INTO t JSON '{"d": 1}';
 -- error INVALID: Invalid null value in condition for column id [errors#invalid]
 INSERT INTO t JSON '{"id": 1.5}';
@@ -62,7 +62,7 @@ INSERT INTO t JSON '{"id": 1.5}';
 INSERT INTO t JSON '{"id": 2147483648}';
 -- error INVALID: Error decoding JSON value for id: Unable to make int from '2147483648': expected an integer within the range of the type (line 1:19 ''{"id": 2147483648}'') [errors#json]
 INSERT INTO t JSON '{"id": 1, "b": "cafe"}';
--- error INVALID: Error decoding JSON value for b: a blob begins with 0x, unlike cafe (line 1:19 ''{"id": 1, "b": "cafe"}'') [errors#json]
+-- error INVALID: Error decoding JSON value for b: a blob must start with 0x, got cafe (line 1:19 ''{"id": 1, "b": "cafe"}'') [errors#json]
 INSERT INTO t JSON '{"id": 1, "t": [1]}';
 -- error INVALID: Error decoding JSON value for t: expected 2 items for a value of type frozen<tuple<int, duration>>, but got 1 (line 1:19 ''{"id": 1, "t": [1]}'') [errors#json]
 INSERT INTO t JSON '{"id": 1, "m": {"[null]": "2020-01-01"}}';
@@ -72,4 +72,4 @@ INSERT INTO t JSON '{"id": 1';
 INSERT INTO t JSON 'null';
 -- error INVALID: Could not decode JSON string as a map: invalid type: null, expected a map at line 1 column 4 (line 1:19 ''null'') [errors#json]
 SELECT from_json("Name") FROM t;
--- error INVALID: from_json() takes one text, and cannot be used where its type is not known (line 1:7 'from_json'); write its type before it, as (int) from_json(?) [errors#function]
+-- error INVALID: from_json() takes one text argument and cannot be used where its result type is unknown (line 1:7 'from_json'); add a type hint, such as (int) from_json(?) [errors#function]

@@ -26,13 +26,13 @@ DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3};
 -- created keyspace $KS_1
--- warning: keyspace $KS_1 asks for 3 copies of each row, and there is 1 node; a table created now has 1 replica, also after nodes join, so QUORUM stays UNAVAILABLE until it is created anew
+-- warning: keyspace $KS_1 has replication factor 3, but there is 1 node; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
 SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = '$KS_1';
 -- replication map<text, text>
 -- {'class': 'org.apache.cassandra.locator.SimpleStrategy', 'replication_factor': '3'}
 ALTER KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 5};
 -- updated keyspace $KS_1
--- warning: keyspace $KS_1 asks for 5 copies of each row, and there is 1 node; a table created now has 1 replica, also after nodes join, so QUORUM stays UNAVAILABLE until it is created anew
+-- warning: keyspace $KS_1 has replication factor 5, but there is 1 node; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
 DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1, 'x': 1};
@@ -48,7 +48,7 @@ DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 2};
 -- created keyspace $KS_1
--- warning: keyspace $KS_1 asks for 2 copies of each row, and there is 1 node in datacenter1; a table created now has 1 replica, also after nodes join, so QUORUM stays UNAVAILABLE until it is created anew
+-- warning: keyspace $KS_1 has replication factor 2, but there is 1 node in datacenter1; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
 SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = '$KS_1';
 -- replication map<text, text>
 -- {'class': 'org.apache.cassandra.locator.NetworkTopologyStrategy', 'datacenter1': '2'}
@@ -56,11 +56,11 @@ DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 3};
 -- created keyspace $KS_1
--- warning: keyspace $KS_1 asks for 3 copies of each row, and there is 1 node in datacenter1; a table created now has 1 replica, also after nodes join, so QUORUM stays UNAVAILABLE until it is created anew
+-- warning: keyspace $KS_1 has replication factor 3, but there is 1 node in datacenter1; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
 DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NetworkTopologyStrategy', 'dc1': 3};
--- error CONFIG_ERROR: there is no data center 'dc1' (line 1:98 ''dc1''); there is datacenter1 [errors#definition]
+-- error CONFIG_ERROR: unknown data center 'dc1' (line 1:98 ''dc1''); known data centers: datacenter1 [errors#definition]
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 0};
 -- error CONFIG_ERROR: Configuration for at least one datacenter must be present (line 1:47 'replication') [errors#definition]
 SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = '$KS_1';
@@ -87,11 +87,11 @@ ALTER KEYSPACE nosuchks WITH durable_writes = true;
 ALTER KEYSPACE IF EXISTS nosuchks WITH durable_writes = true;
 -- ok
 ALTER KEYSPACE $KS;
--- error SYNTAX_ERROR: ALTER KEYSPACE changes nothing without WITH [errors#definition]
+-- error SYNTAX_ERROR: ALTER KEYSPACE requires a WITH clause [errors#definition]
 ALTER KEYSPACE $KS WITH nope = 1;
 -- error SYNTAX_ERROR: Unknown property 'nope' (line 1:44 'nope') [errors#definition]
 ALTER KEYSPACE $KS WITH replication = {'class': 'NetworkTopologyStrategy', 'dc1': 3};
--- error CONFIG_ERROR: there is no data center 'dc1' (line 1:95 ''dc1''); there is datacenter1 [errors#definition]
+-- error CONFIG_ERROR: unknown data center 'dc1' (line 1:95 ''dc1''); known data centers: datacenter1 [errors#definition]
 ALTER KEYSPACE $KS WITH replication = {'class': 'LocalStrategy'};
 -- error INVALID: Unable to use given strategy class: LocalStrategy is reserved for internal use. (line 1:44 'replication') [errors#definition]
 DROP KEYSPACE IF EXISTS $KS_1;
@@ -100,10 +100,10 @@ DROP KEYSPACE IF EXISTS $KS_1;
 # Without a factor, that of before stays.
 CREATE KEYSPACE $KS_kept WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2};
 -- created keyspace $KS_kept
--- warning: keyspace $KS_kept asks for 2 copies of each row, and there is 1 node; a table created now has 1 replica, also after nodes join, so QUORUM stays UNAVAILABLE until it is created anew
+-- warning: keyspace $KS_kept has replication factor 2, but there is 1 node; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
 ALTER KEYSPACE $KS_kept WITH replication = {'class': 'SimpleStrategy'} AND durable_writes = false;
 -- updated keyspace $KS_kept
--- warning: keyspace $KS_kept asks for 2 copies of each row, and there is 1 node; a table created now has 1 replica, also after nodes join, so QUORUM stays UNAVAILABLE until it is created anew
+-- warning: keyspace $KS_kept has replication factor 2, but there is 1 node; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
 SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = '$KS_kept';
 -- replication map<text, text>
 -- {'class': 'org.apache.cassandra.locator.SimpleStrategy', 'replication_factor': '2'}
@@ -112,4 +112,4 @@ DROP KEYSPACE $KS_kept;
 ALTER KEYSPACE system_auth WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1};
 -- differs from Cassandra: `ALTER KEYSPACE` of `system_auth`, `system_traces` and `system_distributed` changes nothing, and a warning says so: every node has all roles and traces.
 -- ok
--- warning: system_auth needs no replication: every node has all roles and traces. Nothing was changed
+-- warning: system_auth needs no replication settings: every node stores all roles and traces. Nothing was changed

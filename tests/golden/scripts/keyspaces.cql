@@ -26,7 +26,7 @@ CREATE KEYSPACE $KS_bad3 WITH replication = {'class': 'SimpleStrategy', 'replica
 CREATE KEYSPACE $KS_bad4 WITH replication = {'replication_factor': 1};
 -- error CONFIG_ERROR: Missing replication strategy class (line 1:43 'replication') [errors#definition]
 CREATE KEYSPACE $KS_bad5 WITH replication = {'class': 'NetworkTopologyStrategy', 'nosuchdc': 1};
--- error CONFIG_ERROR: there is no data center 'nosuchdc' (line 1:94 ''nosuchdc''); there is datacenter1 [errors#definition]
+-- error CONFIG_ERROR: unknown data center 'nosuchdc' (line 1:94 ''nosuchdc''); known data centers: datacenter1 [errors#definition]
 CREATE KEYSPACE $KS_bad6 WITH nope = 1;
 -- error SYNTAX_ERROR: Unknown property 'nope' (line 1:43 'nope') [errors#definition]
 CREATE KEYSPACE $KS_b WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1};
@@ -60,6 +60,6 @@ DROP KEYSPACE $KS_b;
 DROP KEYSPACE IF EXISTS $KS_b;
 -- ok
 CREATE KEYSPACE "with space" WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1};
--- error INVALID: a keyspace is called by 1 to 48 letters, digits and underscores (got "with space") (line 1:16 '"with space"') [errors#definition]
+-- error INVALID: a keyspace name must consist of 1 to 48 letters, digits and underscores (got "with space") (line 1:16 '"with space"') [errors#definition]
 CREATE TABLE this_name_is_far_too_long_to_be_the_name_of_a_table_and_so_it_is_refused (id int PRIMARY KEY);
 -- created table $KS.this_name_is_far_too_long_to_be_the_name_of_a_table_and_so_it_is_refused

@@ -37,17 +37,17 @@ SELECT l, v FROM t WHERE id = 1;
 INSERT INTO t (id, l) VALUES (2, [1, 2, 3]);
 -- ok
 UPDATE t SET l[3] = 4 WHERE id = 2;
--- error INVALID: List index 3 out of bound, list has size 3 (line 1:15 '3'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 3 out of bound, list has size 3 (line 1:15 '3'); list indexes start at 0 [errors#invalid]
 UPDATE t SET l[-1] = 4 WHERE id = 2;
--- error INVALID: List index -1 out of bound, list has size 3 (line 1:15 '-1'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index -1 out of bound, list has size 3 (line 1:15 '-1'); list indexes start at 0 [errors#invalid]
 UPDATE t SET v = 5, l[9] = 4 WHERE id = 2;
--- error INVALID: List index 9 out of bound, list has size 3 (line 1:22 '9'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 9 out of bound, list has size 3 (line 1:22 '9'); list indexes start at 0 [errors#invalid]
 UPDATE t SET l[3] = null WHERE id = 2;
--- error INVALID: List index 3 out of bound, list has size 3 (line 1:15 '3'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 3 out of bound, list has size 3 (line 1:15 '3'); list indexes start at 0 [errors#invalid]
 DELETE l[3] FROM t WHERE id = 2;
--- error INVALID: List index 3 out of bound, list has size 3 (line 1:9 '3'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 3 out of bound, list has size 3 (line 1:9 '3'); list indexes start at 0 [errors#invalid]
 DELETE l[-1] FROM t WHERE id = 2;
--- error INVALID: List index -1 out of bound, list has size 3 (line 1:9 '-1'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index -1 out of bound, list has size 3 (line 1:9 '-1'); list indexes start at 0 [errors#invalid]
 UPDATE t SET l[null] = 4 WHERE id = 2;
 -- error INVALID: Invalid null value for list index (line 1:15 'null') [errors#invalid]
 DELETE l[null] FROM t WHERE id = 2;
@@ -99,7 +99,7 @@ UPDATE t SET l = l - 3 WHERE id = 3;
 UPDATE t SET l = l - [null] WHERE id = 3;
 -- error INVALID: null is not supported inside collections (line 1:22 'null') [errors#value]
 UPDATE t SET l = [3] - l WHERE id = 3;
--- error SYNTAX_ERROR: line 1:23 expected a value but found 'l'; a string is written 'l' [errors#syntax]
+-- error SYNTAX_ERROR: line 1:23 expected a value but found 'l'; write a string as 'l' [errors#syntax]
 SELECT l FROM t WHERE id = 3;
 -- l list<int>
 -- [3, 4]
@@ -194,7 +194,7 @@ SELECT l FROM t WHERE id = 5;
 -- l list<int>
 -- [7, 3]
 UPDATE t USING TTL 100000 SET l[0] = 8, l[9] = 9 WHERE id = 5;
--- error INVALID: List index 9 out of bound, list has size 2 (line 1:42 '9'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 9 out of bound, list has size 2 (line 1:42 '9'); list indexes start at 0 [errors#invalid]
 
 # Clustering columns, statics, IN.
 CREATE TABLE c (p int, c int, s list<int> static, l list<int>, v int, PRIMARY KEY (p, c));
@@ -301,19 +301,19 @@ SELECT l, v FROM t WHERE id = 6;
 EXECUTE set_one (0, unset, 6);
 -- ok
 EXECUTE set_one (9, unset, 6);
--- error INVALID: List index 9 out of bound, list has size 4 (line 1:15 '?'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 9 out of bound, list has size 4 (line 1:15 '?'); list indexes start at 0 [errors#invalid]
 EXECUTE set_one (unset, 1, 6);
 -- error INVALID: Invalid unset value for list index (line 1:15 '?') [errors#invalid]
 EXECUTE set_one (null, 1, 6);
 -- error INVALID: Invalid null value for list index (line 1:15 '?') [errors#invalid]
 EXECUTE set_one (9, 1, 6);
--- error INVALID: List index 9 out of bound, list has size 4 (line 1:15 '?'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 9 out of bound, list has size 4 (line 1:15 '?'); list indexes start at 0 [errors#invalid]
 EXECUTE delete_one (unset, 6);
 -- ok
 EXECUTE delete_one (null, 6);
 -- error INVALID: Invalid null value for list index (line 1:9 '?') [errors#invalid]
 EXECUTE delete_one (9, 6);
--- error INVALID: List index 9 out of bound, list has size 4 (line 1:9 '?'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 9 out of bound, list has size 4 (line 1:9 '?'); list indexes start at 0 [errors#invalid]
 EXECUTE delete_one (3, 6);
 -- ok
 SELECT l, v FROM t WHERE id = 6;
@@ -340,11 +340,11 @@ SELECT l FROM t WHERE id = 7;
 -- l list<int>
 -- [33, 4]
 BEGIN BATCH UPDATE t SET l = l + [5] WHERE id = 7; UPDATE t SET l[2] = 6 WHERE id = 7; APPLY BATCH;
--- error INVALID: List index 2 out of bound, list has size 2 (line 1:66 '2'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 2 out of bound, list has size 2 (line 1:66 '2'); list indexes start at 0 [errors#invalid]
 BEGIN BATCH INSERT INTO t (id, l) VALUES (8, [1]); UPDATE t SET l[0] = 2 WHERE id = 8; APPLY BATCH;
 -- error INVALID: Attempted to set an element on a list which is null (line 1:66 '0') [errors#invalid]
 BEGIN BATCH UPDATE t SET l = l + [5] WHERE id = 7; UPDATE t SET l[3] = 6 WHERE id = 7; APPLY BATCH;
--- error INVALID: List index 3 out of bound, list has size 2 (line 1:66 '3'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 3 out of bound, list has size 2 (line 1:66 '3'); list indexes start at 0 [errors#invalid]
 SELECT l FROM t WHERE id = 7;
 -- l list<int>
 -- [33, 4]
@@ -367,7 +367,7 @@ SELECT l, v FROM t WHERE id = 7;
 -- l list<int> | v int
 -- [9]         | 8
 BATCH LOGGED set_one (0, 5, 7), delete_one (7, 7);
--- error INVALID: List index 7 out of bound, list has size 1 (line 1:9 '?'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 7 out of bound, list has size 1 (line 1:9 '?'); list indexes start at 0 [errors#invalid]
 SELECT l FROM t WHERE id = 7;
 -- l list<int>
 -- [9]
@@ -408,11 +408,11 @@ CREATE TABLE f (id int PRIMARY KEY, fl frozen<list<int>>, lp list<frozen<pair>>,
 INSERT INTO f (id, fl, lp, ll, d) VALUES (1, [1], [{x: 1, y: 'a'}, {x: 2}], [[1], [2, 3]], [1.0, 2]);
 -- ok
 UPDATE f SET fl[0] = 2 WHERE id = 1;
--- error INVALID: Invalid operation ([]) for column fl of type frozen<list<int>> (line 1:13 'fl'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
+-- error INVALID: Invalid operation ([]) for column fl of type frozen<list<int>> (line 1:13 'fl'); only elements of non-frozen collections and fields of non-frozen user types can be updated individually [errors#write]
 UPDATE f SET fl = fl - [1] WHERE id = 1;
--- error INVALID: Invalid operation (-) for column fl of type frozen<list<int>> (line 1:13 'fl'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
+-- error INVALID: Invalid operation (-) for column fl of type frozen<list<int>> (line 1:13 'fl'); only elements of non-frozen collections and fields of non-frozen user types can be updated individually [errors#write]
 DELETE fl[0] FROM f WHERE id = 1;
--- error INVALID: Invalid operation ([]) for column fl of type frozen<list<int>> (line 1:7 'fl'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
+-- error INVALID: Invalid operation ([]) for column fl of type frozen<list<int>> (line 1:7 'fl'); only elements of non-frozen collections and fields of non-frozen user types can be updated individually [errors#write]
 UPDATE f SET lp[1] = {x: 3, y: 'b'}, ll = ll - [[1]] WHERE id = 1;
 -- ok
 UPDATE f SET lp = lp - [{x: 1, y: 'a'}], ll[0] = [9] WHERE id = 1;

@@ -101,7 +101,7 @@ SELECT v FROM t WHERE a IN (2, 1) ORDER BY b DESC, c DESC;
 -- '111'
 -- '211'
 @page 100 SELECT v FROM t WHERE a IN (2, 1) ORDER BY b DESC;
--- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client [errors#paging]
+-- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or remove one of them and sort on the client [errors#paging]
 PREPARE remove AS DELETE FROM t WHERE a IN ? AND b = ?;
 -- prepared (in(a) list<int>, b int)
 EXECUTE remove ([1, 2], 1);

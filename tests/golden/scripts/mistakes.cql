@@ -8,7 +8,7 @@ INSERT INTO s (p) VALUES (1);
 INSERT INTO s (c) VALUES (1);
 -- error INVALID: Some partition key parts are missing: p (line 1:0 'INSERT INTO s (c) VALUES (1)') [errors#write]
 INSERT INTO s (p, c) VALUES (1);
--- error INVALID: Unmatched column names/values (line 1:28 '(1)'); 2 columns are named, 1 values are given [errors#write]
+-- error INVALID: Unmatched column names/values (line 1:28 '(1)'); got 2 columns and 1 values [errors#write]
 INSERT INTO s (p, c, c) VALUES (1, 1, 1);
 -- error INVALID: The column names contains duplicates: c (line 1:21 'c') [errors#write]
 INSERT INTO s (p, c, nope) VALUES (1, 1, 1);
@@ -34,7 +34,7 @@ INSERT INTO s (p, c, v) VALUES (1, null, 1);
 UPDATE s SET v = 1 WHERE p = 1;
 -- error INVALID: Some clustering keys are missing: c (line 1:7 's') [errors#write]
 UPDATE s SET v = 1;
--- error SYNTAX_ERROR: expected WHERE: a write names its partitions (line 1:7 's'); add WHERE p = ... [errors#write]
+-- error SYNTAX_ERROR: expected WHERE: a write must specify its partition key (line 1:7 's'); add WHERE p = ... [errors#write]
 UPDATE s SET v = 1 WHERE c = 1;
 -- error INVALID: Some partition key parts are missing: p (line 1:0 'UPDATE s SET v = 1 WHERE c = 1') [errors#write]
 UPDATE s SET v = 1 WHERE p = 1 AND c = 1 AND v = 2;
@@ -58,9 +58,9 @@ UPDATE s SET st = 1 WHERE p = 1 AND c = 1;
 UPDATE s SET st = 1, v = 1 WHERE p = 1;
 -- error INVALID: Some clustering keys are missing: c (line 1:7 's') [errors#write]
 UPDATE s SET v = v + 1 WHERE p = 1 AND c = 1;
--- error INVALID: Invalid operation (+) for column v of type int (line 1:13 'v'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
+-- error INVALID: Invalid operation (+) for column v of type int (line 1:13 'v'); only elements of non-frozen collections and fields of non-frozen user types can be updated individually [errors#write]
 UPDATE s SET v += 1 WHERE p = 1 AND c = 1;
--- error INVALID: Invalid operation (+) for column v of type int (line 1:13 'v'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
+-- error INVALID: Invalid operation (+) for column v of type int (line 1:13 'v'); only elements of non-frozen collections and fields of non-frozen user types can be updated individually [errors#write]
 UPDATE s SET l = l + [1], l = l + [2] WHERE p = 1 AND c = 1;
 -- ok
 SELECT l FROM s WHERE p = 1 AND c = 1;
@@ -77,27 +77,27 @@ SELECT l FROM s WHERE p = 1 AND c = 1;
 -- l list<int>
 -- [5, 6, 4, 3, 1, 2]
 UPDATE s SET l[9] = 1 WHERE p = 1 AND c = 1;
--- error INVALID: List index 9 out of bound, list has size 6 (line 1:15 '9'); the first element has the index 0 [errors#invalid]
+-- error INVALID: List index 9 out of bound, list has size 6 (line 1:15 '9'); list indexes start at 0 [errors#invalid]
 UPDATE s SET m = [1] WHERE p = 1 AND c = 1;
 -- error INVALID: Invalid list literal for m of type map<int, int> (line 1:17 '[1]') [errors#value]
 UPDATE s SET m = m + 1 WHERE p = 1 AND c = 1;
 -- error INVALID: Invalid INTEGER constant (1) for "m" of type map<int, int> (line 1:21 '1') [errors#value]
 UPDATE s SET se[1] = 1 WHERE p = 1 AND c = 1;
--- error INVALID: Invalid operation ([]) for column se of type set<int> (line 1:13 'se'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
+-- error INVALID: Invalid operation ([]) for column se of type set<int> (line 1:13 'se'); only elements of non-frozen collections and fields of non-frozen user types can be updated individually [errors#write]
 UPDATE s SET fx.a = 1 WHERE p = 1 AND c = 1;
--- error INVALID: Invalid operation (.) for column fx of type frozen<u> (line 1:13 'fx'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
+-- error INVALID: Invalid operation (.) for column fx of type frozen<u> (line 1:13 'fx'); only elements of non-frozen collections and fields of non-frozen user types can be updated individually [errors#write]
 UPDATE s SET x.nope = 1 WHERE p = 1 AND c = 1;
 -- error INVALID: UDT column does not have a field named nope (line 1:15 'nope') [errors#write]
 UPDATE s SET x.a = 1 WHERE p = 1 AND c = 1;
 -- ok
 UPDATE s SET v = c WHERE p = 1 AND c = 1;
--- error SYNTAX_ERROR: line 1:17 expected a value but found 'c'; a string is written 'c' [errors#syntax]
+-- error SYNTAX_ERROR: line 1:17 expected a value but found 'c'; write a string as 'c' [errors#syntax]
 UPDATE s SET l = m + [1] WHERE p = 1 AND c = 1;
 -- error SYNTAX_ERROR: line 1:17 expected l itself but found 'm' [errors#syntax]
 UPDATE nope SET v = 1 WHERE p = 1;
 -- error INVALID: unconfigured table nope (line 1:7 'nope') [errors#unknown-table]
 DELETE FROM s;
--- error SYNTAX_ERROR: expected WHERE: a write names its partitions (line 1:12 's'); add WHERE p = ... [errors#write]
+-- error SYNTAX_ERROR: expected WHERE: a write must specify its partition key (line 1:12 's'); add WHERE p = ... [errors#write]
 DELETE FROM s WHERE p = 1 AND v = 1;
 -- error INVALID: Non PRIMARY KEY columns found in where clause: v (line 1:30 'v = 1') [errors#write]
 DELETE FROM s WHERE c = 1;
@@ -121,7 +121,7 @@ DELETE FROM s USING TTL 5 WHERE p = 1;
 DELETE m[1] FROM s WHERE p = 1 AND c = 1;
 -- ok
 DELETE v[1] FROM s WHERE p = 1 AND c = 1;
--- error INVALID: Invalid operation ([]) for column v of type int (line 1:7 'v'); only non-frozen collections and user types have parts that can be changed alone [errors#write]
+-- error INVALID: Invalid operation ([]) for column v of type int (line 1:7 'v'); only elements of non-frozen collections and fields of non-frozen user types can be updated individually [errors#write]
 BEGIN BATCH APPLY BATCH;
 -- ok
 BEGIN BATCH USING TTL 5 INSERT INTO s (p, c) VALUES (1, 1); APPLY BATCH;

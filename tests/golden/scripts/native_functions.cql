@@ -23,7 +23,7 @@ SELECT blob_as_int(0x00) FROM t;
 SELECT blob_as_text(bl) FROM t;
 -- error INVALID: these bytes are not a valid binary representation for type text: Invalid text: the bytes are not UTF-8 [errors#function]
 SELECT int_as_blob(b) FROM t;
--- error INVALID: Invalid call to function int_as_blob: it does not take b of type bigint (line 1:7 'int_as_blob(b)') [errors#function]
+-- error INVALID: Invalid call to function int_as_blob: no overload accepts b of type bigint (line 1:7 'int_as_blob(b)') [errors#function]
 SELECT text_as_blob(blob_as_text(0xc080)), text_as_blob(blob_as_text(0xeda080)), text_as_blob(blob_as_text(0xf4908080)) FROM t;
 -- each row:
 --   system.text_as_blob(system.blob_as_text(0xc080)) blob
@@ -93,7 +93,7 @@ SELECT round(f), round(d), round(de), round(i), round((double) -2.5), round((dec
 --   0
 --   2.1474836E9
 SELECT abs(x) FROM t;
--- error INVALID: Invalid call to function abs: it does not take x of type text (line 1:7 'abs(x)') [errors#function]
+-- error INVALID: Invalid call to function abs: no overload accepts x of type text (line 1:7 'abs(x)') [errors#function]
 SELECT map_keys(m), map_values(m), collection_count(m), collection_count(l), collection_sum(l), collection_avg(l), collection_min(l), collection_max(se) FROM t;
 -- each row:
 --   system.map_keys(m) set<text>
@@ -138,9 +138,9 @@ SELECT collection_sum([1, 2]), collection_sum((list<int>) []), collection_min((l
 --   0
 --   null
 SELECT map_keys(se) FROM t;
--- error INVALID: Invalid call to function map_keys: it does not take se of type set<int> (line 1:7 'map_keys(se)') [errors#function]
+-- error INVALID: Invalid call to function map_keys: no overload accepts se of type set<int> (line 1:7 'map_keys(se)') [errors#function]
 SELECT collection_sum(x) FROM t;
--- error INVALID: Invalid call to function collection_sum: it does not take x of type text (line 1:7 'collection_sum(x)') [errors#function]
+-- error INVALID: Invalid call to function collection_sum: no overload accepts x of type text (line 1:7 'collection_sum(x)') [errors#function]
 SELECT similarity_cosine(ve, ve), similarity_euclidean(ve, [1, 2, 4]), similarity_dot_product(ve, ve), similarity_cosine([1, 2], [3, 4]) FROM t;
 -- each row:
 --   system.similarity_cosine(ve, ve) float
@@ -246,7 +246,7 @@ SELECT floor(ts, 1ns) FROM t;
 SELECT floor(ts, 1h, '2030-01-01') FROM t;
 -- error INVALID: The floor function starting time is greater than the provided time [errors#function]
 SELECT floor(5, 1h) FROM t;
--- error INVALID: Ambiguous call to function floor: several types are possible (line 1:7 'floor(5, 1h)'); write the type before an argument, as (int) ? [errors#function]
+-- error INVALID: Ambiguous call to function floor: more than one overload matches (line 1:7 'floor(5, 1h)'); add a type hint to an argument, such as (int) ? [errors#function]
 SELECT to_date(b), to_date('2020-01-01'), to_timestamp('2020-01-01'), min_timeuuid('2020-01-01'), maxTimeuuid(ts), to_unix_timestamp(dt) FROM t;
 -- each row:
 --   system.to_date(b) date
@@ -263,7 +263,7 @@ SELECT to_date(b), to_date('2020-01-01'), to_timestamp('2020-01-01'), min_timeuu
 --   5cd7905f-463a-11ea-7f7f-7f7f7f7f7f7f
 --   1580688000000
 SELECT to_date(dt) FROM t;
--- error INVALID: Invalid call to function to_date: it does not take dt of type date (line 1:7 'to_date(dt)') [errors#function]
+-- error INVALID: Invalid call to function to_date: no overload accepts dt of type date (line 1:7 'to_date(dt)') [errors#function]
 SELECT system.abs(i), system.count(i) FROM t;
 -- system.abs(i) int | system.count(i) bigint
 -- 7                 | 1
@@ -298,12 +298,12 @@ SELECT c FROM c WHERE k = 2 AND c <= maxTimeuuid('2013-01-01 00:05+0000');
 CREATE TABLE vectors (k int PRIMARY KEY, two vector<float, 2>, three vector<float, 3>);
 -- created table $KS.vectors
 SELECT similarity_cosine(two, three) FROM vectors;
--- error INVALID: All arguments must have the same vector dimensions (line 1:7 'similarity_cosine(two, three)'); these are vector<float, 2> and vector<float, 3> [errors#function]
+-- error INVALID: All arguments must have the same vector dimensions (line 1:7 'similarity_cosine(two, three)'); got vector<float, 2> and vector<float, 3> [errors#function]
 SELECT similarity_euclidean(three, two) FROM vectors;
--- error INVALID: All arguments must have the same vector dimensions (line 1:7 'similarity_euclidean(three, two)'); these are vector<float, 3> and vector<float, 2> [errors#function]
+-- error INVALID: All arguments must have the same vector dimensions (line 1:7 'similarity_euclidean(three, two)'); got vector<float, 3> and vector<float, 2> [errors#function]
 SELECT similarity_dot_product(two, (vector<float, 3>) null) FROM vectors;
--- error INVALID: All arguments must have the same vector dimensions (line 1:7 'similarity_dot_product(two, (vector<floa...'); these are vector<float, 2> and vector<float, 3> [errors#function]
+-- error INVALID: All arguments must have the same vector dimensions (line 1:7 'similarity_dot_product(two, (vector<floa...'); got vector<float, 2> and vector<float, 3> [errors#function]
 SELECT similarity_cosine([1, 2], [1, 2, 3]) FROM vectors;
 -- error INVALID: Invalid vector literal for [selection]: expected 2 elements, but given 3 (line 1:33 '[1, 2, 3]') [errors#function]
 PREPARE unlike AS SELECT similarity_cosine(two, (vector<float, 3>) ?) FROM vectors;
--- error INVALID: All arguments must have the same vector dimensions (line 1:7 'similarity_cosine(two, (vector<float, 3>...'); these are vector<float, 2> and vector<float, 3> [errors#function]
+-- error INVALID: All arguments must have the same vector dimensions (line 1:7 'similarity_cosine(two, (vector<float, 3>...'); got vector<float, 2> and vector<float, 3> [errors#function]

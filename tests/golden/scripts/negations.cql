@@ -71,7 +71,7 @@ SELECT name FROM t WHERE name LIKE 'abc' ALLOW FILTERING;
 SELECT name FROM t WHERE name LIKE 'a%';
 -- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'name LIKE 'a%'') [errors#filtering]
 SELECT name FROM t WHERE name = 'a' AND a > 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'name = 'a''); or keep the rows in a table with PRIMARY KEY ((name), a, p, b) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'name = 'a''); or store the rows in a table with PRIMARY KEY ((name), a, p, b) [errors#filtering]
 SELECT length(name), octet_length(name), 1, 'a' FROM t WHERE p = 1 AND a = 1;
 -- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and constants without a type in a selection.
 -- system.length(name) int | system.octet_length(name) int | 1 int | 'a' text

@@ -49,12 +49,12 @@ SELECT DISTINCT (p, s) FROM t WHERE p = 'a';
 -- (p, s) frozen<tuple<text, int>>
 -- ('a', 5)
 @page 10 SELECT v FROM t WHERE p IN ('a', 'a') ORDER BY c;
--- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client [errors#paging]
+-- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or remove one of them and sort on the client [errors#paging]
 PREPARE listed AS SELECT v FROM t WHERE p IN ? ORDER BY c;
 -- prepared (in(p) list<text>)
 -- returns (v int)
 @page 10 EXECUTE listed (['a']);
--- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client [errors#paging]
+-- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or remove one of them and sort on the client [errors#paging]
 @page 10 EXECUTE listed ([]);
 -- v int
 -- (no rows)

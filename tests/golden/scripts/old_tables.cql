@@ -2,7 +2,7 @@
 CREATE TABLE wide (key blob, column1 blob, value blob, PRIMARY KEY (key, column1)) WITH COMPACT STORAGE AND CLUSTERING ORDER BY (column1 DESC) AND comment = 'old';
 -- differs from Cassandra: A table `WITH COMPACT STORAGE` is an ordinary one, and a warning says so.
 -- created table $KS.wide
--- warning: COMPACT STORAGE has no effect here: the table is an ordinary one with the same columns
+-- warning: COMPACT STORAGE has no effect: the table is created as a regular table with the same columns
 INSERT INTO wide (key, column1, value) VALUES (0x01, 0x02, 0x03);
 -- ok
 SELECT * FROM wide;
@@ -11,7 +11,7 @@ SELECT * FROM wide;
 ALTER TABLE wide DROP COMPACT STORAGE;
 -- differs from Cassandra: A table `WITH COMPACT STORAGE` is an ordinary one, and a warning says so.
 -- ok
--- warning: COMPACT STORAGE has no effect here: the table is an ordinary one with the same columns
+-- warning: COMPACT STORAGE has no effect: the table is created as a regular table with the same columns
 CREATE TABLE classes (id 'Int32Type' PRIMARY KEY, c 'org.apache.cassandra.db.marshal.CompositeType(UTF8Type, ReversedType(Int32Type))', d 'DynamicCompositeType(s => UTF8Type)', u 'LexicalUUIDType');
 -- created table $KS.classes
 SELECT column_name, type FROM system_schema.columns WHERE keyspace_name = '$KS' AND table_name = 'classes';

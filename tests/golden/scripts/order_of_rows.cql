@@ -81,7 +81,7 @@ SELECT a, b FROM cc WHERE a IN (1, 0) AND b IN ('c', 'b', 'a');
 -- 1     | 'a'
 -- 1     | 'b'
 @page 100 SELECT p, c FROM t WHERE p IN (2, 1, -3) ORDER BY c;
--- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client [errors#paging]
+-- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or remove one of them and sort on the client [errors#paging]
 SELECT p, c FROM t WHERE p IN (2, 1, -3) ORDER BY c;
 -- p int | c int
 -- 1     | 1
@@ -111,7 +111,7 @@ SELECT p, v FROM t WHERE p IN (2, 1, -3) ORDER BY c LIMIT 3;
 -- 2     | 'd'
 -- 2     | 'c'
 @page 100 SELECT p, v FROM t WHERE p IN (2, 1, -3) ORDER BY c LIMIT 3;
--- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or leave one of them out and sort in the client [errors#paging]
+-- error INVALID: Cannot page queries with both ORDER BY and a IN restriction on the partition key; disable paging for this query, or remove one of them and sort on the client [errors#paging]
 SELECT v FROM t WHERE p IN (2, 1, -3) ORDER BY c PER PARTITION LIMIT 1;
 -- v text
 -- 'a'
@@ -213,7 +213,7 @@ SELECT a, b FROM cc WHERE token(a) > 0;
 SELECT p, c FROM t WHERE token(p) > token(1, 2);
 -- error INVALID: Invalid number of arguments in call to function token: 1 required but 2 provided (line 1:36 'token(1, 2)') [errors#where]
 SELECT p, c FROM t WHERE token(p) IN (1);
--- error SYNTAX_ERROR: this operator on token() is not supported yet (line 1:25 'token(p) IN (1)'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
+-- error SYNTAX_ERROR: this operator on token() is not supported yet (line 1:25 'token(p) IN (1)'); see /limits on the node's REST address for unsupported features [errors#unsupported]
 SELECT p, c FROM t WHERE token(p) = 1 AND token(p) = 1;
 -- error INVALID: p cannot be restricted by more than one relation if it includes an Equal (line 1:42 'token(p) = 1') [errors#where]
 SELECT p, c FROM t WHERE token(p) > 1 AND token(p) > 2;

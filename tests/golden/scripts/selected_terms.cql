@@ -31,7 +31,7 @@ SELECT 'a' FROM t;
 -- 'a' text
 -- 'a'
 SELECT null FROM t;
--- error INVALID: Cannot infer type for term NULL in selection clause (line 1:7 'null'); write its type before it, as (int) 5 [errors#selection]
+-- error INVALID: Cannot infer type for term NULL in selection clause (line 1:7 'null'); add a type hint, such as (int) 5 [errors#selection]
 SELECT [1, 2] FROM t;
 -- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and constants without a type in a selection.
 -- [1, 2] list<int>

@@ -123,14 +123,14 @@ ALTER TABLE t WITH read_repair_chance = 0;
 ALTER TABLE t WITH read_repair_chance = 0.1;
 -- differs from Cassandra: Options that older versions and relatives of Cassandra print are accepted.
 -- ok
--- warning: the property 'read_repair_chance' is accepted but has no effect here
+-- warning: the property 'read_repair_chance' is accepted but has no effect
 ALTER TABLE t WITH dclocal_read_repair_chance = 0;
 -- differs from Cassandra: Options that older versions and relatives of Cassandra print are accepted.
 -- ok
 ALTER TABLE t WITH dclocal_read_repair_chance = 0.1;
 -- differs from Cassandra: Options that older versions and relatives of Cassandra print are accepted.
 -- ok
--- warning: the property 'dclocal_read_repair_chance' is accepted but has no effect here
+-- warning: the property 'dclocal_read_repair_chance' is accepted but has no effect
 ALTER TABLE t WITH nope = 1;
 -- error SYNTAX_ERROR: Unknown property 'nope' (line 1:19 'nope') [errors#definition]
 ALTER TABLE t WITH extensions = {};
@@ -138,11 +138,11 @@ ALTER TABLE t WITH extensions = {};
 ALTER TABLE t WITH extensions = {'a': 0x00};
 -- differs from Cassandra: A table option without effect is accepted with a warning.
 -- ok
--- warning: the property 'extensions' is accepted but has no effect here
+-- warning: the property 'extensions' is accepted but has no effect
 ALTER TABLE t WITH extensions = {'a': 'b'};
 -- differs from Cassandra: A table option without effect is accepted with a warning.
 -- ok
--- warning: the property 'extensions' is accepted but has no effect here
+-- warning: the property 'extensions' is accepted but has no effect
 ALTER TABLE t WITH compact_storage = true;
 -- error SYNTAX_ERROR: Unknown property 'compact_storage' (line 1:19 'compact_storage') [errors#definition]
 ALTER TABLE t WITH caching = {'keys': 'ALL', 'rows_per_partition': 'NONE'};
@@ -265,7 +265,7 @@ ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_t
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_threshold': 0};
 -- error CONFIG_ERROR: Min compaction threshold cannot be less than 2 (got 0) (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_threshold': 'x'};
--- error CONFIG_ERROR: min_threshold must be a whole number, found 'x' (line 1:19 'compaction') [errors#definition]
+-- error CONFIG_ERROR: min_threshold must be an integer, found 'x' (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_threshold': 33};
 -- error CONFIG_ERROR: max_threshold 32 is less than min_threshold 33 (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_threshold': 5, 'max_threshold': 4};
@@ -273,17 +273,17 @@ ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_t
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'max_threshold': 0};
 -- error CONFIG_ERROR: max_threshold 0 is less than min_threshold 4 (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'max_threshold': 'x'};
--- error CONFIG_ERROR: max_threshold must be a whole number, found 'x' (line 1:19 'compaction') [errors#definition]
+-- error CONFIG_ERROR: max_threshold must be an integer, found 'x' (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'max_threshold': -1};
--- error CONFIG_ERROR: max_threshold must be a whole number, found '-1' (line 1:19 'compaction') [errors#definition]
+-- error CONFIG_ERROR: max_threshold must be an integer, found '-1' (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_threshold': 0, 'max_threshold': 0};
 -- error CONFIG_ERROR: Min compaction threshold cannot be less than 2 (got 0) (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_threshold': 'abc'};
--- error CONFIG_ERROR: Invalid value 'abc' for 'tombstone_threshold' of compaction (line 1:19 'compaction'); expected a number from 0 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'abc' for 'tombstone_threshold' of compaction (line 1:19 'compaction'); expected a number of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_threshold': 0};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_threshold': -1};
--- error CONFIG_ERROR: Invalid value '-1' for 'tombstone_threshold' of compaction (line 1:19 'compaction'); expected a number from 0 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '-1' for 'tombstone_threshold' of compaction (line 1:19 'compaction'); expected a number of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_threshold': 0.2};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_threshold': 2};
@@ -291,9 +291,9 @@ ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombs
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_compaction_interval': 0};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_compaction_interval': -1};
--- error CONFIG_ERROR: Invalid value '-1' for 'tombstone_compaction_interval' of compaction (line 1:19 'compaction'); expected a whole number from 0 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '-1' for 'tombstone_compaction_interval' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_compaction_interval': 'x'};
--- error CONFIG_ERROR: Invalid value 'x' for 'tombstone_compaction_interval' of compaction (line 1:19 'compaction'); expected a whole number from 0 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'x' for 'tombstone_compaction_interval' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'tombstone_compaction_interval': 5};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'unchecked_tombstone_compaction': 'x'};
@@ -359,49 +359,49 @@ ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'bucke
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'bucket_low': 1.5};
 -- error CONFIG_ERROR: bucket_high (1.5) must be greater than bucket_low (1.5) (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_sstable_size': -1};
--- error CONFIG_ERROR: Invalid value '-1' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected a whole number from 0 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '-1' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'min_sstable_size': -1};
--- error CONFIG_ERROR: Invalid value '-1' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected a whole number from 0 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '-1' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_sstable_size': 0};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'min_sstable_size': 0};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_sstable_size': 'x'};
--- error CONFIG_ERROR: Invalid value 'x' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected a whole number from 0 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'x' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'min_sstable_size': 'x'};
--- error CONFIG_ERROR: Invalid value 'x' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected a whole number from 0 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'x' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_sstable_size': 5};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'min_sstable_size': 5};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'SizeTieredCompactionStrategy', 'min_sstable_size': 1.5};
--- error CONFIG_ERROR: Invalid value '1.5' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected a whole number from 0 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '1.5' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'min_sstable_size': 1.5};
--- error CONFIG_ERROR: Invalid value '1.5' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected a whole number from 0 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '1.5' for 'min_sstable_size' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'sstable_size_in_mb': -1};
--- error CONFIG_ERROR: Invalid value '-1' for 'sstable_size_in_mb' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '-1' for 'sstable_size_in_mb' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'sstable_size_in_mb': 0};
--- error CONFIG_ERROR: Invalid value '0' for 'sstable_size_in_mb' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '0' for 'sstable_size_in_mb' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'sstable_size_in_mb': 1};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'sstable_size_in_mb': 'x'};
--- error CONFIG_ERROR: Invalid value 'x' for 'sstable_size_in_mb' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'x' for 'sstable_size_in_mb' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'sstable_size_in_mb': 99999999999};
--- error CONFIG_ERROR: Invalid value '99999999999' for 'sstable_size_in_mb' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '99999999999' for 'sstable_size_in_mb' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': 0};
--- error CONFIG_ERROR: Invalid value '0' for 'fanout_size' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '0' for 'fanout_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': 1};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': -1};
--- error CONFIG_ERROR: Invalid value '-1' for 'fanout_size' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '-1' for 'fanout_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': 'x'};
--- error CONFIG_ERROR: Invalid value 'x' for 'fanout_size' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'x' for 'fanout_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': 10};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': 100};
--- error CONFIG_ERROR: fanout_size 100 makes levels without end (line 1:19 'compaction') [errors#definition]
+-- error CONFIG_ERROR: fanout_size 100 would create an unbounded number of levels (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'fanout_size': 1000};
--- error CONFIG_ERROR: fanout_size 1000 makes levels without end (line 1:19 'compaction') [errors#definition]
+-- error CONFIG_ERROR: fanout_size 1000 would create an unbounded number of levels (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'single_sstable_uplevel': 'x'};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'LeveledCompactionStrategy', 'single_sstable_uplevel': true};
@@ -423,15 +423,15 @@ ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compa
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_unit': 'WEEKS'};
 -- error CONFIG_ERROR: Invalid value 'WEEKS' for 'compaction_window_unit' of compaction (line 1:19 'compaction'); expected MINUTES, HOURS, DAYS [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_size': 0};
--- error CONFIG_ERROR: Invalid value '0' for 'compaction_window_size' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '0' for 'compaction_window_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_size': -1};
--- error CONFIG_ERROR: Invalid value '-1' for 'compaction_window_size' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '-1' for 'compaction_window_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_size': 1};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_size': 'x'};
--- error CONFIG_ERROR: Invalid value 'x' for 'compaction_window_size' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'x' for 'compaction_window_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'compaction_window_size': 1.5};
--- error CONFIG_ERROR: Invalid value '1.5' for 'compaction_window_size' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '1.5' for 'compaction_window_size' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'timestamp_resolution': 'MICROSECONDS'};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'timestamp_resolution': 'MILLISECONDS'};
@@ -443,11 +443,11 @@ ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'times
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'timestamp_resolution': 'DAYS'};
 -- error CONFIG_ERROR: Invalid value 'DAYS' for 'timestamp_resolution' of compaction (line 1:19 'compaction'); expected SECONDS, MILLISECONDS, MICROSECONDS, NANOSECONDS [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'expired_sstable_check_frequency_seconds': -1};
--- error CONFIG_ERROR: Invalid value '-1' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected a whole number from 0 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '-1' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'expired_sstable_check_frequency_seconds': 0};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'expired_sstable_check_frequency_seconds': 'x'};
--- error CONFIG_ERROR: Invalid value 'x' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected a whole number from 0 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'x' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected an integer of at least 0 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'expired_sstable_check_frequency_seconds': 5};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'unsafe_aggressive_sstable_expiration': true};
@@ -459,7 +459,7 @@ ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'unsaf
 ALTER TABLE t WITH compaction = {'class': 'TimeWindowCompactionStrategy', 'split_during_flush': true};
 -- error CONFIG_ERROR: Properties specified [split_during_flush] are not understood by TimeWindowCompactionStrategy (line 1:19 'compaction') [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'zzz'};
--- error CONFIG_ERROR: Invalid value 'zzz' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number from 2 on, or a number, such as T4, L10, -2 [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'zzz' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4'};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'L10'};
@@ -469,7 +469,7 @@ ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4, T8, N, L4'};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4 T8'};
--- error CONFIG_ERROR: Invalid value 'T4 T8' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number from 2 on, or a number, such as T4, L10, -2 [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'T4 T8' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': '2'};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': '-8'};
@@ -477,21 +477,21 @@ ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': '+2'};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T1'};
--- error CONFIG_ERROR: Invalid value 'T1' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number from 2 on, or a number, such as T4, L10, -2 [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'T1' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T2'};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'L1'};
--- error CONFIG_ERROR: Invalid value 'L1' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number from 2 on, or a number, such as T4, L10, -2 [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'L1' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'L2'};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 't4'};
--- error CONFIG_ERROR: Invalid value 't4' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number from 2 on, or a number, such as T4, L10, -2 [errors#definition]
+-- error CONFIG_ERROR: Invalid value 't4' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': ''};
--- error CONFIG_ERROR: Invalid value '' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number from 2 on, or a number, such as T4, L10, -2 [errors#definition]
+-- error CONFIG_ERROR: Invalid value '' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'N2'};
--- error CONFIG_ERROR: Invalid value 'N2' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number from 2 on, or a number, such as T4, L10, -2 [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'N2' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T'};
--- error CONFIG_ERROR: Invalid value 'T' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number from 2 on, or a number, such as T4, L10, -2 [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'T' for 'scaling_parameters' of compaction (line 1:19 'compaction'); expected N, L or T with a number of at least 2, or a number, such as T4, L10, -2 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 'T4,'};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'scaling_parameters': 5};
@@ -539,11 +539,11 @@ ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'min_ssta
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'base_shard_count': 4};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'base_shard_count': 0};
--- error CONFIG_ERROR: Invalid value '0' for 'base_shard_count' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '0' for 'base_shard_count' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'base_shard_count': -1};
--- error CONFIG_ERROR: Invalid value '-1' for 'base_shard_count' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '-1' for 'base_shard_count' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'base_shard_count': 'x'};
--- error CONFIG_ERROR: Invalid value 'x' for 'base_shard_count' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'x' for 'base_shard_count' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'sstable_growth': 0.5};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'sstable_growth': 0};
@@ -575,15 +575,15 @@ ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'max_ssta
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'max_sstables_to_compact': 32};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'max_sstables_to_compact': 'x'};
--- error CONFIG_ERROR: Invalid value 'x' for 'max_sstables_to_compact' of compaction (line 1:19 'compaction'); expected a whole number [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'x' for 'max_sstables_to_compact' of compaction (line 1:19 'compaction'); expected an integer [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'expired_sstable_check_frequency_seconds': 0};
--- error CONFIG_ERROR: Invalid value '0' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '0' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'expired_sstable_check_frequency_seconds': 5};
 -- updated table $KS.t
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'expired_sstable_check_frequency_seconds': 'x'};
--- error CONFIG_ERROR: Invalid value 'x' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value 'x' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'expired_sstable_check_frequency_seconds': -1};
--- error CONFIG_ERROR: Invalid value '-1' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected a whole number from 1 on [errors#definition]
+-- error CONFIG_ERROR: Invalid value '-1' for 'expired_sstable_check_frequency_seconds' of compaction (line 1:19 'compaction'); expected an integer of at least 1 [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'unsafe_aggressive_sstable_expiration': 'x'};
 -- error CONFIG_ERROR: Invalid value 'x' for 'unsafe_aggressive_sstable_expiration' of compaction (line 1:19 'compaction'); expected true or false [errors#definition]
 ALTER TABLE t WITH compaction = {'class': 'UnifiedCompactionStrategy', 'unsafe_aggressive_sstable_expiration': true};

@@ -153,7 +153,7 @@ INSERT INTO t (id, n) VALUES (5, 'text');
 INSERT INTO t (id, te) VALUES (5, 5);
 -- error INVALID: Invalid INTEGER constant (5) for "te" of type text (line 1:34 '5') [errors#value]
 INSERT INTO t (id, a) VALUES (5, 'é');
--- error INVALID: Unable to make ascii from 'é': a character above 127 (line 1:33 ''é'') [errors#value]
+-- error INVALID: Unable to make ascii from 'é': non-ASCII character (line 1:33 ''é'') [errors#value]
 INSERT INTO t (id, te) VALUES (5, 'é ü ''quoted'' 漢字');
 -- ok
 INSERT INTO t (id, bo) VALUES (5, 1);

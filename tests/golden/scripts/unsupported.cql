@@ -3,22 +3,22 @@ CREATE TABLE t (id int PRIMARY KEY, v int);
 -- created table $KS.t
 CREATE TABLE counted (id int PRIMARY KEY, c counter);
 -- differs from Cassandra: Counters are not supported yet.
--- error INVALID: counter columns are not supported yet (line 1:44 'counter'); write each change as a row with a bigint, and read their sum() [errors#definition]
+-- error INVALID: counter columns are not supported yet (line 1:44 'counter'); store each increment as a row with a bigint, and read their sum() [errors#definition]
 INSERT INTO t (id, v) VALUES (1, 1) IF NOT EXISTS;
 -- differs from Cassandra: Conditional statements are not supported yet.
--- error INVALID: IF NOT EXISTS on INSERT is not supported yet (line 1:36 'IF NOT EXISTS'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
+-- error INVALID: IF NOT EXISTS on INSERT is not supported yet (line 1:36 'IF NOT EXISTS'); see /limits on the node's REST address for unsupported features [errors#unsupported]
 UPDATE t SET v = 2 WHERE id = 1 IF v = 1;
 -- differs from Cassandra: Conditional statements are not supported yet.
--- error INVALID: a conditional statement (IF) is not supported yet (line 1:32 'IF v = 1'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
+-- error INVALID: a conditional statement (IF) is not supported yet (line 1:32 'IF v = 1'); see /limits on the node's REST address for unsupported features [errors#unsupported]
 DELETE FROM t WHERE id = 1 IF EXISTS;
 -- differs from Cassandra: Conditional statements are not supported yet.
--- error INVALID: a conditional statement (IF) is not supported yet (line 1:27 'IF EXISTS'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
+-- error INVALID: a conditional statement (IF) is not supported yet (line 1:27 'IF EXISTS'); see /limits on the node's REST address for unsupported features [errors#unsupported]
 CREATE INDEX ON t (v);
 -- differs from Cassandra: Indexes are not supported yet.
--- error INVALID: CREATE INDEX is not supported yet (line 1:0 'CREATE INDEX ON t (v)'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
+-- error INVALID: CREATE INDEX is not supported yet (line 1:0 'CREATE INDEX ON t (v)'); see /limits on the node's REST address for unsupported features [errors#unsupported]
 CREATE MATERIALIZED VIEW mv AS SELECT * FROM t WHERE v IS NOT NULL AND id IS NOT NULL PRIMARY KEY (v, id);
 -- differs from Cassandra: Materialized views are not supported yet.
--- error INVALID: CREATE MATERIALIZED VIEW is not supported yet (line 1:0 'CREATE MATERIALIZED VIEW mv AS SELECT * ...'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
+-- error INVALID: CREATE MATERIALIZED VIEW is not supported yet (line 1:0 'CREATE MATERIALIZED VIEW mv AS SELECT * ...'); see /limits on the node's REST address for unsupported features [errors#unsupported]
 CREATE ROLE someone;
 -- error UNAUTHORIZED: You have to be logged in and not anonymous to perform this request; set the option authenticator to PasswordAuthenticator [errors#unauthorized]
 LIST ROLES;
@@ -27,10 +27,10 @@ GRANT SELECT ON t TO someone;
 -- error UNAUTHORIZED: You have to be logged in and not anonymous to perform this request; set the option authenticator to PasswordAuthenticator [errors#unauthorized]
 CREATE FUNCTION f (a int) RETURNS NULL ON NULL INPUT RETURNS int LANGUAGE java AS 'return a;';
 -- differs from Cassandra: User-defined functions and aggregates are not supported.
--- error INVALID: CREATE FUNCTION is not supported yet (line 1:0 'CREATE FUNCTION f (a int) RETURNS NULL O...'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
+-- error INVALID: CREATE FUNCTION is not supported yet (line 1:0 'CREATE FUNCTION f (a int) RETURNS NULL O...'); see /limits on the node's REST address for unsupported features [errors#unsupported]
 CREATE TRIGGER tr ON t USING 'x';
 -- differs from Cassandra: Triggers are not supported.
--- error INVALID: CREATE TRIGGER is not supported yet (line 1:0 'CREATE TRIGGER tr ON t USING 'x''); the page /limits at the node's REST address lists what is missing [errors#unsupported]
+-- error INVALID: CREATE TRIGGER is not supported yet (line 1:0 'CREATE TRIGGER tr ON t USING 'x''); see /limits on the node's REST address for unsupported features [errors#unsupported]
 BEGIN BATCH INSERT INTO t (id, v) VALUES (1, 1); INSERT INTO t (id, v) VALUES (2, 1); INSERT INTO t (id, v) VALUES (3, 1); INSERT INTO t (id, v) VALUES (4, 1); INSERT INTO t (id, v) VALUES (5, 1); INSERT INTO t (id, v) VALUES (6, 1); APPLY BATCH;
 -- ok
 SELECT * FROM t;

@@ -213,7 +213,7 @@ SELECT v FROM t WHERE p = 1 AND (c, d) != (1, 1);
 -- v int
 -- 2
 SELECT v FROM t WHERE p = 1 AND (c, d) CONTAINS 1;
--- error SYNTAX_ERROR: this operator on several columns is not supported yet (line 1:32 '(c, d) CONTAINS 1'); the page /limits at the node's REST address lists what is missing [errors#unsupported]
+-- error SYNTAX_ERROR: this operator in a multi-column relation is not supported yet (line 1:32 '(c, d) CONTAINS 1'); see /limits on the node's REST address for unsupported features [errors#unsupported]
 # clustering gaps
 SELECT v FROM t WHERE p = 1 AND d = 1;
 -- error INVALID: PRIMARY KEY column "d" cannot be restricted as preceding column "c" is not restricted (line 1:32 'd = 1') [errors#where]
@@ -225,7 +225,7 @@ SELECT v FROM t WHERE p = 1 AND c > 0 AND d = 1 ALLOW FILTERING;
 SELECT v FROM t WHERE c = 1;
 -- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 't'); or restrict p too [errors#filtering]
 SELECT v FROM t WHERE v = 1;
--- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'v = 1'); or keep the rows in a table with PRIMARY KEY ((v), p, c, d, e) [errors#filtering]
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'v = 1'); or store the rows in a table with PRIMARY KEY ((v), p, c, d, e) [errors#filtering]
 SELECT v FROM pp WHERE a = 1;
 -- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:14 'pp'); or restrict b too [errors#filtering]
 SELECT v FROM pp WHERE a = 1 ALLOW FILTERING;
@@ -307,7 +307,7 @@ SELECT p FROM t WHERE m['x'] = 1 ALLOW FILTERING;
 -- p int
 -- 1
 SELECT p FROM t WHERE fm['x'] = 1 ALLOW FILTERING;
--- error INVALID: Map-entry equality predicates on frozen map column fm are not supported (line 1:22 'fm['x'] = 1'); compare the whole map, or its keys and values by CONTAINS [errors#where]
+-- error INVALID: Map-entry equality predicates on frozen map column fm are not supported (line 1:22 'fm['x'] = 1'); compare the whole map, or use CONTAINS for its keys and values [errors#where]
 SELECT p FROM t WHERE l[0] = 1 ALLOW FILTERING;
 -- differs from Cassandra: Any relation on an element of a list or map, or on a field; and an element of a list in a selection.
 -- p int

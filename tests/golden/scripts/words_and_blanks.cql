@@ -18,7 +18,7 @@ SELECT * FROM t WHERE id = 1; // after
 -- id int | Case text    | sel"ect int
 -- 1      | 'semi;colon' | 2
 SELECT Case FROM t WHERE id = 1;
--- error INVALID: Undefined column name case in table $KS.t (line 1:7 'Case'); write "Case", in double quotes, if you mean that one [errors#unknown-column]
+-- error INVALID: Undefined column name case in table $KS.t (line 1:7 'Case'); write "Case", in double quotes, to match its case [errors#unknown-column]
 INSERT INTO t (id, "Case") VALUES (2, $$it's dollars$$);
 -- ok
 INSERT INTO t (id, "Case") VALUES (3, '');
@@ -35,7 +35,7 @@ SELECT key, type, ttl, count, static, filtering FROM key;
 -- key int | type text | ttl int | count int | static int | filtering int
 -- 1       | 'a'       | 1       | 1         | 1          | 1
 CREATE TABLE select (id int PRIMARY KEY);
--- error SYNTAX_ERROR: line 1:13 expected IF or a table but found 'select'; SELECT is a reserved word; a name spelled so is written "select" [errors#syntax]
+-- error SYNTAX_ERROR: line 1:13 expected IF or a table but found 'select'; SELECT is a reserved word; to use it as a name, write "select" [errors#syntax]
 ;
 -- error SYNTAX_ERROR: line 1:0 expected SELECT, INSERT, UPDATE, DELETE, BEGIN, USE, TRUNCATE, CREATE, ALTER, DROP or 10 more but found ';' [errors#syntax]
 SELECT * FROM t;;

@@ -171,7 +171,7 @@ impl LongValue {
 
     fn cell(&self) -> PositionedCell<'_> {
         let Some(cell) = only_cell(RowRef::trusted(&self.reference)) else {
-            unreachable!("a reference was made or read without its cell");
+            unreachable!("a long value reference has no cell");
         };
         cell
     }

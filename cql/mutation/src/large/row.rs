@@ -219,7 +219,7 @@ impl LargeRow {
     /// Merges a cell in that is a part already. It is not copied: it may have megabytes.
     pub fn put(&mut self, cell: Bytes) {
         let Some((number, path, _)) = only_cell(RowRef::trusted(&cell)) else {
-            unreachable!("a part of {} bytes has more than a cell", cell.len())
+            unreachable!("a part of {} bytes has more than one cell", cell.len())
         };
         let position = cell_position(number, path.unwrap_or_default());
         let nothing = Deletions::of(RowRef::trusted(&[]));

@@ -227,7 +227,7 @@ impl ReadCommand {
             2 => Statics::StandAlone,
             _ => {
                 return Err(DecodeError::Invalid {
-                    what: "unknown use of static columns",
+                    what: "unknown static column mode",
                 });
             }
         };
@@ -314,7 +314,7 @@ fn decode_partitions(reader: &mut Reader<'_>) -> Result<Partitions, DecodeError>
                 let key = Bytes::copy_from_slice(reader.bytes().or_truncated(WHAT)?);
                 keys.push(
                     PartitionKey::from_bytes(key).map_err(|_| DecodeError::Invalid {
-                        what: "a read command has an impossible partition key",
+                        what: "a read command has an invalid partition key",
                     })?,
                 );
             }

@@ -74,7 +74,7 @@ impl Narrowing {
         for _ in 0..reader.count(4).or_truncated(WHAT)? {
             let key = Bytes::copy_from_slice(reader.bytes().or_truncated(WHAT)?);
             let key = PartitionKey::from_bytes(key).map_err(|_| DecodeError::Invalid {
-                what: "a read command has an impossible partition key",
+                what: "a read command has an invalid partition key",
             })?;
             let row = take_option(reader)?.map(ClusteringKey::new);
             narrowing.set_cursor(key, row, reader.bytes().or_truncated(WHAT)?.into());

@@ -105,7 +105,7 @@ impl Position {
         let key = reader.bytes().or_truncated(WHAT)?;
         let key = PartitionKey::from_bytes(Bytes::copy_from_slice(key)).map_err(|_| {
             DecodeError::Invalid {
-                what: "a paging state has an impossible key",
+                what: "a paging state has an invalid key",
             }
         })?;
         let clustering = match flags & FLAG_CLUSTERING {

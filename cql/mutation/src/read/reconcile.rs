@@ -173,7 +173,7 @@ impl<'c> Reconciler<'c> {
     pub fn new(command: &'c ReadCommand, table: &'c Table) -> Self {
         debug_assert!(
             !command.page.is_reached(0, 0, &ReadStats::default()),
-            "a page has room for a row"
+            "a page must have capacity for one row"
         );
         let known = ColumnSet::all_of(table);
         let wanted = known.intersection(&command.columns);
@@ -414,7 +414,10 @@ impl<'c> Reconciler<'c> {
     /// [`Progress::Budget`] means that more rows are welcome; after the last one call
     /// [`Reconciler::close_partition`].
     pub fn offer(&mut self, key: &[u8], row: RowRef<'_>) -> Progress {
-        debug_assert!(self.retained.is_none(), "an offered row is not kept");
+        debug_assert!(
+            self.retained.is_none(),
+            "a retaining reconciler cannot be offered rows"
+        );
         if self.is_page_full() && self.has_scanned() {
             self.more = self.position();
             return Progress::Stop;

@@ -66,7 +66,7 @@ pub fn reconcile(command: &ReadCommand, table: &Table, responses: &[ReplicaRows]
     let ends = responses.iter().filter_map(|response| {
         let (token, key) = response.complete_to.as_ref()?;
         let Some(end) = remaining.rank(*token, key) else {
-            unreachable!("an answer ends before the read begins: {key:?}")
+            unreachable!("a response ends before the start of the read: {key:?}")
         };
         Some(end)
     });
@@ -136,7 +136,7 @@ fn read_partition<'c>(
         match progress {
             Progress::Budget => {}
             Progress::Partition | Progress::Stop => return progress,
-            Progress::RowOutgrowsPage => unreachable!("rows of an answer are whole"),
+            Progress::RowOutgrowsPage => unreachable!("rows in a response must be complete"),
         }
     }
 }
@@ -166,7 +166,7 @@ impl ReadResult {
             return Ok(result);
         }
         Err(DecodeError::Invalid {
-            what: "an answer has a partition that was not asked for",
+            what: "a response has a partition that was not requested",
         })
     }
 }

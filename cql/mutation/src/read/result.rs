@@ -189,7 +189,7 @@ impl ReadResult {
             1 => Some(Position::decode(reader.bytes().or_truncated(WHAT)?)?.into()),
             _ => {
                 return Err(DecodeError::Invalid {
-                    what: "unknown kind of end of a read result",
+                    what: "unknown end marker in a read result",
                 });
             }
         };
@@ -204,7 +204,7 @@ impl ReadResult {
         reader.finish(WHAT)?;
         if check_items(items)? != rows {
             return Err(DecodeError::Invalid {
-                what: "a read result has another number of rows",
+                what: "row count mismatch in a read result",
             });
         }
         let items = if items.is_empty() {

@@ -117,7 +117,7 @@ impl ReplicaRows {
         }
         let remaining = RemainingPartitions::new(command);
         let foreign = DecodeError::Invalid {
-            what: "a replica answered with a partition that was not asked for",
+            what: "a replica returned a partition that was not requested",
         };
         let complete_to = take_option(&mut reader)?.map(|key| read_key(key, table));
         let complete_to = complete_to.transpose()?;
@@ -147,7 +147,7 @@ impl ReplicaRows {
             let last = last.and_then(|last| remaining.rank(last.token, &last.key));
             if last.is_some_and(|last| end < last) {
                 return Err(DecodeError::Invalid {
-                    what: "a replica answered with a partition behind the last one that it knows of",
+                    what: "a replica returned a partition past its reported end position",
                 });
             }
         }
@@ -193,7 +193,7 @@ impl PartitionRows {
                 .is_some_and(|(cursor, cut)| cut <= cursor)
             {
                 return Err(DecodeError::Invalid {
-                    what: "a replica cut a row before the place that it was to go on from",
+                    what: "a replica truncated a row before its resume position",
                 });
             }
             self.narrowed.insert(row, cut);
@@ -213,7 +213,7 @@ impl PartitionRows {
                 Order::Reverse => last < done,
             };
             if !gets_on {
-                return invalid("a replica stopped before the position that it was to go on from");
+                return invalid("a replica stopped before its resume position");
             }
         }
         let slices = slices_after(command, resume);
@@ -228,16 +228,16 @@ impl PartitionRows {
             slice_at(&slices, start).is_some_and(|slice| end <= slice.end.as_bytes())
         };
         if static_row.is_some() && !command.wants_statics() {
-            return invalid("a replica answered with a static row that was not asked for");
+            return invalid("a replica returned a static row that was not requested");
         }
         if !rows.iter().all(|(key, _)| is_asked(key, key)) {
-            return invalid("a replica answered with a row that was not asked for");
+            return invalid("a replica returned a row that was not requested");
         }
         if !tombstones
             .iter()
             .all(|range| is_asked(range.start, range.end))
         {
-            return invalid("a replica answered with a range tombstone that was not asked for");
+            return invalid("a replica returned a range tombstone that was not requested");
         }
         Ok(())
     }
@@ -252,7 +252,7 @@ fn slice_at<'s>(slices: &'s [Slice], position: &[u8]) -> Option<&'s Slice> {
 fn read_key(key: &[u8], table: &Table) -> Result<(Token, PartitionKey), DecodeError> {
     let key = PartitionKey::from_bytes(Bytes::copy_from_slice(key));
     let key = key.map_err(|_| DecodeError::Invalid {
-        what: "a replica answered with an impossible partition key",
+        what: "a replica returned an invalid partition key",
     })?;
     Ok((table.token(&key), key))
 }

@@ -30,7 +30,7 @@ pub(super) fn check(bytes: &[u8], expected: u8) -> Result<(), DecodeError> {
             found: flags,
         });
     }
-    let front = read_front(flags, &mut reader).or_truncated("the front of a row")?;
+    let front = read_front(flags, &mut reader).or_truncated("the header of a row")?;
     let shadow = front.deletion.map_or(Shadow::NONE, Shadow::of);
     shadow.check(front.liveness.map(|marker| marker.timestamp))?;
     shadow.check(front.clustering.map(|written| written.timestamp))?;
@@ -63,7 +63,7 @@ fn check_elements(complex: &ComplexRef<'_>, shadow: Shadow) -> Result<(), Decode
     let mut last: Option<&[u8]> = None;
     if complex.deletion.is_none() && elements.rest().is_empty() {
         return Err(DecodeError::Invalid {
-            what: "a complex column has nothing in it",
+            what: "a complex column is empty",
         });
     }
     loop {
@@ -113,7 +113,7 @@ impl Shadow {
     fn check(self, timestamp: Option<WriteTime>) -> Result<(), DecodeError> {
         match (self.0, timestamp) {
             (Some(shadow), Some(timestamp)) if timestamp <= shadow => Err(DecodeError::Invalid {
-                what: "a row holds what its own deletion shadows",
+                what: "a row contains data shadowed by its own deletion",
             }),
             _ => Ok(()),
         }

@@ -173,7 +173,10 @@ impl<'a> RowWriter<'a> {
     #[inline]
     pub(crate) fn raw(&mut self, column: &RawColumn<'_>, out: &mut Vec<u8>) {
         let base = self.base(column.base, out);
-        debug_assert_eq!(base, column.base, "times would change with their base");
+        debug_assert_eq!(
+            base, column.base,
+            "changing the base would change the timestamps"
+        );
         self.put_head(column.number, column.kind, out);
         out.extend_from_slice(column.bytes);
     }

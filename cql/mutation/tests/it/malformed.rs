@@ -125,7 +125,7 @@ fn unknown_formats_and_flags_are_errors() {
     let format = RowRef::parse(&[2, 0, 0, 0, 0, 0, 0, 0, 0]).unwrap_err();
     assert_eq!(
         format.to_string(),
-        "a row has format 2, which this version does not know; was it written by a newer one?"
+        "a row has unknown format 2; it may have been written by a newer version"
     );
     for flags in [0x20, 0x40, 0x80, 0x02] {
         let bytes = [1, flags, 0, 0, 0, 0, 0, 0, 0];
@@ -159,6 +159,6 @@ fn unknown_formats_and_flags_are_errors() {
 fn a_row_may_not_hold_what_it_deletes() {
     // Row deletion at 0, then a cell at the base time.
     let shadowed = RowRef::parse(&[1, 4, 0, 0, 0, 0, 0, 0, 0, 0, 0x00, 0]);
-    let what = "a row holds what its own deletion shadows";
+    let what = "a row contains data shadowed by its own deletion";
     assert_eq!(shadowed, Err(DecodeError::Invalid { what }));
 }

@@ -574,7 +574,7 @@ fn an_answer_to_another_question_is_refused() {
         ReplicaRows::decode(&bytes, command, &TABLE).unwrap_err()
     };
     let invalid = |what| DecodeError::Invalid { what };
-    let foreign = invalid("a replica answered with a partition that was not asked for");
+    let foreign = invalid("a replica returned a partition that was not requested");
     assert_eq!(refusal(&rows, &one_partition()), foreign);
     let mut tokens = whole.clone();
     tokens.partitions = Partitions::Range {
@@ -591,11 +591,11 @@ fn an_answer_to_another_question_is_refused() {
 
     let mut slice = whole.clone();
     slice.slices = Slices::new([Slice::row(&clustering(1))]);
-    let row = invalid("a replica answered with a row that was not asked for");
+    let row = invalid("a replica returned a row that was not requested");
     assert_eq!(refusal(&rows, &slice), row);
     let mut no_statics = whole.clone();
     no_statics.statics = Statics::Skip;
-    let static_row = invalid("a replica answered with a static row that was not asked for");
+    let static_row = invalid("a replica returned a static row that was not requested");
     assert_eq!(refusal(&rows, &no_statics), static_row);
 
     let mut resumed = whole.clone();
@@ -610,12 +610,11 @@ fn an_answer_to_another_question_is_refused() {
     assert_eq!(refusal(&rows, &resumed), row);
     let mut stuck = read_rows(&resumed, &TABLE, &data, Copying::Whole);
     stuck.partitions[0].complete_to = Some(clustering(2));
-    let stopped = invalid("a replica stopped before the position that it was to go on from");
+    let stopped = invalid("a replica stopped before its resume position");
     assert_eq!(refusal(&stuck, &resumed), stopped);
 
     let mut short = rows.clone();
     short.complete_to = Some((token(1), partition(1)));
-    let behind =
-        invalid("a replica answered with a partition behind the last one that it knows of");
+    let behind = invalid("a replica returned a partition past its reported end position");
     assert_eq!(refusal(&short, &whole), behind);
 }

@@ -20,7 +20,7 @@ pub(crate) fn check_combinations(count: usize, most: u16, key: &str) -> Result<(
     Err(PlanError::invalid(why)
         .with_code(DiagnosticCode::Limit)
         .help(format!(
-            "ask for fewer values at a time, or raise max_{key}_key_restrictions_per_query"
+            "use fewer values per query, or increase max_{key}_key_restrictions_per_query"
         )))
 }
 
@@ -30,11 +30,10 @@ pub(crate) fn check_key_bytes(bytes: usize) -> Result<(), PlanError> {
     if bytes <= KEY_BYTES_MAX {
         return Ok(());
     }
-    let why =
-        format!("the keys that the statement names have more than {KEY_BYTES_MAX} bytes in all");
+    let why = format!("the keys in the statement exceed {KEY_BYTES_MAX} bytes in total");
     Err(PlanError::invalid(why)
         .with_code(DiagnosticCode::Limit)
-        .help("ask for fewer values at a time"))
+        .help("use fewer values per query"))
 }
 
 /// A serialized value of a key column.

@@ -31,7 +31,7 @@ impl Index {
         let Ok(index) = index else {
             return Err(self
                 .wrong("Invalid value for list index")
-                .help("give an int"));
+                .help("the index must be an int"));
         };
         let size = list.len();
         let element = usize::try_from(index)
@@ -40,7 +40,7 @@ impl Index {
         if element.is_none() && cells.found.disclosure != Disclosure::Full {
             return Err(self
                 .wrong(format!("List index {index} out of bound"))
-                .help("the first element has the index 0"));
+                .help("list indexes start at 0"));
         }
         if size == 0 {
             return Err(self.wrong(match change {
@@ -54,7 +54,7 @@ impl Index {
                 .wrong(format!(
                     "List index {index} out of bound, list has size {size}"
                 ))
-                .help("the first element has the index 0")),
+                .help("list indexes start at 0")),
         }
     }
 
@@ -122,10 +122,7 @@ impl Operation {
             return Ok(());
         }
         let CqlType::List { element, .. } = &self.ty else {
-            unreachable!(
-                "only a list has elements that are removed by value: {}",
-                self.ty
-            );
+            unreachable!("removal by value on a non-list type: {}", self.ty);
         };
         let has_user_type = element.any(&|ty| matches!(ty, CqlType::Udt { .. }));
         let key = |value| comparison_key(element, has_user_type, value);

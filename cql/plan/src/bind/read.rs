@@ -92,7 +92,7 @@ impl ReadPlan {
             return Err(PlanError::invalid(
                 "Cannot page queries with both ORDER BY and a IN restriction on the partition key",
             )
-            .help("disable paging for this query, or leave one of them out and sort in the client")
+            .help("disable paging for this query, or remove one of them and sort on the client")
             .with_code(DiagnosticCode::Paging));
         }
         // LIMIT counts in the order of all partitions; each of them may have the first rows.
@@ -185,7 +185,7 @@ impl ReadPlan {
             return Err(damaged(format!("it belongs to another statement: {error}")));
         }
         if !position.is_in(&self.table) {
-            return Err(damaged("it has another key's token".to_owned()));
+            return Err(damaged("its token does not match its key".to_owned()));
         }
         Ok(position)
     }
@@ -326,7 +326,7 @@ fn like(pattern: Bytes) -> Result<Predicate, PlanError> {
     // Such a pattern may be tried at each letter of a text.
     let is_slow = pattern.contains(&b'_') || pattern.contains(&b'\\');
     if pattern.len() > if is_slow { 64 } else { 512 } {
-        let why = "a pattern of LIKE has at most 512 bytes, and 64 if it has _ or \\";
+        let why = "a LIKE pattern is limited to 512 bytes, or 64 if it contains _ or \\";
         return Err(PlanError::invalid(why).with_code(DiagnosticCode::Limit));
     }
     Ok(Predicate::Like(pattern))

@@ -107,7 +107,7 @@ impl ReadBeforeWrite {
                 && shrunk.contains(&operation.number)
             {
                 return Err(PlanError::invalid(
-                    "removing by value and by index from one list needs the SELECT permission",
+                    "removing elements by value and by index from the same list requires the SELECT permission",
                 )
                 .kind(PlanErrorKind::Unauthorized)
                 .at(index.span)

@@ -49,6 +49,6 @@ pub(super) fn timeout<V: BindValues + ?Sized>(
     match nanos.map(Duration::from_nanos) {
         Some(timeout) if timeout <= TIMEOUT_MAX => Ok(Some(timeout)),
         Some(_) | None => Err(PlanError::invalid("Invalid timeout value")
-            .help("give whole milliseconds up to an hour, such as 500ms or 30s")),
+            .help("use a whole number of milliseconds up to one hour, such as 500ms or 30s")),
     }
 }

@@ -22,7 +22,7 @@ impl TokenTerm {
                 let bytes = key_value(term, TOKEN_NAME, values, ctx)?;
                 <[u8; 8]>::try_from(&*bytes)
                     .map(|bytes| Token(i64::from_be_bytes(bytes)))
-                    .map_err(|_| PlanError::invalid("a token is a bigint"))
+                    .map_err(|_| PlanError::invalid("a token must be a bigint"))
             }
             Self::Key(terms) => {
                 let parts = terms

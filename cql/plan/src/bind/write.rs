@@ -32,7 +32,7 @@ const TTL_MAX: i64 = 630_720_000;
 
 fn too_many_repeated_bytes() -> PlanError {
     PlanError::invalid(format!(
-        "the keys and values of this statement make more than {REPEATED_BYTES_MAX} bytes; name fewer keys at a time"
+        "the keys and values of this statement exceed {REPEATED_BYTES_MAX} bytes; use fewer keys per statement"
     ))
 }
 
@@ -336,7 +336,7 @@ fn timestamp<V: BindValues + ?Sized>(
         Bound::Null => Err(PlanError::invalid("Invalid null value of timestamp")),
         Bound::Value(bytes) => match <[u8; 8]>::try_from(&*bytes).map(i64::from_be_bytes) {
             Ok(i64::MIN) | Err(_) => Err(PlanError::invalid("Invalid timestamp value")
-                .help("give microseconds since the epoch as a bigint")),
+                .help("use a bigint of microseconds since the epoch")),
             Ok(timestamp) => Ok(WriteTime(timestamp)),
         },
     }
@@ -344,7 +344,7 @@ fn timestamp<V: BindValues + ?Sized>(
 
 fn time_to_live(bytes: &[u8]) -> Result<u32, PlanError> {
     let Ok(ttl) = <[u8; 4]>::try_from(bytes).map(i32::from_be_bytes) else {
-        return Err(PlanError::invalid("Invalid TTL value").help("give seconds as an int"));
+        return Err(PlanError::invalid("Invalid TTL value").help("use an int number of seconds"));
     };
     if i64::from(ttl) > TTL_MAX {
         return Err(PlanError::invalid(format!(

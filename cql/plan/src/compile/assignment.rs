@@ -53,7 +53,7 @@ pub(crate) fn assignment_action(
                 (AssignmentOp::Prepend, CqlType::List { .. }) => ListEnd::Front,
                 (AssignmentOp::Prepend, _) => {
                     return Err(PlanError::invalid(format!(
-                        "Invalid operation: {} is no list, so that nothing can be put before it",
+                        "Invalid operation: {} is not a list, so nothing can be prepended to it",
                         column.name
                     ))
                     .at(name.span)
@@ -125,7 +125,7 @@ pub(crate) fn assignment_action(
             Ok(Action::SetField(index, value))
         }
         (AstTarget::Element { .. } | AstTarget::Field { .. }, _) => Err(PlanError::unsupported(
-            "this assignment to a part of a column",
+            "this assignment to an element or field",
             target.column().span,
         )),
     }
@@ -209,5 +209,5 @@ fn not_multi_cell(column: &Column, op: &str) -> PlanError {
         "Invalid operation ({op}) for column {} of type {}",
         column.name, column.ty
     ))
-    .help("only non-frozen collections and user types have parts that can be changed alone")
+    .help("only elements of non-frozen collections and fields of non-frozen user types can be updated individually")
 }

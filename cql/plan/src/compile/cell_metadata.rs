@@ -47,7 +47,7 @@ fn element_metadata(
         ExprKind::Column(name) => return of_column(compiler, metadata, name, span),
         ExprKind::Field { base, .. } | ExprKind::Element { base, .. } => (base, false),
         ExprKind::Slice { base, .. } => (base, true),
-        _ => unreachable!("the grammar has columns and their parts: {of}"),
+        _ => unreachable!("the grammar only allows a column, element or field: {of}"),
     };
     let element_metadata = element_metadata(compiler, metadata, base, span)?;
     let part = compiler.typed(of)?;
@@ -67,7 +67,7 @@ fn element_metadata(
     };
     // The part is a call with the whole value and the key; the facts are found with the same.
     let Term::Call(part) = part.term else {
-        unreachable!("a part is a call: {of}");
+        unreachable!("an element or field selector must compile to a call: {of}");
     };
     let arguments = part.arguments.into_iter().zip(part.types);
     let mut arguments: Vec<TypedSelector> =

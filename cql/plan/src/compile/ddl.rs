@@ -112,7 +112,7 @@ fn create_table(create: &ast::CreateTable, scope: &Scope<'_>) -> Result<CreateTa
             return Err(
                 PlanError::invalid("No PRIMARY KEY specified (exactly one required)")
                     .at(create.name.span())
-                    .help("add PRIMARY KEY (column, ...) behind the columns"),
+                    .help("add PRIMARY KEY (column, ...) after the columns"),
             );
         }
         (inline, keys) => {
@@ -208,9 +208,9 @@ fn alter_table(alter: &ast::AlterTable, scope: &Scope<'_>) -> Result<AlterTable,
 fn whole_number(expr: &ast::Expr) -> Result<i64, PlanError> {
     match &expr.kind {
         ast::ExprKind::Literal(ast::Literal::Integer(digits)) => digits.parse().map_err(|_| {
-            PlanError::invalid(format!("{digits} is no timestamp of 64 bits")).at(expr.span)
+            PlanError::invalid(format!("{digits} is not a valid 64-bit timestamp")).at(expr.span)
         }),
-        _ => Err(PlanError::invalid("a whole number is expected here").at(expr.span)),
+        _ => Err(PlanError::invalid("expected an integer").at(expr.span)),
     }
 }
 
@@ -243,7 +243,8 @@ fn type_text(ty: &ast::TypeName) -> Result<String, PlanError> {
                 &[element]
             } else {
                 return Err(
-                    PlanError::invalid("a vector has 1 to 65535 dimensions").at(dimensions.span)
+                    PlanError::invalid("a vector must have 1 to 65535 dimensions")
+                        .at(dimensions.span),
                 );
             }
         }

@@ -34,7 +34,7 @@ pub(crate) fn explain(
         )
     {
         return Err(PlanError::invalid(
-            "EXPLAIN ANALYZE runs only statements that read or write rows",
+            "EXPLAIN ANALYZE only supports statements that read or write rows",
         )
         .help("remove ANALYZE"));
     }
@@ -60,9 +60,9 @@ fn lines(kind: &PreparedKind) -> Vec<String> {
         }
         PreparedKind::Truncate(table) => vec![format!("drop all rows of {}", name(table))],
         PreparedKind::Schema(_) => vec!["schema change".to_owned()],
-        PreparedKind::Access => unreachable!("it was refused before it was planned"),
+        PreparedKind::Access => unreachable!("access statements are rejected before planning"),
         PreparedKind::Nothing => {
-            vec!["nothing: there is no such object".to_owned()]
+            vec!["no-op: the object does not exist".to_owned()]
         }
         PreparedKind::Use(keyspace) => vec![format!("use keyspace {keyspace}")],
         PreparedKind::Describe(_) => vec!["read the schema".to_owned()],
@@ -82,7 +82,7 @@ fn read(plan: &ReadPlan) -> Vec<String> {
     } else if restrictions.tokens.is_empty() {
         "partitions: all (full scan)".to_owned()
     } else {
-        "partitions: those in a range of tokens (scan)".to_owned()
+        "partitions: token range (scan)".to_owned()
     });
     if !table.clustering().is_empty() && !plan.distinct {
         lines.push(format!("rows: {}", rows(&restrictions.clustering, table)));
@@ -110,21 +110,21 @@ fn read(plan: &ReadPlan) -> Vec<String> {
     }
     lines.push(format!("columns: {}", read_columns(plan)));
     if plan.distinct {
-        lines.push("one row a partition".to_owned());
+        lines.push("one row per partition".to_owned());
     }
     if plan.order == Order::Reverse {
-        lines.push("order: against the clustering order".to_owned());
+        lines.push("order: reverse clustering order".to_owned());
     }
     if plan.projection.grouping.is_some() {
-        lines.push("the rows of a group become one".to_owned());
+        lines.push("aggregate per group".to_owned());
     } else if plan.is_aggregate() {
-        lines.push("all rows become one".to_owned());
+        lines.push("aggregate over all rows".to_owned());
     }
     if plan.limit.is_some() {
         lines.push("stops at LIMIT".to_owned());
     }
     if plan.per_partition_limit.is_some() {
-        lines.push("goes to the next partition at PER PARTITION LIMIT".to_owned());
+        lines.push("skips to the next partition at PER PARTITION LIMIT".to_owned());
     }
     lines
 }
@@ -173,9 +173,9 @@ fn write(plan: &WritePlan) -> Vec<String> {
         .map(|column| &*column.name)
         .collect();
     lines.push(if lists.is_empty() {
-        "reads nothing before it writes".to_owned()
+        "no read-before-write".to_owned()
     } else {
-        format!("reads {} before it writes", lists.join(", "))
+        format!("read-before-write of {}", lists.join(", "))
     });
     lines
 }
@@ -202,7 +202,7 @@ fn restricted(choice: &ValueSet, column: &Column) -> String {
 
 fn rows(clustering: &ClusteringRestriction, table: &Table) -> String {
     if clustering.is_empty() {
-        return "all of the partition".to_owned();
+        return "whole partition".to_owned();
     }
     let names = |from: usize, width: usize| -> String {
         let columns = table.clustering().iter().skip(from).take(width);
@@ -233,17 +233,17 @@ fn rows(clustering: &ClusteringRestriction, table: &Table) -> String {
     }
     for range in &clustering.ranges {
         let side = if range.op.is_start() {
-            "from a bound on"
+            "with a lower bound"
         } else {
-            "up to a bound"
+            "with an upper bound"
         };
         parts.push(format!("{} {side}", names(position, range.width)));
     }
-    parts.extend(
-        clustering
-            .exclusions
-            .iter()
-            .map(|exclusion| format!("{} but for some values", names(position, exclusion.width()))),
-    );
+    parts.extend(clustering.exclusions.iter().map(|exclusion| {
+        format!(
+            "{} excluding some values",
+            names(position, exclusion.width())
+        )
+    }));
     parts.join(" and ")
 }

@@ -37,9 +37,9 @@ pub(crate) fn lists_read(
         0 => Ok(None),
         1..=CHANGES_MAX => Ok(Some(reading().map(|operation| operation.number).collect())),
         count => Err(PlanError::invalid(format!(
-            "{count} changes of list elements in one statement, at most {CHANGES_MAX} are allowed"
+            "{count} list element updates in one statement, at most {CHANGES_MAX} are allowed"
         ))
         .at(span)
-        .help("make them in several statements, or write the list as a whole")),
+        .help("split them across several statements, or overwrite the whole list")),
     }
 }

@@ -123,7 +123,7 @@ fn inserted<'t>(
         return Err(PlanError::invalid("Unmatched column names/values")
             .at(values_span)
             .help(format!(
-                "{} columns are named, {} values are given",
+                "got {} columns and {} values",
                 columns.len(),
                 values.len()
             )));
@@ -265,7 +265,7 @@ pub(crate) fn delete(
     }
     let using = UsingClause::compile(&delete.using, variables)?;
     if let Some(ttl) = delete.using.ttl() {
-        return Err(PlanError::invalid("a deletion has no TTL").at(ttl.span));
+        return Err(PlanError::invalid("DELETE does not support TTL").at(ttl.span));
     }
     let restrictions = written_rows(&delete.relations, table, delete.table.span(), variables)?;
     let span = delete.table.span();
@@ -457,7 +457,7 @@ fn written_rows(
             .map(|column| format!("{} = ...", quoted(&column.name)))
             .collect();
         return Err(
-            PlanError::invalid("expected WHERE: a write names its partitions")
+            PlanError::invalid("expected WHERE: a write must specify its partition key")
                 .kind(PlanErrorKind::Syntax)
                 .at(span)
                 .help(format!("add WHERE {}", keys.join(" AND "))),

@@ -54,9 +54,9 @@ pub fn prepare(
     let types = markers.chain(results.map(|column| &column.ty));
     if CqlType::have_more_parts(types, METADATA_PARTS_MAX) {
         return Err(PlanError::invalid(format!(
-            "the types of the result and of the markers have more than {METADATA_PARTS_MAX} parts in all"
+            "the types of the result columns and bind markers have more than {METADATA_PARTS_MAX} components in total"
         ))
-        .help("name fewer columns"));
+        .help("use fewer columns"));
     }
     Ok(Prepared {
         variables,

@@ -200,7 +200,7 @@ impl Compiler<'_, '_> {
                 if RangeOp::of(op.node).is_some() && ty.contains_duration() =>
             {
                 return refuse(format!(
-                    "Slice restrictions are not supported on {name}: durations have no order"
+                    "Slice restrictions are not supported on {name}: durations are not ordered"
                 ));
             }
             (Test::Compare(op, expr), _) => {
@@ -243,14 +243,14 @@ impl Compiler<'_, '_> {
             }
             (Test::Like(_), _) => {
                 return refuse(format!(
-                    "LIKE is allowed only on string types, which {name} is not"
+                    "LIKE is only supported on string types, and {name} is not a string"
                 ));
             }
             (Test::IsNotNull, _) => {
                 return refuse(format!("Unsupported restriction: {name} IS NOT NULL"));
             }
             (Test::Between(..) | Test::Matches(_), _) => {
-                unreachable!("it became two bounds, or belongs to an index")
+                unreachable!("the relation was rewritten as two bounds, or is an index expression")
             }
         };
         Ok(if is_negated(&relation.test) {
@@ -270,7 +270,7 @@ impl Compiler<'_, '_> {
                     column.name
                 ))
                 .at(span)
-                .help("compare the whole map, or its keys and values by CONTAINS"));
+                .help("compare the whole map, or use CONTAINS for its keys and values"));
             }
             CqlType::Map { key, value, .. } => ("key", &**key, value),
             CqlType::List { element, .. } => ("idx", &CqlType::Int, element),
@@ -430,10 +430,11 @@ impl Compiler<'_, '_> {
                 TupleTest::ValueSet(TupleSet::List(self.list_marker(marker, &name, &ty)))
             }
             _ => {
-                return Err(
-                    PlanError::unsupported("this operator on several columns", span)
-                        .kind(PlanErrorKind::Syntax),
-                );
+                return Err(PlanError::unsupported(
+                    "this operator in a multi-column relation",
+                    span,
+                )
+                .kind(PlanErrorKind::Syntax));
             }
         };
         match test {
@@ -483,7 +484,7 @@ impl Compiler<'_, '_> {
                     };
                     Term::compile(expr, to, self.variables).map(|term| TupleTerm::Terms(vec![term]))
                 }
-                _ => Err(PlanError::invalid("a tuple is expected here").at(expr.span)),
+                _ => Err(PlanError::invalid("expected a tuple").at(expr.span)),
             },
         }
     }

@@ -70,7 +70,7 @@ impl<'a> Scope<'a> {
         match update.using.parameters.first() {
             None => Ok(table),
             Some(parameter) => Err(PlanError::invalid(format!(
-                "an UPDATE of {}.{} counts at once and until it is changed again",
+                "an UPDATE of {}.{} takes effect immediately and lasts until it is changed again",
                 table.keyspace, table.name
             ))
             .at(parameter.span)
@@ -84,7 +84,7 @@ impl<'a> Scope<'a> {
         match keyspace.kind {
             KeyspaceKind::User => Ok(table),
             KeyspaceKind::System | KeyspaceKind::Virtual => Err(PlanError::invalid(format!(
-                "{}.{} belongs to the node and is not user-modifiable",
+                "{}.{} is a system table and is not user-modifiable",
                 table.keyspace, table.name
             ))
             .kind(PlanErrorKind::Unauthorized)

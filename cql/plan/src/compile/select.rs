@@ -226,7 +226,7 @@ fn check_restrictions(
         return Err(if restrictions.filters.is_empty() {
             error.help(format!("or restrict {} too", missing.join(", ")))
         } else if let Some(key) = restrictions.suggested_key(table) {
-            error.help(format!("or keep the rows in a table with {key}"))
+            error.help(format!("or store the rows in a table with {key}"))
         } else {
             error
         });

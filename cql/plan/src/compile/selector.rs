@@ -263,7 +263,7 @@ fn untyped(expr: &Expr) -> PlanError {
         label(expr)
     ))
     .at(expr.span)
-    .help("write its type before it, as (int) 5")
+    .help("add a type hint, such as (int) 5")
 }
 
 fn field_of(

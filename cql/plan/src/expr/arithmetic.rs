@@ -101,7 +101,7 @@ fn calculation<C>(
             && left.ty == right.ty
             && matches!(left.ty, CqlType::Date | CqlType::Timestamp);
         let error = if is_bare_date {
-            error.help("a date is written in quotes: '2024-12-31'")
+            error.help("dates must be quoted: '2024-12-31'")
         } else {
             error
         };

@@ -79,7 +79,7 @@ impl Names for NoRow {
                 name.as_str()
             ))
             .at(expr.span)
-            .help(format!("write '{}' if a text is meant", name.as_str())),
+            .help(format!("write '{}' if you meant a string", name.as_str())),
             _ => PlanError::invalid("this expression cannot be used as a value here").at(expr.span),
         })
     }
@@ -127,9 +127,11 @@ pub(crate) fn named_call<N: Names>(
     }
     // Its escapes double with each level.
     if function.names == TO_JSON && terms.iter().any(|term| term.nesting(TO_JSON) >= 3) {
-        return Err(PlanError::invalid("to_json nests at most 3 deep")
-            .at(span)
-            .with_code(DiagnosticCode::Limit));
+        return Err(
+            PlanError::invalid("to_json may be nested at most 3 levels deep")
+                .at(span)
+                .with_code(DiagnosticCode::Limit),
+        );
     }
     let returns = overload::returned(&function.returns, &types);
     let arguments = terms.into_iter().zip(types);
@@ -290,7 +292,7 @@ impl<N: Names> Compiler<'_, N> {
             return Err(
                 PlanError::invalid(format!("Ambiguous operation with {}", label(expr)))
                     .at(expr.span)
-                    .help("write its type before it, as (int) ?"),
+                    .help("add a type hint, such as (int) ?"),
             );
         };
         let term = self.receive(expr, Receiver { name, ty: &ty })?;

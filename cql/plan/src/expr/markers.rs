@@ -118,9 +118,7 @@ impl Variables {
             .slots
             .into_iter()
             .collect::<Option<Vec<_>>>()
-            .ok_or_else(|| {
-                PlanError::invalid("a bind marker stands where its type cannot be told")
-            })?;
+            .ok_or_else(|| PlanError::invalid("cannot infer the type of a bind marker"))?;
         let keys = self.keys.into_iter().collect::<Option<Vec<u16>>>();
         let keys = keys.filter(|_| !self.has_several_tables);
         Ok((variables, keys.unwrap_or_default()))

@@ -247,5 +247,5 @@ pub(crate) fn too_many_digits() -> PlanError {
 }
 
 fn no_value(ty: &CqlType) -> PlanError {
-    PlanError::invalid(format!("the number has no value of type {ty}"))
+    PlanError::invalid(format!("the number cannot be represented as {ty}"))
 }

@@ -79,10 +79,10 @@ pub(super) fn resolve<C>(
         (Some((function, types, _)), true) => (function, types),
         (Some(_), false) => {
             return Err(PlanError::invalid(format!(
-                "Ambiguous call to function {text}: several types are possible"
+                "Ambiguous call to function {text}: more than one overload matches"
             ))
             .at(span)
-            .help("write the type before an argument, as (int) ?"));
+            .help("add a type hint to an argument, such as (int) ?"));
         }
         (None, _) => return Err(no_matching_overload(text, arguments, given, span)),
     };
@@ -93,7 +93,7 @@ pub(super) fn resolve<C>(
         return Err(
             PlanError::invalid("All arguments must have the same vector dimensions")
                 .at(span)
-                .help(format!("these are {a} and {b}")),
+                .help(format!("got {a} and {b}")),
         );
     }
     Ok((function, types))
@@ -169,10 +169,10 @@ fn unknown(name: &QualifiedName) -> PlanError {
     ];
     if FROM_JSON.names.contains(&function) {
         return PlanError::invalid(format!(
-            "{function}() takes one text, and cannot be used where its type is not known"
+            "{function}() takes one text argument and cannot be used where its result type is unknown"
         ))
         .at(name.span())
-        .help("write its type before it, as (int) from_json(?)");
+        .help("add a type hint, such as (int) from_json(?)");
     }
     let known = all().flat_map(|function| function.names).copied();
     match &name.keyspace {
@@ -202,7 +202,7 @@ fn no_matching_overload<C>(
         })
         .collect();
     PlanError::invalid(format!(
-        "Invalid call to function {name}: it does not take {}",
+        "Invalid call to function {name}: no overload accepts {}",
         shown.join(", ")
     ))
     .at(span)

@@ -445,7 +445,7 @@ impl Drop for FrameWriter<'_> {
 /// A response that does not fit into a frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "The result of {bytes} bytes is larger than a frame may be ({max}); ask for smaller pages or fewer columns"
+    "The result of {bytes} bytes exceeds the maximum frame size ({max}); use a smaller page size or select fewer columns"
 )]
 pub struct FrameTooLarge {
     /// Bytes of the body.

@@ -167,7 +167,7 @@ fn new_number(
 ) -> Result<ColumnNumber, SchemaError> {
     if parts.next_column >= ColumnNumber::MAX {
         return Err(SchemaError::invalid(format!(
-            "Table '{}.{}' has used up its {} column numbers",
+            "Table '{}.{}' has exhausted its {} column numbers",
             table.keyspace,
             table.name,
             ColumnNumber::MAX

@@ -87,7 +87,7 @@ pub(super) fn alter(
         read(&alter.properties, None, transaction)?;
         let mut delta = transaction.nothing();
         delta.warnings.push(format!(
-            "{} needs no replication: every node has all roles and traces. Nothing was changed",
+            "{} needs no replication settings: every node stores all roles and traces. Nothing was changed",
             alter.name
         ));
         return Ok(delta);
@@ -99,9 +99,7 @@ pub(super) fn alter(
         return Ok(transaction.nothing());
     };
     if alter.properties.is_empty() {
-        return Err(SchemaError::syntax(
-            "ALTER KEYSPACE changes nothing without WITH",
-        ));
+        return Err(SchemaError::syntax("ALTER KEYSPACE requires a WITH clause"));
     }
     let set = read(&alter.properties, Some(&before), transaction)?;
     let mut keyspace = Keyspace::clone(&before);
@@ -186,7 +184,7 @@ fn read(
             "durable_writes" => set.durable_writes = Some(property.boolean()?),
             "tablets" => {
                 if !set.tablets.insert(tablets(property)?).enabled {
-                    let warning = "all tables lie in tablets; 'enabled': false has no effect";
+                    let warning = "all tables use tablets; 'enabled': false has no effect";
                     set.warnings.push(warning.to_owned());
                 }
             }
@@ -194,8 +192,8 @@ fn read(
                 Some("LOCAL") => {}
                 Some(_) | None => {
                     return Err(property
-                        .invalid("only local storage is supported yet".to_owned())
-                        .help("leave 'storage' out"));
+                        .invalid("only local storage is currently supported".to_owned())
+                        .help("remove the 'storage' option"));
                 }
             },
             "consistency" => {

@@ -95,8 +95,8 @@ fn network_topology(
     if let Some(unknown) = map.keys().find(|name| !is_known(name)) {
         let names: Vec<&str> = data_centers.iter().map(|dc| &*dc.name).collect();
         return Err(property
-            .config(format!("there is no data center '{unknown}'"))
-            .help(format!("there is {}", names.join(", ")))
+            .config(format!("unknown data center '{unknown}'"))
+            .help(format!("known data centers: {}", names.join(", ")))
             .at(unknown));
     }
     if default.is_none() && map.is_empty() && set_before.is_none() {
@@ -136,7 +136,7 @@ pub(super) fn ignored_factor(map: &OptionMap, after: &Replication) -> Option<Str
     let mut unnamed = per_dc.iter().filter(|(dc, _)| !map.contains_key(&***dc));
     let (dc, kept) = unnamed.find(|(_, rf)| **rf != factor)?;
     Some(format!(
-        "'{FACTOR}' is only for data centers that have no factor yet, so {dc} keeps {kept}; to change that, write '{}': {factor}",
+        "'{FACTOR}' only applies to data centers without a replication factor, so {dc} keeps {kept}; to change that, write '{}': {factor}",
         dc.replace('\'', "''")
     ))
 }
@@ -166,12 +166,12 @@ pub(super) fn too_few_nodes(
     (wanted > nodes).then(|| {
         let is_alone = data_centers.iter().map(|dc| dc.nodes).sum::<u32>() == 1;
         let effect = if is_alone {
-            "; a table created now has 1 replica, also after nodes join, so QUORUM stays UNAVAILABLE until it is created anew"
+            "; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated"
         } else {
-            "; its tables are refused until there are enough"
+            "; tables cannot be created in it until there are enough nodes"
         };
         format!(
-            "keyspace {keyspace} asks for {wanted} copies of each row, and there {}{place}{effect}",
+            "keyspace {keyspace} has replication factor {wanted}, but there {}{place}{effect}",
             match nodes {
                 1 => "is 1 node".to_owned(),
                 nodes => format!("are {nodes} nodes"),

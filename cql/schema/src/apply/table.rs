@@ -18,7 +18,7 @@ use crate::types;
 pub(super) const MAX_COLUMNS: usize = 8_192;
 
 pub(super) const NOT_COMPACT: &str =
-    "COMPACT STORAGE has no effect here: the table is an ordinary one with the same columns";
+    "COMPACT STORAGE has no effect: the table is created as a regular table with the same columns";
 
 pub(super) fn create(
     create: &CreateTable,
@@ -297,7 +297,7 @@ fn clustering_orders(create: &CreateTable) -> Result<Vec<ComponentOrder>, Schema
         .all(|((name, _), column)| name == column);
     if !in_order {
         return Err(SchemaError::invalid(
-            "CLUSTERING ORDER BY names the first clustering columns, in the order of the key",
+            "CLUSTERING ORDER BY must list a prefix of the clustering columns, in primary key order",
         )
         .help(format!("the key has {}", create.clustering.join(", "))));
     }

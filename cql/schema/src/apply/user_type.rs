@@ -86,9 +86,10 @@ fn read_field(field: &str, text: &str, keyspace: &Keyspace) -> Result<CqlType, S
         );
     }
     if ty.depth() >= MAX_TYPE_DEPTH {
-        return Err(
-            SchemaError::invalid(format!("Types may nest at most {MAX_TYPE_DEPTH} deep")).at(field),
-        );
+        return Err(SchemaError::invalid(format!(
+            "Types may be nested at most {MAX_TYPE_DEPTH} levels deep"
+        ))
+        .at(field));
     }
     Ok(ty)
 }
@@ -234,7 +235,7 @@ fn change_type(
             .any(|(_, ty)| ty.depth() >= MAX_TYPE_DEPTH)
         {
             return Err(SchemaError::invalid(format!(
-                "Types may nest at most {MAX_TYPE_DEPTH} deep"
+                "Types may be nested at most {MAX_TYPE_DEPTH} levels deep"
             ))
             .at(name));
         }
@@ -291,7 +292,7 @@ fn retyped(
         types::check_size(&column.ty).map_err(|error| error.at(&column.name))?;
         if column.ty.depth() > MAX_TYPE_DEPTH {
             return Err(SchemaError::invalid(format!(
-                "Types may nest at most {MAX_TYPE_DEPTH} deep"
+                "Types may be nested at most {MAX_TYPE_DEPTH} levels deep"
             ))
             .at(&column.name));
         }

@@ -154,7 +154,7 @@ fn thresholds(property: Reader<'_>, map: &mut OptionMap) -> Result<(), SchemaErr
         Some(text) => text
             .trim()
             .parse::<u32>()
-            .map_err(|_| property.config(format!("{key} must be a whole number, found '{text}'"))),
+            .map_err(|_| property.config(format!("{key} must be an integer, found '{text}'"))),
     };
     let (min, max) = (
         threshold("min_threshold", 4)?,
@@ -201,7 +201,9 @@ fn levels(property: Reader<'_>, map: &OptionMap) -> Result<(), SchemaError> {
     if bytes < 2_f64.powi(63) {
         Ok(())
     } else {
-        Err(property.config(format!("fanout_size {fanout} makes levels without end")))
+        Err(property.config(format!(
+            "fanout_size {fanout} would create an unbounded number of levels"
+        )))
     }
 }
 

@@ -92,7 +92,7 @@ fn off(property: Reader<'_>, map: &OptionMap) -> Result<OptionMap, SchemaError> 
     match map.keys().next() {
         None => Ok([("enabled".to_owned(), "false".to_owned())].into()),
         Some(key) => Err(property.config(format!(
-            "Compression is off, so the sub-option '{key}' must not be specified"
+            "Compression is disabled, so the sub-option '{key}' must not be specified"
         ))),
     }
 }

@@ -40,15 +40,15 @@ impl Rule {
             Self::Whole(min) => (
                 value.parse::<i32>().is_ok_and(|number| number >= min),
                 match min {
-                    i32::MIN => "a whole number".to_owned(),
-                    min => format!("a whole number from {min} on"),
+                    i32::MIN => "an integer".to_owned(),
+                    min => format!("an integer of at least {min}"),
                 },
             ),
             Self::Number(min, max) => (
                 number(value).is_some_and(|number| (min..=max).contains(&number)),
                 match (min, max) {
                     (f64::MIN, _) => "a number".to_owned(),
-                    (min, f64::MAX) => format!("a number from {min} on"),
+                    (min, f64::MAX) => format!("a number of at least {min}"),
                     (min, max) => format!("a number from {min} to {max}"),
                 },
             ),
@@ -63,7 +63,8 @@ impl Rule {
             ),
             Self::Scaling => (
                 is_scaling(value),
-                "N, L or T with a number from 2 on, or a number, such as T4, L10, -2".to_owned(),
+                "N, L or T with a number of at least 2, or a number, such as T4, L10, -2"
+                    .to_owned(),
             ),
             Self::Share => (
                 share(value).is_some_and(|share| (0.0..=1.0).contains(&share)),

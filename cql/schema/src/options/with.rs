@@ -222,7 +222,7 @@ fn accept_without_effect(property: Reader<'_>) -> Result<Option<String>, SchemaE
     };
     Ok((!is_default).then(|| {
         format!(
-            "the property '{}' is accepted but has no effect here",
+            "the property '{}' is accepted but has no effect",
             property.name
         )
     }))

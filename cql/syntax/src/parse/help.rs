@@ -97,21 +97,21 @@ fn sql_dialect_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<
         return Some(format!("did you mean DESCRIBE{objects}?"));
     }
     let fixed = if around.is(0, "=") && around.is(-1, "=") {
-        "equality is written with one ="
+        "use a single = for equality"
     } else if around.is(0, ">") && around.is(-1, "<") && expected.contains(&Expected::Kind(VALUE)) {
-        "inequality is written !="
+        "use != for inequality"
     } else if around.is(0, "OR") && expects(Keyword::And) {
-        "CQL has no OR; use IN for several values of one column, else several statements"
+        "CQL has no OR; use IN for several values of one column, or separate statements"
     } else if expects(Keyword::Where) && joins(around) {
         "CQL has no joins; a statement reads one table"
     } else if expects(Keyword::Where) && around.is(-2, "FROM") && is_table_alias(around) {
-        "a table has no other name in a statement, which reads one table only"
+        "CQL has no table aliases; a statement reads one table"
     } else if around.is(0, "OFFSET") || (around.is(0, ",") && around.is(-2, "LIMIT")) {
-        "CQL has no OFFSET; drivers go on from page to page"
+        "CQL has no OFFSET; use the driver's paging"
     } else if around.is(0, "VALUES") && (around.is(-2, "INTO") || around.is(-4, "INTO")) {
         "name the columns: INSERT INTO t (a, b) VALUES (...)"
     } else if around.is(0, "*") && around.is(-1, "DELETE") {
-        "rows are deleted by DELETE FROM"
+        "use DELETE FROM to delete rows"
     } else if around.at == 1
         && expects(Keyword::Modify)
         && ["INSERT", "UPDATE", "DELETE", "TRUNCATE"]
@@ -154,14 +154,14 @@ fn sql_ddl_hint(around: &TokenContext<'_>, expected: &[Expected]) -> Option<Stri
     let is_type = matches!(around.token(-1)?.kind, TokenKind::Word(_));
     if is_type && around.is(0, "(") && around.token(1)?.kind == TokenKind::Integer {
         let ty = around.written(-1);
-        return Some(format!("a type has no length: write {ty}"));
+        return Some(format!("types take no length: write {ty}"));
     }
     for verb in ["ADD", "DROP", "RENAME"] {
         // `ADD COLUMN x int` reads as a column that is called `column` and has the type x.
         let back = if verb == "ADD" { -2 } else { -1 };
         if around.is(back, "COLUMN") && around.is(back - 1, verb) {
             return Some(format!(
-                "leave COLUMN out: {verb} {} ...",
+                "omit COLUMN: {verb} {} ...",
                 around.written(back + 1)
             ));
         }
@@ -200,7 +200,7 @@ fn near_word(around: &TokenContext<'_>, expected: &[Expected]) -> Option<String>
     let reserved = |written: &str| {
         let (word, name) = (written.to_ascii_uppercase(), written.to_ascii_lowercase());
         Some(format!(
-            "{word} is a reserved word; a name spelled so is written \"{name}\""
+            "{word} is a reserved word; to use it as a name, write \"{name}\""
         ))
     };
     // In `primary text` the word before was taken for the start of PRIMARY KEY.
@@ -247,13 +247,13 @@ fn wrong_kind(around: &TokenContext<'_>, expected: &[Expected]) -> Option<String
     match around.found.kind {
         TokenKind::Word(keyword) if expects_value => {
             let is_name = !keyword.is_some_and(Keyword::is_reserved);
-            is_name.then(|| format!("a string is written '{}'", around.written(0)))
+            is_name.then(|| format!("write a string as '{}'", around.written(0)))
         }
         TokenKind::QuotedName if expects_value => {
-            Some("strings have single quotes, double quotes are for names".to_owned())
+            Some("strings use single quotes; double quotes are for names".to_owned())
         }
         TokenKind::String if expects_name(expected) && !expects_value => {
-            Some("names have double quotes or none, single quotes are for strings".to_owned())
+            Some("names are unquoted or double-quoted; single quotes are for strings".to_owned())
         }
         _ => None,
     }

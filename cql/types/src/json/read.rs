@@ -127,7 +127,7 @@ fn content(ty: &CqlType, text: &str) -> Read<Vec<u8>> {
             }
         }
         CqlType::Blob | CqlType::Custom(_) if !text.starts_with("0x") => {
-            return Err(format!("a blob begins with 0x, unlike {text:.40}").into());
+            return Err(format!("a blob must start with 0x, got {text:.40}").into());
         }
         _ => out = parse_scalar(ty, text)?,
     }
@@ -137,7 +137,7 @@ fn content(ty: &CqlType, text: &str) -> Read<Vec<u8>> {
 fn checked_output<'o>(out: &'o mut Vec<u8>, text: &str) -> Read<&'o mut Vec<u8>> {
     let most = super::bytes_max(text.len());
     if out.len() > most {
-        return Err(format!("the value would have more than {most} bytes").into());
+        return Err(format!("the value would exceed {most} bytes").into());
     }
     Ok(out)
 }

@@ -100,7 +100,7 @@ impl Json {
             | CqlType::TimeUuid => self.string(&scalar_text(ty, bytes)),
             CqlType::Decimal | CqlType::Varint if !crate::decimal::can_calculate(bytes.len()) => {
                 Err(format!(
-                    "a number in JSON has at most {} digits",
+                    "a number in JSON may have at most {} digits",
                     crate::decimal::DIGITS_MAX
                 ))
             }
@@ -179,7 +179,7 @@ impl Json {
         let most = super::bytes_max(self.given);
         if self.text.len() + text.len() > most {
             return Err(format!(
-                "the JSON would have more than {most} bytes; select less of the row"
+                "the JSON would exceed {most} bytes; select fewer columns"
             ));
         }
         self.text.push_str(text);

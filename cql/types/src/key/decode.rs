@@ -45,7 +45,7 @@ pub fn split_partition_key(input: &[u8]) -> Result<(&[u8], &[u8]), KeyError> {
             _ => break,
         }
     }
-    Err(malformed("a partition key without its end"))
+    Err(malformed("unterminated partition key"))
 }
 
 /// Reads a whole clustering: one serialized value for each column, equal in CQL to what was encoded.
@@ -130,7 +130,7 @@ impl<'a> ClusteringDecoder<'a> {
                 self.reader.invert = 0;
             }
             mark if mark == empty && !is_escaped(ty) => {}
-            _ => return Err(malformed("an unknown mark before a clustering column")),
+            _ => return Err(malformed("unknown marker before a clustering column")),
         }
         Ok(true)
     }
@@ -167,10 +167,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(super) fn next(&mut self) -> Result<u8, KeyError> {
-        let (first, rest) = self
-            .input
-            .split_first()
-            .ok_or(malformed("a key cut short"))?;
+        let (first, rest) = self.input.split_first().ok_or(malformed("truncated key"))?;
         self.input = rest;
         Ok(first ^ self.invert)
     }
@@ -179,7 +176,7 @@ impl<'a> Reader<'a> {
         if self.next()? == byte {
             Ok(())
         } else {
-            Err(malformed("a key without its end"))
+            Err(malformed("unterminated key"))
         }
     }
 
@@ -187,7 +184,7 @@ impl<'a> Reader<'a> {
         let (bytes, rest) = self
             .input
             .split_first_chunk::<N>()
-            .ok_or(malformed("a key cut short"))?;
+            .ok_or(malformed("truncated key"))?;
         self.input = rest;
         Ok(bytes.map(|byte| byte ^ self.invert))
     }
@@ -196,7 +193,7 @@ impl<'a> Reader<'a> {
         let (bytes, rest) = self
             .input
             .split_at_checked(len)
-            .ok_or(malformed("a key cut short"))?;
+            .ok_or(malformed("truncated key"))?;
         self.input = rest;
         out.extend(bytes.iter().map(|byte| byte ^ self.invert));
         Ok(())
@@ -272,7 +269,7 @@ impl<'a> Reader<'a> {
         loop {
             let end = ESCAPE ^ self.invert;
             let plain = self.input.iter().position(|byte| *byte == end);
-            self.copy(plain.ok_or(malformed("a value without its end"))?, out)?;
+            self.copy(plain.ok_or(malformed("unterminated value"))?, out)?;
             self.next()?;
             while self.peek() == Some(ZERO_MORE) {
                 self.next()?;
@@ -366,7 +363,7 @@ impl<'a> Reader<'a> {
         match self.next()? {
             NEXT => self.payload(ty, out),
             NEXT_EMPTY if !is_escaped(ty) => Ok(()),
-            _ => Err(malformed("an unknown mark before a value")),
+            _ => Err(malformed("unknown marker before a value")),
         }
     }
 }

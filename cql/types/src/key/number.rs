@@ -12,13 +12,13 @@ impl Reader<'_> {
         let (first, second) = match self.input {
             [first, second, ..] => (*first, Some(second ^ self.invert)),
             [first] => (*first, None),
-            [] => return Err(malformed("a key cut short")),
+            [] => return Err(malformed("truncated key")),
         };
         let len = integer::len(first ^ self.invert, second);
         let (bytes, rest) = self
             .input
             .split_at_checked(len)
-            .ok_or(malformed("a key cut short"))?;
+            .ok_or(malformed("truncated key"))?;
         let mut copy = [0; 9];
         for (to, from) in copy.iter_mut().zip(bytes) {
             *to = from ^ self.invert;
@@ -42,7 +42,7 @@ impl Reader<'_> {
         for (to, from) in len_bytes.iter_mut().zip(self.input) {
             *to = from ^ self.invert ^ if negative { 0xff } else { 0 };
         }
-        let cut = malformed("a varint cut short");
+        let cut = malformed("truncated varint");
         let (len, after) = vint::take_unsigned(&len_bytes).ok_or(cut.clone())?;
         let len_len = len_bytes.len() - after.len();
         let (_, rest) = self.input.split_at_checked(len_len).ok_or(cut.clone())?;

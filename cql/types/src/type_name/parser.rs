@@ -262,10 +262,10 @@ impl<'a> Parser<'a> {
     fn hex_name(&mut self) -> Result<Arc<str>, TypeParseError> {
         self.skip_space();
         let at = self.at;
-        let word = self.word("a name in hex")?;
+        let word = self.word("a hex-encoded name")?;
         from_hex(word).ok_or(TypeParseError::Syntax {
             at,
-            expected: "a name in hex",
+            expected: "a hex-encoded name",
         })
     }
 

@@ -68,7 +68,7 @@ fn constants(#[case] ty: &str, #[case] text: &str, #[case] literal: &str) {
 }
 
 #[rstest]
-#[case("ascii", "é", "Unable to make ascii from 'é': a character above 127")]
+#[case("ascii", "é", "Unable to make ascii from 'é': non-ASCII character")]
 #[case(
     "tinyint",
     "128",

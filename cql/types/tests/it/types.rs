@@ -58,23 +58,23 @@ fn cql_text(#[case] text: &str, #[case] canonical: &str) {
 }
 
 #[rstest]
-#[case("", "not a type: expected the name of a type at character 0")]
+#[case("", "invalid type: expected the name of a type at character 0")]
 #[case("list", "Unknown type list")]
-#[case("list<int", "not a type: expected > at character 8")]
-#[case("list<int>>", "not a type: expected the end at character 9")]
+#[case("list<int", "invalid type: expected > at character 8")]
+#[case("list<int>>", "invalid type: expected the end at character 9")]
 #[case("array<int>", "Unknown type array")]
-#[case("map<int>", "not a type: expected , at character 7")]
+#[case("map<int>", "invalid type: expected , at character 7")]
 #[case(
     "vector<float, 0>",
-    "not a type: expected a number of dimensions from 1 to 65535 at character 14"
+    "invalid type: expected a number of dimensions from 1 to 65535 at character 14"
 )]
 #[case(
     "vector<float, 70000>",
-    "not a type: expected a number of dimensions from 1 to 65535 at character 14"
+    "invalid type: expected a number of dimensions from 1 to 65535 at character 14"
 )]
 #[case("address", "Unknown type address")]
 #[case("other.\"Address\"", "Unknown type Address")]
-#[case("\"Address", "not a type: expected a closing quote at character 8")]
+#[case("\"Address", "invalid type: expected a closing quote at character 8")]
 #[case(
     "list<set<int>>",
     "Non-frozen collections and user types are not allowed inside collections: write frozen<set<int>>"
@@ -85,7 +85,7 @@ fn cql_text(#[case] text: &str, #[case] canonical: &str) {
 )]
 #[case(
     "frozen<int>",
-    "not a type: expected a collection, tuple or user type inside frozen<> at character 7"
+    "invalid type: expected a collection, tuple or user type inside frozen<> at character 7"
 )]
 fn what_is_not_a_type(#[case] text: &str, #[case] message: &str) {
     assert_eq!(parse_type(text, &resolve).unwrap_err().to_string(), message);

@@ -35,7 +35,7 @@ fn serialized(value: &Value, ty: &CqlType) -> Vec<u8> {
 #[case("inet", &[0; 5], "Invalid inet: an address has 4 or 16 bytes")]
 #[case("decimal", &[0; 4], "Invalid decimal: expected 0 or at least 5 bytes")]
 #[case("duration", &[], "Invalid duration: expected three variable-length integers")]
-#[case("ascii", &[0x80], "Invalid ascii: a byte above 127")]
+#[case("ascii", &[0x80], "Invalid ascii: non-ASCII byte")]
 #[case("text", &[0xc0, 0x81], "Invalid text: the bytes are not UTF-8")]
 #[case("text", &[0xe0, 0x9f, 0x80], "Invalid text: the bytes are not UTF-8")]
 #[case("text", &[0xf8, 0x80, 0x80, 0x80], "Invalid text: the bytes are not UTF-8")]

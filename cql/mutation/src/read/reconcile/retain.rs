@@ -158,7 +158,7 @@ impl<'c> Reconciler<'c> {
     #[must_use]
     pub fn finish_rows(mut self) -> (ReadResult, ReplicaRows) {
         let Some(retained) = self.retained.take() else {
-            unreachable!("a reconciler that keeps nothing is asked for rows")
+            unreachable!("rows requested from a reconciler that does not retain them")
         };
         // An answer that has reached LIMIT goes on nowhere, but there may be more rows for all that it knows.
         let end = match &self.more {
@@ -222,7 +222,7 @@ impl<'c> Reconciler<'c> {
         };
         let is_whole = ranges_end.is_none() && self.has_passed(&sources, None);
         let Some(retained) = &mut self.retained else {
-            unreachable!("only a reconciler that keeps rows watches its sources")
+            unreachable!("only a retaining reconciler records its sources")
         };
         for source in sources {
             retained.bytes += source.bytes;
@@ -266,7 +266,7 @@ impl<'c> Reconciler<'c> {
                 }
                 assert!(
                     firsts.len() > before,
-                    "no source tells the range tombstones that the head of the partition promises"
+                    "the partition header has range tombstones, but no source provides them"
                 );
             }
             for first in firsts {

@@ -170,10 +170,10 @@ impl Groups {
     ) -> Result<Option<Position>, PlanError> {
         if self.is_full && plan.ordered_across.is_some() {
             // The first groups may be among those that were not read.
-            let why = "the groups of these partitions are too large to be ordered together";
+            let why = "the groups of these partitions are too large to sort in memory";
             return Err(PlanError::invalid(why)
                 .with_code(DiagnosticCode::Limit)
-                .help("ask for one partition at a time"));
+                .help("query one partition at a time"));
         }
         let left = self.limits.all.saturating_sub(self.closed.len() as u64);
         let more = self
@@ -279,7 +279,7 @@ fn check_aggregate_bytes(bytes: usize) -> Result<(), PlanError> {
         return Ok(());
     }
     let why = format!(
-        "the aggregates of this statement keep more than {AGGREGATE_BYTES_MAX} bytes; ask for fewer at a time"
+        "the aggregates of this statement use more than {AGGREGATE_BYTES_MAX} bytes; select fewer aggregates per query"
     );
     Err(PlanError::invalid(why).with_code(DiagnosticCode::Limit))
 }

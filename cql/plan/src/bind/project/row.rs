@@ -245,7 +245,7 @@ impl Row<Source> for View<'_, '_> {
                 let token = self.row?.partition.token.0;
                 Some(Cow::Owned(token.to_be_bytes().to_vec()))
             }
-            Source::Accumulator(_) => unreachable!("an aggregate before the last row"),
+            Source::Accumulator(_) => unreachable!("aggregate evaluated before the last row"),
         }
     }
 }

@@ -89,7 +89,7 @@ fn hash(given: &Invocation<'_>) -> FunctionResult {
         _ => {
             return Err(
                 PlanError::invalid(format!("Hash algorithm not found: {algorithm}"))
-                    .help("write MD5, SHA-1, SHA-256 or another of SHA-2 or SHA-3"),
+                    .help("use MD5, SHA-1, SHA-256 or another SHA-2 or SHA-3 algorithm"),
             );
         }
     }))

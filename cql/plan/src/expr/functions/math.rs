@@ -66,7 +66,7 @@ fn either(
             unscaled: unscaled.clone(),
         }),
     };
-    let out_of_range = || PlanError::invalid("the function has no result for this number");
+    let out_of_range = || PlanError::invalid("the function is undefined for this number");
     decimal.map(Number::Decimal).ok_or_else(out_of_range)
 }
 

@@ -189,7 +189,7 @@ fn floor(millis: i64, span: CqlDuration, start: i64) -> Result<i64, PlanError> {
         ));
     }
     span.floor(millis, start)
-        .ok_or_else(|| PlanError::invalid("the times in a call to floor lie too far apart"))
+        .ok_or_else(|| PlanError::invalid("the times passed to floor are too far apart"))
 }
 
 fn negative() -> PlanError {
