@@ -190,7 +190,7 @@ fn imported() {
         assert!(!has_errors(&found), "{}", render(&back, &found));
         assert_eq!(
             cql::statements(&model),
-            text.replace("-- a virtual table: it exists of itself\n", "")
+            text.replace("-- a virtual table: provided by the node\n", "")
         );
     }
 }

@@ -111,7 +111,7 @@ fn run(session: &mut Session, store: &mut Store, text: &str, ctx: &BindContext) 
             let command = plan.bind(none, ctx, &paging).unwrap();
             let mut result = read(store, plan.table(), &command);
             if let Some(cross_partition_order) = plan.cross_partition_order(none, ctx).unwrap() {
-                result = result.cross_partition_order(plan.table(), cross_partition_order);
+                result = result.sort_across_partitions(plan.table(), cross_partition_order);
             }
             let mut sink = Text {
                 columns: prepared.columns.as_ref().unwrap(),

@@ -15,7 +15,7 @@ CREATE TABLE shop.settings (
     AND default_time_to_live = 2592000
     AND gc_grace_seconds = 0;
 
--- a virtual table: it exists of itself
+-- a virtual table: provided by the node
 CREATE TABLE shop.readings (
     sensor uuid,
     day date,

@@ -75,7 +75,10 @@ fn a_table_of_a_single_node_says_that_it_keeps_one_replica() {
         let (network, mut members) = cluster_of(1, 1, &[]).await;
         let three = "ALTER KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 3}";
         let warning = members[0].warnings(three).await;
-        assert!(warning.contains("until the table is recreated"), "{warning}");
+        assert!(
+            warning.contains("until the table is recreated"),
+            "{warning}"
+        );
         let (warning, ..) = create(&members[0], "k", "t").await;
         assert!(
             warning.contains("has 1 replica, and keyspace k asks for 3"),
@@ -94,7 +97,10 @@ fn a_table_of_a_single_node_says_that_it_keeps_one_replica() {
         let warning = members[0]
             .warnings(&keyspace("wide", 4, "{'enabled': true}"))
             .await;
-        assert!(warning.contains("tables cannot be created in it"), "{warning}");
+        assert!(
+            warning.contains("tables cannot be created in it"),
+            "{warning}"
+        );
         let alter = "ALTER KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}";
         let warning = members[0].warnings(alter).await;
         assert!(warning.contains("datacenter1 keeps 3"), "{warning}");

@@ -53,7 +53,7 @@ pub struct CrossPartitionMerge<'a> {
     table: &'a Table,
     across: CrossPartitionOrder,
     responses: Vec<ResultRows<'a>>,
-    /// The next row of each answer, by its key and the place of the answer.
+    /// The next row of each answer, by its key and the rank of the answer.
     next: BTreeMap<(Vec<u8>, usize), ResultRow<'a>>,
     left: u64,
 }
@@ -77,30 +77,28 @@ impl<'a> CrossPartitionMerge<'a> {
     pub fn next_part(&mut self, bytes: usize) -> Option<ReadResult> {
         let mut items = Items::default();
         while self.left > 0 && items.bytes.len() < bytes {
-            let next = match self.sort_across_partitions.order {
+            let next = match self.across.order {
                 Order::Forward => self.next.pop_first(),
                 Order::Reverse => self.next.pop_last(),
             };
-            let Some(((_, place), row)) = next else { break };
+            let Some(((_, rank), row)) = next else { break };
             items.push(&row);
             self.left -= 1;
-            self.advance(self.locate(place));
+            self.advance(self.tie_rank(rank));
         }
         (items.rows > 0).then(|| items.finish())
     }
 
     fn advance(&mut self, response: usize) {
         if let Some(row) = self.responses.get_mut(response).and_then(Iterator::next) {
-            let key = row
-                .prefix_range(self.table, self.sort_across_partitions.columns)
-                .start;
-            self.next.insert((key, self.locate(response)), row);
+            let key = row.prefix_range(self.table, self.across.columns).start;
+            self.next.insert((key, self.tie_rank(response)), row);
         }
     }
 
-    /// From the number of an answer to its place among equals, or back: the first answer comes first in either order.
-    fn place(&self, number: usize) -> usize {
-        match self.sort_across_partitions.order {
+    /// From the number of an answer to its rank among equals, or back: the first answer comes first in either order.
+    fn tie_rank(&self, number: usize) -> usize {
+        match self.across.order {
             Order::Forward => number,
             Order::Reverse => usize::MAX - number,
         }

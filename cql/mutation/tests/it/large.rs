@@ -176,7 +176,7 @@ proptest! {
                 continue;
             };
             let stored = LongValue::parse(long.reference()).unwrap().unwrap();
-            prop_assert_eq!(stored.place(), long.place());
+            prop_assert_eq!(stored.position(), long.position());
             prop_assert!(stored.pieces() > 2);
             let piece = |number| Ok::<_, ()>(Some(long.piece(&part, number)));
             prop_assert_eq!(stored.part(piece).unwrap().unwrap(), part.clone());

@@ -7,7 +7,7 @@ use cql_types::CqlType;
 
 use super::functions::FROM_JSON;
 use crate::error::PlanError;
-use crate::expr::constant::{default_type, is_coercible, is_open, without_parentheses};
+use crate::expr::constant::{default_type, is_coercible, without_parentheses};
 use crate::expr::functions::{Function, ParameterType, ReturnType, all};
 use crate::expr::label::label;
 use crate::expr::number::is_number;

@@ -1,6 +1,6 @@
 //! Rows, written cell by cell into the output buffer.
 
-use bytes::{BufMut, BytesMut};
+use bytes::BufMut;
 
 use crate::response::encoder::{FrameTooLarge, FrameWriter};
 use crate::write;
