@@ -49,6 +49,10 @@ pub struct SourceFile {
     /// The contents of the file, with LF line ends however it was saved. Spans point into this text.
     pub text: String,
     /// Whether the file has these very bytes, and no other encoding or line ends.
+    #[cfg_attr(
+        not(feature = "cli"),
+        expect(dead_code, reason = "only `schema-dsl fmt` reads it")
+    )]
     pub(crate) is_verbatim: bool,
     line_starts: Vec<u32>,
 }

@@ -35,7 +35,7 @@ pub fn bodies(bytes: &Bytes) {
             narrowing: Some(Narrowing::new(1 << 10).into()),
             ..command()
         };
-        drop(ReadResult::decode_answer(&content, &command));
+        drop(ReadResult::decode_response(&content, &command));
         if let Ok(rows) = ReplicaRows::decode(&content, &command, TABLE.schema()) {
             drop(reconcile_narrowed(
                 &command,
@@ -122,7 +122,7 @@ mod tests {
             partitions: Partitions::Keys(Vec::new()),
             ..command()
         };
-        assert!(ReadResult::decode_answer(&read.slice(1..), &command()).is_ok());
-        assert!(ReadResult::decode_answer(&read.slice(1..), &other).is_err());
+        assert!(ReadResult::decode_response(&read.slice(1..), &command()).is_ok());
+        assert!(ReadResult::decode_response(&read.slice(1..), &other).is_err());
     }
 }

@@ -37,7 +37,7 @@ impl Coordinator {
         if host == self.state().local.host_id {
             return self.read_here(table, command, deadline).await;
         }
-        let decode = |answer: &Bytes| ReadResult::decode_answer(answer, command);
+        let decode = |answer: &Bytes| ReadResult::decode_response(answer, command);
         self.call_to_read(host, &verb::READ, command, deadline, decode)
             .await
     }
