@@ -1,0 +1,186 @@
+//! State shared by an engine and its ingest: the open database, and how it is reopened after an error.
+//!
+//! A reader holds the map, and the files can only be reopened while nobody does: the tables of an old version delete
+//! their files when the last reader goes, and a new database may have given the names to others by then.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+
+use backend::directory::DatabaseDirectory;
+use backend::{Error, Health};
+use fjall::PersistMode;
+use parking_lot::{Mutex, RwLock, RwLockReadGuard};
+
+use crate::database::{Map, Opened, Opener};
+
+/// Whether there is a database.
+enum Status {
+    Open(Opened),
+    /// It could not be reopened; the next write tries again.
+    Failed {
+        reason: String,
+        folder: Arc<DatabaseDirectory>,
+    },
+    Closed,
+}
+
+/// State shared by an engine and its ingest.
+pub(crate) struct FjallState {
+    status: RwLock<Status>,
+    opener: Opener,
+    /// Whether an ingest is alive.
+    ingesting: AtomicBool,
+    /// An install has failed: what is on disk may be ahead of what is in memory.
+    needs_recovery: AtomicBool,
+    /// Half an ingest or replaced tables lie in the directory, and go when the files are opened.
+    has_orphan_files: AtomicBool,
+    /// Why the last write failed, if it did.
+    last_error: Mutex<Option<String>>,
+    pub(crate) ingests: AtomicU64,
+    pub(crate) compactions: AtomicU64,
+    pub(crate) compaction_written_bytes: AtomicU64,
+}
+
+impl FjallState {
+    pub(crate) fn open(opener: Opener, folder: &Arc<DatabaseDirectory>) -> Result<Self, Error> {
+        let opened = opener.open(folder)?;
+        Ok(Self {
+            status: RwLock::new(Status::Open(opened)),
+            opener,
+            ingesting: AtomicBool::default(),
+            needs_recovery: AtomicBool::default(),
+            has_orphan_files: AtomicBool::default(),
+            last_error: Mutex::default(),
+            ingests: AtomicU64::default(),
+            compactions: AtomicU64::default(),
+            compaction_written_bytes: AtomicU64::default(),
+        })
+    }
+
+    fn status(&self) -> RwLockReadGuard<'_, Status> {
+        self.status.read()
+    }
+
+    /// Does something with the database, if there is one.
+    pub(crate) fn with<T>(&self, body: impl FnOnce(&Opened) -> T) -> Result<T, Error> {
+        match &*self.status() {
+            Status::Open(opened) => Ok(body(opened)),
+            Status::Failed { reason, .. } => {
+                let source = io::Error::other(reason.clone());
+                Err(Error::io("reopen the database", source))
+            }
+            Status::Closed => Err(Error::Closed),
+        }
+    }
+
+    /// The map, which stays readable for as long as somebody holds it.
+    pub(crate) fn map(&self) -> Result<Arc<Map>, Error> {
+        self.with(|opened| Arc::clone(&opened.map))
+    }
+
+    /// Makes sure that the database takes writes: after an error its files are reopened.
+    ///
+    /// # Errors
+    /// [`Error::Io`] while somebody reads, and when the files cannot be opened; the next call tries again.
+    pub(crate) fn recover(&self) -> Result<(), Error> {
+        // A compaction that failed has poisoned the journal, which is empty otherwise.
+        let poisoned = match self.with(|opened| opened.database.persist(PersistMode::Buffer)) {
+            Ok(persisted) => persisted.is_err(),
+            Err(Error::Closed) => return Err(Error::Closed),
+            Err(_) => true,
+        };
+        let needed = poisoned || self.needs_recovery.load(Ordering::Acquire);
+        if !needed && !self.has_orphan_files.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        let mut status = self.status.write();
+        let folder = match &*status {
+            Status::Open(opened) if Arc::strong_count(&opened.map) > 1 => {
+                let busy =
+                    io::Error::new(io::ErrorKind::ResourceBusy, "readers are still using it");
+                return if needed {
+                    Err(Error::io("reopen the database after an error", busy))
+                } else {
+                    Ok(())
+                };
+            }
+            Status::Open(opened) => Arc::clone(&opened.map.folder),
+            Status::Failed { folder, .. } => Arc::clone(folder),
+            Status::Closed => return Err(Error::Closed),
+        };
+        // The old database must be gone first: it has the files in use.
+        *status = Status::Closed;
+        match self.opener.open(&folder) {
+            Ok(opened) => {
+                *status = Status::Open(opened);
+                self.needs_recovery.store(false, Ordering::Release);
+                self.has_orphan_files.store(false, Ordering::Release);
+                Ok(())
+            }
+            Err(error) => {
+                let reason = error.to_string();
+                *status = Status::Failed { reason, folder };
+                Err(error)
+            }
+        }
+    }
+
+    /// Takes the place of the one ingest.
+    pub(crate) fn begin_ingest(&self) -> Result<(), Error> {
+        if self.ingesting.swap(true, Ordering::AcqRel) {
+            Err(Error::IngestInProgress)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Gives the place back.
+    pub(crate) fn end_ingest(&self) {
+        self.ingesting.store(false, Ordering::Release);
+    }
+
+    /// After an install or a compaction that failed.
+    pub(crate) fn mark_for_recovery(&self) {
+        self.needs_recovery.store(true, Ordering::Release);
+    }
+
+    /// After an ingest or a compaction that left files behind.
+    pub(crate) fn note_orphan_files(&self) {
+        self.has_orphan_files.store(true, Ordering::Release);
+    }
+
+    /// Remembers for [`FjallState::health`] how a write went; mistakes of the caller do not count.
+    pub(crate) fn record_outcome<T>(&self, result: &Result<T, Error>) {
+        let last_error = match result {
+            Ok(_) => None,
+            Err(error @ (Error::Io { .. } | Error::Corrupt { .. })) => Some(error.to_string()),
+            Err(_) => return,
+        };
+        *self.last_error.lock() = last_error;
+    }
+
+    pub(crate) fn health(&self) -> Health {
+        match (&*self.status(), &*self.last_error.lock()) {
+            (Status::Closed, _) => Health::Failed {
+                reason: "the engine is closed".to_owned(),
+            },
+            (Status::Failed { reason, .. }, _) => Health::Failed {
+                reason: reason.clone(),
+            },
+            (Status::Open(_), Some(reason)) => Health::ReadOnly {
+                reason: reason.clone(),
+            },
+            (Status::Open(_), None) => Health::Ok,
+        }
+    }
+
+    pub(crate) fn close(&self) -> Result<(), Error> {
+        if self.ingesting.load(Ordering::Acquire) {
+            return Err(Error::IngestInProgress);
+        }
+        let mut status = self.status.write();
+        *status = Status::Closed;
+        Ok(())
+    }
+}
