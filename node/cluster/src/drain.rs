@@ -45,7 +45,7 @@ impl Drain {
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn beyond(&self, version: i64) -> i64 {
+    pub async fn wait_past(&self, version: i64) -> i64 {
         let mut holders = self.holders.subscribe();
         loop {
             if let Some(&oldest) = holders.seen().keys().next()

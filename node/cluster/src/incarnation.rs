@@ -1,7 +1,7 @@
 //! Tells a table from a dropped one that had the same id.
 //!
 //! `CREATE TABLE ... WITH ID` counts as a truncation, so hints, batches and snapshots bring nothing of the former table.
-//! But a request that is under way may continue after a TRUNCATE, and must not continue in another table. So `truncated_by` of
+//! But a request that is in flight may continue after a TRUNCATE, and must not continue in another table. So `truncated_by` of
 //! such a table also carries the time of its creation, through all later truncations:
 //!
 //! ```text

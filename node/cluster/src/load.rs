@@ -1,4 +1,4 @@
-//! From the rows of the agreed and local tables to the state of the cluster: all of it, at boot.
+//! From the rows of the group 0 and local tables to the state of the cluster: all of it, at boot.
 //!
 //! Stored values are checked here, and one that no version of the program writes is an error that names its object:
 //! a number that was guessed instead would purge tombstones, or send rows to another shard.
@@ -22,78 +22,60 @@ use system_tables::types::{
 };
 use system_tables::{TableError, catalog, system, system_schema};
 
-use crate::image::LocalImage;
-use crate::own::shard_tables;
+use crate::system_cache::SystemTableCache;
+use crate::system_keyspaces::shard_tables;
 use crate::state::{ClusterState, LocalNode, SpaceAssignment};
 use crate::tablet::{Tablet, TabletMap, TabletReplica};
 use crate::topology::{ClusterNode, NodeAddresses, Topology, topology_key};
 
-/// Why the tables of a node make no state.
-#[derive(Debug)]
+/// Why the system tables of a node do not form a valid cluster state.
+#[derive(Debug, thiserror::Error)]
 pub enum LoadError {
-    /// A table cannot be read, or has a value that it must not have.
-    Table(TableError),
-    /// An object of the schema makes no sense.
+    /// A table cannot be read, or has an invalid value.
+    #[error(transparent)]
+    Table(#[from] TableError),
+    /// A stored object is invalid.
+    #[error("invalid stored metadata for {name}: {detail}; restore the node from a backup")]
     Object {
         /// Its name, with the keyspace.
         name: String,
-        /// The rule that its rows break.
-        why: String,
+        /// The rule that its rows violate, for the operator.
+        detail: String,
     },
 }
 
-impl fmt::Display for LoadError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Table(error) => error.fmt(f),
-            Self::Object { name, why } => write!(
-                f,
-                "{name} as it is stored makes no sense: {why}; restore the node from a backup"
-            ),
-        }
-    }
-}
-
-impl std::error::Error for LoadError {}
-
-impl From<TableError> for LoadError {
-    fn from(error: TableError) -> Self {
-        Self::Table(error)
-    }
-}
-
-fn broken(name: impl Into<String>, why: impl fmt::Display) -> LoadError {
+fn invalid(name: impl Into<String>, detail: impl fmt::Display) -> LoadError {
     LoadError::Object {
         name: name.into(),
-        why: why.to_string(),
+        detail: detail.to_string(),
     }
 }
 
-/// Makes the state of an image.
+/// Makes the state of a cache.
 ///
 /// # Errors
 /// [`LoadError`] names the table or object that is damaged.
-pub fn load(image: Arc<LocalImage>, local: Arc<LocalNode>) -> Result<ClusterState, LoadError> {
+pub fn load(system_cache: Arc<SystemTableCache>, local: Arc<LocalNode>) -> Result<ClusterState, LoadError> {
     let own = catalog::keyspaces();
     let mut keyspaces = Vec::new();
-    for (key, row) in system_schema::keyspaces::scan(&*image)? {
+    for (key, row) in system_schema::keyspaces::scan(&*system_cache)? {
         if own
             .iter()
             .all(|keyspace| *keyspace.name != *key.keyspace_name)
         {
-            keyspaces.push(load_keyspace(&image, &key.keyspace_name, row)?);
+            keyspaces.push(load_keyspace(&system_cache, &key.keyspace_name, row)?);
         }
     }
     keyspaces.extend(own);
-    let schema = Schema::from_parts(keyspaces, schema_version(&image)?);
+    let schema = Schema::from_parts(keyspaces, schema_version(&system_cache)?);
     let mut tablets = Vec::new();
     let mut spaces = RedBlackTreeMapSync::default();
     let users = schema
         .keyspaces()
         .filter(|keyspace| keyspace.kind == KeyspaceKind::User);
     for table in users.flat_map(|keyspace| keyspace.tables.values()) {
-        tablets.push((table.id, load_tablets(&image, table)?));
-        spaces.insert_mut(table.id, load_spaces(&image, table)?);
+        tablets.push((table.id, load_tablets(&system_cache, table)?));
+        spaces.insert_mut(table.id, load_spaces(&system_cache, table)?);
     }
     for (space, table) in shard_tables() {
         let partitioner = table.schema().partitioner;
@@ -105,11 +87,11 @@ pub fn load(image: Arc<LocalImage>, local: Arc<LocalNode>) -> Result<ClusterStat
         version: 1,
         schema,
         local,
-        topology: load_topology(&image)?,
-        access: Access::load(&*image)?,
+        topology: load_topology(&system_cache)?,
+        access: Access::load(&*system_cache)?,
         tablets: tablets.into_iter().collect(),
         spaces,
-        image,
+        system_cache,
     })
 }
 
@@ -117,37 +99,37 @@ pub fn load(image: Arc<LocalImage>, local: Arc<LocalNode>) -> Result<ClusterStat
 pub const SCHEMA_VERSION_KEY: &str = "group0_schema_version";
 
 /// The version of the schema that the rows say; nil on a new node.
-pub(crate) fn schema_version(image: &LocalImage) -> Result<Uuid, LoadError> {
+pub(crate) fn schema_version(system_cache: &SystemTableCache) -> Result<Uuid, LoadError> {
     let key = system::scylla_local::Key {
         key: SCHEMA_VERSION_KEY.to_owned(),
     };
-    let Some(row) = system::scylla_local::read(image, &key)? else {
+    let Some(row) = system::scylla_local::read(system_cache, &key)? else {
         return Ok(Uuid::nil());
     };
     Uuid::parse_str(&row.value)
-        .map_err(|error| broken(format!("the schema version {:?}", row.value), error))
+        .map_err(|error| invalid(format!("the schema version {:?}", row.value), error))
 }
 
 pub(crate) fn load_keyspace(
-    image: &LocalImage,
+    system_cache: &SystemTableCache,
     name: &str,
     row: system_schema::keyspaces::Row,
 ) -> Result<Keyspace, LoadError> {
-    let mut keyspace = load_own_properties(image, name, row)?;
-    keyspace.types = load_types(image, name)?;
+    let mut keyspace = load_keyspace_properties(system_cache, name, row)?;
+    keyspace.types = load_types(system_cache, name)?;
     let key = system_schema::tables::Key {
         keyspace_name: name.to_owned(),
     };
-    for row in system_schema::tables::read(image, &key)? {
-        let table = load_table(image, name, row, &keyspace.types)?;
+    for row in system_schema::tables::read(system_cache, &key)? {
+        let table = load_table(system_cache, name, row, &keyspace.types)?;
         keyspace = keyspace.with_table(table);
     }
     Ok(keyspace)
 }
 
 /// A keyspace without its tables and types.
-pub(crate) fn load_own_properties(
-    image: &LocalImage,
+pub(crate) fn load_keyspace_properties(
+    system_cache: &SystemTableCache,
     name: &str,
     row: system_schema::keyspaces::Row,
 ) -> Result<Keyspace, LoadError> {
@@ -156,15 +138,15 @@ pub(crate) fn load_own_properties(
         .iter()
         .map(|(key, value)| (key.as_str(), value.as_str()));
     let replication = Replication::from_map(replication)
-        .map_err(|error| broken(format!("the replication of {name}"), error))?;
+        .map_err(|error| invalid(format!("the replication of {name}"), error))?;
     let mut keyspace = Keyspace::new(name, KeyspaceKind::User, replication);
     keyspace.durable_writes = row.durable_writes;
     let scylla = system_schema::scylla_keyspaces::Key {
         keyspace_name: name.to_owned(),
     };
-    let initial = system_schema::scylla_keyspaces::read(image, &scylla)?
+    let initial = system_schema::scylla_keyspaces::read(system_cache, &scylla)?
         .and_then(|row| row.initial_tablets)
-        .map(|initial| natural(initial, || format!("initial_tablets of keyspace {name}")))
+        .map(|initial| non_negative(initial, || format!("initial_tablets of keyspace {name}")))
         .transpose()?;
     keyspace.tablets = initial.map(|initial| Tablets {
         enabled: true,
@@ -174,17 +156,17 @@ pub(crate) fn load_own_properties(
     Ok(keyspace)
 }
 
-pub(crate) fn load_types(image: &LocalImage, keyspace: &str) -> Result<UserTypes, LoadError> {
+pub(crate) fn load_types(system_cache: &SystemTableCache, keyspace: &str) -> Result<UserTypes, LoadError> {
     let key = system_schema::types::Key {
         keyspace_name: keyspace.to_owned(),
     };
     let mut raw = Vec::new();
-    for row in system_schema::types::read(image, &key)? {
+    for row in system_schema::types::read(system_cache, &key)? {
         let key = system::messina_types::Key {
             keyspace_name: keyspace.to_owned(),
             type_name: row.type_name,
         };
-        let added = system::messina_types::read(image, &key)?.map_or(0, |row| row.added_fields);
+        let added = system::messina_types::read(system_cache, &key)?.map_or(0, |row| row.added_fields);
         let fields = Vec::from_iter(row.field_names.into_iter().zip(row.field_types));
         let name = key.type_name;
         let Some(added) = usize::try_from(added)
@@ -192,7 +174,7 @@ pub(crate) fn load_types(image: &LocalImage, keyspace: &str) -> Result<UserTypes
             .filter(|added| *added < fields.len())
         else {
             let why = format!("{added} of its {} fields were added", fields.len());
-            return Err(broken(format!("type {keyspace}.{name}"), why));
+            return Err(invalid(format!("type {keyspace}.{name}"), why));
         };
         raw.push(RawUserType {
             name,
@@ -201,28 +183,28 @@ pub(crate) fn load_types(image: &LocalImage, keyspace: &str) -> Result<UserTypes
         });
     }
     resolve_user_types(keyspace, raw)
-        .map_err(|error| broken(format!("the types of {keyspace}"), error))
+        .map_err(|error| invalid(format!("the types of {keyspace}"), error))
 }
 
 /// A number that is stored with a sign and never has one.
-fn natural(value: i32, what: impl Fn() -> String) -> Result<u32, LoadError> {
-    u32::try_from(value).map_err(|_| broken(what(), format!("{value} is negative")))
+fn non_negative(value: i32, what: impl Fn() -> String) -> Result<u32, LoadError> {
+    u32::try_from(value).map_err(|_| invalid(what(), format!("{value} is negative")))
 }
 
 pub(crate) type UserTypes = BTreeMap<Arc<str>, Arc<UdtType>>;
 
 pub(crate) fn load_table(
-    image: &LocalImage,
+    system_cache: &SystemTableCache,
     keyspace: &str,
     row: system_schema::tables::Row,
     types: &UserTypes,
 ) -> Result<Table, LoadError> {
     let full = format!("table {keyspace}.{}", row.table_name);
-    let numbers = Numbers::load(image, keyspace, &row.table_name)?;
-    let columns = load_columns(image, keyspace, &row.table_name, types, &numbers)?;
-    let dropped = load_dropped(image, keyspace, &row.table_name, types, &numbers)?;
+    let numbers = Numbers::load(system_cache, keyspace, &row.table_name)?;
+    let columns = load_columns(system_cache, keyspace, &row.table_name, types, &numbers)?;
+    let dropped = load_dropped(system_cache, keyspace, &row.table_name, types, &numbers)?;
     let scylla = system_schema::scylla_tables::read_row(
-        image,
+        system_cache,
         &system_schema::scylla_tables::Key {
             keyspace_name: keyspace.to_owned(),
         },
@@ -239,10 +221,10 @@ pub(crate) fn load_table(
     let partitioner = match &class {
         None => Partitioner::default(),
         Some(class) => Partitioner::of_class(class)
-            .ok_or_else(|| broken(full.clone(), format!("there is no partitioner {class}")))?,
+            .ok_or_else(|| invalid(full.clone(), format!("unknown partitioner {class}")))?,
     };
     let default = TableOptions::default();
-    let option = |name: &str, value: i32| natural(value, || format!("{name} of {full}"));
+    let option = |name: &str, value: i32| non_negative(value, || format!("{name} of {full}"));
     Table::from_parts(TableParts {
         id: TableId(row.id),
         keyspace: Arc::from(keyspace),
@@ -287,7 +269,7 @@ pub(crate) fn load_table(
                 .unwrap_or_default(),
         },
     })
-    .map_err(|error| broken(full, error))
+    .map_err(|error| invalid(full, error))
 }
 
 /// The numbers of a table's columns, live and dropped, by name.
@@ -297,7 +279,7 @@ struct Numbers {
 }
 
 impl Numbers {
-    fn load(image: &LocalImage, keyspace: &str, table: &str) -> Result<Self, LoadError> {
+    fn load(system_cache: &SystemTableCache, keyspace: &str, table: &str) -> Result<Self, LoadError> {
         let key = system::messina_columns::Key {
             keyspace_name: keyspace.to_owned(),
             table_name: table.to_owned(),
@@ -306,12 +288,12 @@ impl Numbers {
             next: 0,
             by_name: BTreeMap::new(),
         };
-        let Some((statics, rows)) = system::messina_columns::read(image, &key)? else {
+        let Some((statics, rows)) = system::messina_columns::read(system_cache, &key)? else {
             return Ok(numbers);
         };
         numbers.next = u16::try_from(statics.next_number).map_err(|_| {
             let full = format!("table {keyspace}.{table}");
-            broken(full, "the next column number does not fit 16 bits")
+            invalid(full, "the next column number does not fit in 16 bits")
         })?;
         for row in rows {
             // Older nodes gave a column that was added again a new number: the live one counts, else the last.
@@ -330,7 +312,7 @@ impl Numbers {
 }
 
 fn load_columns(
-    image: &LocalImage,
+    system_cache: &SystemTableCache,
     keyspace: &str,
     table: &str,
     types: &UserTypes,
@@ -339,9 +321,9 @@ fn load_columns(
     let full = || format!("table {keyspace}.{table}");
     let position = |position: i32| {
         u16::try_from(position).map_err(|_| {
-            broken(
+            invalid(
                 full(),
-                format!("a column of its key has position {position}"),
+                format!("a key column has position {position}"),
             )
         })
     };
@@ -350,7 +332,7 @@ fn load_columns(
         keyspace_name: keyspace.to_owned(),
     };
     let mut columns = Vec::new();
-    for column in system_schema::columns::rows_by_table_name(image, &key, table) {
+    for column in system_schema::columns::rows_by_table_name(system_cache, &key, table) {
         let column = column?;
         let kind = kind_of(column.kind);
         let (number, void_until) = match kind {
@@ -361,14 +343,14 @@ fn load_columns(
                 .map(|(number, row)| (number, row.void_until.map(WriteTime)))
                 .ok_or_else(|| {
                     let why = format!("column {} has no number", column.column_name);
-                    broken(full(), why)
+                    invalid(full(), why)
                 })?,
         };
         columns.push(Column {
             number,
             void_until,
             name: Arc::from(column.column_name),
-            ty: parse_type(&column.r#type, &resolve).map_err(|error| broken(full(), error))?,
+            ty: parse_type(&column.r#type, &resolve).map_err(|error| invalid(full(), error))?,
             kind,
             position: match kind {
                 ColumnKind::PartitionKey | ColumnKind::Clustering => position(column.position)?,
@@ -394,7 +376,7 @@ fn kind_of(role: ColumnRole) -> ColumnKind {
 }
 
 fn load_dropped(
-    image: &LocalImage,
+    system_cache: &SystemTableCache,
     keyspace: &str,
     table: &str,
     types: &UserTypes,
@@ -406,15 +388,15 @@ fn load_dropped(
         keyspace_name: keyspace.to_owned(),
     };
     let mut dropped = Vec::new();
-    for column in system_schema::dropped_columns::rows_by_table_name(image, &key, table) {
+    for column in system_schema::dropped_columns::rows_by_table_name(system_cache, &key, table) {
         let column = column?;
         let (number, row) = numbers.of(&column.column_name).ok_or_else(|| {
             let why = format!("the dropped column {} has no number", column.column_name);
-            broken(full(), why)
+            invalid(full(), why)
         })?;
         dropped.push(DroppedColumn {
             name: Arc::from(column.column_name),
-            ty: parse_type(&column.r#type, &resolve).map_err(|error| broken(full(), error))?,
+            ty: parse_type(&column.r#type, &resolve).map_err(|error| invalid(full(), error))?,
             kind: column.kind.map_or(ColumnKind::Regular, kind_of),
             number,
             // Without an exact time the whole millisecond counts, so that nothing that was dropped comes back.
@@ -430,17 +412,17 @@ fn load_dropped(
     Ok(dropped)
 }
 
-pub(crate) fn load_tablets(image: &LocalImage, table: &Table) -> Result<TabletMap, LoadError> {
+pub(crate) fn load_tablets(system_cache: &SystemTableCache, table: &Table) -> Result<TabletMap, LoadError> {
     let key = system::tablets::Key {
         table_id: table.id.0,
     };
     let name = || format!("the tablets of {}.{}", table.keyspace, table.name);
     let (_, rows) =
-        system::tablets::read(image, &key)?.ok_or_else(|| broken(name(), "there are none"))?;
+        system::tablets::read(system_cache, &key)?.ok_or_else(|| invalid(name(), "no tablets found"))?;
     let replica = |replica: TabletReplicaRow| {
         Ok(TabletReplica {
             host: HostId(replica.host_id),
-            shard: ShardId(natural(replica.shard, || format!("a shard in {}", name()))?),
+            shard: ShardId(non_negative(replica.shard, || format!("a shard in {}", name()))?),
         })
     };
     let tablets = rows.into_iter().map(|row| {
@@ -454,18 +436,18 @@ pub(crate) fn load_tablets(image: &LocalImage, table: &Table) -> Result<TabletMa
         })
     });
     let tablets = tablets.collect::<Result<_, LoadError>>()?;
-    TabletMap::new(tablets).map_err(|error| broken(name(), error))
+    TabletMap::new(tablets).map_err(|error| invalid(name(), error))
 }
 
 pub(crate) fn load_spaces(
-    image: &LocalImage,
+    system_cache: &SystemTableCache,
     table: &Table,
 ) -> Result<Arc<[SpaceAssignment]>, LoadError> {
     let key = system::messina_spaces::Key {
         table_id: table.id.0,
     };
     let mut places = Vec::new();
-    for row in system::messina_spaces::read(image, &key)? {
+    for row in system::messina_spaces::read(system_cache, &key)? {
         if row.state != SpaceState::Live {
             continue;
         }
@@ -473,9 +455,9 @@ pub(crate) fn load_spaces(
             first: Token(row.first_token),
             last: Token(row.last_token),
             space: u32::try_from(row.space).map(Space).map_err(|_| {
-                broken(
+                invalid(
                     format!("space {} of {}.{}", row.space, table.keyspace, table.name),
-                    "its number does not fit 32 bits",
+                    "its number does not fit in 32 bits",
                 )
             })?,
         });
@@ -484,8 +466,8 @@ pub(crate) fn load_spaces(
     Ok(places.into())
 }
 
-pub(crate) fn load_topology(image: &LocalImage) -> Result<Arc<Topology>, LoadError> {
-    let Some((statics, rows)) = system::topology::read(image, &topology_key())? else {
+pub(crate) fn load_topology(system_cache: &SystemTableCache) -> Result<Arc<Topology>, LoadError> {
+    let Some((statics, rows)) = system::topology::read(system_cache, &topology_key())? else {
         return Ok(Arc::default());
     };
     let nodes = rows.into_iter().map(|row| {
@@ -504,13 +486,13 @@ pub(crate) fn load_topology(image: &LocalImage) -> Result<Arc<Topology>, LoadErr
 
 fn load_node(row: system::topology::Row) -> Result<ClusterNode, LoadError> {
     let named = |what: &str| format!("the {what} of node {}", row.host_id);
-    let shards = natural(row.shard_count, || named("shards"))?;
+    let shards = non_negative(row.shard_count, || named("shards"))?;
     let addresses = match (row.broadcast_address, row.rpc_address, row.rpc_port) {
         (Some(internal), Some(clients), Some(port)) => Some(NodeAddresses {
             internal,
             clients,
             native_port: u16::try_from(port)
-                .map_err(|_| broken(named("port"), format!("there is no port {port}")))?,
+                .map_err(|_| invalid(named("port"), format!("{port} is not a valid port")))?,
         }),
         (_, _, _) => None,
     };

@@ -13,7 +13,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use cql_schema::Replication;
 use cql_types::{HostId, ShardId, length_u32};
 
-use crate::tablet::{Tablet, TabletMap, TabletReplica, dealt, last_tokens};
+use crate::tablet::{Tablet, TabletMap, TabletReplica, shard_for_tablet, even_last_tokens};
 
 /// A node that can keep tablets.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -62,7 +62,7 @@ pub fn leave_out(seats: &mut Vec<Seat>, replication: &Replication, host: HostId)
 pub fn place(seats: &[Seat], replication: &Replication, count: u32) -> Result<TabletMap, String> {
     assert!(count.is_power_of_two(), "{count} tablets are not even");
     let centers = centers(seats, replication)?;
-    let mut tablets: Vec<Tablet> = last_tokens(count)
+    let mut tablets: Vec<Tablet> = even_last_tokens(count)
         .enumerate()
         .map(|(index, last_token)| Tablet {
             last_token,
@@ -153,7 +153,7 @@ fn deal_to_shards(tablets: &mut [Tablet], seats: &[Seat]) {
             replicas.filter(|one| one.host == seat.host).collect();
         let count = mine.len();
         for (index, replica) in mine.iter_mut().enumerate() {
-            replica.shard = dealt(index, count, seat.shards);
+            replica.shard = shard_for_tablet(index, count, seat.shards);
         }
     }
 }

@@ -10,9 +10,9 @@ use cql_schema::Keyspace;
 use cql_types::TableId;
 use system_tables::{TableError, system, system_schema};
 
-use crate::image::LocalImage;
+use crate::system_cache::SystemTableCache;
 use crate::load::{
-    LoadError, load, load_keyspace, load_own_properties, load_spaces, load_table, load_tablets,
+    LoadError, load, load_keyspace, load_keyspace_properties, load_spaces, load_table, load_tablets,
     load_topology, load_types, schema_version,
 };
 use crate::state::ClusterState;
@@ -26,27 +26,27 @@ pub struct Reloaded {
     pub tables: BTreeSet<TableId>,
 }
 
-/// Makes the state of an image that differs from that of `before` by some rows.
+/// Makes the state of a cache that differs from that of `before` by some rows.
 ///
 /// # Errors
 /// [`LoadError`] names the table or object that is damaged.
 pub fn reload<'m>(
     before: &ClusterState,
-    image: Arc<LocalImage>,
+    system_cache: Arc<SystemTableCache>,
     changed: impl IntoIterator<Item = &'m Mutation>,
 ) -> Result<Reloaded, LoadError> {
     let changed = Vec::from_iter(changed);
-    let Subjects {
+    let ChangedObjects {
         keyspaces,
         mut places,
         topology,
-    } = Subjects::of(changed.iter().copied())?;
-    let version = schema_version(&image)?;
+    } = ChangedObjects::of(changed.iter().copied())?;
+    let version = schema_version(&system_cache)?;
     let mut schema = before.schema.clone();
     let mut tables = places.clone();
     for (name, parts) in &keyspaces {
         let old = schema.keyspace(name).cloned();
-        let new = reload_keyspace(&image, name, old.as_deref(), parts)?.map(Arc::new);
+        let new = reload_keyspace(&system_cache, name, old.as_deref(), parts)?.map(Arc::new);
         for keyspace in old.iter().chain(&new) {
             tables.extend(parts.tables_of(keyspace));
         }
@@ -60,7 +60,7 @@ pub fn reload<'m>(
     }
     if schema.version() != version {
         // Somebody has changed the version alone; nobody does, but rows are rows.
-        let state = load(image, Arc::clone(&before.local))?.replacing(before);
+        let state = load(system_cache, Arc::clone(&before.local))?.replacing(before);
         tables.extend(state.spaces.keys());
         return Ok(Reloaded { state, tables });
     }
@@ -74,8 +74,8 @@ pub fn reload<'m>(
     for id in places {
         match schema.table_by_id(id) {
             Some(table) => {
-                tablets.set(id, Some(load_tablets(&image, table)?));
-                spaces.insert_mut(id, load_spaces(&image, table)?);
+                tablets.set(id, Some(load_tablets(&system_cache, table)?));
+                spaces.insert_mut(id, load_spaces(&system_cache, table)?);
             }
             None => {
                 tablets.set(id, None);
@@ -85,23 +85,23 @@ pub fn reload<'m>(
     }
     let state = ClusterState {
         version: before.version + 1,
-        access: before.access.reload(&*image, &changed)?,
+        access: before.access.reload(&*system_cache, &changed)?,
         schema,
         local: Arc::clone(&before.local),
         topology: if topology {
-            load_topology(&image)?
+            load_topology(&system_cache)?
         } else {
             Arc::clone(&before.topology)
         },
         tablets,
         spaces,
-        image,
+        system_cache,
     };
     Ok(Reloaded { state, tables })
 }
 
 fn reload_keyspace(
-    image: &LocalImage,
+    system_cache: &SystemTableCache,
     name: &str,
     old: Option<&Keyspace>,
     parts: &ChangedParts,
@@ -109,22 +109,22 @@ fn reload_keyspace(
     let key = system_schema::keyspaces::Key {
         keyspace_name: name.to_owned(),
     };
-    let Some(row) = system_schema::keyspaces::read(image, &key)? else {
+    let Some(row) = system_schema::keyspaces::read(system_cache, &key)? else {
         return Ok(None);
     };
     let Some(old) = old.filter(|_| !parts.whole) else {
-        return load_keyspace(image, name, row).map(Some);
+        return load_keyspace(system_cache, name, row).map(Some);
     };
     let mut keyspace = old.clone();
     if parts.own {
         keyspace = Keyspace {
             tables: keyspace.tables,
             types: keyspace.types,
-            ..load_own_properties(image, name, row)?
+            ..load_keyspace_properties(system_cache, name, row)?
         };
     }
     if parts.types {
-        keyspace.types = load_types(image, name)?;
+        keyspace.types = load_types(system_cache, name)?;
     }
     let key = system_schema::tables::Key {
         keyspace_name: name.to_owned(),
@@ -133,9 +133,9 @@ fn reload_keyspace(
         let place = system_schema::tables::Clustering {
             table_name: table.clone(),
         };
-        match system_schema::tables::read_row(image, &key, &place)? {
+        match system_schema::tables::read_row(system_cache, &key, &place)? {
             Some(row) => {
-                let table = load_table(image, name, row, &keyspace.types)?;
+                let table = load_table(system_cache, name, row, &keyspace.types)?;
                 keyspace = keyspace.with_table(table);
             }
             None => {
@@ -148,7 +148,7 @@ fn reload_keyspace(
 
 /// The objects that some rows belong to.
 #[derive(Debug, Default)]
-struct Subjects {
+struct ChangedObjects {
     keyspaces: BTreeMap<String, ChangedParts>,
     /// Tables whose tablets or spaces changed.
     places: BTreeSet<TableId>,
@@ -181,7 +181,7 @@ impl ChangedParts {
     }
 }
 
-impl Subjects {
+impl ChangedObjects {
     fn of<'m>(changed: impl IntoIterator<Item = &'m Mutation>) -> Result<Self, TableError> {
         let mut subjects = Self::default();
         for mutation in changed {

@@ -10,7 +10,7 @@ use node_auth::Access;
 use rpds::RedBlackTreeMapSync;
 use system_tables::system::{group0_history, tablets};
 
-use crate::image::LocalImage;
+use crate::system_cache::SystemTableCache;
 use crate::tablet::Tablets;
 use crate::topology::Topology;
 
@@ -47,10 +47,10 @@ impl LocalNode {
     /// coordinators by them: so there is one in each sixteenth of the ring.
     pub fn ring_tokens(&self) -> impl Iterator<Item = i64> {
         (0..Self::RING_TOKENS).map(|part| {
-            let (chance, _) =
+            let (random, _) =
                 Uuid::from_u128(self.host_id.0.as_u128().rotate_left(8 * u32::from(part)))
                     .as_u64_pair();
-            (u64::from(part) << 60 | chance >> 4).cast_signed()
+            (u64::from(part) << 60 | random >> 4).cast_signed()
         })
     }
 }
@@ -95,8 +95,8 @@ pub struct ClusterState {
     pub tablets: Tablets,
     /// Which spaces hold the data of these tables on this node, by token.
     pub spaces: RedBlackTreeMapSync<TableId, Arc<[SpaceAssignment]>>,
-    /// The content of the local and agreed tables.
-    pub image: Arc<LocalImage>,
+    /// The content of the local and group 0 system tables.
+    pub system_cache: Arc<SystemTableCache>,
 }
 
 impl ClusterState {
@@ -113,7 +113,7 @@ impl ClusterState {
 
     /// Whether a feature may be used: the cluster has enabled it.
     #[must_use]
-    pub fn all_have(&self, feature: &str) -> bool {
+    pub fn feature_enabled(&self, feature: &str) -> bool {
         self.topology.features.contains(feature)
     }
 
@@ -132,19 +132,19 @@ impl ClusterState {
     }
 
     pub(crate) fn truncated_by(&self, table: TableId) -> Option<Uuid> {
-        let Ok(statics) = tablets::read_static(&*self.image, &tablets::Key { table_id: table.0 })
+        let Ok(statics) = tablets::read_static(&*self.system_cache, &tablets::Key { table_id: table.0 })
         else {
             unreachable!("the state was loaded from the tablets of {table}")
         };
         statics?.truncated_by
     }
 
-    /// The id of the newest agreed change, of whatever kind; nil before the first.
+    /// The id of the newest group 0 change, of whatever kind; nil before the first.
     #[must_use]
     pub fn newest_change(&self) -> Uuid {
         let table = &group0_history::TABLE;
         let place = table.key(&history_key()).and_then(|key| {
-            self.image
+            self.system_cache
                 .row_sizes_from_end(table.schema(), &key)
                 .next_back()
                 .map(|(place, _)| table.place(place))
@@ -160,23 +160,23 @@ impl ClusterState {
 
     /// The spaces of a table on this node.
     #[must_use]
-    pub fn places(&self, table: TableId) -> Option<&Arc<[SpaceAssignment]>> {
+    pub fn space_assignments(&self, table: TableId) -> Option<&Arc<[SpaceAssignment]>> {
         self.spaces.get(&table)
     }
 
     /// The space that holds a token of a table.
     #[must_use]
     pub fn space(&self, table: TableId, token: Token) -> Option<Space> {
-        self.places(table)?
+        self.space_assignments(table)?
             .iter()
-            .find(|place| place.first <= token && token <= place.last)
-            .map(|place| place.space)
+            .find(|range| range.first <= token && token <= range.last)
+            .map(|range| range.space)
     }
 
-    /// Answers a read of one of the node's own tables.
+    /// Reads a cached system table.
     #[must_use]
-    pub fn read_own(&self, table: &Table, command: &ReadCommand) -> ReadResult {
-        self.image.read(command, table)
+    pub fn read_system_table(&self, table: &Table, command: &ReadCommand) -> ReadResult {
+        self.system_cache.read(command, table)
     }
 }
 

@@ -56,24 +56,26 @@ pub struct TabletMap {
     tablets: Arc<[Tablet]>,
 }
 
-/// Why a list of tablets is no map.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct TabletMapError(String);
-
-impl std::fmt::Display for TabletMapError {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str(&self.0)
-    }
+/// Why a list of tablets is not a valid tablet map.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum TabletMapError {
+    /// The tablets are not sorted, or two have the same last token.
+    #[error("the last tokens are not in ascending order")]
+    NotAscending,
+    /// Some tokens have no tablet.
+    #[error("the last tablet does not end at the maximum token")]
+    Incomplete,
+    /// The tablet with this last token has no replica.
+    #[error("the tablet with last token {} has no replica", .0.0)]
+    NoReplica(Token),
 }
-
-impl std::error::Error for TabletMapError {}
 
 impl TabletMap {
     /// Checks that the tablets ascend, cover all tokens and have replicas. A host that a tablet names twice is one replica:
     /// its response must count once towards a consistency level.
     ///
     /// # Errors
-    /// What is wrong, for the log of a node that refuses its own tables.
+    /// What is wrong, for the log of a node that rejects its own tables.
     pub fn new(mut tablets: Vec<Tablet>) -> Result<Self, TabletMapError> {
         for tablet in &mut tablets {
             let mut hosts = BTreeSet::new();
@@ -83,39 +85,31 @@ impl TabletMap {
             .windows(2)
             .all(|pair| matches!(pair, [a, b] if a.last_token < b.last_token));
         if !ascending {
-            return Err(TabletMapError("last tokens do not ascend".to_owned()));
+            return Err(TabletMapError::NotAscending);
         }
-        match tablets.last() {
-            Some(last) if last.last_token == Token(i64::MAX) => {}
-            _ => {
-                return Err(TabletMapError(
-                    "the last tablet does not end with the largest token".to_owned(),
-                ));
-            }
+        if tablets.last().map(|last| last.last_token) != Some(Token(i64::MAX)) {
+            return Err(TabletMapError::Incomplete);
         }
         if let Some(tablet) = tablets.iter().find(|tablet| tablet.replicas.is_empty()) {
-            return Err(TabletMapError(format!(
-                "the tablet that ends with {} has no replica",
-                tablet.last_token.0
-            )));
+            return Err(TabletMapError::NoReplica(tablet.last_token));
         }
         Ok(Self {
             tablets: tablets.into(),
         })
     }
 
-    /// Divides a table evenly into at least `least` tablets, a power of two, and deals them to the shards of one node:
+    /// Divides a table evenly into at least `least` tablets, a power of two, and assigns them to the shards of one node:
     /// neighbours to the same, so that a read of the whole table asks each shard once.
     #[must_use]
     pub fn even(host: HostId, shards: u32, least: u32) -> Self {
-        assert!(shards > 0, "a node has shards");
+        assert!(shards > 0, "a node must have at least one shard");
         let count = shards.max(least).next_power_of_two();
-        let tablets = last_tokens(count).enumerate();
+        let tablets = even_last_tokens(count).enumerate();
         let tablets = tablets.map(|(index, last_token)| Tablet {
             last_token,
             replicas: vec![TabletReplica {
                 host,
-                shard: dealt(index, count as usize, shards),
+                shard: shard_for_tablet(index, count as usize, shards),
             }],
         });
         Self {
@@ -134,7 +128,7 @@ impl TabletMap {
 
     /// A tablet for each shard, with the tokens that name it; the last shard has those that name none of them, too.
     fn named(host: HostId, shards: u32) -> Self {
-        assert!(shards > 0, "a node has shards");
+        assert!(shards > 0, "a node must have at least one shard");
         // A token cannot name more.
         let shards = shards.min(u32::from(i16::MAX.unsigned_abs()) + 1);
         let tablets = ShardId::all(shards).map(|shard| Tablet {
@@ -226,7 +220,7 @@ impl TabletMap {
             .collect();
         let count = mine.len();
         for (index, replica) in mine.iter_mut().enumerate() {
-            replica.shard = dealt(index, count, shards);
+            replica.shard = shard_for_tablet(index, count, shards);
         }
         Some(Self {
             tablets: tablets.into(),
@@ -235,7 +229,7 @@ impl TabletMap {
 }
 
 /// The last tokens of so many ranges of one length, a power of two.
-pub(crate) fn last_tokens(count: u32) -> impl Iterator<Item = Token> {
+pub(crate) fn even_last_tokens(count: u32) -> impl Iterator<Item = Token> {
     let width = (1_u128 << 64) / u128::from(count);
     (0..count).map(move |index| {
         let end = i128::from(i64::MIN) + (i128::from(index) + 1) * width.cast_signed();
@@ -247,7 +241,7 @@ pub(crate) fn last_tokens(count: u32) -> impl Iterator<Item = Token> {
 }
 
 /// The shard of the tablet with this index among so many.
-pub(crate) fn dealt(index: usize, count: usize, shards: u32) -> ShardId {
+pub(crate) fn shard_for_tablet(index: usize, count: usize, shards: u32) -> ShardId {
     let shard = index * shards as usize / count;
     let Ok(shard) = u32::try_from(shard) else {
         unreachable!("tablet {index} of {count} gets shard {shard} of {shards}")

@@ -12,11 +12,11 @@ use system_tables::types::{NodeRequest, NodeState};
 pub struct Topology {
     /// Grows with every change of who is there and who keeps what; 0 before the cluster is founded.
     pub version: i64,
-    /// Requests that were sent under an older version are refused.
+    /// Requests that were sent under an older version are rejected.
     pub fence_version: i64,
     /// The requests of the whole cluster that wait for its coordinators to drain, by their ids in `system.topology_requests`.
     pub requests: BTreeSet<Uuid>,
-    /// The session of these requests; work that is done for them carries it, and is refused once they are over.
+    /// The session of these requests; work that is done for them carries it, and is rejected once they are over.
     pub session: Option<Uuid>,
     /// The features that all nodes support; the set never shrinks.
     pub features: BTreeSet<String>,
@@ -60,7 +60,7 @@ pub struct NodeAddresses {
 
 impl Topology {
     /// The addresses of some nodes, for a message; `None` if there are none.
-    pub fn names(&self, hosts: impl IntoIterator<Item = HostId>) -> Option<String> {
+    pub fn format_addresses(&self, hosts: impl IntoIterator<Item = HostId>) -> Option<String> {
         let names = Vec::from_iter(hosts.into_iter().map(|host| {
             let addresses = self.nodes.get(&host).and_then(|node| node.addresses);
             addresses.map_or_else(|| host.to_string(), |at| at.internal.to_string())
@@ -68,13 +68,13 @@ impl Topology {
         (!names.is_empty()).then(|| names.join(", "))
     }
 
-    /// Keeps a map of the nodes that were heard from growing: anybody can call, each time under another id. Beyond a thousand,
-    /// those that the cluster does not know are forgotten; one that wants to join calls again. Tells whether they were.
-    pub fn limit_strangers<T>(&self, heard: &mut BTreeMap<HostId, T>) -> bool {
-        const STRANGERS_MAX: usize = 1_000;
-        let is_full = heard.len() > self.nodes.len() + STRANGERS_MAX;
+    /// Bounds a map of peers: anybody can connect, each time under another id. Beyond a thousand, those that are not in the
+    /// topology are evicted; a joining node retries. Returns whether any were.
+    pub fn evict_unknown_peers<T>(&self, peers: &mut BTreeMap<HostId, T>) -> bool {
+        const UNKNOWN_PEERS_MAX: usize = 1_000;
+        let is_full = peers.len() > self.nodes.len() + UNKNOWN_PEERS_MAX;
         if is_full {
-            heard.retain(|host, _| self.nodes.contains_key(host));
+            peers.retain(|host, _| self.nodes.contains_key(host));
         }
         is_full
     }

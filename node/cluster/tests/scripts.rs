@@ -1,7 +1,7 @@
 //! Runs `testscripts/`: rows in, states out.
 //!
 //! Commands gather rows; `load` makes the next state of them. That is made of the state before and of what has changed, so
-//! each is compared with the state of the whole image.
+//! each is compared with the state of the whole cache.
 
 #![expect(
     clippy::unwrap_used,
@@ -18,14 +18,14 @@ use cql_schema::{Delta, Diff, Keyspace, KeyspaceKind, Replication, Schema, Table
 use cql_types::{CqlType, HostId, TableId, Uuid, WriteTime, timeuuid_from};
 use goldenscript::{Context, Runner};
 use node_cluster::{
-    ClusterState, LocalImage, LocalNode, Reloaded, TabletMap, load, reload, rows_of_delta,
+    ClusterState, SystemTableCache, LocalNode, Reloaded, TabletMap, load, reload, rows_of_delta,
 };
 use rstest::rstest;
 use system_tables::types::{SpaceState, TabletReplica};
 use system_tables::{Change, Group0, Home, TableError, catalog, system, system_schema};
 
 #[rstest]
-#[case::image("image")]
+#[case::cache("cache")]
 #[case::states("states")]
 #[case::damage("damage")]
 #[case::differences("differences")]
@@ -42,7 +42,7 @@ enum Command {
     Forget(i64, i64),
     /// The rows of the history, the last one first, and their bytes.
     History,
-    /// Keeps the image as it is; `history [kept]` shows it.
+    /// Keeps the cache as it is; `history [kept]` shows it.
     Keep,
 
     Keyspace(String),
@@ -64,14 +64,14 @@ enum Command {
     Damage(String, String, i32),
     /// Makes the next state.
     Load,
-    /// Makes the newest image of the kept one, by what is different.
+    /// Makes the newest cache of the kept one, by what is different.
     CatchUp,
 }
 
 #[derive(Default)]
 struct Node {
-    image: LocalImage,
-    kept: LocalImage,
+    system_cache: SystemTableCache,
+    kept: SystemTableCache,
     seconds: i64,
     gathered: Vec<Mutation>,
     state: Option<ClusterState>,
@@ -220,11 +220,11 @@ impl Node {
     /// Makes the next state of what was gathered; what makes none is forgotten.
     fn load(&mut self) -> String {
         let changed = std::mem::take(&mut self.gathered);
-        let image = Arc::new(self.image.with(&changed));
-        let whole = load(Arc::clone(&image), local());
+        let system_cache = Arc::new(self.system_cache.with(&changed));
+        let whole = load(Arc::clone(&system_cache), local());
         let next = match &self.state {
-            Some(before) => reload(before, Arc::clone(&image), &changed),
-            None => load(Arc::clone(&image), local()).map(|state| Reloaded {
+            Some(before) => reload(before, Arc::clone(&system_cache), &changed),
+            None => load(Arc::clone(&system_cache), local()).map(|state| Reloaded {
                 tables: state.spaces.keys().copied().collect(),
                 state,
             }),
@@ -245,15 +245,15 @@ impl Node {
         for id in of_users {
             out += &describe(&state, *id);
         }
-        self.image = LocalImage::clone(&image);
+        self.system_cache = SystemTableCache::clone(&system_cache);
         self.state = Some(state);
         out
     }
 
-    fn history(&self, image: &LocalImage) -> Result<String, TableError> {
-        let rows = system::group0_history::read(image, &history())?;
+    fn history(&self, system_cache: &SystemTableCache) -> Result<String, TableError> {
+        let rows = system::group0_history::read(system_cache, &history())?;
         let table = &system::group0_history::TABLE;
-        let bytes = image.partition_bytes(table.schema(), &table.key(&history())?);
+        let bytes = system_cache.partition_bytes(table.schema(), &table.key(&history())?);
         let mut out = format!("{bytes} bytes");
         for row in rows {
             let micros = cql_types::timeuuid_micros(&row.state_id).unwrap();
@@ -268,7 +268,7 @@ fn describe(state: &ClusterState, id: TableId) -> String {
     let Some(table) = state.schema.table_by_id(id) else {
         return "\n  a table is gone".to_owned();
     };
-    let spaces = state.places(id).unwrap().iter().map(|place| place.space.0);
+    let spaces = state.space_assignments(id).unwrap().iter().map(|place| place.space.0);
     format!(
         "\n  {}.{}: v is {}, {} tablets, spaces {:?}",
         table.keyspace,
@@ -303,16 +303,16 @@ impl Runner for Node {
                 ))?;
             }
             Command::History => {
-                let image = self.image.with(&std::mem::take(&mut self.gathered));
-                self.image = image;
+                let system_cache = self.system_cache.with(&std::mem::take(&mut self.gathered));
+                self.system_cache = system_cache;
                 let shown = if context.tags.contains("kept") {
                     &self.kept
                 } else {
-                    &self.image
+                    &self.system_cache
                 };
                 return Ok(self.history(shown)?);
             }
-            Command::Keep => self.kept = self.image.clone(),
+            Command::Keep => self.kept = self.system_cache.clone(),
             Command::Keyspace(name) => self.change(Some(Diff::Created(keyspace(name))), None)?,
             Command::DropKeyspace(name) => {
                 self.change(Some(Diff::Dropped(keyspace(name))), None)?;
@@ -358,12 +358,12 @@ impl Runner for Node {
             Command::Load => return Ok(self.load()),
             Command::CatchUp => {
                 let at = self.now();
-                let (old, new) = (self.kept.agreed(), self.image.agreed());
-                let pieces = old.difference(&new, at);
-                let caught_up = old.with(&pieces);
+                let (old, new) = (self.kept.group0_part(), self.system_cache.group0_part());
+                let chunks = old.difference(&new, at);
+                let caught_up = old.with(&chunks);
                 assert_eq!(caught_up.digest(), new.digest());
                 assert_eq!(caught_up.difference(&new, at), []);
-                return Ok(format!("{} mutations", pieces.len()));
+                return Ok(format!("{} mutations", chunks.len()));
             }
         }
         Ok(String::new())

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use cql_mutation::{Mutation, ReadCommand, ReadStats};
 use cql_schema::Table;
 use cql_types::Consistency;
-use node_cluster::LocalImage;
+use node_cluster::SystemTableCache;
 use node_env::Deadline;
 use node_replica::{LogPosition, Origin, ShardView};
 use system_tables::{Change, ShardLocal};
@@ -50,7 +50,7 @@ impl Coordinator {
         self: &Rc<Self>,
         table: &Arc<Table>,
         command: &mut ReadCommand,
-    ) -> Result<(LocalImage, ReadStats), String> {
+    ) -> Result<(SystemTableCache, ReadStats), String> {
         let page = self.read_later(
             self.state(),
             Arc::clone(table),
@@ -58,7 +58,7 @@ impl Coordinator {
             Consistency::One.into(),
         );
         let page = page.await.map_err(|error| error.to_string())?;
-        let mut image = LocalImage::default();
+        let mut image = SystemTableCache::default();
         for part in &page.parts {
             image.load(table.id, part);
         }

@@ -69,13 +69,13 @@ impl PeerSchemas {
         let (versions, mut rows) = (self.0.load(), Change::<Local>::new());
         // It wins over what is stored, in a copy of the image that only this read sees.
         let at = WriteTime::MAX;
-        for (key, row) in peers::scan(&*state.image)? {
+        for (key, row) in peers::scan(&*state.system_cache)? {
             let Some(version) = row.host_id.and_then(|host| versions.get(&HostId(host))) else {
                 continue;
             };
             rows.add(peers::set_schema_version(&key, *version, at));
             let key = peers_v2::Key { peer: key.peer };
-            for row in peers_v2::read(&*state.image, &key)? {
+            for row in peers_v2::read(&*state.system_cache, &key)? {
                 rows.add(peers_v2::set_schema_version(
                     &key,
                     &row.clustering(),
@@ -84,7 +84,7 @@ impl PeerSchemas {
                 ));
             }
         }
-        let image = state.image.with(&rows.into_mutations()?);
+        let image = state.system_cache.with(&rows.into_mutations()?);
         Ok(Some(image.read(command, table)))
     }
 }

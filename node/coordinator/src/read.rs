@@ -693,7 +693,7 @@ pub(crate) fn read_image(
         // Some of the node's own tables are kept in shards, like those of users.
         Some(KeyspaceKind::System) if state.tablets.get(table.id).is_some() => Ok(None),
         Some(KeyspaceKind::System | KeyspaceKind::Virtual) => {
-            Ok(Some(state.read_own(table, command)))
+            Ok(Some(state.read_system_table(table, command)))
         }
         None => Err(ReadError::Refused {
             why: format!("unconfigured table {}", table.name),

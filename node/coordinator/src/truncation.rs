@@ -110,7 +110,7 @@ impl Coordinator {
 /// Whether a table was emptied at that time or later, for batches of earlier versions, which name no truncation.
 pub(crate) fn is_truncated_since(state: &ClusterState, table: TableId, time: Timestamp) -> bool {
     let here = truncated::read_static(
-        &*state.image,
+        &*state.system_cache,
         &truncated::Key {
             table_uuid: table.0,
         },

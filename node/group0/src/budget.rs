@@ -8,7 +8,7 @@
 
 use cql_schema::SchemaError;
 use node_auth::Access;
-use node_cluster::{ClusterState, LocalImage};
+use node_cluster::{ClusterState, SystemTableCache};
 use system_tables::{catalog, system, system_schema};
 
 /// How far a change may let the definitions grow.
@@ -23,13 +23,13 @@ pub(crate) enum Claim {
 }
 
 /// The bytes of keyspaces, tables and types, and those of roles and service levels.
-fn used(image: &LocalImage) -> (usize, usize) {
+fn used(system_cache: &SystemTableCache) -> (usize, usize) {
     let keyspace = system_schema::tables::TABLE.declaration().keyspace;
     let tables = catalog::tables().iter();
     let schema = tables.filter(|table| table.declaration().keyspace == keyspace);
-    let access = Access::tables().map(|table| image.table_bytes(table));
+    let access = Access::tables().map(|table| system_cache.table_bytes(table));
     (
-        schema.map(|table| image.table_bytes(table.id())).sum(),
+        schema.map(|table| system_cache.table_bytes(table.id())).sum(),
         access.iter().sum(),
     )
 }
@@ -37,8 +37,8 @@ fn used(image: &LocalImage) -> (usize, usize) {
 /// Refuses definitions that outgrow their part of the memory. What is too large already may shrink.
 pub(crate) fn check_growth(
     claim: Claim,
-    before: &LocalImage,
-    after: &LocalImage,
+    before: &SystemTableCache,
+    after: &SystemTableCache,
     schema_max: usize,
 ) -> Result<(), SchemaError> {
     // A node with more memory may have let the schema grow beyond the limit of this one.
@@ -52,8 +52,8 @@ pub(crate) fn check_growth(
         ),
         Claim::Superuser => (schema_max, schema_max / 4, "drop roles or tables"),
     };
-    let count = |image| {
-        let (schema, access) = used(image);
+    let count = |system_cache| {
+        let (schema, access) = used(system_cache);
         schema.min(counted_schema) + access
     };
     let (bytes, max) = (count(after), schema_max.saturating_add(reserve));
@@ -67,5 +67,5 @@ pub(crate) fn check_growth(
 
 /// The bytes that are left for tablets beyond the usual number: all tablets may take as much as the definitions.
 pub(crate) fn left_for_tablets(state: &ClusterState, schema_max: usize) -> usize {
-    schema_max.saturating_sub(state.image.table_bytes(system::tablets::TABLE.id()))
+    schema_max.saturating_sub(state.system_cache.table_bytes(system::tablets::TABLE.id()))
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use cql_schema::SchemaError;
 use cql_types::TableId;
-use node_cluster::{ClusterState, LocalImage, topology_key};
+use node_cluster::{ClusterState, SystemTableCache, topology_key};
 use system_tables::{AgreedRows, TableError, system};
 
 use crate::change::Group0Error;
@@ -23,14 +23,14 @@ pub(crate) fn of_table(table: TableId) -> Option<&'static str> {
 }
 
 /// The features that are enabled in these tables.
-pub(crate) fn enabled(image: &LocalImage) -> Result<BTreeSet<String>, TableError> {
-    let statics = system::topology::read_static(image, &topology_key())?;
+pub(crate) fn enabled(system_cache: &SystemTableCache) -> Result<BTreeSet<String>, TableError> {
+    let statics = system::topology::read_static(system_cache, &topology_key())?;
     Ok(statics.map(|row| row.enabled_features).unwrap_or_default())
 }
 
 /// Refuses a change that needs a feature that is not enabled. The error is final: a retry cannot help before an upgrade.
 pub(crate) fn require(feature: &str, state: &ClusterState) -> Result<(), Group0Error> {
-    if state.all_have(feature) {
+    if state.feature_enabled(feature) {
         return Ok(());
     }
     let nodes = state.topology.present();
@@ -80,7 +80,7 @@ pub(crate) fn check_supported(
 mod tests {
     use std::io::Write as _;
 
-    use node_cluster::agreed_tables;
+    use node_cluster::group0_tables;
 
     use super::*;
 
@@ -95,7 +95,7 @@ mod tests {
             "# A new table or column needs a cluster feature, or a rolling upgrade breaks: see CONTRIBUTING.md."
         )
         .unwrap();
-        for table in agreed_tables() {
+        for table in group0_tables() {
             let schema = table.schema();
             let columns = schema.statics().iter().chain(schema.regulars());
             let names: Vec<&str> = columns.map(|column| &*column.name).collect();

@@ -537,15 +537,15 @@ impl Group0 {
             self.begun.write(clock_rows(at))?;
             self.begun.assigned = Some(now);
         }
-        let following = LocalFrame::on(self.begun.image());
+        let following = LocalFrame::on(self.begun.system_cache());
         let frame = std::mem::replace(&mut self.begun, following);
         if let Some(next) = &mut next {
-            let image = if self.absent.is_some() && !is_given {
-                frame.image().without_agreed()
+            let system_cache = if self.absent.is_some() && !is_given {
+                frame.system_cache().without_group0()
             } else {
-                frame.image().clone()
+                frame.system_cache().clone()
             };
-            next.applied.state.image = Arc::new(image);
+            next.applied.state.system_cache = Arc::new(system_cache);
         }
         self.keeping = Some(Keeping {
             write: self.write.take(),

@@ -4,7 +4,7 @@
 //! It is bounded: by an hour, by the bytes of a description and by the bytes of all rows.
 
 use cql_types::{Uuid, compare_timeuuid, timeuuid_min};
-use node_cluster::{LocalImage, history_key};
+use node_cluster::{SystemTableCache, history_key};
 use system_tables::{Change, Group0, TableError, system::group0_history};
 
 use crate::ids::write_time;
@@ -25,21 +25,21 @@ pub(crate) fn description(statement: &str) -> String {
 }
 
 /// The state that the tables are in.
-pub(crate) fn newest(image: &LocalImage) -> Result<Option<Uuid>, TableError> {
-    let rows = group0_history::read(image, &history_key())?;
+pub(crate) fn newest(system_cache: &SystemTableCache) -> Result<Option<Uuid>, TableError> {
+    let rows = group0_history::read(system_cache, &history_key())?;
     let ids = rows.into_iter().map(|row| row.state_id);
     Ok(ids.max_by(compare_timeuuid))
 }
 
 /// Whether a state is remembered.
-pub(crate) fn knows(image: &LocalImage, state_id: Uuid) -> Result<bool, TableError> {
+pub(crate) fn knows(system_cache: &SystemTableCache, state_id: Uuid) -> Result<bool, TableError> {
     let place = group0_history::Clustering { state_id };
-    Ok(group0_history::read_row(image, &history_key(), &place)?.is_some())
+    Ok(group0_history::read_row(system_cache, &history_key(), &place)?.is_some())
 }
 
 /// The row of a command, and the end of those that are too old or too much.
 pub(crate) fn rows(
-    image: &LocalImage,
+    system_cache: &SystemTableCache,
     state_id: Uuid,
     description: &str,
 ) -> Result<Change<Group0>, TableError> {
@@ -54,25 +54,25 @@ pub(crate) fn rows(
         state_id: timeuuid_min((at.0 - MICROS).div_euclid(1_000)),
     };
     rows.add(group0_history::delete_range(&key, hour_ago.., at));
-    if let Some(oldest) = first_too_many(image)? {
+    if let Some(oldest) = first_too_many(system_cache)? {
         rows.add(group0_history::delete_range(&key, oldest.., at));
     }
     Ok(rows)
 }
 
 /// Whether a former version, which had no bound, has left far too much: the next command removes it.
-pub(crate) fn is_far_too_long(image: &LocalImage) -> Result<bool, TableError> {
+pub(crate) fn is_far_too_long(system_cache: &SystemTableCache) -> Result<bool, TableError> {
     let table = &group0_history::TABLE;
-    Ok(image.partition_bytes(table.schema(), &table.key(&history_key())?) > 2 * BYTES)
+    Ok(system_cache.partition_bytes(table.schema(), &table.key(&history_key())?) > 2 * BYTES)
 }
 
 /// The newest of the old rows that must go so that the others are few enough.
-fn first_too_many(image: &LocalImage) -> Result<Option<group0_history::Clustering>, TableError> {
+fn first_too_many(system_cache: &SystemTableCache) -> Result<Option<group0_history::Clustering>, TableError> {
     let table = &group0_history::TABLE;
     let partition = table.key(&history_key())?;
-    let mut bytes = image.partition_bytes(table.schema(), &partition);
+    let mut bytes = system_cache.partition_bytes(table.schema(), &partition);
     let mut first = None;
-    for (place, size) in image.row_sizes_from_end(table.schema(), &partition) {
+    for (place, size) in system_cache.row_sizes_from_end(table.schema(), &partition) {
         if bytes <= BYTES {
             break;
         }

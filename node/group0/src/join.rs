@@ -519,7 +519,7 @@ mod tests {
             topology: Arc::new(topology(&[(1, NodeState::Normal), (2, state)])),
             tablets: Default::default(),
             spaces: Default::default(),
-            image: Arc::default(),
+            system_cache: Arc::default(),
         };
         let mut request = request();
         change(&mut request);

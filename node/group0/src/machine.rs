@@ -15,7 +15,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use cql_types::{HostId, Space, TableId, Token, Uuid, WriteTime};
-use node_cluster::{ClusterState, LoadError, LocalImage, Reloaded, SCHEMA_VERSION_KEY, reload};
+use node_cluster::{ClusterState, LoadError, SystemTableCache, Reloaded, SCHEMA_VERSION_KEY, reload};
 use node_local::LocalFrame;
 use system_tables::types::SpaceState;
 use system_tables::{
@@ -103,18 +103,18 @@ pub(crate) fn apply(
     let at = write_time(command.new_state_id);
     let first = frame.mutations().len();
     frame.apply(&command.rows);
-    let history = history::rows(frame.image(), command.new_state_id, &command.description)?;
+    let history = history::rows(frame.system_cache(), command.new_state_id, &command.description)?;
     frame.apply(&AgreedRows::try_from(history)?);
     let is_own = command.creator == before.local.host_id;
     let own = if is_own {
         command.spaces.clone()
     } else {
-        own_spaces(command, before, numbers, frame.image())?
+        own_spaces(command, before, numbers, frame.system_cache())?
     };
     for change in &own {
         frame.write(space_rows(change, at))?;
         // A table that is created WITH ID begins with a truncation, which a snapshot must not repeat.
-        if change.live.is_some() && was_emptied(frame.image(), change.table)? {
+        if change.live.is_some() && was_emptied(frame.system_cache(), change.table)? {
             frame.write(truncated_rows(change.table, at))?;
         }
     }
@@ -129,11 +129,11 @@ pub(crate) fn apply(
         .any(|row| row.table == system::topology::TABLE.schema().id)
         || before.topology.present().nth(1).is_some()
     {
-        frame.write(peer_rows(frame.image(), &before.local, here)?)?;
+        frame.write(peer_rows(frame.system_cache(), &before.local, here)?)?;
     }
-    let image = Arc::new(frame.image().clone());
+    let system_cache = Arc::new(frame.system_cache().clone());
     let changed = frame.mutations().iter().skip(first);
-    let Reloaded { state, tables } = reload(before, image, changed)?;
+    let Reloaded { state, tables } = reload(before, system_cache, changed)?;
     let taken = own.iter().filter(|change| change.live.is_some());
     Ok(Applied {
         state,
@@ -158,11 +158,11 @@ fn own_spaces(
     command: &Command,
     before: &ClusterState,
     numbers: &[Space],
-    image: &LocalImage,
+    system_cache: &SystemTableCache,
 ) -> Result<Vec<SpaceChange>, Void> {
     let mut numbers = numbers.iter();
     let changes = command.spaces.iter().map(|SpaceChange { table, .. }| {
-        let live = if keeps(image, *table, before.local.host_id)? {
+        let live = if keeps(system_cache, *table, before.local.host_id)? {
             Some(*numbers.next().ok_or(Void::NoNumber)?)
         } else {
             None
@@ -178,13 +178,13 @@ fn own_spaces(
 
 /// The spaces that a table has on this node.
 pub(crate) fn spaces_of(state: &ClusterState, table: TableId) -> Vec<Space> {
-    let places = state.places(table).into_iter().flat_map(|all| all.iter());
+    let places = state.space_assignments(table).into_iter().flat_map(|all| all.iter());
     places.map(|place| place.space).collect()
 }
 
-fn keeps(image: &LocalImage, table: TableId, host: HostId) -> Result<bool, TableError> {
+fn keeps(system_cache: &SystemTableCache, table: TableId, host: HostId) -> Result<bool, TableError> {
     let key = system::tablets::Key { table_id: table.0 };
-    let rows = system::tablets::read(image, &key)?;
+    let rows = system::tablets::read(system_cache, &key)?;
     let mut replicas = rows
         .iter()
         .flat_map(|(_, rows)| rows)
@@ -198,15 +198,15 @@ pub(crate) fn adopted_spaces(
     state: &ClusterState,
     numbers: &[Space],
 ) -> Result<Vec<SpaceChange>, Void> {
-    let (image, host) = (&*state.image, state.local.host_id);
+    let (system_cache, host) = (&*state.system_cache, state.local.host_id);
     let mut numbers = numbers.iter();
     let mut changes = Vec::new();
     let tables = state.schema.tables().map(|table| table.id);
     for table in tables.filter(|id| catalog::find(*id).is_none()) {
         let dead = spaces_of(state, table);
-        let keeps = keeps(image, table, host)?;
+        let keeps = keeps(system_cache, table, host)?;
         let is_settled = if keeps {
-            !dead.is_empty() && !was_emptied(image, table)?
+            !dead.is_empty() && !was_emptied(system_cache, table)?
         } else {
             dead.is_empty()
         };
@@ -220,7 +220,7 @@ pub(crate) fn adopted_spaces(
         };
         changes.push(SpaceChange { table, live, dead });
     }
-    for partition in system::messina_spaces::scan(image)? {
+    for partition in system::messina_spaces::scan(system_cache)? {
         let table = TableId(partition.key.table_id);
         let rows = partition.rows.iter();
         let live = rows.filter(|row| row.state == SpaceState::Live);
@@ -236,16 +236,16 @@ pub(crate) fn adopted_spaces(
 }
 
 /// Whether a table was emptied after this node has heard of it last.
-fn was_emptied(image: &LocalImage, table: TableId) -> Result<bool, TableError> {
+fn was_emptied(system_cache: &SystemTableCache, table: TableId) -> Result<bool, TableError> {
     let key = system::tablets::Key { table_id: table.0 };
-    let statics = system::tablets::read_static(image, &key)?;
+    let statics = system::tablets::read_static(system_cache, &key)?;
     let Some(emptied) = statics.and_then(|statics| statics.truncated_by) else {
         return Ok(false);
     };
     let key = system::truncated::Key {
         table_uuid: table.0,
     };
-    let here = system::truncated::read_static(image, &key)?;
+    let here = system::truncated::read_static(system_cache, &key)?;
     let here = here.and_then(|statics| statics.truncated_at);
     Ok(here.is_none_or(|here| here < Timestamp::from(write_time(emptied))))
 }
@@ -326,7 +326,7 @@ pub(crate) fn forget_rows(dead: DeadSpace, at: WriteTime) -> Change<Local> {
 /// The spaces that were dead and not given up when the node went down.
 pub(crate) fn dead_spaces(state: &ClusterState) -> Result<Vec<DeadSpace>, TableError> {
     let mut dead = Vec::new();
-    for partition in system::messina_spaces::scan(&*state.image)? {
+    for partition in system::messina_spaces::scan(&*state.system_cache)? {
         let table = TableId(partition.key.table_id);
         let rows = partition.rows.iter();
         for row in rows.filter(|row| row.state == SpaceState::Dead) {

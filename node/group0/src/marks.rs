@@ -4,7 +4,7 @@ use std::fmt::Display;
 use std::str::FromStr;
 
 use cql_types::{Uuid, WriteTime};
-use node_cluster::LocalImage;
+use node_cluster::SystemTableCache;
 use node_raft::GroupId;
 use system_tables::types::BootstrapState;
 use system_tables::{Change, Local, system};
@@ -38,8 +38,8 @@ pub(crate) fn group_rows(group: GroupId, at: WriteTime) -> Change<Local> {
 }
 
 /// The group of a node; `None` if it has none yet.
-pub(crate) fn kept_group(image: &LocalImage) -> Result<Option<GroupId>, Broken> {
-    Ok(read(image, GROUP_KEY)?.map(|id: Uuid| GroupId(id.as_u128())))
+pub(crate) fn kept_group(system_cache: &SystemTableCache) -> Result<Option<GroupId>, Broken> {
+    Ok(read(system_cache, GROUP_KEY)?.map(|id: Uuid| GroupId(id.as_u128())))
 }
 
 /// From now on the agreed tables are missing, or half there.
@@ -53,8 +53,8 @@ pub(crate) fn unmark_rows(at: WriteTime) -> Change<Local> {
 }
 
 /// The entry that tables must have that take the place of missing ones; `None` if none are missing.
-pub(crate) fn missing(image: &LocalImage) -> Result<Option<u64>, Broken> {
-    read(image, MISSING_KEY)
+pub(crate) fn missing(system_cache: &SystemTableCache) -> Result<Option<u64>, Broken> {
+    read(system_cache, MISSING_KEY)
 }
 
 /// The clock of the agreed log is ahead of the node's, at this time.
@@ -63,15 +63,15 @@ pub(crate) fn clock_rows(at: WriteTime) -> Change<Local> {
 }
 
 /// The last time of [`clock_rows`], in µs.
-pub(crate) fn kept_clock(image: &LocalImage) -> Result<Option<i64>, Broken> {
-    read(image, CLOCK_KEY)
+pub(crate) fn kept_clock(system_cache: &SystemTableCache) -> Result<Option<i64>, Broken> {
+    read(system_cache, CLOCK_KEY)
 }
 
 pub(crate) fn read<T: FromStr<Err: Display>>(
-    image: &LocalImage,
+    system_cache: &SystemTableCache,
     name: &str,
 ) -> Result<Option<T>, Broken> {
-    let row = system::scylla_local::read(image, &key(name))?;
+    let row = system::scylla_local::read(system_cache, &key(name))?;
     row.map(|row| {
         row.value
             .parse()

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use cql_types::{HostId, Uuid, WriteTime};
-use node_cluster::LocalImage;
+use node_cluster::SystemTableCache;
 use node_env::{Deadline, Env, Rng as _};
 use node_local::{LocalFrame, LocalStore};
 use node_rpc::{Generation, Lineage, Membership, MistakenCall};
@@ -60,16 +60,16 @@ pub struct MembershipStore {
 ///
 /// # Errors
 /// The local tables are damaged.
-pub fn group_id(image: &LocalImage) -> Result<Option<Uuid>, StartError> {
-    Ok(kept_group(image)?.map(|group| Uuid::from_u128(group.0)))
+pub fn group_id(system_cache: &SystemTableCache) -> Result<Option<Uuid>, StartError> {
+    Ok(kept_group(system_cache)?.map(|group| Uuid::from_u128(group.0)))
 }
 
 /// Whether the operator has said that this node is a cluster of its own, whoever calls it.
 ///
 /// # Errors
 /// The local tables are damaged.
-pub fn is_standalone(image: &LocalImage) -> Result<bool, StartError> {
-    Ok(read(image, STANDALONE_KEY)? == Some(true))
+pub fn is_standalone(system_cache: &SystemTableCache) -> Result<bool, StartError> {
+    Ok(read(system_cache, STANDALONE_KEY)? == Some(true))
 }
 
 fn row(name: &str, value: &impl ToString, at: WriteTime) -> Change<Local> {
@@ -86,7 +86,7 @@ impl MembershipStore {
         }
     }
 
-    /// Loads what is stored into `membership`. With the right `force_start` a refusal is lifted, in `image` too.
+    /// Loads what is stored into `membership`. With the right `force_start` a refusal is lifted, in `system_cache` too.
     ///
     /// # Errors
     /// The node must not start, or its local tables are damaged or cannot be written.
@@ -95,27 +95,27 @@ impl MembershipStore {
     /// Not safe: start the node again.
     pub async fn load(
         &mut self,
-        image: &mut LocalImage,
+        system_cache: &mut SystemTableCache,
         force_start: Option<&str>,
         membership: &Membership,
     ) -> Result<(), StartError> {
-        if let Some(reason) = read::<String>(image, REASON_KEY)? {
-            if read::<String>(image, CODE_KEY)?.as_deref() != force_start {
+        if let Some(reason) = read::<String>(system_cache, REASON_KEY)? {
+            if read::<String>(system_cache, CODE_KEY)?.as_deref() != force_start {
                 return Err(Broken(reason).into());
             }
-            self.lift_refusal(image).await?;
+            self.lift_refusal(system_cache).await?;
             tracing::warn!(reason, "force_start overrides a refusal");
         } else if force_start.is_some() {
             tracing::warn!("force_start is set, and no start was refused; remove the option");
         }
-        if let Some(group) = group_id(image)? {
+        if let Some(group) = group_id(system_cache)? {
             membership.set_group(group);
         }
-        membership.set_lineage(read(image, LINEAGE_KEY)?.unwrap_or_default());
-        for (name, _) in scylla_local::scan(&*image)? {
+        membership.set_lineage(read(system_cache, LINEAGE_KEY)?.unwrap_or_default());
+        for (name, _) in scylla_local::scan(&*system_cache)? {
             let host = name.key.strip_prefix(PEER_KEY).map(Uuid::parse_str);
             if let Some(Ok(host)) = host
-                && let Some(generation) = read(image, &name.key)?
+                && let Some(generation) = read(system_cache, &name.key)?
             {
                 membership.remember(HostId(host), generation);
             }
@@ -123,16 +123,16 @@ impl MembershipStore {
         Ok(())
     }
 
-    async fn lift_refusal(&mut self, image: &mut LocalImage) -> Result<(), StartError> {
+    async fn lift_refusal(&mut self, system_cache: &mut SystemTableCache) -> Result<(), StartError> {
         let at = self.env.clock.write_time();
-        let mut frame = LocalFrame::on(image);
-        if let Some(count) = read(image, LOST_KEY)? {
-            let mut lineage: Lineage = read(image, LINEAGE_KEY)?.unwrap_or_default();
+        let mut frame = LocalFrame::on(system_cache);
+        if let Some(count) = read(system_cache, LOST_KEY)? {
+            let mut lineage: Lineage = read(system_cache, LINEAGE_KEY)?.unwrap_or_default();
             lineage.supersede(count);
             frame.write(row(LINEAGE_KEY, &lineage, at))?;
             // Its Raft log may lack entries that a leader has counted, so it begins again from a snapshot. The last such mark
             // was deleted by the clock of group 0, which may be ahead.
-            let ahead = kept_clock(image)?.map_or(at, |last| at.max(WriteTime(last + 1)));
+            let ahead = kept_clock(system_cache)?.map_or(at, |last| at.max(WriteTime(last + 1)));
             frame.write(mark_rows(0, ahead))?;
             frame.assigned = Some(at);
         } else {
@@ -142,7 +142,7 @@ impl MembershipStore {
             frame.write(scylla_local::delete_partition(&key(name), at))?;
         }
         self.write(&frame).await?;
-        *image = frame.image().clone();
+        *system_cache = frame.system_cache().clone();
         Ok(())
     }
 
@@ -213,7 +213,7 @@ impl MembershipStore {
         &mut self,
         rows: impl Iterator<Item = Change<Local>>,
     ) -> Result<(), StartError> {
-        let mut frame = LocalFrame::on(&LocalImage::default());
+        let mut frame = LocalFrame::on(&SystemTableCache::default());
         for change in rows {
             frame.write(change)?;
         }
@@ -221,7 +221,7 @@ impl MembershipStore {
     }
 
     async fn write(&mut self, frame: &LocalFrame) -> Result<(), StartError> {
-        self.store.make_room(frame.bytes()).await?;
+        self.store.wait_for_capacity(frame.bytes()).await?;
         Ok(self.store.write(frame).await?)
     }
 }

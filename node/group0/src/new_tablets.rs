@@ -70,14 +70,14 @@ pub(crate) fn new_tablets(
         replicas.any(|replica| replica.host == *host)
     };
     let left_out = left_out.into_iter().map(|(host, _)| *host);
-    warnings.extend(state.topology.names(left_out).map(|nodes| {
+    warnings.extend(state.topology.format_addresses(left_out).map(|nodes| {
         format!("the table has no replicas on nodes that are down ({nodes}), and gets none when they are back")
     }));
     let needed = needed
         .into_iter()
         .map(|(host, _)| *host)
         .filter(has_replica);
-    warnings.extend(state.topology.names(needed).map(|nodes| {
+    warnings.extend(state.topology.format_addresses(needed).map(|nodes| {
         format!(
             "the table has replicas on nodes that are down ({nodes}), so ALL and TRUNCATE fail until they are back; if they are \
              lost, add nodes to their racks and create the table anew"

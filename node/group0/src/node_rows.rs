@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cql_types::{Partitioner, Uuid, WriteTime};
-use node_cluster::{ClusterState, LocalImage, LocalNode, topology_key};
+use node_cluster::{ClusterState, SystemTableCache, LocalNode, topology_key};
 use system_tables::types::{BootstrapState, NodeState};
 use system_tables::{Change, Group0, Local, TableError, system};
 
@@ -13,7 +13,7 @@ use crate::versions::Versions;
 
 /// The rows in which the node describes itself at startup.
 pub(crate) fn local_rows(
-    image: &LocalImage,
+    system_cache: &SystemTableCache,
     local: &LocalNode,
     versions: &Versions,
     bootstrapped: BootstrapState,
@@ -23,7 +23,7 @@ pub(crate) fn local_rows(
         key: "local".to_owned(),
     };
     let seconds = i32::try_from(at.0.div_euclid(1_000_000)).ok();
-    let kept = system::local::read(image, &key)?;
+    let kept = system::local::read(system_cache, &key)?;
     let row = system::local::Row {
         bootstrapped: Some(bootstrapped),
         broadcast_address: local.listen_address,
@@ -99,13 +99,13 @@ pub(crate) fn topology_rows(
         rpc_address: Some(local.rpc_address),
         rpc_port: Some(i32::from(local.native_port)),
     };
-    let kept = system::topology::read(&*state.image, &key)?;
+    let kept = system::topology::read(&*state.system_cache, &key)?;
     let is_known = |(_, rows): &(_, Vec<system::topology::Row>)| rows.contains(&row);
     // Among several nodes the leader enables features; a node alone takes no steps.
     let is_alone = state.topology.present().nth(1).is_none();
     let enables = is_alone && !features.is_subset(&state.topology.features);
     // What is known already is said again if the history needs a command.
-    if kept.as_ref().is_some_and(is_known) && !enables && !history::is_far_too_long(&state.image)? {
+    if kept.as_ref().is_some_and(is_known) && !enables && !history::is_far_too_long(&state.system_cache)? {
         return Ok(Change::new());
     }
     let mut rows = system::topology::upsert(&key, &row, at);

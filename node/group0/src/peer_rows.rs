@@ -4,24 +4,24 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use cql_types::{Uuid, WriteTime};
-use node_cluster::{LocalImage, LocalNode, topology_key};
+use node_cluster::{SystemTableCache, LocalNode, topology_key};
 use system_tables::types::NodeState;
 use system_tables::{Change, Local, TableError, system};
 
-/// The changes that bring these tables up to what the cluster agrees on in `image`.
+/// The changes that bring these tables up to what the cluster agrees on in `system_cache`.
 ///
 /// The stored version of the schema stays that of the moment at which a node became a peer. Reads show the one that it has
 /// reported since; drivers ignore a peer that has none.
 pub(crate) fn peer_rows(
-    image: &LocalImage,
+    system_cache: &SystemTableCache,
     local: &LocalNode,
     at: WriteTime,
 ) -> Result<Change<Local>, TableError> {
     let own = system::local::Key {
         key: "local".to_owned(),
     };
-    let version = system::local::read(image, &own)?.map(|row| row.schema_version);
-    let nodes = system::topology::read(image, &topology_key())?;
+    let version = system::local::read(system_cache, &own)?.map(|row| row.schema_version);
+    let nodes = system::topology::read(system_cache, &topology_key())?;
     let nodes = nodes.into_iter().flat_map(|(_, nodes)| nodes);
     let others = nodes
         .filter(|node| node.host_id != local.host_id.0 && node.node_state == NodeState::Normal);
@@ -30,7 +30,7 @@ pub(crate) fn peer_rows(
     let mut rows = Change::new();
     let port = i32::from(local.storage_port);
     let mut known = BTreeMap::new();
-    for (key, row) in system::peers::scan(image)? {
+    for (key, row) in system::peers::scan(system_cache)? {
         if !wanted.contains_key(&key.peer) {
             rows.add(system::peers::delete_partition(&key, at));
             let key = system::peers_v2::Key { peer: key.peer };

@@ -110,9 +110,9 @@ impl Peers {
         Heed::Yes
     }
 
-    /// See [`Topology::limit_strangers`].
-    pub(crate) fn limit_strangers(&mut self, topology: &Topology) {
-        if topology.limit_strangers(&mut self.peers) {
+    /// See [`Topology::evict_unknown_peers`].
+    pub(crate) fn evict_unknown_peers(&mut self, topology: &Topology) {
+        if topology.evict_unknown_peers(&mut self.peers) {
             self.hosts
                 .retain(|_, host| topology.nodes.contains_key(host));
         }
@@ -180,7 +180,7 @@ mod tests {
     fn strangers_do_not_pile_up() {
         let mut peers = Peers::default();
         for number in 1..5_000 {
-            peers.limit_strangers(&Topology::default());
+            peers.evict_unknown_peers(&Topology::default());
             peers.hear(HostId(Uuid::from_u64_pair(number, 1)), 1, 0, 0);
             assert!(peers.peers.len().max(peers.hosts.len()) <= 1_001);
         }

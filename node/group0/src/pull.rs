@@ -14,7 +14,7 @@ use std::collections::VecDeque;
 
 use cql_mutation::{PageLimit, Partitions, Position, ReadCommand, ReadResult};
 use cql_types::{HostId, Seconds, TableId, Uuid};
-use node_cluster::{LocalImage, agreed_tables};
+use node_cluster::{SystemTableCache, group0_tables};
 use node_raft::{Members, Snapshot};
 use serde_bytes::ByteBuf;
 use system_tables::{AnyTable, catalog};
@@ -51,13 +51,13 @@ pub(crate) struct Pulling {
     /// The tables that are left to read; the first one is being read.
     tables: VecDeque<TableId>,
     /// The rows received so far.
-    pub(crate) rows: LocalImage,
+    pub(crate) rows: SystemTableCache,
 }
 
 impl Pulling {
     /// Begins to ask a node for its tables, if they have an entry.
     pub(crate) fn new(from: HostId, pull: u64, at_least: u64, now: u64) -> Self {
-        let mut tables: Vec<TableId> = agreed_tables().map(|table| table.id()).collect();
+        let mut tables: Vec<TableId> = group0_tables().map(|table| table.id()).collect();
         tables.sort_by_key(|table| features::of_table(*table).is_some());
         let mut pulling = Self {
             from,
@@ -70,7 +70,7 @@ impl Pulling {
             asked: now,
             tries: 0,
             tables: tables.into(),
-            rows: LocalImage::default(),
+            rows: SystemTableCache::default(),
         };
         pulling.ask(None, now);
         pulling
@@ -168,7 +168,7 @@ impl Pulling {
 pub(crate) struct Served {
     pub(crate) pull: u64,
     pub(crate) place: SnapshotPoint,
-    pub(crate) tables: LocalImage,
+    pub(crate) tables: SystemTableCache,
     /// The tick of the last question.
     pub(crate) asked: u64,
 }
@@ -179,7 +179,7 @@ impl Served {
         let mut command = ReadCommand::decode(&pull.read).ok()?;
         // What it may hold is for this node to say.
         command.page = PART;
-        let table = agreed_tables().find(|table| table.id() == command.table)?;
+        let table = group0_tables().find(|table| table.id() == command.table)?;
         if features::of_table(table.id()).is_some_and(|feature| !supported.contains(&feature)) {
             return None;
         }

@@ -13,7 +13,7 @@ use std::ops::Bound;
 use bytes::Bytes;
 use cql_mutation::{Partitions, ReadCommand, Slices};
 use cql_types::{HostId, Seconds, Uuid, WriteTime};
-use node_cluster::LocalImage;
+use node_cluster::SystemTableCache;
 use node_local::LocalFrame;
 use node_raft::{
     GroupId, GroupState, HardState, LogEntry, MemberId, Members, Payload, Snapshot, Write,
@@ -89,7 +89,7 @@ pub(crate) fn add_write(
             term: signed(entry.term),
         };
         let shown = system::raft::set_term(&key, &row.clustering(), row.term, at);
-        frame.write_unseen(system::raft::upsert(&key, &row, at), shown)?;
+        frame.write_uncached(system::raft::upsert(&key, &row, at), shown)?;
     }
     // They take the place of all that another leader has put there, and may be fewer.
     if let Some(newest) = write.entries.last()
@@ -184,11 +184,11 @@ pub(crate) fn member_rows(
 }
 
 /// Reads what [`member_rows`] has written, and the nodes.
-fn read_members(image: &LocalImage, group: GroupId) -> Result<(Members, Hosts), TableError> {
+fn read_members(system_cache: &SystemTableCache, group: GroupId) -> Result<(Members, Hosts), TableError> {
     let key = system::raft_snapshot_config::Key {
         group_id: group_key(group).group_id,
     };
-    let rows = system::raft_snapshot_config::read(image, &key)?;
+    let rows = system::raft_snapshot_config::read(system_cache, &key)?;
     let mut hosts = Hosts::new();
     let mut set = |disposition: Disposition, can_vote: bool| -> BTreeSet<MemberId> {
         let rows = rows.iter();
@@ -245,14 +245,14 @@ pub(crate) fn applied_rows(group: GroupId, index: u64, at: WriteTime) -> Change<
 ///
 /// # Errors
 /// The local tables are damaged.
-pub fn committed_terms(image: &LocalImage) -> Result<Vec<(i64, i64)>, TableError> {
+pub fn committed_terms(system_cache: &SystemTableCache) -> Result<Vec<(i64, i64)>, TableError> {
     let mut terms = Vec::new();
-    for (key, snapshot) in system::raft_snapshots::scan(image)? {
+    for (key, snapshot) in system::raft_snapshots::scan(system_cache)? {
         terms.push((snapshot.idx, snapshot.term));
         let key = system::raft::Key {
             group_id: key.group_id,
         };
-        let Some(statics) = system::raft::read_static(image, &key)? else {
+        let Some(statics) = system::raft::read_static(system_cache, &key)? else {
             continue;
         };
         let commit = statics.commit_idx.max(statics.committed_idx).unwrap_or(0);
@@ -260,8 +260,8 @@ pub fn committed_terms(image: &LocalImage) -> Result<Vec<(i64, i64)>, TableError
         for place in places {
             // A row cannot be read without its data, which no image has.
             let data = system::raft::set_data(&key, &place, &[], WriteTime(i64::MAX));
-            let image = image.with(&data.into_mutations()?);
-            let row = system::raft::read_row(&image, &key, &place)?;
+            let system_cache = system_cache.with(&data.into_mutations()?);
+            let row = system::raft::read_row(&system_cache, &key, &place)?;
             terms.extend(row.map(|row| (row.index, row.term)));
         }
     }
@@ -283,20 +283,20 @@ pub(crate) struct KeptGroup {
 
 impl KeptGroup {
     /// Finds a group; `None` if there is no such group.
-    pub(crate) fn find(image: &LocalImage, group: GroupId) -> Result<Option<Self>, TableError> {
+    pub(crate) fn find(system_cache: &SystemTableCache, group: GroupId) -> Result<Option<Self>, TableError> {
         let key = group_key(group);
         let snapshots = system::raft_snapshots::Key {
             group_id: key.group_id,
         };
-        let snapshot = system::raft_snapshots::read(image, &snapshots)?;
-        let statics = system::raft::read_static(image, &key)?;
+        let snapshot = system::raft_snapshots::read(system_cache, &snapshots)?;
+        let statics = system::raft::read_static(system_cache, &key)?;
         let (Some(snapshot), Some(statics)) = (snapshot, statics) else {
             return Ok(None);
         };
         let Some(applied) = statics.commit_idx.map(unsigned) else {
             return Ok(None);
         };
-        let (members, hosts) = read_members(image, group)?;
+        let (members, hosts) = read_members(system_cache, group)?;
         Ok(Some(Self {
             group,
             hard_state: HardState {
@@ -328,7 +328,7 @@ impl KeptGroup {
     ///
     /// What was applied is in the tables, so the log begins behind that: members that lag further get the tables.
     /// `end` holds the answer to [`KeptGroup::read_end`].
-    pub(crate) fn state(self, end: &LocalImage) -> Result<GroupState, Broken> {
+    pub(crate) fn state(self, end: &SystemTableCache) -> Result<GroupState, Broken> {
         let rows = system::raft::read(end, &group_key(self.group))?;
         let rows = rows.into_iter().flat_map(|(_, rows)| rows);
         let mut entries: Vec<LogEntry> = rows.map(read_entry).collect::<Result<_, _>>()?;
@@ -484,7 +484,7 @@ mod tests {
                 must_sync: true,
             };
             let Snapshot { index, term, .. } = state.snapshot;
-            let mut frame = LocalFrame::on(&LocalImage::default());
+            let mut frame = LocalFrame::on(&SystemTableCache::default());
             frame
                 .write(snapshot_rows(group, (index, term), index, at))
                 .unwrap();
@@ -494,9 +494,9 @@ mod tests {
             frame.write(applied_rows(group, index, at)).unwrap();
             add_write(&mut frame, &write, &hosts, index, WriteTime(11)).unwrap();
 
-            let kept = KeptGroup::find(frame.image(), group).unwrap().unwrap();
+            let kept = KeptGroup::find(frame.system_cache(), group).unwrap().unwrap();
             assert_eq!(kept.hosts.get(&known), Some(&host), "seed {seed}");
-            let stored = LocalImage::default().with(frame.mutations());
+            let stored = SystemTableCache::default().with(frame.mutations());
             assert_eq!(kept.state(&stored).unwrap(), state, "seed {seed}");
         }
     }
@@ -519,12 +519,12 @@ mod tests {
             snapshot: None,
             must_sync: true,
         };
-        let mut frame = LocalFrame::on(&LocalImage::default());
+        let mut frame = LocalFrame::on(&SystemTableCache::default());
         frame.write(snapshot_rows(group, (1, 1), 1, at)).unwrap();
         frame.write(applied_rows(group, 1, at)).unwrap();
         add_write(&mut frame, &write, &Hosts::new(), 1, WriteTime(11)).unwrap();
-        let stored = LocalImage::default().with(frame.mutations());
-        let kept = KeptGroup::find(frame.image(), group).unwrap().unwrap();
+        let stored = SystemTableCache::default().with(frame.mutations());
+        let kept = KeptGroup::find(frame.system_cache(), group).unwrap().unwrap();
         assert_eq!(kept.state(&stored).unwrap().hard_state.commit, 4);
     }
 
@@ -545,7 +545,7 @@ mod tests {
             snapshot: None,
             must_sync: true,
         };
-        let mut frame = LocalFrame::on(&LocalImage::default());
+        let mut frame = LocalFrame::on(&SystemTableCache::default());
         let at = WriteTime(10);
         frame.write(snapshot_rows(group, (1, 1), 1, at)).unwrap();
         frame.write(applied_rows(group, 1, at)).unwrap();
@@ -554,8 +554,8 @@ mod tests {
         add_write(&mut frame, &first, &hosts, 1, WriteTime(11)).unwrap();
         let second = write(vec![entry(2, 2)]);
         add_write(&mut frame, &second, &hosts, 4, WriteTime(12)).unwrap();
-        let stored = LocalImage::default().with(frame.mutations());
-        let kept = KeptGroup::find(frame.image(), group).unwrap().unwrap();
+        let stored = SystemTableCache::default().with(frame.mutations());
+        let kept = KeptGroup::find(frame.system_cache(), group).unwrap().unwrap();
         assert_eq!(kept.state(&stored).unwrap().entries, [entry(2, 2)]);
     }
 }

@@ -38,7 +38,7 @@ pub(crate) fn opened(
     rows.add(requests::set_request_type(&key, kind, at));
     rows.add(requests::set_initiating_host(&key, by.0, at));
     rows.add(requests::set_start_time(&key, Timestamp::from(at), at));
-    let done = requests::scan(&*state.image)?
+    let done = requests::scan(&*state.system_cache)?
         .into_iter()
         .filter_map(|(key, row)| Some((at.millis() - row.end_time?.0, key)));
     let mut done = Vec::from_iter(done);

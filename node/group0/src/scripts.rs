@@ -16,7 +16,7 @@ use cql_schema::{
 };
 use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime, timeuuid_from};
 use goldenscript::{Context, Runner};
-use node_cluster::{ClusterState, LocalImage, LocalNode, TabletReplica, load};
+use node_cluster::{ClusterState, SystemTableCache, LocalNode, TabletReplica, load};
 use node_env::SeededRng;
 use node_local::LocalFrame;
 use rstest::rstest;
@@ -106,9 +106,9 @@ enum Command {
 #[derive(Default)]
 struct Machine {
     /// What a boot reads: the image of everything that was kept.
-    image: LocalImage,
+    system_cache: SystemTableCache,
     /// The same with the columns that no image has.
-    stored: LocalImage,
+    stored: SystemTableCache,
     seconds: i64,
     spaces: u32,
     group0: Option<Group0>,
@@ -142,10 +142,10 @@ impl Machine {
 
     fn start(&mut self, shards: u32, frame_max: usize, entries: u64) -> Vec<Effect> {
         let now = self.now();
-        let origin = match kept_group(&self.image).unwrap() {
+        let origin = match kept_group(&self.system_cache).unwrap() {
             None => Origin::Found,
             Some(id) => {
-                let kept = KeptGroup::find(&self.image, id).unwrap().unwrap();
+                let kept = KeptGroup::find(&self.system_cache, id).unwrap().unwrap();
                 let hosts = kept.hosts.clone();
                 let state = kept.state(&self.stored).unwrap();
                 Origin::Old(Box::new(OldGroup { id, state, hosts }))
@@ -153,7 +153,7 @@ impl Machine {
         };
         let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let start = Start {
-            image: &self.image,
+            system_cache: &self.system_cache,
             local: Arc::new(LocalNode {
                 host_id: HOST,
                 cluster_name: "test".to_owned(),
@@ -206,7 +206,7 @@ impl Machine {
         for mutation in frame.mutations() {
             self.stored.apply(mutation);
         }
-        self.image = frame.image().clone();
+        self.system_cache = frame.system_cache().clone();
         Event::Kept
     }
 
@@ -282,14 +282,14 @@ impl Machine {
     fn leave(&mut self, table: &str, format: u32) {
         let state = Arc::clone(self.published.as_ref().unwrap());
         let table = self.table(table);
-        let id = kept_group(&self.image).unwrap().unwrap();
+        let id = kept_group(&self.system_cache).unwrap().unwrap();
         let key = system::raft::Key {
             group_id: Uuid::from_u128(id.0),
         };
         let (statics, _) = system::raft::read(&self.stored, &key).unwrap().unwrap();
         let command = AgreedCommand {
             format: Format::One,
-            prev_state_id: crate::history::newest(&self.image).unwrap(),
+            prev_state_id: crate::history::newest(&self.system_cache).unwrap(),
             new_state_id: timeuuid_from(self.now().0, [1; 6], 0),
             creator: HOST,
             description: "TRUNCATE".to_owned(),
@@ -298,7 +298,7 @@ impl Machine {
                 table,
                 live: Some(Space(9_999)),
                 dead: state
-                    .places(table)
+                    .space_assignments(table)
                     .unwrap()
                     .iter()
                     .map(|place| place.space)
@@ -336,11 +336,11 @@ fn content(frame: &LocalFrame) -> String {
     let mut names: Vec<String> = frame.mutations().iter().map(name).collect();
     names.sort();
     names.dedup();
-    let id = kept_group(frame.image()).unwrap().unwrap();
+    let id = kept_group(frame.system_cache()).unwrap().unwrap();
     let key = system::raft::Key {
         group_id: Uuid::from_u128(id.0),
     };
-    let statics = system::raft::read_static(frame.image(), &key)
+    let statics = system::raft::read_static(frame.system_cache(), &key)
         .unwrap()
         .unwrap();
     format!(
@@ -356,7 +356,7 @@ fn places(state: &ClusterState, tables: impl IntoIterator<Item = TableId>) -> St
         .into_iter()
         .filter(|id| catalog::find(*id).is_none())
         .map(
-            |id| match (state.schema.table_by_id(id), state.places(id)) {
+            |id| match (state.schema.table_by_id(id), state.space_assignments(id)) {
                 (Some(table), Some(places)) => {
                     let spaces: Vec<u32> = places.iter().map(|place| place.space.0).collect();
                     let tablets = state.tablets.get(id).unwrap().tablets().len();
@@ -374,7 +374,7 @@ fn places(state: &ClusterState, tables: impl IntoIterator<Item = TableId>) -> St
 
 /// A state that was made from changes is that of its whole image.
 pub(crate) fn check(state: &ClusterState) {
-    let whole = load(Arc::clone(&state.image), Arc::clone(&state.local)).unwrap();
+    let whole = load(Arc::clone(&state.system_cache), Arc::clone(&state.local)).unwrap();
     assert_eq!(whole.schema.version(), state.schema.version());
     assert!(whole.schema.keyspaces().eq(state.schema.keyspaces()));
     assert!(whole.schema.tables().eq(state.schema.tables()));

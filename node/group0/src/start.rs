@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
-use node_cluster::{LocalImage, LocalNode, load, topology_key};
+use node_cluster::{SystemTableCache, LocalNode, load, topology_key};
 use node_env::{BrokenRule, Deadline, Rng, SeededRng};
 use node_local::{LocalFrame, LocalStore};
 use node_raft::{Driver, GroupId, GroupState, MemberId, Members, Settings};
@@ -58,14 +58,14 @@ pub async fn start(
     parts.env.injections.register(POINTS);
     let now = parts.env.clock.write_time();
     let frame_max = parts.store.frame_max();
-    let origin = match read_group(&parts.store, &parts.image).await? {
+    let origin = match read_group(&parts.store, &parts.system_cache).await? {
         Some(old) => Origin::Old(Box::new(old)),
         None if parts.others.seeds.is_empty() => Origin::Found,
         None => Origin::Join(parts.others.seeds.clone()),
     };
     let is_founder = matches!(origin, Origin::Found);
     let start = Start {
-        image: &parts.image,
+        system_cache: &parts.system_cache,
         local: parts.local,
         rng: parts.env.rng("group 0"),
         log_length: options.log_length,
@@ -88,7 +88,7 @@ pub async fn start(
     };
     if let Some(Effect::Keep(frame)) = effects.first() {
         // Nothing has changed yet: a full disk is a reason not to start, and no broken promise.
-        hands.store.make_room(frame.bytes()).await?;
+        hands.store.wait_for_capacity(frame.bytes()).await?;
     }
 
     let mut running = Group0Task::new(group0, hands, parts.others, requests, &handle, *versions);
@@ -163,15 +163,15 @@ pub(crate) enum Origin {
 /// Reads the group; `None` on a new node.
 async fn read_group(
     store: &LocalStore,
-    image: &LocalImage,
+    system_cache: &SystemTableCache,
 ) -> Result<Option<OldGroup>, StartError> {
-    let Some(id) = kept_group(image)? else {
+    let Some(id) = kept_group(system_cache)? else {
         return Ok(None);
     };
-    let kept = KeptGroup::find(image, id)?.ok_or_else(|| StartError {
+    let kept = KeptGroup::find(system_cache, id)?.ok_or_else(|| StartError {
         why: format!("group 0 [{id}] is named but not there; restore the node from a backup"),
     })?;
-    let mut end = LocalImage::default();
+    let mut end = SystemTableCache::default();
     store.read_into(&mut end, kept.read_end()?).await?;
     let hosts = kept.hosts.clone();
     let state = kept.state(&end)?;
@@ -186,7 +186,7 @@ fn member(host: HostId) -> Result<MemberId, StartError> {
 
 /// The inputs for the first frame.
 pub(crate) struct Start<'a> {
-    pub(crate) image: &'a LocalImage,
+    pub(crate) system_cache: &'a SystemTableCache,
     pub(crate) local: Arc<LocalNode>,
     pub(crate) rng: SeededRng,
     pub(crate) log_length: LogLength,
@@ -203,16 +203,16 @@ impl Start<'_> {
         versions: &Versions,
         now: WriteTime,
     ) -> Result<(Group0, Vec<Effect>), StartError> {
-        let newest = history::newest(self.image)?;
+        let newest = history::newest(self.system_cache)?;
         let last = newest.map_or(Ok(0), |id| {
             timeuuid_micros(&id).ok_or_else(|| StartError {
                 why: format!("the newest state {id} has no time; restore the node from a backup"),
             })
         })?;
         let mut clock =
-            StateClock::after(WriteTime(last.max(kept_clock(self.image)?.unwrap_or(0))));
+            StateClock::after(WriteTime(last.max(kept_clock(self.system_cache)?.unwrap_or(0))));
         let at = clock.next(now);
-        let missing = missing(self.image)?;
+        let missing = missing(self.system_cache)?;
         let old = match (origin, missing) {
             (Origin::Old(old), None) => *old,
             (Origin::Old(old), Some(at_least)) => {
@@ -263,10 +263,10 @@ impl Start<'_> {
             state.snapshot.members = state.members.clone();
         }
         let at = clock.next(now);
-        let mut frame = LocalFrame::on(self.image);
+        let mut frame = LocalFrame::on(self.system_cache);
         let bootstrapped = BootstrapState::Completed;
         frame.write(local_rows(
-            self.image,
+            self.system_cache,
             &self.local,
             versions,
             bootstrapped,
@@ -281,7 +281,7 @@ impl Start<'_> {
         if self.broken == Some(BrokenRule::StartsAgree) && newest.is_some() {
             frame.apply(&system::topology::set_version(&topology_key(), 1, at).try_into()?);
         }
-        if kept_group(self.image)?.is_none() {
+        if kept_group(self.system_cache)?.is_none() {
             frame.write(group_rows(id, at))?;
         }
         // The tables have everything up to here: the log starts over.
@@ -298,7 +298,7 @@ impl Start<'_> {
         started.map_err(|error| StartError {
             why: error.to_string(),
         })?;
-        let state = load(Arc::new(frame.image().clone()), self.local)?;
+        let state = load(Arc::new(frame.system_cache().clone()), self.local)?;
         if let Some(why) = lacking(
             &state.topology,
             &versions.features.iter().map(ToString::to_string).collect(),
@@ -347,17 +347,17 @@ impl Start<'_> {
     ) -> Result<(Group0, Vec<Effect>), StartError> {
         member(self.local.host_id)?;
         let at = clock.next(now);
-        let mut frame = LocalFrame::on(self.image);
+        let mut frame = LocalFrame::on(self.system_cache);
         let bootstrapped = BootstrapState::InProgress;
         frame.write(local_rows(
-            self.image,
+            self.system_cache,
             &self.local,
             versions,
             bootstrapped,
             at,
         )?)?;
         frame.write(mark_rows(at_least, at))?;
-        let state = load(Arc::new(frame.image().without_agreed()), self.local)?;
+        let state = load(Arc::new(frame.system_cache().without_group0()), self.local)?;
         let (group, old, hosts) = match old {
             Some(OldGroup { id, state, hosts }) => (id, Some(state), hosts),
             None => (GroupId(0), None, Hosts::new()),

@@ -13,7 +13,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_schema::SchemaChange;
 use cql_types::{HostId, Space, TableId};
-use node_cluster::{ClusterState, Drain, LocalImage, LocalNode, SpaceAssignment};
+use node_cluster::{ClusterState, Drain, SystemTableCache, LocalNode, SpaceAssignment};
 use node_env::{Deadline, Env, Point, Published};
 use node_local::{
     LocalFrame, LocalStore, LocalStoreError, SpaceAllocator, StorageWriteError as WriteError,
@@ -105,7 +105,7 @@ pub struct Group0Deps {
     /// The node's own tables, in the store.
     pub store: LocalStore,
     /// Their content, and what the program shows besides.
-    pub image: LocalImage,
+    pub system_cache: SystemTableCache,
     /// Makes and kills spaces.
     pub spaces: SpaceAllocator,
     /// Clock, chance, and what ends the node when it cannot do what was agreed.
@@ -358,7 +358,7 @@ impl Group0Task {
             event = coming(&mut self.discarding) => event,
             event = coming(&mut self.space) => event,
             event = coming(&mut self.room) => event,
-            oldest = self.drain.beyond(self.oldest_version), if self.group0.has_peers() => {
+            oldest = self.drain.wait_past(self.oldest_version), if self.group0.has_peers() => {
                 self.oldest_version = oldest;
                 Event::Drained(oldest)
             }
@@ -613,7 +613,7 @@ async fn room(
     let made = deadline.run(admitted).await;
     let why = match (made, env.injections.pass(BEFORE_KEEP).await) {
         (Ok(Ok(())), Ok(())) => return Event::Room,
-        (Ok(Err(error)), _) => LocalStoreError::Refused(error).to_string(),
+        (Ok(Err(error)), _) => LocalStoreError::Rejected(error).to_string(),
         (Err(_), _) => "the local log had no room in time; try again later".to_owned(),
         (_, Err(injected)) => injected.to_string(),
     };
@@ -624,8 +624,8 @@ impl Hands {
     async fn write(&mut self, frame: &LocalFrame) -> Result<(), LocalStoreError> {
         match self.store.write(frame).await {
             // Nothing has changed. A start asks for no room before it applies what a former run has agreed on.
-            Err(LocalStoreError::Refused(_)) => {
-                self.store.make_room(frame.bytes()).await?;
+            Err(LocalStoreError::Rejected(_)) => {
+                self.store.wait_for_capacity(frame.bytes()).await?;
                 self.store.write(frame).await
             }
             written => written,
@@ -655,7 +655,7 @@ impl Hands {
 /// Gives up a dead space, however often it takes.
 fn discard(spaces: SpaceAllocator, dead: DeadSpace) -> Coming {
     Box::pin(async move {
-        while let Err(error) = spaces.kill(dead.space).await {
+        while let Err(error) = spaces.discard(dead.space).await {
             tracing::warn!(space = dead.space.0, %error, "a dead space could not be given up; it is tried again");
             tokio::time::sleep(DISCARD_AGAIN).await;
         }

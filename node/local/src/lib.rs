@@ -1,4 +1,4 @@
-//! A node's storage outside its shards: its own tables, the agreed ones, and the numbers of spaces.
+//! A node's storage outside its shards: its local system tables, the group 0 tables, and the numbers of spaces.
 //!
 //! ```text
 //! group 0 ─► LocalFrame ─► LocalStore ─► the local log, synced
@@ -6,11 +6,11 @@
 //! ```
 //!
 //! A node has one [`LocalStore`], writing takes it by `&mut`, and the task of group 0 owns it.
-//! So code that writes agreed rows past the log does not compile.
+//! So code that writes group 0 rows past the log does not compile.
 
 mod spaces;
 mod store;
 
-pub use node_storage::{LogError, WriteError as StorageWriteError};
+pub use node_storage::{LogError, StorageError, WriteError as StorageWriteError};
 pub use spaces::SpaceAllocator;
 pub use store::{LocalFrame, LocalStore, LocalStoreError, LocalTable};

@@ -1,4 +1,4 @@
-//! Spaces of user tables: made before a state names them, killed after no state does.
+//! Spaces of user tables: created before a state names them, discarded after no state does.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -7,7 +7,7 @@ use cql_types::{Space, TableId, Token};
 use node_cluster::ClusterState;
 use node_storage::{SpaceOptions, SpaceRange, Storage, StorageError};
 
-/// Makes and kills spaces.
+/// Creates and discards spaces.
 #[derive(Clone)]
 pub struct SpaceAllocator {
     storage: Storage,
@@ -15,7 +15,7 @@ pub struct SpaceAllocator {
 
 impl fmt::Debug for SpaceAllocator {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Spaces").finish_non_exhaustive()
+        f.debug_struct("SpaceAllocator").finish_non_exhaustive()
     }
 }
 
@@ -37,18 +37,18 @@ impl SpaceAllocator {
         self.storage.new_space().await
     }
 
-    /// Gives up everything in a space: constant time; its bytes come back by compaction.
+    /// Discards everything in a space: constant time; its bytes come back by compaction.
     ///
     /// # Errors
     /// The engine's; asking again is right.
     ///
     /// # Cancel safety
     /// Safe; the space may or may not be dead.
-    pub async fn kill(&self, space: Space) -> Result<(), StorageError> {
+    pub async fn discard(&self, space: Space) -> Result<(), StorageError> {
         self.storage.kill(SpaceRange::whole(space)).await
     }
 
-    /// Whether a space was given up.
+    /// Whether a space was discarded.
     #[must_use]
     pub fn is_dead(&self, space: Space) -> bool {
         self.storage.is_dead(space, Token::MIN)
@@ -58,7 +58,7 @@ impl SpaceAllocator {
     pub fn configure(&self, state: &ClusterState, tables: &BTreeSet<TableId>) {
         let tables = tables.iter().filter_map(|id| {
             let table = state.schema.table_by_id(*id)?;
-            Some((state.places(*id)?, table))
+            Some((state.space_assignments(*id)?, table))
         });
         let options = tables.flat_map(|(places, table)| {
             let dropped = table

@@ -1,24 +1,23 @@
-//! The local store: the tables that this node keeps for itself and those that the cluster agrees on.
+//! The local store: the tables that this node keeps for itself and those that group 0 replicates.
 //!
 //! ```text
-//! LocalFrame: rows, and the image with them ─► one frame of the local log ─► durable
+//! LocalFrame: rows, and the cache with them ─► one frame of the local log ─► durable
 //! ```
 //!
 //! It is a storage instance with a log of its own, always synced before a write is answered, replayed before any shard's.
-//! What is read is an immutable image in memory; the store below is its durable form, read once, at boot.
+//! What is read is an immutable cache in memory; the store below is its durable form, read once, at boot.
 //! Each table has a space of its own, with a number that follows from its place in the list of tables.
 //!
 //! # Invariants
-//! * Rows come in by their home: a node's own from whoever is responsible for them, agreed ones from a command.
-//! * A frame is refused before anything has changed, or it is durable, or nobody knows: then the node must end.
+//! * Rows come in by their home: a node's own from whoever is responsible for them, group 0 ones from a command.
+//! * A frame is rejected before anything has changed, or it is durable, or nobody knows: then the node must end.
 
-use std::fmt;
 use std::sync::Arc;
 
 use cql_mutation::{Mutation, PageLimit, Partitions, ReadCommand};
 use cql_schema::Table;
 use cql_types::{Seconds, Space, TableId, WriteTime};
-use node_cluster::{LocalImage, columns_in_image};
+use node_cluster::{SystemTableCache, cached_columns};
 use node_storage::{LogError, ShardStore, SpaceRange, StorageError, WriteBatch, WriteError};
 use system_tables::{AgreedRows, Change, Local, TableError};
 
@@ -38,27 +37,27 @@ pub struct LocalTable {
     pub space: Space,
 }
 
-/// Rows that become durable together, and the image with them.
+/// Rows that become durable together, and the cache with them.
 #[derive(Debug, Clone)]
 pub struct LocalFrame {
     /// The time of this node, if the rows have later ones by the clock of another: the next start must not go on from those.
     pub assigned: Option<WriteTime>,
     mutations: Vec<Mutation>,
-    image: LocalImage,
+    system_cache: SystemTableCache,
 }
 
 impl LocalFrame {
-    /// A frame without rows, to be written when `image` is what the store holds.
+    /// A frame without rows, to be written when `system_cache` is what the store holds.
     #[must_use]
-    pub fn on(image: &LocalImage) -> Self {
+    pub fn on(system_cache: &SystemTableCache) -> Self {
         Self {
             assigned: None,
             mutations: Vec::new(),
-            image: image.clone(),
+            system_cache: system_cache.clone(),
         }
     }
 
-    /// Adds rows of the node's own tables.
+    /// Adds rows of the node's system tables.
     ///
     /// # Errors
     /// The mistake that the change carries; nothing was added.
@@ -67,30 +66,30 @@ impl LocalFrame {
         Ok(())
     }
 
-    /// Adds rows of agreed tables: those of a command that is being applied.
+    /// Adds rows of group 0 tables: those of a command that is being applied.
     pub fn apply(&mut self, rows: &AgreedRows) {
         self.add(rows.mutations().to_vec());
     }
 
     fn add(&mut self, mutations: Vec<Mutation>) {
         for mutation in &mutations {
-            self.image.apply(mutation);
+            self.system_cache.apply(mutation);
         }
         self.mutations.extend(mutations);
     }
 
-    /// Adds rows of a table with columns that stay on the disk: `shown` is what the image has of them.
+    /// Adds rows of a table with columns that stay on the disk: `cached` is what the cache has of them.
     ///
     /// # Errors
     /// The mistake that a change carries; nothing was added.
-    pub fn write_unseen(
+    pub fn write_uncached(
         &mut self,
         change: Change<Local>,
-        shown: Change<Local>,
+        cached: Change<Local>,
     ) -> Result<(), TableError> {
-        let (mutations, shown) = (change.into_mutations()?, shown.into_mutations()?);
-        for mutation in &shown {
-            self.image.apply(mutation);
+        let (mutations, cached) = (change.into_mutations()?, cached.into_mutations()?);
+        for mutation in &cached {
+            self.system_cache.apply(mutation);
         }
         self.mutations.extend(mutations);
         Ok(())
@@ -98,8 +97,8 @@ impl LocalFrame {
 
     /// The content of all tables with these rows.
     #[must_use]
-    pub fn image(&self) -> &LocalImage {
-        &self.image
+    pub fn system_cache(&self) -> &SystemTableCache {
+        &self.system_cache
     }
 
     /// The mutations that the frame writes.
@@ -123,30 +122,21 @@ pub struct LocalStore {
 }
 
 /// Why the local store failed.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum LocalStoreError {
-    /// The write was refused; nothing has changed.
-    Refused(WriteError),
-    /// The log failed: the write may be there after a restart, and may not.
-    Unknown(LogError),
+    /// The write was rejected; nothing has changed.
+    #[error("the local store rejected a write: {0}")]
+    Rejected(WriteError),
+    /// The commit log failed: the write may or may not survive a restart.
+    #[error("the local store may have lost a write: {0}")]
+    OutcomeUnknown(LogError),
     /// The tables could not be read.
+    #[error("failed to read the local store: {0}")]
     Read(StorageError),
 }
 
-impl fmt::Display for LocalStoreError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Refused(error) => write!(f, "the local store refused a write: {error}"),
-            Self::Unknown(error) => write!(f, "the local store may have lost a write: {error}"),
-            Self::Read(error) => write!(f, "the local store cannot be read: {error}"),
-        }
-    }
-}
-
-impl std::error::Error for LocalStoreError {}
-
 impl LocalStore {
-    /// Takes an opened store and reads the image of its tables.
+    /// Takes an opened store and reads the cache of its tables.
     ///
     /// # Errors
     /// [`LocalStoreError::Read`] if one of the tables cannot be read.
@@ -156,24 +146,24 @@ impl LocalStore {
     pub async fn load(
         store: ShardStore,
         tables: Vec<LocalTable>,
-    ) -> Result<(Self, LocalImage), LocalStoreError> {
+    ) -> Result<(Self, SystemTableCache), LocalStoreError> {
         let store = Self { store, tables };
-        let mut image = LocalImage::default();
+        let mut system_cache = SystemTableCache::default();
         for LocalTable { table, .. } in &store.tables {
             let everything = Partitions::Range {
                 start: std::ops::Bound::Unbounded,
                 end: std::ops::Bound::Unbounded,
             };
             let command = ReadCommand {
-                columns: columns_in_image(table),
+                columns: cached_columns(table),
                 ..ReadCommand::all_of(table, everything, Seconds(0))
             };
-            store.read_into(&mut image, command).await?;
+            store.read_into(&mut system_cache, command).await?;
         }
-        Ok((store, image))
+        Ok((store, system_cache))
     }
 
-    /// Adds what the store answers to a read to an image.
+    /// Adds what the store answers to a read to a cache.
     ///
     /// # Errors
     /// [`LocalStoreError::Read`] if the store cannot answer the read.
@@ -182,20 +172,20 @@ impl LocalStore {
     /// Safe.
     pub async fn read_into(
         &self,
-        image: &mut LocalImage,
+        system_cache: &mut SystemTableCache,
         mut command: ReadCommand,
     ) -> Result<(), LocalStoreError> {
         let LocalTable { table, space } = self.table(command.table);
         command.page = BOOT_PAGE;
         let places = [SpaceRange::whole(*space)];
         loop {
-            let answer = self
+            let response = self
                 .store
                 .read(table, &command, &places)
                 .await
                 .map_err(LocalStoreError::Read)?;
-            image.load(table.id, &answer.result);
-            match answer.result.more {
+            system_cache.load(table.id, &response.result);
+            match response.result.more {
                 Some(more) => command.resume = Some(more),
                 None => return Ok(()),
             }
@@ -210,7 +200,7 @@ impl LocalStore {
         }
     }
 
-    /// The store, for its upkeep.
+    /// The store, for its maintenance.
     #[must_use]
     pub fn store(&self) -> &ShardStore {
         &self.store
@@ -222,16 +212,16 @@ impl LocalStore {
         self.store.batch_max()
     }
 
-    /// Waits until there is room for a frame of so many bytes. There is room until the next frame, of any clone.
+    /// Waits until the store can take a frame of this size. That holds until the next frame, of any clone.
     ///
     /// # Errors
-    /// There is none, not even after some seconds: [`LocalStoreError::Refused`].
+    /// It cannot, even after some seconds: [`LocalStoreError::Rejected`].
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn make_room(&self, bytes: usize) -> Result<(), LocalStoreError> {
+    pub async fn wait_for_capacity(&self, bytes: usize) -> Result<(), LocalStoreError> {
         let admitted = self.store.admit(bytes).await;
-        admitted.map_err(LocalStoreError::Refused)
+        admitted.map_err(LocalStoreError::Rejected)
     }
 
     /// Writes a frame: after a crash all of its rows are there or none. It is durable when this returns.
@@ -256,8 +246,8 @@ impl LocalStore {
             assigned: frame.assigned.or_else(|| times.max()),
             mutations,
         };
-        let position = self.store.apply(batch).map_err(LocalStoreError::Refused)?;
+        let position = self.store.apply(batch).map_err(LocalStoreError::Rejected)?;
         let durable = self.store.durable(position).await;
-        durable.map_err(LocalStoreError::Unknown)
+        durable.map_err(LocalStoreError::OutcomeUnknown)
     }
 }

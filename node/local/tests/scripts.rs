@@ -15,7 +15,7 @@ use backend_memory::{MemoryDisk, MemoryFactory};
 use cql_mutation::{Partitions, ReadCommand};
 use cql_types::{Seconds, WriteTime};
 use goldenscript::{Context, Runner};
-use node_cluster::{LocalImage, stored_tables};
+use node_cluster::{SystemTableCache, stored_tables};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
 use node_env::{SimMachine, TaskGroup};
@@ -25,14 +25,14 @@ use system_tables::system;
 use tokio::runtime::LocalRuntime;
 
 #[test]
-fn own_tables() {
+fn system_tables() {
     let runtime = node_env::simulation::runtime(1);
     let machine = Machine {
         sim: runtime.block_on(async { SimMachine::new(1, SimSpawnOptions::default()) }),
         disk: MemoryDisk::new(),
         node: None,
     };
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/testscripts/own_tables");
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/testscripts/system_tables");
     goldenscript::run(&mut Run { machine, runtime }, script).unwrap();
 }
 
@@ -91,10 +91,10 @@ impl Machine {
             table: Arc::clone(table.schema()),
             space,
         });
-        let (store, image) = LocalStore::load(local, tables.collect()).await.unwrap();
+        let (store, system_cache) = LocalStore::load(local, tables.collect()).await.unwrap();
         Node {
             store,
-            frame: LocalFrame::on(&image),
+            frame: LocalFrame::on(&system_cache),
             _tasks: tasks,
         }
     }
@@ -141,17 +141,17 @@ impl Node {
     }
 
     async fn keep(&mut self) -> String {
-        let admitted = self.store.make_room(self.frame.bytes()).await;
+        let admitted = self.store.wait_for_capacity(self.frame.bytes()).await;
         let written = match admitted {
             Ok(()) => self.store.write(&self.frame).await,
             refused => refused,
         };
         match written {
             Ok(()) => {
-                self.frame = LocalFrame::on(self.frame.image());
+                self.frame = LocalFrame::on(self.frame.system_cache());
                 "kept".to_owned()
             }
-            Err(error @ LocalStoreError::Refused(_)) => format!("nothing has changed: {error}"),
+            Err(error @ LocalStoreError::Rejected(_)) => format!("nothing has changed: {error}"),
             Err(error) => format!("nobody knows: {error}"),
         }
     }
@@ -162,10 +162,10 @@ impl Node {
             start: std::ops::Bound::Unbounded,
             end: std::ops::Bound::Unbounded,
         };
-        let mut image = LocalImage::default();
+        let mut system_cache = SystemTableCache::default();
         let command = ReadCommand::all_of(table, everything, Seconds(0));
-        self.store.read_into(&mut image, command).await.unwrap();
-        let rows = system::scylla_local::scan(&image).unwrap();
+        self.store.read_into(&mut system_cache, command).await.unwrap();
+        let rows = system::scylla_local::scan(&system_cache).unwrap();
         let rows: BTreeMap<_, _> = rows
             .into_iter()
             .map(|(key, row)| (key.key, row.value))

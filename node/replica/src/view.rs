@@ -172,7 +172,7 @@ impl ShardView {
             .map(|tablet| tablet.shard_on(local.host_id, local.shards));
         let mut replicas = tablets.tablets().iter().flat_map(|tablet| &tablet.replicas);
         let is_shared = replicas.any(|replica| replica.host != local.host_id);
-        let places = match self.state.places(table) {
+        let places = match self.state.space_assignments(table) {
             Some(places) => Arc::clone(places),
             // Others keep all of it.
             None if is_shared => Arc::default(),

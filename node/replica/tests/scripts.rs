@@ -248,7 +248,7 @@ fn state(table: &Arc<Table>, shards: u32, space: Option<u32>) -> ClusterState {
             .map(|space| (table.id, Arc::from([place(Space(space))])))
             .into_iter()
             .collect(),
-        image: Arc::default(),
+        system_cache: Arc::default(),
     }
 }
 

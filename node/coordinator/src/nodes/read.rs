@@ -101,7 +101,7 @@ impl Coordinator {
         quorum
             .check_alive(|host| self.nodes.is_up(host))
             .map_err(ReadError::Unavailable)?;
-        if command.filter.is_extended() && !self.state().all_have("extended_filters") {
+        if command.filter.is_extended() && !self.state().feature_enabled("extended_filters") {
             return Err(ReadError::Refused {
                 why: "some node does not know this kind of filter; upgrade it first".to_owned(),
             });

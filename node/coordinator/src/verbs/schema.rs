@@ -52,7 +52,7 @@ impl Coordinator {
         });
         let late = join_all(waiting).await.into_iter().flatten();
         let topology = &self.state().topology;
-        topology.names(late.filter(|host| topology.is_normal(*host)))
+        topology.format_addresses(late.filter(|host| topology.is_normal(*host)))
     }
 
     /// Whether another node is known to have a newer schema.

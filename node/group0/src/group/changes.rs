@@ -238,7 +238,7 @@ impl Group0 {
             tracing::error!(%why, description, "a change would make no state");
             Group0Error::Failed { why }
         })?;
-        if applied.state.all_have(COMMAND_FORMAT_2) {
+        if applied.state.feature_enabled(COMMAND_FORMAT_2) {
             command.format = Format::Two;
         }
         let bytes = Bytes::from(command.encode());
@@ -251,7 +251,7 @@ impl Group0 {
                 "the rows of `{description}` give another schema than the change itself"
             );
         }
-        check_growth(claim, &self.state.image, frame.image(), self.schema_max)?;
+        check_growth(claim, &self.state.system_cache, frame.system_cache(), self.schema_max)?;
         let mut frame_bytes = frame.bytes() + bytes.len() + ENTRY_ROOM;
         if self.broken == Some(BrokenRule::CommandsFit) {
             frame_bytes = frame_bytes.min(self.frame_max);
@@ -485,13 +485,13 @@ impl Group0 {
         let Some((asked, submitted, until)) = self.take_submitted(is_late) else {
             return Ok(false);
         };
-        let image = &self.state.image;
+        let system_cache = &self.state.system_cache;
         // The history forgets a state after an hour, but a node that has applied every entry has missed no command.
         let reaches_back = match submitted.before {
-            Some(before) if self.has_skipped_entries => history::knows(image, before)?,
+            Some(before) if self.has_skipped_entries => history::knows(system_cache, before)?,
             Some(_) | None => true,
         };
-        if history::knows(image, submitted.after)? {
+        if history::knows(system_cache, submitted.after)? {
             match asked.wanted {
                 ChangeKind::Truncate(table) => {
                     self.emptying = Some(Emptying {

@@ -89,7 +89,7 @@ impl Group0 {
                 ..status
             },
             None => {
-                let digest = self.state.image.agreed().digest();
+                let digest = self.state.system_cache.group0_part().digest();
                 let status = Status {
                     state,
                     digest,
@@ -163,7 +163,7 @@ impl Group0 {
             // If it was offered the tables, that is over, and its answer may be lost: a leader would send it nothing for ten seconds.
             self.driver.report_snapshot(self.group, member, true);
         }
-        self.peers.limit_strangers(&self.state.topology);
+        self.peers.evict_unknown_peers(&self.state.topology);
         match self.peers.hear(from, start, applied, self.ticks) {
             Heed::Yes => {}
             // It may ask for a snapshot, after which it counts again.

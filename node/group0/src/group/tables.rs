@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use cql_types::{HostId, Space, WriteTime};
-use node_cluster::{LocalImage, load};
+use node_cluster::{SystemTableCache, load};
 use node_env::BrokenRule;
 use node_raft::{GroupState, HardState, IncomingSnapshot, Snapshot};
 use system_tables::AgreedRows;
@@ -121,7 +121,7 @@ impl Group0 {
             let Some(snapshot) = self.snapshot() else {
                 return;
             };
-            let tables = self.state.image.agreed();
+            let tables = self.state.system_cache.group0_part();
             let served = Served {
                 pull: pull.pull,
                 place: SnapshotPoint {
@@ -176,7 +176,7 @@ impl Group0 {
         Ok(())
     }
 
-    fn begin_install(&mut self, place: SnapshotPoint, rows: &LocalImage, now: WriteTime) {
+    fn begin_install(&mut self, place: SnapshotPoint, rows: &SystemTableCache, now: WriteTime) {
         if self.absent.is_none() && self.applied >= place.snapshot.index {
             // More was applied meanwhile.
             return self.driver.snapshot_applied(self.group, &place.snapshot);
@@ -189,9 +189,9 @@ impl Group0 {
         // Above everything that is here: this node has seen less.
         let at = newest.map_or_else(|| self.clock.next(now), write_time);
         let pieces = if self.broken == Some(BrokenRule::TablesAreReplaced) {
-            LocalImage::default().difference(rows, at)
+            SystemTableCache::default().difference(rows, at)
         } else {
-            self.begun.image().agreed().difference(rows, at)
+            self.begun.system_cache().group0_part().difference(rows, at)
         };
         self.installing = Some(Installing {
             pieces: pieces.into(),
@@ -254,7 +254,7 @@ impl Group0 {
             schema_version,
             digest,
         } = &installing.place;
-        if self.begun.image().agreed().digest() != *digest && self.broken.is_none() {
+        if self.begun.system_cache().group0_part().digest() != *digest && self.broken.is_none() {
             return Err(Broken(
                 "the agreed tables of this node do not become those that it was given; \
                  remove it from the cluster, and let it join with an empty data directory"
@@ -264,12 +264,12 @@ impl Group0 {
         let mut frame = self.begun.clone();
         frame.write(version_rows(*schema_version, at))?;
         let local = Arc::clone(&self.state.local);
-        frame.write(peer_rows(frame.image(), &local, at)?)?;
-        let made = |image: &LocalImage| {
-            let state = load(Arc::new(image.clone()), Arc::clone(&local));
+        frame.write(peer_rows(frame.system_cache(), &local, at)?)?;
+        let made = |system_cache: &SystemTableCache| {
+            let state = load(Arc::new(system_cache.clone()), Arc::clone(&local));
             state.map_err(|error| Broken(error.to_string()))
         };
-        let state = made(frame.image())?;
+        let state = made(frame.system_cache())?;
         for (host, _) in state.topology.present() {
             self.peers.introduce(host);
         }
@@ -284,7 +284,7 @@ impl Group0 {
             }
             Err(error) => return Err(Broken(error.to_string())),
         };
-        let newest = history::newest(frame.image())?;
+        let newest = history::newest(frame.system_cache())?;
         // Not now: commands behind these tables may have been made already, and their rows must win over these.
         let agreed_at = newest.map_or(at, write_time);
         for change in &spaces {
@@ -310,7 +310,7 @@ impl Group0 {
             frame.write(unmark_rows(at))?;
         }
         self.members = snapshot.members.clone();
-        let state = made(frame.image())?.replacing(&self.state);
+        let state = made(frame.system_cache())?.replacing(&self.state);
         self.begun = frame;
         Ok(Some(Next {
             applied: Applied {

@@ -105,7 +105,7 @@ impl Story {
             let tables: Vec<String> = users
                 .map(|table| format!("{}.{}", table.keyspace, table.name))
                 .collect();
-            let known = history::newest(&state.image).unwrap().is_some();
+            let known = history::newest(&state.system_cache).unwrap().is_some();
             let tables = if known {
                 tables.join(" ")
             } else {
@@ -179,8 +179,8 @@ impl Runner for Story {
             }
             Command::Nodes => return Ok(self.nodes()),
             Command::Peers(node) => {
-                let image = &world.nodes[node].state.as_ref().unwrap().image;
-                let peers = system::peers::scan(&**image)?.into_iter();
+                let system_cache = &world.nodes[node].state.as_ref().unwrap().system_cache;
+                let peers = system::peers::scan(&**system_cache)?.into_iter();
                 let peers = peers.map(|(key, row)| {
                     let (rack, host) = (row.rack.unwrap(), row.host_id.unwrap());
                     format!("{}: {rack}, {host}", key.peer)

@@ -74,7 +74,7 @@ fn an_upgraded_node_gets_a_snapshot_from_nodes_that_lack_a_table() {
 fn a_new_version_joins_through_nodes_that_lack_a_table() {
     let world = cluster(&[OLD, NEW, NEW]);
     assert!(state(&world, 3).schema.keyspace("k").is_some());
-    assert!(!state(&world, 3).all_have("added_fields"));
+    assert!(!state(&world, 3).feature_enabled("added_fields"));
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn a_snapshot_has_the_tables_of_enabled_features() {
     assert_eq!(change(&mut world, 1, add_field("k.u", "b")), Fate::Done);
     leave_behind(&mut world, 3);
     restart(&mut world, 3, NEW);
-    let types = system::messina_types::scan(&*state(&world, 3).image).unwrap();
+    let types = system::messina_types::scan(&*state(&world, 3).system_cache).unwrap();
     assert_eq!(types.len(), 1);
 }
 
@@ -128,7 +128,7 @@ fn features_and_format_2_come_with_the_last_upgrade() {
 #[test]
 fn a_single_node_enables_its_features_when_it_starts() {
     let mut world = cluster(&[OLD]);
-    assert!(!state(&world, 1).all_have("added_fields"));
+    assert!(!state(&world, 1).feature_enabled("added_fields"));
     restart(&mut world, 1, NEW);
     let enabled = &state(&world, 1).topology.features;
     assert!(enabled.iter().eq(NEW), "{enabled:?}");
@@ -145,7 +145,7 @@ fn a_node_that_is_downgraded_before_it_learns_of_a_feature_stops(
     let mut world = cluster(&[OLD, NEW, NEW]);
     world.crash(3, u64::MAX / 2);
     restart(&mut world, 1, NEW);
-    assert!(state(&world, 1).all_have("added_fields"));
+    assert!(state(&world, 1).feature_enabled("added_fields"));
     if by_snapshot {
         leave_behind(&mut world, 3);
     }
@@ -199,7 +199,7 @@ fn foreign_command(newest: Uuid, unknown: &str) -> Vec<u8> {
 #[case("value", "marker")]
 fn a_command_that_a_node_cannot_read_stops_it(#[case] unknown: &str, #[case] said: &str) {
     let mut world = cluster(&[NEW]);
-    let newest = history::newest(&state(&world, 1).image).unwrap().unwrap();
+    let newest = history::newest(&state(&world, 1).system_cache).unwrap().unwrap();
     let group0 = world.nodes.get_mut(&1).unwrap().group0.as_mut().unwrap();
     group0.add_command(foreign_command(newest, unknown).into());
     world.ask(1, ChangeKind::Barrier, 60).unwrap();

@@ -10,7 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cql_schema::Change;
 use cql_types::{HostId, Space, Uuid, WriteTime, timeuuid_micros};
-use node_cluster::{ClusterState, LocalImage, LocalNode};
+use node_cluster::{ClusterState, SystemTableCache, LocalNode};
 use node_env::{BrokenRule, Rng, SeededRng};
 use node_local::LocalFrame;
 use node_raft::Role;
@@ -33,9 +33,9 @@ pub(super) const TICK: u64 = 10;
 /// What a disk holds: all that was synced.
 #[derive(Clone, Default)]
 pub(super) struct Disk {
-    image: LocalImage,
+    system_cache: SystemTableCache,
     /// The same with the columns that no image has.
-    stored: LocalImage,
+    stored: SystemTableCache,
 }
 
 impl Disk {
@@ -43,7 +43,7 @@ impl Disk {
         for mutation in frame.mutations() {
             self.stored.apply(mutation);
         }
-        self.image = frame.image().clone();
+        self.system_cache = frame.system_cache().clone();
     }
 }
 
@@ -178,11 +178,11 @@ impl World {
         let others = self.nodes.keys().copied().filter(is_seed);
         let seeds = others.map(host).collect();
         let disk = self.nodes[&id].disk.clone();
-        let origin = match kept_group(&disk.image).unwrap() {
+        let origin = match kept_group(&disk.system_cache).unwrap() {
             None if id == 1 => Origin::Found,
             None => Origin::Join(seeds),
             Some(group) => {
-                let kept = KeptGroup::find(&disk.image, group).unwrap().unwrap();
+                let kept = KeptGroup::find(&disk.system_cache, group).unwrap().unwrap();
                 let hosts = kept.hosts.clone();
                 let state = kept.state(&disk.stored).unwrap();
                 Origin::Old(Box::new(OldGroup {
@@ -194,7 +194,7 @@ impl World {
         };
         let address = IpAddr::V4(Ipv4Addr::new(127, 0, 0, u8::try_from(id).unwrap()));
         let start = Start {
-            image: &disk.image,
+            system_cache: &disk.system_cache,
             local: Arc::new(LocalNode {
                 host_id: host(id),
                 cluster_name: "test".to_owned(),
@@ -287,7 +287,7 @@ impl World {
 
     /// Whether the agreed tables on the disk of a node are half written.
     pub(super) fn is_halfway(&self, id: u64) -> bool {
-        missing(&self.nodes[&id].disk.image).unwrap().is_some()
+        missing(&self.nodes[&id].disk.system_cache).unwrap().is_some()
     }
 
     pub(super) fn up(&self) -> Vec<u64> {
@@ -425,12 +425,12 @@ impl World {
     /// Two nodes have the same tables in the same state, and no node goes back.
     fn published(&mut self, id: u64, state: Arc<ClusterState>) {
         let seed = self.seed;
-        for (index, term) in committed_terms(&state.image).unwrap() {
+        for (index, term) in committed_terms(&state.system_cache).unwrap() {
             let known = *self.committed.entry(index).or_insert(term);
             assert_eq!(known, term, "seed {seed}: index {index} is committed twice");
         }
-        if let Some(newest) = history::newest(&state.image).unwrap() {
-            let digest = state.image.agreed().digest();
+        if let Some(newest) = history::newest(&state.system_cache).unwrap() {
+            let digest = state.system_cache.group0_part().digest();
             let known = *self.digests.entry(newest).or_insert(digest);
             assert_eq!(
                 known, digest,
@@ -530,7 +530,7 @@ impl World {
     pub(super) fn agree(&self) -> bool {
         let states = self.nodes.iter().map(|(id, node)| {
             let state = node.state.as_ref()?;
-            let newest = history::newest(&state.image).unwrap()?;
+            let newest = history::newest(&state.system_cache).unwrap()?;
             state.topology.is_normal(host(*id)).then_some(newest)
         });
         let states: Option<BTreeSet<Uuid>> = states.collect();

@@ -94,7 +94,7 @@ impl Replica {
         let is_replaced = state
             .route(table.id)
             .is_some_and(|route| route.has_replaced(table));
-        let places = state.places(table.id).filter(|_| !is_replaced);
+        let places = state.space_assignments(table.id).filter(|_| !is_replaced);
         let places = places.ok_or(FetchError::NoTable(table.id))?;
         Ok(Some(places.iter().map(range).collect()))
     }

@@ -104,7 +104,7 @@ pub(super) fn empty_state(local: &Arc<LocalNode>) -> ClusterState {
         topology: Arc::default(),
         tablets: Default::default(),
         spaces: Default::default(),
-        image: Arc::default(),
+        system_cache: Arc::default(),
     }
 }
 

@@ -79,7 +79,7 @@ impl Hellos {
                 *incarnation != hello.incarnation || hello.time > known.time
             });
         if is_new {
-            topology.limit_strangers(&mut hellos);
+            topology.evict_unknown_peers(&mut hellos);
             let reading = PeerClock {
                 time: hello.time,
                 jump: 0,

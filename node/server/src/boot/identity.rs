@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cql_protocol::Version;
-use node_cluster::{KeptNode, LocalImage, LocalNode};
+use node_cluster::{StoredIdentity, SystemTableCache, LocalNode};
 use node_env::Env;
 use node_group0::Versions;
 
@@ -59,7 +59,7 @@ pub const VERSIONS: Versions = Versions {
 
 impl Identity {
     /// Refuses what cannot change any more: keyspaces name the data center, and drivers and other nodes go by the rest.
-    fn check(&self, kept: &KeptNode) -> Result<(), BootError> {
+    fn check(&self, kept: &StoredIdentity) -> Result<(), BootError> {
         let bits = i32::from(self.ignore_msb);
         let options = [
             ("cluster_name", &kept.cluster_name, &self.cluster_name),
@@ -88,10 +88,10 @@ impl Identity {
 pub(super) fn identify(
     env: &Env,
     options: &NodeOptions,
-    image: &LocalImage,
+    image: &SystemTableCache,
 ) -> Result<Arc<LocalNode>, BootError> {
     let identity = &options.identity;
-    let kept = KeptNode::read(image).doing("find out who this node is")?;
+    let kept = StoredIdentity::read(image).doing("find out who this node is")?;
     if let Some(kept) = &kept {
         identity.check(kept)?;
     }

@@ -188,7 +188,7 @@ impl Liveness {
         let (state, now) = (self.published.load(), self.clock.monotonic());
         state
             .topology
-            .limit_strangers(&mut self.heard.nodes.borrow_mut());
+            .evict_unknown_peers(&mut self.heard.nodes.borrow_mut());
         let (mut down, mut reports, mut shown) =
             (BTreeSet::new(), BTreeMap::new(), Shown::default());
         for (host, node) in others(&state) {

@@ -90,7 +90,7 @@ impl MembershipGuard {
     fn refusal(&self, state: &ClusterState) -> Option<Refusal> {
         let membership = self.endpoint.membership();
         if membership.group().is_none()
-            && let Ok(Some(group)) = group_id(&state.image)
+            && let Ok(Some(group)) = group_id(&state.system_cache)
         {
             membership.set_group(group);
         }

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use backend::Factory;
-use node_cluster::{LocalImage, own_rows, stored_tables, values_of_later_columns};
+use node_cluster::{SystemTableCache, system_keyspace_rows, stored_tables, missing_option_defaults};
 use node_env::{Env, TaskGroup};
 use node_local::{LocalStore, LocalTable};
 use node_storage::{Storage, StorageOptions};
@@ -17,7 +17,7 @@ pub(super) struct Opened {
     /// The node's own tables.
     pub(super) store: LocalStore,
     /// Their content, and the definitions of all system tables.
-    pub(super) image: LocalImage,
+    pub(super) image: SystemTableCache,
     pub(super) clock_file: ClockFile,
 }
 
@@ -51,9 +51,9 @@ pub(super) async fn open(
             env.clock.raise_above(assigned);
         }
     }
-    let image = image.with(&own_rows().doing("describe the node's own tables")?);
+    let image = image.with(&system_keyspace_rows().doing("describe the node's own tables")?);
     let now = env.clock.write_time();
-    let later = values_of_later_columns(&image, now).doing("read the definitions of tables")?;
+    let later = missing_option_defaults(&image, now).doing("read the definitions of tables")?;
     let image = image.with(&later);
     Ok(Opened {
         storage,

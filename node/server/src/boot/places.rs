@@ -58,7 +58,7 @@ impl Places {
 
     pub(super) fn note(&self, hello: &Hello) {
         let mut said = self.said.borrow_mut();
-        self.published.load().topology.limit_strangers(&mut said);
+        self.published.load().topology.evict_unknown_peers(&mut said);
         said.insert(hello.host_id, hello.address);
     }
 }
@@ -102,9 +102,9 @@ impl Search {
                 }
             }
             if !frame.mutations().is_empty() {
-                opened.store.make_room(frame.bytes()).await?;
+                opened.store.wait_for_capacity(frame.bytes()).await?;
                 opened.store.write(&frame).await?;
-                opened.image = frame.image().clone();
+                opened.image = frame.system_cache().clone();
             }
             let found = self.discovery.borrow_mut().decide(unknown_names.is_empty());
             match found {

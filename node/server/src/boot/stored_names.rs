@@ -1,13 +1,13 @@
 //! Names that a released version stored under another reading of the same configuration.
 
-use node_cluster::{KeptNode, LocalImage};
+use node_cluster::{StoredIdentity, SystemTableCache};
 
 use super::error::{BootContext as _, BootError};
 use super::options::NodeOptions;
 
 /// The same options with those names, since keyspaces, drivers and other nodes go by them.
-pub(super) fn keep(mut options: NodeOptions, image: &LocalImage) -> Result<NodeOptions, BootError> {
-    let Some(kept) = KeptNode::read(image).doing("find out who this node is")? else {
+pub(super) fn keep(mut options: NodeOptions, image: &SystemTableCache) -> Result<NodeOptions, BootError> {
+    let Some(kept) = StoredIdentity::read(image).doing("find out who this node is")? else {
         return Ok(options);
     };
     let NodeOptions {

@@ -76,7 +76,7 @@ impl ClusterHealth {
             (host, member)
         });
         // Group 0 has read the same rows, or the node would not run.
-        let groups = raft_snapshot_config::scan(&*state.image).unwrap_or_default();
+        let groups = raft_snapshot_config::scan(&*state.system_cache).unwrap_or_default();
         let voters = [Disposition::Current, Disposition::Previous].map(|disposition| {
             let rows = groups.iter().flat_map(|group| &group.rows);
             let voters = rows.filter(|row| row.can_vote && row.disposition == disposition);

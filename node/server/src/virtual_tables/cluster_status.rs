@@ -8,7 +8,7 @@ use super::view::{Added, NodeView, Rows};
 
 pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
     let (state, down) = (&view.state, view.node.down.load());
-    let members = system::topology::read(&*state.image, &topology_key())?;
+    let members = system::topology::read(&*state.system_cache, &topology_key())?;
     let members = members.into_iter().flat_map(|(_, members)| members);
     let count = state.topology.present().count();
     for (host, node) in state.topology.present() {

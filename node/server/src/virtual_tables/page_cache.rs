@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cql_mutation::{Partitions, Position, ReadCommand};
 use cql_types::TableId;
-use node_cluster::LocalImage;
+use node_cluster::SystemTableCache;
 use node_env::Deadline;
 
 /// Bytes of rows that are kept; in memory they take a few times as much.
@@ -25,12 +25,12 @@ pub(super) struct Made {
     from: Option<Box<Position>>,
     until: Deadline,
     bytes: usize,
-    pub(super) image: LocalImage,
+    pub(super) image: SystemTableCache,
 }
 
 impl Made {
     /// The rows that were made for a read, and how many bytes they have.
-    pub(super) fn new(command: &ReadCommand, (image, bytes): (LocalImage, usize)) -> Self {
+    pub(super) fn new(command: &ReadCommand, (image, bytes): (SystemTableCache, usize)) -> Self {
         Self {
             table: command.table,
             partitions: command.partitions.clone(),
@@ -109,7 +109,7 @@ mod tests {
             other.partitions = read(Bound::Included(token)).partitions;
 
             let kept = PageCache::default();
-            let made = |bytes| Made::new(&first, (LocalImage::default(), bytes));
+            let made = |bytes| Made::new(&first, (SystemTableCache::default(), bytes));
             kept.put(made(BYTES_MAX + 1));
             assert!(kept.take(&next).is_none(), "too many");
             kept.put(made(1));

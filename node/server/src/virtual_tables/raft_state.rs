@@ -5,7 +5,7 @@ use system_tables::system;
 use super::view::{Added, NodeView, Rows};
 
 pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
-    for group in system::raft_snapshot_config::scan(&*view.state.image)? {
+    for group in system::raft_snapshot_config::scan(&*view.state.system_cache)? {
         let key = system::raft_state::Key {
             group_id: group.key.group_id,
         };

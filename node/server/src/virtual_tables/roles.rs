@@ -6,7 +6,7 @@ use system_tables::system_auth::{role_permissions, roles};
 use super::view::{Added, NodeView, Rows};
 
 pub(super) fn add_roles(view: &NodeView, rows: &mut Rows<'_>) -> Added {
-    for (key, row) in system::roles::scan(&*view.state.image)? {
+    for (key, row) in system::roles::scan(&*view.state.system_cache)? {
         let row = roles::Row {
             can_login: row.can_login,
             is_superuser: row.is_superuser,
@@ -23,7 +23,7 @@ pub(super) fn add_roles(view: &NodeView, rows: &mut Rows<'_>) -> Added {
 }
 
 pub(super) fn add_permissions(view: &NodeView, rows: &mut Rows<'_>) -> Added {
-    for partition in system::role_permissions::scan(&*view.state.image)? {
+    for partition in system::role_permissions::scan(&*view.state.system_cache)? {
         let key = role_permissions::Key {
             role: partition.key.role,
         };

@@ -9,7 +9,7 @@ use std::time::Duration;
 use cql_mutation::{MutationsByPartition, Partitions, ReadCommand};
 use cql_schema::Table;
 use cql_types::{PartitionKey, WriteTime};
-use node_cluster::{ClusterState, LocalImage};
+use node_cluster::{ClusterState, SystemTableCache};
 use node_config::Config;
 use node_env::Deadline;
 use node_replica::ShardSizes;
@@ -108,8 +108,8 @@ impl<'c> Rows<'c> {
     }
 
     /// The rows as they are read, and how many bytes they have.
-    pub(super) fn into_image(self) -> (LocalImage, usize) {
-        let (mut image, mut bytes) = (LocalImage::default(), 0);
+    pub(super) fn into_image(self) -> (SystemTableCache, usize) {
+        let (mut image, mut bytes) = (SystemTableCache::default(), 0);
         for partition in self.gathered.finish() {
             image.apply(&partition);
             bytes += image.partition_bytes(self.table, &partition.key);

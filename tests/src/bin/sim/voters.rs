@@ -67,7 +67,7 @@ fn voters_at(world: &World, node: usize) -> BTreeSet<Uuid> {
     let Some(shared) = world.hosts[node].shared() else {
         return BTreeSet::new();
     };
-    let groups = raft_snapshot_config::scan(&*shared.published.load().image).unwrap();
+    let groups = raft_snapshot_config::scan(&*shared.published.load().system_cache).unwrap();
     let members = groups.into_iter().flat_map(|group| group.rows);
     let voters = members.filter(|member| member.can_vote);
     voters.map(|member| member.server_id).collect()

@@ -221,7 +221,7 @@ impl World {
     }
 
     fn check(&self, host: &Host, state: &ClusterState) {
-        for (index, term) in node_group0::committed_terms(&state.image).unwrap() {
+        for (index, term) in node_group0::committed_terms(&state.system_cache).unwrap() {
             let known = *self.committed.borrow_mut().entry(index).or_insert(term);
             assert_eq!(
                 known, term,
@@ -229,7 +229,7 @@ impl World {
                 host.address
             );
         }
-        let history = group0_history::scan(&*state.image).unwrap();
+        let history = group0_history::scan(&*state.system_cache).unwrap();
         let ids = history
             .iter()
             .flat_map(|all| &all.rows)
@@ -237,7 +237,7 @@ impl World {
         let newest = ids
             .max_by_key(timeuuid_micros)
             .unwrap_or_else(|| panic!("{} serves without the agreed tables", host.address));
-        let digest = state.image.agreed().digest();
+        let digest = state.system_cache.group0_part().digest();
         assert_eq!(
             *self.digests.borrow_mut().entry(newest).or_insert(digest),
             digest,

@@ -1,6 +1,6 @@
-//! The node's description of itself, in tables that nobody writes: its own keyspaces in the schema.
+//! The system keyspaces as rows of `system_schema`, and the lists of system tables.
 //!
-//! These rows are rebuilt at every start and live in the image only, so that another version of the program never finds
+//! These rows are rebuilt at every start and live in the cache only, so that another version of the program never finds
 //! stale ones.
 
 use cql_mutation::{ColumnSet, Mutation};
@@ -8,24 +8,24 @@ use cql_schema::{KeyspaceKind, Table, TableOptions};
 use cql_types::{Space, WriteTime};
 use system_tables::{AnyTable, Change, HomeKind, TableError, catalog, system_schema};
 
-use crate::image::LocalImage;
-use crate::rows::rows_of_keyspace;
+use crate::system_cache::SystemTableCache;
+use crate::schema_rows::rows_of_keyspace;
 
 /// Before every write of a user: what is written at this time gives way to anything.
-pub(crate) const LONG_AGO: WriteTime = WriteTime(1);
+pub(crate) const EARLIEST: WriteTime = WriteTime(1);
 
-/// The definitions of the node's own keyspaces.
+/// The definitions of the node's system keyspaces.
 ///
 /// # Errors
 /// A description does not fit its own table: a defect of the program.
-pub fn own_rows() -> Result<Vec<Mutation>, TableError> {
+pub fn system_keyspace_rows() -> Result<Vec<Mutation>, TableError> {
     let mut mutations = Vec::new();
     for keyspace in catalog::keyspaces() {
         match keyspace.kind {
             // Drivers that know virtual keyspaces look for them elsewhere.
             KeyspaceKind::Virtual => {}
             KeyspaceKind::System | KeyspaceKind::User => {
-                mutations.extend(rows_of_keyspace(&keyspace, LONG_AGO).into_mutations()?);
+                mutations.extend(rows_of_keyspace(&keyspace, EARLIEST).into_mutations()?);
             }
         }
     }
@@ -38,13 +38,13 @@ pub fn own_rows() -> Result<Vec<Mutation>, TableError> {
 ///
 /// # Errors
 /// The tables of the schema are damaged.
-pub fn values_of_later_columns(
-    image: &LocalImage,
+pub fn missing_option_defaults(
+    system_cache: &SystemTableCache,
     now: WriteTime,
 ) -> Result<Vec<Mutation>, TableError> {
     let default = TableOptions::default();
     let mut change = Change::new();
-    for partition in system_schema::tables::scan(image)? {
+    for partition in system_schema::tables::scan(system_cache)? {
         let key = &partition.key;
         for row in &partition.rows {
             let place = &row.clustering();
@@ -73,8 +73,8 @@ pub fn stored_tables() -> impl Iterator<Item = (Space, &'static dyn AnyTable)> {
     tables_at_home(&[HomeKind::Local, HomeKind::Group0])
 }
 
-/// The tables that the nodes agree on.
-pub fn agreed_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
+/// The tables that group 0 replicates.
+pub fn group0_tables() -> impl Iterator<Item = &'static dyn AnyTable> {
     tables_at_home(&[HomeKind::Group0]).map(|(_, table)| table)
 }
 
@@ -91,9 +91,9 @@ fn tables_at_home(
     tables.filter_map(|table| Some((Space(table.declaration().space?), table)))
 }
 
-/// The columns of a stored table that the image has: all but those that its description leaves on the disk.
+/// The columns of a stored table that the cache has: all but those that its description leaves on the disk.
 #[must_use]
-pub fn columns_in_image(table: &Table) -> ColumnSet {
+pub fn cached_columns(table: &Table) -> ColumnSet {
     let described = catalog::find(table.id);
     let is_on_disk = |column| described.is_some_and(|table| table.declaration().is_on_disk(column));
     let columns = table.statics().iter().chain(table.regulars());
@@ -129,25 +129,25 @@ mod tests {
         ] {
             rows.add(clear(&key, &place, WriteTime(11)));
         }
-        let image = LocalImage::default().with(&rows.into_mutations().unwrap());
+        let system_cache = SystemTableCache::default().with(&rows.into_mutations().unwrap());
 
-        let later = values_of_later_columns(&image, WriteTime(12)).unwrap();
-        let image = image.with(&later);
-        let row = system_schema::tables::read_row(&image, &key, &place);
+        let later = missing_option_defaults(&system_cache, WriteTime(12)).unwrap();
+        let system_cache = system_cache.with(&later);
+        let row = system_schema::tables::read_row(&system_cache, &key, &place);
         let row = row.unwrap().unwrap();
         assert_eq!(row.additional_write_policy.as_deref(), Some("99p"));
         assert_eq!(row.read_repair.as_deref(), Some("BLOCKING"));
         // What is there is left alone.
-        let later = values_of_later_columns(&image, WriteTime(13)).unwrap();
+        let later = missing_option_defaults(&system_cache, WriteTime(13)).unwrap();
         assert_eq!(later, []);
     }
 
     #[test]
-    fn the_image_has_no_commands_of_the_agreed_log() {
+    fn the_cache_has_no_raft_commands() {
         let table = system::raft::TABLE.schema();
-        let in_image = columns_in_image(table);
+        let cached = cached_columns(table);
         let columns = table.statics().iter().chain(table.regulars());
-        let missing = columns.filter(|column| !in_image.contains(column.number));
+        let missing = columns.filter(|column| !cached.contains(column.number));
         let missing: Vec<&str> = missing.map(|column| &*column.name).collect();
         assert_eq!(missing, ["data"]);
     }

@@ -1,12 +1,12 @@
-//! The content of all local and agreed tables, as an immutable value.
+//! The system table cache: the content of all local and group 0 tables, as an immutable value.
 //!
-//! These tables are small and read by every shard, so each node keeps them whole in memory and shares the image by `Arc`.
-//! Tables, partitions and rows are persistent maps: a change makes a new image that shares everything else with the old
+//! These tables are small and read by every shard, so each node keeps them whole in memory and shares the cache by `Arc`.
+//! Tables, partitions and rows are persistent maps: a change makes a new cache that shares everything else with the old
 //! one, and costs what it changes, however many tables a cluster has.
-//! Deleted data is forgotten at once: the image is changed in one place, by writes whose times only grow, and what is
+//! Deleted data is forgotten at once: the cache is changed in one place, by writes whose times only grow, and what is
 //! durable lives in the store, where tombstones follow their own rules.
 
-mod agreed;
+mod group0;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -28,7 +28,7 @@ use system_tables::error::StoreFailure;
 use system_tables::read::Partitions as StoredPartitions;
 
 /// Typed access for the accessors of the system tables.
-impl TableReader for LocalImage {
+impl TableReader for SystemTableCache {
     /// Nothing in these tables is judged by the time of day: what has expired is removed by its writer.
     fn now(&self) -> Seconds {
         Seconds(0)
@@ -53,34 +53,34 @@ impl TableReader for LocalImage {
 }
 
 /// The partitions of one table, in token order.
-type TableImage = RedBlackTreeMapSync<PartitionPlace, ImagePartition>;
+type CachedTable = RedBlackTreeMapSync<PartitionPosition, CachedPartition>;
 
-type PartitionPlace = (Token, PartitionKey);
+type PartitionPosition = (Token, PartitionKey);
 
-/// All local and agreed tables at one moment.
+/// All local and group 0 tables at one moment.
 #[derive(Debug, Clone, Default)]
-pub struct LocalImage {
-    tables: BTreeMap<TableId, TableImage>,
+pub struct SystemTableCache {
+    tables: BTreeMap<TableId, CachedTable>,
 }
 
-impl LocalImage {
-    /// The image with some changes.
+impl SystemTableCache {
+    /// The cache with some changes.
     #[must_use]
     pub fn with<'m>(&self, mutations: impl IntoIterator<Item = &'m Mutation>) -> Self {
-        let mut image = self.clone();
+        let mut system_cache = self.clone();
         for mutation in mutations {
-            image.apply(mutation);
+            system_cache.apply(mutation);
         }
-        image
+        system_cache
     }
 
-    /// Changes this image in place; images that share parts of it keep them as they were.
+    /// Changes this cache in place; caches that share parts of it keep them as they were.
     pub fn apply(&mut self, mutation: &Mutation) {
         let at = (mutation.token, mutation.key.clone());
         self.apply_at(mutation.table, at, &mutation.update);
     }
 
-    fn apply_at(&mut self, table: TableId, at: PartitionPlace, update: &PartitionUpdate) {
+    fn apply_at(&mut self, table: TableId, at: PartitionPosition, update: &PartitionUpdate) {
         let table = self.tables.entry(table).or_default();
         let mut partition = table.get(&at).cloned().unwrap_or_default();
         partition.apply(update);
@@ -93,7 +93,7 @@ impl LocalImage {
 
     /// Adds the rows of an answer, as they were read from the store at boot.
     pub fn load(&mut self, table: TableId, answer: &ReadResult) {
-        let mut open: Option<(PartitionPlace, PartitionUpdateBuilder)> = None;
+        let mut open: Option<(PartitionPosition, PartitionUpdateBuilder)> = None;
         for row in answer.iter() {
             let is_next = open
                 .as_ref()
@@ -121,7 +121,7 @@ impl LocalImage {
     fn load_partition(
         &mut self,
         table: TableId,
-        partition: Option<(PartitionPlace, PartitionUpdateBuilder)>,
+        partition: Option<(PartitionPosition, PartitionUpdateBuilder)>,
     ) {
         if let Some((at, builder)) = partition {
             self.apply_at(table, at, &builder.finish());
@@ -155,11 +155,11 @@ impl LocalImage {
         })
     }
 
-    fn find(&self, table: &Table, key: &PartitionKey) -> Option<&ImagePartition> {
+    fn find(&self, table: &Table, key: &PartitionKey) -> Option<&CachedPartition> {
         self.find_at(table.id, &(table.token(key), key.clone()))
     }
 
-    fn find_at(&self, table: TableId, at: &PartitionPlace) -> Option<&ImagePartition> {
+    fn find_at(&self, table: TableId, at: &PartitionPosition) -> Option<&CachedPartition> {
         self.tables.get(&table)?.get(at)
     }
 
@@ -167,7 +167,7 @@ impl LocalImage {
     fn partitions(
         &self,
         table: TableId,
-    ) -> impl Iterator<Item = (&PartitionPlace, &ImagePartition)> {
+    ) -> impl Iterator<Item = (&PartitionPosition, &CachedPartition)> {
         self.tables
             .get(&table)
             .into_iter()
@@ -220,7 +220,7 @@ fn within(token: Token, start: &Bound<Token>, end: &Bound<Token>) -> bool {
 
 /// The live rows of a partition.
 #[derive(Debug, Clone, Default)]
-struct ImagePartition {
+struct CachedPartition {
     static_row: Option<RowBuf>,
     rows: RedBlackTreeMapSync<ClusteringKey, RowBuf>,
     /// Of the rows and their keys.
@@ -233,7 +233,7 @@ fn row_bytes(key: &ClusteringKey, row: &RowBuf) -> usize {
     key.len() + row.as_bytes().len()
 }
 
-impl ImagePartition {
+impl CachedPartition {
     fn is_empty(&self) -> bool {
         self.static_row.is_none() && self.rows.is_empty()
     }
@@ -375,7 +375,7 @@ impl<'r, I: Iterator<Item = (&'r ClusteringKey, &'r RowBuf)>> RowSource for Borr
     }
 
     fn part(&mut self, _: &[u8]) -> Result<Option<RowPart>, Infallible> {
-        unreachable!("the rows of an image are whole")
+        unreachable!("cached rows are never split")
     }
 }
 

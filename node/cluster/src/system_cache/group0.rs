@@ -1,6 +1,6 @@
-//! The agreed part of an image, as nodes compare it and give it to each other.
+//! The group 0 part of the cache: its digest, and the diff by which a snapshot is installed.
 //!
-//! Write times are not compared: a node that was given the rows has rewritten them.
+//! Write times are not compared: a node that installed a snapshot has rewritten them.
 
 use std::collections::BTreeSet;
 
@@ -11,34 +11,34 @@ use cql_mutation::{
 use cql_types::{PartitionKey, TableId, WriteTime};
 use system_tables::{AnyTable, catalog};
 
-use super::{ImagePartition, LocalImage, PartitionPlace, row_bytes};
-use crate::own::{LONG_AGO, agreed_tables};
+use super::{CachedPartition, SystemTableCache, PartitionPosition, row_bytes};
+use crate::system_keyspaces::{EARLIEST, group0_tables};
 
 /// About so many bytes of rows are in one mutation of a difference.
-const PIECE_BYTES: usize = 16 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 
-impl LocalImage {
-    /// The rows that all nodes have: those of agreed tables, without the definitions of the node's own keyspaces, which
+impl SystemTableCache {
+    /// The rows that all nodes have: those of group 0 tables, without the definitions of the node's system keyspaces, which
     /// follow from its program.
     #[must_use]
-    pub fn agreed(&self) -> Self {
-        self.part(|is_own| !is_own)
+    pub fn group0_part(&self) -> Self {
+        self.part(|is_system| !is_system)
     }
 
-    /// The other rows: those of the node's own tables, and the definitions of its own keyspaces.
+    /// The other rows: those of the node's system tables, and the definitions of its own keyspaces.
     #[must_use]
-    pub fn without_agreed(&self) -> Self {
+    pub fn without_group0(&self) -> Self {
         let mut rest = self.clone();
-        rest.tables.extend(self.part(|is_own| is_own).tables);
+        rest.tables.extend(self.part(|is_system| is_system).tables);
         rest
     }
 
-    /// The agreed tables with the partitions that are wanted; that question gets whether one is the node's own.
+    /// The group 0 tables with the partitions that are wanted; that question gets whether one is the node's own.
     fn part(&self, is_wanted: impl Fn(bool) -> bool) -> Self {
-        let tables = agreed_tables().filter_map(|table| {
+        let tables = group0_tables().filter_map(|table| {
             let mut rows = self.tables.get(&table.id())?.clone();
             let partitions = self.partitions(table.id());
-            let unwanted = partitions.filter(|(_, partition)| !is_wanted(partition.is_own()));
+            let unwanted = partitions.filter(|(_, partition)| !is_wanted(partition.is_system_keyspace()));
             for (place, _) in unwanted {
                 rows.remove_mut(place);
             }
@@ -49,7 +49,7 @@ impl LocalImage {
         }
     }
 
-    /// A digest of all keys and values; equal images have equal ones.
+    /// A digest of all keys and values; equal caches have equal ones.
     ///
     /// Costs what has changed since it was last asked for, and a look at each partition.
     #[must_use]
@@ -65,23 +65,23 @@ impl LocalImage {
         digests.fold(0, |all, one| all ^ one)
     }
 
-    /// The writes that turn these rows into those of another image: what that lacks is deleted, what is different there
+    /// The writes that turn these rows into those of another cache: what that lacks is deleted, what is different there
     /// is rewritten, all of it at `at`, which must be above every write time here.
     ///
     /// # Panics
-    /// If an image has a table that is none of this node's.
+    /// If a cache has a table that is none of this node's.
     #[must_use]
     pub fn difference(&self, other: &Self, at: WriteTime) -> Vec<Mutation> {
         let ids: BTreeSet<&TableId> = self.tables.keys().chain(other.tables.keys()).collect();
-        let mut pieces = Vec::new();
+        let mut chunks = Vec::new();
         for id in ids {
             let Some(table) = catalog::find(*id) else {
-                unreachable!("table {} is in an image and not described", id.0)
+                unreachable!("table {} is cached but not in the catalog", id.0)
             };
             let mut writer = Writer {
                 table,
                 at,
-                pieces: &mut pieces,
+                chunks: &mut chunks,
             };
             for (place, partition) in self.partitions(*id) {
                 if other.find_at(*id, place).is_none() && !partition.is_empty() {
@@ -90,14 +90,14 @@ impl LocalImage {
                         deletion,
                         ..PartitionUpdate::default()
                     };
-                    writer.piece(&place.1, update);
+                    writer.push_chunk(&place.1, update);
                 }
             }
             for (place, partition) in other.partitions(*id) {
                 writer.partition(place, self.find_at(*id, place), partition);
             }
         }
-        pieces
+        chunks
     }
 }
 
@@ -105,14 +105,14 @@ impl LocalImage {
 struct Writer<'a> {
     table: &'static dyn AnyTable,
     at: WriteTime,
-    pieces: &'a mut Vec<Mutation>,
+    chunks: &'a mut Vec<Mutation>,
 }
 
 impl Writer<'_> {
-    fn piece(&mut self, key: &PartitionKey, update: PartitionUpdate) {
+    fn push_chunk(&mut self, key: &PartitionKey, update: PartitionUpdate) {
         if !update.is_empty() {
             let mutation = Mutation::new(self.table.schema(), key.clone(), update);
-            self.pieces.push(mutation);
+            self.chunks.push(mutation);
         }
     }
 
@@ -126,14 +126,14 @@ impl Writer<'_> {
 
     fn partition(
         &mut self,
-        (_, key): &PartitionPlace,
-        old: Option<&ImagePartition>,
-        new: &ImagePartition,
+        (_, key): &PartitionPosition,
+        old: Option<&CachedPartition>,
+        new: &CachedPartition,
     ) {
         if old.is_some_and(|old| old.digest() == new.digest()) {
             return;
         }
-        let statics = |partition: &ImagePartition| {
+        let statics = |partition: &CachedPartition| {
             let row = partition.static_row.as_ref();
             row.map(|row| values(row.as_ref()))
         };
@@ -152,7 +152,7 @@ impl Writer<'_> {
             row.delete_row(self.deletion());
             update.rows.push((place.clone(), row.finish()));
         }
-        self.piece(key, std::mem::take(&mut update));
+        self.push_chunk(key, std::mem::take(&mut update));
         let mut bytes = 0;
         for (place, row) in &new.rows {
             let before = old.and_then(|old| old.rows.get(place));
@@ -162,12 +162,12 @@ impl Writer<'_> {
             bytes += row_bytes(place, row);
             let deletion = before.map(|_| self.deletion());
             update.rows.push((place.clone(), self.row(row, deletion)));
-            if bytes > PIECE_BYTES {
-                self.piece(key, std::mem::take(&mut update));
+            if bytes > CHUNK_BYTES {
+                self.push_chunk(key, std::mem::take(&mut update));
                 bytes = 0;
             }
         }
-        self.piece(key, update);
+        self.push_chunk(key, update);
     }
 
     /// A row as if it was written now, over what was there.
@@ -202,12 +202,12 @@ impl Writer<'_> {
     }
 }
 
-impl ImagePartition {
+impl CachedPartition {
     /// Whether it describes a keyspace of the program: nothing else is written at that time.
-    fn is_own(&self) -> bool {
+    fn is_system_keyspace(&self) -> bool {
         let rows = self.rows.values().next();
         let first = rows.or(self.static_row.as_ref());
-        first.is_some_and(|row| row.as_ref().min_timestamp() == Some(LONG_AGO))
+        first.is_some_and(|row| row.as_ref().min_timestamp() == Some(EARLIEST))
     }
 
     fn digest(&self) -> u128 {

@@ -1,13 +1,13 @@
-//! Who a node was in its earlier runs, as its own tables tell.
+//! The identity of a node, as its earlier runs stored it.
 
 use cql_types::HostId;
 use system_tables::{TableError, system};
 
-use crate::image::LocalImage;
+use crate::system_cache::SystemTableCache;
 
 /// Identity and tokens of a node, which it keeps over restarts because others go by them.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct KeptNode {
+pub struct StoredIdentity {
     /// The id that the node keeps for life.
     pub host_id: HostId,
     /// The name of its cluster.
@@ -20,16 +20,16 @@ pub struct KeptNode {
     pub ignore_msb: Option<i32>,
 }
 
-impl KeptNode {
+impl StoredIdentity {
     /// Reads it; `None` before the first start has ended.
     ///
     /// # Errors
     /// The tables of the node itself are damaged.
-    pub fn read(image: &LocalImage) -> Result<Option<Self>, TableError> {
+    pub fn read(system_cache: &SystemTableCache) -> Result<Option<Self>, TableError> {
         let key = system::local::Key {
             key: "local".to_owned(),
         };
-        let Some(row) = system::local::read(image, &key)? else {
+        let Some(row) = system::local::read(system_cache, &key)? else {
             return Ok(None);
         };
         let key = system::topology::Key {
@@ -38,7 +38,7 @@ impl KeptNode {
         let place = system::topology::Clustering {
             host_id: row.host_id,
         };
-        let ignore_msb = system::topology::read_row(image, &key, &place)?.map(|row| row.ignore_msb);
+        let ignore_msb = system::topology::read_row(system_cache, &key, &place)?.map(|row| row.ignore_msb);
         Ok(Some(Self {
             host_id: HostId(row.host_id),
             cluster_name: row.cluster_name,

@@ -152,7 +152,7 @@ fn table_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> {
             .collect();
         for column in before.columns() {
             if !kept.contains(&*column.name) {
-                let (key, clustering) = column_place(before, &column.name);
+                let (key, clustering) = column_clustering(before, &column.name);
                 change.add(system_schema::columns::delete_row(&key, &clustering, at));
             }
         }
@@ -166,7 +166,7 @@ fn table_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> {
     change
 }
 
-fn column_place(
+fn column_clustering(
     table: &Table,
     column: &str,
 ) -> (
@@ -238,7 +238,7 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
     let options = &table.options;
     let int = |value: u32| match i32::try_from(value) {
         Ok(value) => value,
-        Err(_) => unreachable!("an option of {value}, which the schema refuses"),
+        Err(_) => unreachable!("option value {value} is out of range and should have failed validation"),
     };
     let key = system_schema::tables::Key {
         keyspace_name: keyspace_name.clone(),
@@ -349,7 +349,7 @@ fn role_of(kind: ColumnKind) -> ColumnRole {
 }
 
 fn column_row(table: &Table, column: &Column, at: WriteTime) -> Change<Group0> {
-    let (key, names) = column_place(table, &column.name);
+    let (key, names) = column_clustering(table, &column.name);
     let part = ColumnPart::of(column);
     let row = system_schema::columns::Row {
         table_name: names.table_name,
