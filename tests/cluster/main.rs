@@ -242,7 +242,7 @@ async fn a_node_that_was_down_gets_its_hints_and_the_definitions_of_all_others()
 async fn a_wiped_member_exits_with_1() {
     let program = env!("CARGO_BIN_EXE_messina-node");
     let mut nodes = Node::start_cluster(program, &[1; 3], &OPTIONS).await;
-    for (wiped, why) in [(1, "lets this node not join"), (0, "a second cluster")] {
+    for (wiped, why) in [(1, "join rejected by node"), (0, "a second cluster")] {
         let node = &mut nodes[wiped];
         node.kill();
         std::fs::remove_dir_all(node.workdir()).unwrap();

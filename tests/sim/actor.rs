@@ -428,7 +428,7 @@ impl Actor {
         let versioned = of(&mut world);
         match answer {
             Ok(Ok(_)) => versioned.version = next,
-            Ok(Err((_, why))) if why.contains("in the agreed log") => world.told.too_large += 1,
+            Ok(Err((_, why))) if why.contains("in the Raft log") => world.told.too_large += 1,
             Ok(Err((code, why))) => {
                 return Err(Stop::Failed(format!("{text}\n  {code:?}: {why}")));
             }

@@ -90,7 +90,7 @@ fn a_truncation_whose_sync_failed_ends_the_node() {
             assert_eq!(answer.unwrap_err().code(), None);
             let reason = node.shared.env.fail_stop.reason().unwrap();
             assert!(
-                reason.contains("an agreed change cannot be kept"),
+                reason.contains("failed to persist group 0 entry"),
                 "{reason}"
             );
             drop(client);
@@ -166,7 +166,7 @@ fn tablets_are_spread_in_commands_that_fit() {
         let text = "SELECT description FROM system.group0_history";
         let history = client.query(text).await.unwrap().cells();
         let texts = history.iter().map(|row| row[0].as_ref().unwrap());
-        let spreads = texts.filter(|text| text.starts_with(b"spread tablets"));
+        let spreads = texts.filter(|text| text.starts_with(b"balance tablets"));
         assert!(spreads.count() > 1);
     });
 }

@@ -158,7 +158,7 @@ fn cut_at_every_step(kind: Kind, seed: u64) {
             }
             let verified = async {
                 verify_schema(&mut actor).await?;
-                verify_agreed_log(&mut actor, machine.options.group0.log_length).await?;
+                verify_agreed_log(&mut actor, machine.options.group0.log_retention).await?;
                 verify_rows(&mut actor).await?;
                 prepare(&mut actor, kind).await
             };

@@ -333,7 +333,7 @@ impl Story {
                 .map_err(|error| error.to_string())?;
             verify_schema(&mut actor).await.map_err(told)?;
         }
-        let length = self.machine.options.group0.log_length;
+        let length = self.machine.options.group0.log_retention;
         verify_agreed_log(&mut actor, length).await.map_err(told)?;
         verify_rows(&mut actor).await.map_err(told)
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use messina_tests::client::one;
-use node_group0::LogLength;
+use node_group0::LogRetention;
 
 use crate::actor::{Actor, Stop};
 use crate::model::Table;
@@ -27,7 +27,7 @@ pub(crate) async fn verify_schema(actor: &mut Actor) -> Result<(), Stop> {
 }
 
 /// The kept log of the agreed changes has no holes, and is not longer than it may be.
-pub(crate) async fn verify_agreed_log(actor: &mut Actor, length: LogLength) -> Result<(), Stop> {
+pub(crate) async fn verify_agreed_log(actor: &mut Actor, length: LogRetention) -> Result<(), Stop> {
     let log = rows(actor, r#"SELECT "index", commit_idx FROM system.raft"#).await?;
     let snapshots = rows(actor, "SELECT idx FROM system.raft_snapshots").await?;
     // What is null counts as nothing.

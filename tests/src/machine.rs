@@ -26,7 +26,7 @@ use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
 use node_env::{BrokenRule, Deadline, Injections, Pause, SeededRng, SimMachine, TaskGroup};
-use node_group0::{ChangeTimeouts, Group0Options, LogLength};
+use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
 use node_query::{QueryLimits, QueryOptions};
 use node_rpc::simulation::SimNetwork;
 use node_storage::{LogOptions, PART_BYTES, SYNC_LOG_FRAMES, ShardStore, StorageOptions};
@@ -122,10 +122,10 @@ fn options(seed: u64) -> NodeOptions {
                 truncate: Duration::from_secs(20),
             },
             // Short, so that some changes also shorten the log.
-            log_length: LogLength {
+            log_retention: LogRetention {
                 snapshot_entries: 3 + seed % 5,
                 trailing_entries: seed % 3,
-                ..LogLength::default()
+                ..LogRetention::default()
             },
             schema_max: usize::MAX,
         },

@@ -38,7 +38,8 @@ impl StoredIdentity {
         let place = system::topology::Clustering {
             host_id: row.host_id,
         };
-        let ignore_msb = system::topology::read_row(system_cache, &key, &place)?.map(|row| row.ignore_msb);
+        let ignore_msb =
+            system::topology::read_row(system_cache, &key, &place)?.map(|row| row.ignore_msb);
         Ok(Some(Self {
             host_id: HostId(row.host_id),
             cluster_name: row.cluster_name,

@@ -22,9 +22,9 @@ use system_tables::types::{
 };
 use system_tables::{TableError, catalog, system, system_schema};
 
+use crate::state::{ClusterState, LocalNode, SpaceAssignment};
 use crate::system_cache::SystemTableCache;
 use crate::system_keyspaces::shard_tables;
-use crate::state::{ClusterState, LocalNode, SpaceAssignment};
 use crate::tablet::{Tablet, TabletMap, TabletReplica};
 use crate::topology::{ClusterNode, NodeAddresses, Topology, topology_key};
 
@@ -55,7 +55,10 @@ fn invalid(name: impl Into<String>, detail: impl fmt::Display) -> LoadError {
 ///
 /// # Errors
 /// [`LoadError`] names the table or object that is damaged.
-pub fn load(system_cache: Arc<SystemTableCache>, local: Arc<LocalNode>) -> Result<ClusterState, LoadError> {
+pub fn load(
+    system_cache: Arc<SystemTableCache>,
+    local: Arc<LocalNode>,
+) -> Result<ClusterState, LoadError> {
     let own = catalog::keyspaces();
     let mut keyspaces = Vec::new();
     for (key, row) in system_schema::keyspaces::scan(&*system_cache)? {
@@ -156,7 +159,10 @@ pub(crate) fn load_keyspace_properties(
     Ok(keyspace)
 }
 
-pub(crate) fn load_types(system_cache: &SystemTableCache, keyspace: &str) -> Result<UserTypes, LoadError> {
+pub(crate) fn load_types(
+    system_cache: &SystemTableCache,
+    keyspace: &str,
+) -> Result<UserTypes, LoadError> {
     let key = system_schema::types::Key {
         keyspace_name: keyspace.to_owned(),
     };
@@ -166,7 +172,8 @@ pub(crate) fn load_types(system_cache: &SystemTableCache, keyspace: &str) -> Res
             keyspace_name: keyspace.to_owned(),
             type_name: row.type_name,
         };
-        let added = system::messina_types::read(system_cache, &key)?.map_or(0, |row| row.added_fields);
+        let added =
+            system::messina_types::read(system_cache, &key)?.map_or(0, |row| row.added_fields);
         let fields = Vec::from_iter(row.field_names.into_iter().zip(row.field_types));
         let name = key.type_name;
         let Some(added) = usize::try_from(added)
@@ -279,7 +286,11 @@ struct Numbers {
 }
 
 impl Numbers {
-    fn load(system_cache: &SystemTableCache, keyspace: &str, table: &str) -> Result<Self, LoadError> {
+    fn load(
+        system_cache: &SystemTableCache,
+        keyspace: &str,
+        table: &str,
+    ) -> Result<Self, LoadError> {
         let key = system::messina_columns::Key {
             keyspace_name: keyspace.to_owned(),
             table_name: table.to_owned(),
@@ -320,12 +331,8 @@ fn load_columns(
 ) -> Result<Vec<Column>, LoadError> {
     let full = || format!("table {keyspace}.{table}");
     let position = |position: i32| {
-        u16::try_from(position).map_err(|_| {
-            invalid(
-                full(),
-                format!("a key column has position {position}"),
-            )
-        })
+        u16::try_from(position)
+            .map_err(|_| invalid(full(), format!("a key column has position {position}")))
     };
     let resolve = |name: &str| types.get(name).cloned();
     let key = system_schema::columns::Key {
@@ -412,17 +419,22 @@ fn load_dropped(
     Ok(dropped)
 }
 
-pub(crate) fn load_tablets(system_cache: &SystemTableCache, table: &Table) -> Result<TabletMap, LoadError> {
+pub(crate) fn load_tablets(
+    system_cache: &SystemTableCache,
+    table: &Table,
+) -> Result<TabletMap, LoadError> {
     let key = system::tablets::Key {
         table_id: table.id.0,
     };
     let name = || format!("the tablets of {}.{}", table.keyspace, table.name);
-    let (_, rows) =
-        system::tablets::read(system_cache, &key)?.ok_or_else(|| invalid(name(), "no tablets found"))?;
+    let (_, rows) = system::tablets::read(system_cache, &key)?
+        .ok_or_else(|| invalid(name(), "no tablets found"))?;
     let replica = |replica: TabletReplicaRow| {
         Ok(TabletReplica {
             host: HostId(replica.host_id),
-            shard: ShardId(non_negative(replica.shard, || format!("a shard in {}", name()))?),
+            shard: ShardId(non_negative(replica.shard, || {
+                format!("a shard in {}", name())
+            })?),
         })
     };
     let tablets = rows.into_iter().map(|row| {

@@ -10,12 +10,12 @@ use cql_schema::Keyspace;
 use cql_types::TableId;
 use system_tables::{TableError, system, system_schema};
 
-use crate::system_cache::SystemTableCache;
 use crate::load::{
-    LoadError, load, load_keyspace, load_keyspace_properties, load_spaces, load_table, load_tablets,
-    load_topology, load_types, schema_version,
+    LoadError, load, load_keyspace, load_keyspace_properties, load_spaces, load_table,
+    load_tablets, load_topology, load_types, schema_version,
 };
 use crate::state::ClusterState;
+use crate::system_cache::SystemTableCache;
 
 /// A state, and how it differs from the one before.
 #[derive(Debug)]

@@ -238,7 +238,9 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
     let options = &table.options;
     let int = |value: u32| match i32::try_from(value) {
         Ok(value) => value,
-        Err(_) => unreachable!("option value {value} is out of range and should have failed validation"),
+        Err(_) => {
+            unreachable!("option value {value} is out of range and should have failed validation")
+        }
     };
     let key = system_schema::tables::Key {
         keyspace_name: keyspace_name.clone(),

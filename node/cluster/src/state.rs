@@ -132,7 +132,8 @@ impl ClusterState {
     }
 
     pub(crate) fn truncated_by(&self, table: TableId) -> Option<Uuid> {
-        let Ok(statics) = tablets::read_static(&*self.system_cache, &tablets::Key { table_id: table.0 })
+        let Ok(statics) =
+            tablets::read_static(&*self.system_cache, &tablets::Key { table_id: table.0 })
         else {
             unreachable!("the state was loaded from the tablets of {table}")
         };

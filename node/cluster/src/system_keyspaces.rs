@@ -8,8 +8,8 @@ use cql_schema::{KeyspaceKind, Table, TableOptions};
 use cql_types::{Space, WriteTime};
 use system_tables::{AnyTable, Change, HomeKind, TableError, catalog, system_schema};
 
-use crate::system_cache::SystemTableCache;
 use crate::schema_rows::rows_of_keyspace;
+use crate::system_cache::SystemTableCache;
 
 /// Before every write of a user: what is written at this time gives way to anything.
 pub(crate) const EARLIEST: WriteTime = WriteTime(1);

@@ -188,48 +188,10 @@ impl TabletMap {
     pub fn shard_on(&self, host: HostId, shards: u32, token: Token) -> Option<ShardId> {
         self.tablet(token)?.shard_on(host, shards)
     }
-
-    /// The same tablets, or halves of them, with those of `host` spread over its shards: their numbers differ by one at most.
-    /// `None` if they are, or if they were and an operator has moved some since.
-    #[must_use]
-    pub fn spread(&self, host: HostId, shards: u32) -> Option<Self> {
-        let here = |tablet: &Tablet| tablet.replicas.iter().any(|replica| replica.host == host);
-        let mut counts = vec![0_usize; shards as usize];
-        let mut were_spread = true;
-        let replicas = self.tablets.iter().flat_map(|tablet| &tablet.replicas);
-        for replica in replicas.filter(|replica| replica.host == host) {
-            if let Some(count) = counts.get_mut(replica.shard_of(shards).index()) {
-                *count += 1;
-            }
-            were_spread &= replica.shard.0 < shards;
-        }
-        let (least, most) = (counts.iter().min()?, counts.iter().max()?);
-        let all: usize = counts.iter().sum();
-        let are_even = most - least <= 1 && (all >= counts.len() || all == 0);
-        // With another number of shards, some have no tablet, or some tablets no shard.
-        if are_even || (were_spread && *least > 0) {
-            return None;
-        }
-        let mut tablets = self.tablets.to_vec();
-        while tablets.iter().filter(|tablet| here(tablet)).count() < counts.len() {
-            tablets = halved(&tablets);
-        }
-        let mut mine: Vec<&mut TabletReplica> = tablets
-            .iter_mut()
-            .filter_map(|tablet| tablet.replicas.iter_mut().find(|one| one.host == host))
-            .collect();
-        let count = mine.len();
-        for (index, replica) in mine.iter_mut().enumerate() {
-            replica.shard = shard_for_tablet(index, count, shards);
-        }
-        Some(Self {
-            tablets: tablets.into(),
-        })
-    }
 }
 
 /// The last tokens of so many ranges of one length, a power of two.
-pub(crate) fn even_last_tokens(count: u32) -> impl Iterator<Item = Token> {
+pub fn even_last_tokens(count: u32) -> impl Iterator<Item = Token> {
     let width = (1_u128 << 64) / u128::from(count);
     (0..count).map(move |index| {
         let end = i128::from(i64::MIN) + (i128::from(index) + 1) * width.cast_signed();
@@ -241,33 +203,13 @@ pub(crate) fn even_last_tokens(count: u32) -> impl Iterator<Item = Token> {
 }
 
 /// The shard of the tablet with this index among so many.
-pub(crate) fn shard_for_tablet(index: usize, count: usize, shards: u32) -> ShardId {
+#[must_use]
+pub fn shard_for_tablet(index: usize, count: usize, shards: u32) -> ShardId {
     let shard = index * shards as usize / count;
     let Ok(shard) = u32::try_from(shard) else {
         unreachable!("tablet {index} of {count} gets shard {shard} of {shards}")
     };
     ShardId(shard)
-}
-
-/// Cuts each tablet in two, in its place.
-fn halved(tablets: &[Tablet]) -> Vec<Tablet> {
-    let mut before = i128::from(i64::MIN) - 1;
-    let mut halves = Vec::with_capacity(tablets.len() * 2);
-    for tablet in tablets {
-        let last = i128::from(tablet.last_token.0);
-        let middle = before + (last - before) / 2;
-        if middle > before
-            && let Ok(middle) = i64::try_from(middle)
-        {
-            halves.push(Tablet {
-                last_token: Token(middle),
-                replicas: tablet.replicas.clone(),
-            });
-        }
-        halves.push(tablet.clone());
-        before = last;
-    }
-    halves
 }
 
 /// The tablets of all user tables at one moment.
@@ -406,52 +348,6 @@ mod tests {
             }
             assert_eq!((owner(i64::MIN), owner(-1)), (ShardId(0), ShardId(0)));
         }
-    }
-
-    /// How many tablets each shard keeps.
-    fn counts(map: &TabletMap, shards: u32) -> Vec<usize> {
-        let replicas = map.tablets().iter().flat_map(|tablet| &tablet.replicas);
-        let kept: Vec<u32> = replicas.map(|replica| replica.shard_of(shards).0).collect();
-        let count = |shard| kept.iter().filter(|kept| **kept == shard).count();
-        (0..shards).map(count).collect()
-    }
-
-    #[test]
-    fn tablets_are_spread_over_the_shards_of_each_start() {
-        for least in [1, 16] {
-            let mut map = TabletMap::even(HOST, 1, least);
-            for shards in [4, 2, 3, 64, 5, 1, 7] {
-                let before = map.clone();
-                if let Some(spread) = map.spread(HOST, shards) {
-                    map = spread;
-                }
-                assert_eq!(TabletMap::new(map.tablets().to_vec()), Ok(map.clone()));
-                assert_eq!(map.spread(HOST, shards), None, "{shards} shards");
-                let counts = counts(&map, shards);
-                let (few, many) = (counts.iter().min(), counts.iter().max());
-                assert!(few.unwrap() + 1 >= *many.unwrap(), "{counts:?}");
-                assert!(*few.unwrap() > 0, "{counts:?}");
-                assert!(map.tablets().len() >= before.tablets().len());
-            }
-        }
-        let even = TabletMap::even(HOST, 4, 16);
-        assert_eq!(
-            even.spread(HOST, 2),
-            None,
-            "half as many shards need no move"
-        );
-        assert_eq!(
-            even.spread(HostId(Uuid::from_u128(8)), 3),
-            None,
-            "it has none"
-        );
-        let mut moved = even.tablets().to_vec();
-        for tablet in &mut moved[..3] {
-            tablet.replicas[0].shard = ShardId(3);
-        }
-        let moved = TabletMap::new(moved).unwrap();
-        assert_eq!(moved.spread(HOST, 4), None, "an operator wants it so");
-        assert!(moved.spread(HOST, 5).is_some());
     }
 
     #[test]

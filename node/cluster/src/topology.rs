@@ -10,7 +10,7 @@ use system_tables::types::{NodeRequest, NodeState};
 /// The nodes of the cluster, and what it agrees on besides tables.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Topology {
-    /// Grows with every change of who is there and who keeps what; 0 before the cluster is founded.
+    /// Grows with every change of who is there and who keeps what; 0 before the cluster is created.
     pub version: i64,
     /// Requests that were sent under an older version are rejected.
     pub fence_version: i64,

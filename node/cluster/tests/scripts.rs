@@ -18,7 +18,7 @@ use cql_schema::{Delta, Diff, Keyspace, KeyspaceKind, Replication, Schema, Table
 use cql_types::{CqlType, HostId, TableId, Uuid, WriteTime, timeuuid_from};
 use goldenscript::{Context, Runner};
 use node_cluster::{
-    ClusterState, SystemTableCache, LocalNode, Reloaded, TabletMap, load, reload, rows_of_delta,
+    ClusterState, LocalNode, Reloaded, SystemTableCache, TabletMap, load, reload, rows_of_delta,
 };
 use rstest::rstest;
 use system_tables::types::{SpaceState, TabletReplica};
@@ -268,7 +268,11 @@ fn describe(state: &ClusterState, id: TableId) -> String {
     let Some(table) = state.schema.table_by_id(id) else {
         return "\n  a table is gone".to_owned();
     };
-    let spaces = state.space_assignments(id).unwrap().iter().map(|place| place.space.0);
+    let spaces = state
+        .space_assignments(id)
+        .unwrap()
+        .iter()
+        .map(|place| place.space.0);
     format!(
         "\n  {}.{}: v is {}, {} tablets, spaces {:?}",
         table.keyspace,

@@ -185,7 +185,8 @@ impl Nodes {
 
 /// Whether every node understands a verb; during an upgrade some may not.
 pub(crate) fn all_know(state: &ClusterState, verb: &Verb) -> bool {
-    verb.feature.is_none_or(|feature| state.feature_enabled(feature))
+    verb.feature
+        .is_none_or(|feature| state.feature_enabled(feature))
 }
 
 /// What a level asks of these replicas of a table; `None` if its keyspace is gone.

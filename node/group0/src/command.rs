@@ -1,38 +1,36 @@
-//! The commands that nodes agree on, as stored in the log.
+//! The commands of group 0, as stored in the Raft log.
 //!
 //! CBOR with the names of fields, so that another version of the program skips what it does not know; a change that must
 //! not be skipped gets a new format number.
 
-use std::fmt;
-
 use cql_mutation::{DecodeError, Mutation};
 use cql_types::{HostId, Space, TableId, Uuid, timeuuid_micros};
-use node_rpc::body;
+use node_rpc::body::{self, BadBody};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use system_tables::{AgreedRows, catalog};
 
-use crate::history;
+use crate::rows::history;
 
 /// The bytes of a command that may be proposed, at most.
 ///
 /// Entries of older directories have up to 16 MiB, and are read.
 pub(crate) const COMMAND_MAX: usize = 4 << 20;
 
-/// The format of a command. Those of format 0 did not say which spaces they empty.
+/// The format of a command. Those of format 0 did not say which spaces they truncate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Format {
     /// Written until all nodes know format 2.
     One = 1,
-    /// The same fields. A version that would skip unknown tables or values refuses this format, and stops.
+    /// The same fields. A version that would skip unknown tables or values rejects this format, and stops.
     Two = 2,
 }
 
-/// An agreed change: applied whole, or not at all.
+/// A group 0 change: applied whole, or not at all.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Command {
     pub(crate) format: Format,
-    /// The state that it was made from; another one at the time of applying makes it void.
+    /// The state that it was made from; another one at the time of applying makes it a no-op.
     pub(crate) prev_state_id: Option<Uuid>,
     /// The state that it makes.
     pub(crate) new_state_id: Uuid,
@@ -40,15 +38,15 @@ pub(crate) struct Command {
     pub(crate) creator: HostId,
     /// A description of the command, for the history.
     pub(crate) description: String,
-    /// Rows of agreed tables.
+    /// Rows of group 0 tables.
     pub(crate) rows: AgreedRows,
     /// The changes to the creator's spaces.
     pub(crate) spaces: Vec<SpaceChange>,
 }
 
-/// Where the rows of a table are from now on, and which spaces are given up.
+/// Where the rows of a table are from now on, and which spaces are discarded.
 ///
-/// The numbers are fixed when the command is proposed: applied late, it empties what was there then, and nothing newer.
+/// The numbers are fixed when the command is proposed: applied late, it truncates what was there then, and nothing newer.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct SpaceChange {
     /// The table whose space changes.
@@ -61,7 +59,7 @@ pub(crate) struct SpaceChange {
 
 /// The form in the log.
 #[derive(Serialize, Deserialize)]
-struct Written {
+struct Encoded {
     #[serde(default)]
     format: u32,
     prev_state_id: Option<ByteBuf>,
@@ -70,58 +68,54 @@ struct Written {
     description: String,
     mutations: Vec<ByteBuf>,
     #[serde(default)]
-    spaces: Vec<WrittenSpaces>,
+    spaces: Vec<EncodedSpaces>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct WrittenSpaces {
+struct EncodedSpaces {
     table: ByteBuf,
     live: Option<u32>,
     dead: Vec<u32>,
 }
 
-/// Bytes in the log are no command of this version.
-#[derive(Debug)]
-pub(crate) enum CommandError {
-    /// Not CBOR, or a field is missing.
-    Form(String),
-    /// A mutation in it is damaged.
+/// Why an entry is not a command that this version can apply.
+#[derive(Debug, thiserror::Error)]
+pub enum CommandError {
+    /// It is not CBOR, or a field is missing.
+    #[error(transparent)]
+    Malformed(BadBody),
+    /// An id in it has so many bytes.
+    #[error("it has an id of {0} bytes instead of 16")]
+    InvalidId(usize),
+    /// Its state id is not time-based.
+    #[error("its state id has no timestamp")]
+    InvalidStateId,
+    /// A mutation in it is corrupt.
+    #[error("it contains a corrupt mutation: {0}")]
     Mutation(DecodeError),
-    /// It writes a table that this version does not replicate.
-    Foreign(TableId),
-    /// It writes a column that this version does not know.
+    /// It writes to a table that this version does not replicate.
+    #[error("it writes to the unknown table {}", .0.0)]
+    UnknownTable(TableId),
+    /// It writes to a column that this version does not know.
+    #[error("it writes to the unknown column {number} of {table}")]
     UnknownColumn {
-        /// With its keyspace.
+        /// The table, with its keyspace.
         table: String,
+        /// The number of the column.
         number: u16,
     },
-    /// A version wrote it that kept commands before it carried them out.
-    Former {
-        /// What it was about.
+    /// An older version, which persisted commands before it applied them, has left it unapplied.
+    #[error("an older version left it unapplied: {description}")]
+    Obsolete {
+        /// Its description.
         description: String,
     },
     /// A newer version wrote it, and it must not be skipped.
-    Newer {
+    #[error("it has the unknown format {format}")]
+    UnknownFormat {
         /// Its format.
         format: u32,
     },
-}
-
-impl fmt::Display for CommandError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Form(why) => write!(f, "it is damaged: {why}"),
-            Self::Mutation(error) => write!(f, "a mutation in it is damaged: {error}"),
-            Self::Foreign(table) => write!(f, "it writes the unknown table {}", table.0),
-            Self::UnknownColumn { table, number } => {
-                write!(f, "it writes the unknown column {number} of {table}")
-            }
-            Self::Former { description } => {
-                write!(f, "a former version left it without effect: {description}")
-            }
-            Self::Newer { format } => write!(f, "it has the unknown format {format}"),
-        }
-    }
 }
 
 fn id(uuid: &Uuid) -> ByteBuf {
@@ -129,12 +123,12 @@ fn id(uuid: &Uuid) -> ByteBuf {
 }
 
 fn read_id(bytes: &[u8]) -> Result<Uuid, CommandError> {
-    Uuid::from_slice(bytes).map_err(|error| CommandError::Form(error.to_string()))
+    Uuid::from_slice(bytes).map_err(|_| CommandError::InvalidId(bytes.len()))
 }
 
-/// Refuses cells that this version would store and never read.
+/// Rejects cells that this version would store and never read.
 fn check_columns(mutation: &Mutation) -> Result<(), CommandError> {
-    let table = catalog::find(mutation.table).ok_or(CommandError::Foreign(mutation.table))?;
+    let table = catalog::find(mutation.table).ok_or(CommandError::UnknownTable(mutation.table))?;
     let declaration = table.declaration();
     let update = &mutation.update;
     let rows = update.rows.iter().map(|(_, row)| row);
@@ -158,12 +152,12 @@ impl Command {
             mutation.encode(&mut out);
             ByteBuf::from(out)
         });
-        let spaces = self.spaces.iter().map(|change| WrittenSpaces {
+        let spaces = self.spaces.iter().map(|change| EncodedSpaces {
             table: id(&change.table.0),
             live: change.live.map(|space| space.0),
             dead: change.dead.iter().map(|space| space.0).collect(),
         });
-        let written = Written {
+        let encoded = Encoded {
             format: self.format as u32,
             prev_state_id: self.prev_state_id.as_ref().map(id),
             new_state_id: id(&self.new_state_id),
@@ -172,44 +166,43 @@ impl Command {
             mutations: mutations.collect(),
             spaces: spaces.collect(),
         };
-        body::to_bytes(&written)
+        body::to_bytes(&encoded)
     }
 
     /// Reads what [`Command::encode`] wrote.
     pub(crate) fn decode(bytes: &[u8]) -> Result<Self, CommandError> {
-        let written: Written =
-            body::from_bytes(bytes).map_err(|bad| CommandError::Form(bad.why))?;
-        let format = match written.format {
+        let encoded: Encoded = body::from_bytes(bytes).map_err(CommandError::Malformed)?;
+        let format = match encoded.format {
             0 => {
-                return Err(CommandError::Former {
-                    description: history::description(&written.description),
+                return Err(CommandError::Obsolete {
+                    description: history::description(&encoded.description),
                 });
             }
             1 => Format::One,
             2 => Format::Two,
-            format => return Err(CommandError::Newer { format }),
+            format => return Err(CommandError::UnknownFormat { format }),
         };
-        let mutations: Vec<Mutation> = written
+        let mutations: Vec<Mutation> = encoded
             .mutations
             .iter()
             .map(|bytes| Mutation::decode(bytes).map_err(CommandError::Mutation))
             .collect::<Result<_, _>>()?;
         mutations.iter().try_for_each(check_columns)?;
-        let new_state_id = read_id(&written.new_state_id)?;
+        let new_state_id = read_id(&encoded.new_state_id)?;
         if timeuuid_micros(&new_state_id).is_none() {
-            return Err(CommandError::Form("its state has no time".to_owned()));
+            return Err(CommandError::InvalidStateId);
         }
         Ok(Self {
             format,
-            prev_state_id: written
+            prev_state_id: encoded
                 .prev_state_id
                 .map(|bytes| read_id(&bytes))
                 .transpose()?,
             new_state_id,
-            creator: HostId(read_id(&written.creator)?),
-            description: written.description,
-            rows: AgreedRows::decoded(mutations).map_err(CommandError::Foreign)?,
-            spaces: written
+            creator: HostId(read_id(&encoded.creator)?),
+            description: encoded.description,
+            rows: AgreedRows::decoded(mutations).map_err(CommandError::UnknownTable)?,
+            spaces: encoded
                 .spaces
                 .into_iter()
                 .map(|change| {
@@ -258,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_bytes_are_refused() {
+    fn corrupt_bytes_are_rejected() {
         let bytes = command().encode();
         for cut in 0..bytes.len() {
             assert!(Command::decode(&bytes[..cut]).is_err(), "cut at {cut}");
@@ -276,11 +269,11 @@ mod tests {
             + 7;
         bytes[at] = 3;
         let error = Command::decode(&bytes).unwrap_err();
-        assert!(matches!(error, CommandError::Newer { format: 3 }));
+        assert!(matches!(error, CommandError::UnknownFormat { format: 3 }));
         bytes[at] = 0;
         let error = Command::decode(&bytes).unwrap_err();
         assert!(
-            matches!(error, CommandError::Former { description } if description == "TRUNCATE t")
+            matches!(error, CommandError::Obsolete { description } if description == "TRUNCATE t")
         );
     }
 }

@@ -1,13 +1,13 @@
-//! How a new node finds its cluster, or the nodes with which it founds one. Pure.
+//! How a new node finds its cluster, or the nodes with which it creates one. Pure.
 //!
 //! ```text
 //!  seeds ─► ask each: who do you know, and do you belong to a cluster?
 //!             ├─ one does ─► join there
-//!             └─ none does, and all that anybody knows have answered ─► the one with the smallest host id founds it
+//!             └─ none does, and all that anybody knows have responded ─► the one with the smallest host id creates it
 //! ```
 //!
 //! A node that is asked learns of the node that asks. So two nodes that know of each other, directly or not, never
-//! found two clusters: each would have to hear from the other first.
+//! create two clusters: each would have to hear from the other first.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
@@ -23,26 +23,26 @@ const NODES_MAX: usize = 1_000;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Discovery {
     own: (SocketAddr, HostId),
-    /// Where others may be, and who is there, once they have answered.
+    /// Where others may be, and who is there, once they have responded.
     known: BTreeMap<SocketAddr, Option<HostId>>,
     /// One that belongs to a cluster.
     member: Option<HostId>,
-    /// This node has one, or founds one: it says so before it takes part, or another would found a second.
-    belongs: bool,
+    /// This node has one, or creates one: it says so before it takes part, or another would create a second.
+    is_member: bool,
 }
 
 /// The outcome of looking for a cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DiscoveryOutcome {
-    /// This node belongs to a cluster.
-    Member(HostId),
-    /// There is none: found it.
-    Nobody,
+    /// Join the cluster of this member.
+    Join(HostId),
+    /// There is none: create it.
+    CreateCluster,
 }
 
-/// The message between two nodes, as question and as answer.
+/// The message between two nodes, as request and as response.
 #[derive(Debug, Serialize, Deserialize)]
-struct Told {
+struct DiscoveryMessage {
     host: u128,
     is_member: bool,
     #[serde(default)]
@@ -61,15 +61,15 @@ impl Discovery {
             own: (address, host),
             known: BTreeMap::new(),
             member: None,
-            belongs: false,
+            is_member: false,
         };
         discovery.learn(seeds);
         discovery
     }
 
     /// This node belonged to a cluster before it started.
-    pub fn belong(&mut self) {
-        self.belongs = true;
+    pub fn mark_member(&mut self) {
+        self.is_member = true;
     }
 
     /// Learns where others may be.
@@ -81,40 +81,40 @@ impl Discovery {
         }
     }
 
-    /// Whom to ask, and what to say: everybody who has not answered.
+    /// Whom to ask, and what to say: everybody who has not responded.
     #[must_use]
-    pub fn questions(&self) -> (Vec<SocketAddr>, Vec<u8>) {
-        let silent = self.known.iter().filter(|(_, host)| host.is_none());
-        let silent = silent.map(|(address, _)| *address).collect();
-        (silent, self.tell(false))
+    pub fn pending_requests(&self) -> (Vec<SocketAddr>, Vec<u8>) {
+        let pending = self.known.iter().filter(|(_, host)| host.is_none());
+        let pending = pending.map(|(address, _)| *address).collect();
+        (pending, self.encode(false))
     }
 
-    /// Answers a question from that address. A node that belongs to a cluster says so.
+    /// Responds to a request from that address. A node that belongs to a cluster says so.
     ///
     /// # Errors
-    /// It is no question.
-    pub fn answer(
+    /// It is no request.
+    pub fn handle_request(
         &mut self,
         from: SocketAddr,
-        question: &[u8],
+        request: &[u8],
         is_member: bool,
     ) -> Result<Vec<u8>, BadBody> {
-        let told: Told = body::from_bytes(question)?;
-        self.learn(told.known.into_iter().chain([from]));
-        Ok(self.tell(is_member || self.belongs))
+        let message: DiscoveryMessage = body::from_bytes(request)?;
+        self.learn(message.known.into_iter().chain([from]));
+        Ok(self.encode(is_member || self.is_member))
     }
 
-    /// Takes the answer of the node at that address.
+    /// Takes the response of the node at that address.
     ///
     /// # Errors
-    /// It is no answer.
-    pub fn answered(&mut self, by: SocketAddr, answer: &[u8]) -> Result<(), BadBody> {
-        let told: Told = body::from_bytes(answer)?;
-        let host = HostId(Uuid::from_u128(told.host));
-        if told.is_member {
+    /// It is no response.
+    pub fn handle_response(&mut self, by: SocketAddr, response: &[u8]) -> Result<(), BadBody> {
+        let message: DiscoveryMessage = body::from_bytes(response)?;
+        let host = HostId(Uuid::from_u128(message.host));
+        if message.is_member {
             self.member = Some(host);
         }
-        self.learn(told.known);
+        self.learn(message.known);
         self.known.insert(by, Some(host));
         Ok(())
     }
@@ -123,31 +123,31 @@ impl Discovery {
     #[must_use]
     pub fn decide(&mut self, knows_all_seeds: bool) -> Option<DiscoveryOutcome> {
         if let Some(member) = self.member {
-            return Some(DiscoveryOutcome::Member(member));
+            return Some(DiscoveryOutcome::Join(member));
         }
         let mut others = self.known.values();
         // A seed whose name leads nowhere yet may belong to a cluster.
         let is_first =
             knows_all_seeds && others.all(|host| host.is_some_and(|host| host > self.own.1));
-        self.belongs = is_first;
-        is_first.then_some(DiscoveryOutcome::Nobody)
+        self.is_member = is_first;
+        is_first.then_some(DiscoveryOutcome::CreateCluster)
     }
 
-    /// Where those are who have answered.
-    pub fn places(&self) -> impl Iterator<Item = (HostId, SocketAddr)> {
+    /// Where those are who have responded.
+    pub fn addresses(&self) -> impl Iterator<Item = (HostId, SocketAddr)> {
         let known = self.known.iter();
         known.filter_map(|(address, host)| Some(((*host)?, *address)))
     }
 
-    /// Forgets who has answered, for another round: the one who founds the cluster has not yet, or has gone.
-    pub fn ask_again(&mut self) {
+    /// Forgets who has responded, for another round: the one who creates the cluster has not yet, or has gone.
+    pub fn start_new_round(&mut self) {
         for host in self.known.values_mut() {
             *host = None;
         }
     }
 
-    fn tell(&self, is_member: bool) -> Vec<u8> {
-        body::to_bytes(&Told {
+    fn encode(&self, is_member: bool) -> Vec<u8> {
+        body::to_bytes(&DiscoveryMessage {
             host: self.own.1.0.as_u128(),
             is_member,
             known: self.known.keys().copied().chain([self.own.0]).collect(),
@@ -168,7 +168,7 @@ mod tests {
         (Ipv4Addr::new(10, 0, 0, last), 7000).into()
     }
 
-    /// Nodes that start together; each knows some of the others, and those who have founded or joined say so.
+    /// Nodes that start together; each knows some of the others, and those who have created or joined say so.
     struct World {
         nodes: Vec<Discovery>,
         clusters: Vec<Option<DiscoveryOutcome>>,
@@ -176,17 +176,17 @@ mod tests {
 
     impl World {
         fn ask(&mut self, from: usize, to: usize) {
-            let (_, question) = self.nodes[from].questions();
-            // Who founds a cluster belongs to it before the others can see it.
-            let is_member = matches!(self.clusters[to], Some(DiscoveryOutcome::Member(_)));
-            let answer = self.nodes[to].answer(address(from), &question, is_member);
-            let answered = self.nodes[from].answered(address(to), &answer.unwrap());
-            answered.unwrap();
+            let (_, request) = self.nodes[from].pending_requests();
+            // Who creates a cluster belongs to it before the others can see it.
+            let is_member = matches!(self.clusters[to], Some(DiscoveryOutcome::Join(_)));
+            let response = self.nodes[to].handle_request(address(from), &request, is_member);
+            let handle_response = self.nodes[from].handle_response(address(to), &response.unwrap());
+            handle_response.unwrap();
         }
     }
 
     #[test]
-    fn nodes_that_know_of_each_other_found_one_cluster() {
+    fn nodes_that_know_of_each_other_create_one_cluster() {
         for seed in 0..2_000 {
             let mut rng = SeededRng::new(seed);
             let count = 1 + rng.index(6);
@@ -212,19 +212,20 @@ mod tests {
                     }
                     continue;
                 }
-                let (silent, _) = world.nodes[node].questions();
-                if silent.is_empty() {
+                let (pending, _) = world.nodes[node].pending_requests();
+                if pending.is_empty() {
                     world.clusters[node] = world.nodes[node].decide(true);
-                    world.nodes[node].ask_again();
+                    world.nodes[node].start_new_round();
                 } else {
-                    let to = silent[rng.index(silent.len())];
+                    let to = pending[rng.index(pending.len())];
                     let to = (0..count).find(|other| address(*other) == to).unwrap();
                     world.ask(node, to);
                 }
             }
-            let founders = world.clusters.iter();
-            let founders = founders.filter(|found| **found == Some(DiscoveryOutcome::Nobody));
-            assert_eq!(founders.count(), 1, "seed {seed}");
+            let creators = world.clusters.iter();
+            let creators =
+                creators.filter(|found| **found == Some(DiscoveryOutcome::CreateCluster));
+            assert_eq!(creators.count(), 1, "seed {seed}");
         }
     }
 
@@ -239,39 +240,42 @@ mod tests {
             clusters: vec![None; 2],
         };
         world.ask(0, 1);
-        assert_eq!(world.nodes[0].decide(true), None, "the other founds it");
+        assert_eq!(world.nodes[0].decide(true), None, "the other creates it");
         world.ask(1, 0);
-        assert_eq!(world.nodes[1].decide(true), Some(DiscoveryOutcome::Nobody));
-        world.clusters[1] = Some(DiscoveryOutcome::Nobody);
-        world.nodes[0].ask_again();
+        assert_eq!(
+            world.nodes[1].decide(true),
+            Some(DiscoveryOutcome::CreateCluster)
+        );
+        world.clusters[1] = Some(DiscoveryOutcome::CreateCluster);
+        world.nodes[0].start_new_round();
         world.ask(0, 1);
         assert_eq!(
             world.nodes[0].decide(true),
-            Some(DiscoveryOutcome::Member(hosts[1]))
+            Some(DiscoveryOutcome::Join(hosts[1]))
         );
     }
 
     #[test]
-    fn alone_means_at_once() {
+    fn a_single_node_decides_immediately() {
         let mut alone = Discovery::new(address(0), HostId::default(), [address(0)]);
-        assert_eq!(alone.decide(true), Some(DiscoveryOutcome::Nobody));
+        assert_eq!(alone.decide(true), Some(DiscoveryOutcome::CreateCluster));
         assert!(
             Discovery::new(address(0), HostId::default(), [])
-                .answered(address(1), b"x")
+                .handle_response(address(1), b"x")
                 .is_err()
         );
     }
 
     #[test]
-    fn a_question_has_these_bytes() {
-        let (_, question) = Discovery::new(
+    fn a_request_has_these_bytes() {
+        let (_, request) = Discovery::new(
             ([127, 0, 0, 1], 7000).into(),
             HostId(Uuid::from_u128(1)),
             [],
         )
-        .questions();
+        .pending_requests();
         assert_eq!(
-            question.escape_ascii().to_string(),
+            request.escape_ascii().to_string(),
             r"\xa3dhost\x01iis_member\xf4eknown\x81\xa1bV4\x82\x84\x18\x7f\x00\x00\x01\x19\x1bX"
         );
     }

@@ -8,7 +8,7 @@ use cql_types::TableId;
 use node_cluster::{ClusterState, SystemTableCache, topology_key};
 use system_tables::{AgreedRows, TableError, system};
 
-use crate::change::Group0Error;
+use crate::error::{FatalError, Group0Error};
 use crate::versions::Versions;
 
 /// From this feature on commands have format 2. A version without it skips a command of format 1 that it cannot read, but
@@ -28,7 +28,7 @@ pub(crate) fn enabled(system_cache: &SystemTableCache) -> Result<BTreeSet<String
     Ok(statics.map(|row| row.enabled_features).unwrap_or_default())
 }
 
-/// Refuses a change that needs a feature that is not enabled. The error is final: a retry cannot help before an upgrade.
+/// Rejects a change that needs a feature that is not enabled. The error is final: a retry cannot help before an upgrade.
 pub(crate) fn require(feature: &str, state: &ClusterState) -> Result<(), Group0Error> {
     if state.feature_enabled(feature) {
         return Ok(());
@@ -51,29 +51,27 @@ pub(crate) fn require(feature: &str, state: &ClusterState) -> Result<(), Group0E
     ))))
 }
 
-/// Refuses rows of a table that some node may not know.
+/// Rejects rows of a table that some node may not know.
 pub(crate) fn require_tables(rows: &AgreedRows, state: &ClusterState) -> Result<(), Group0Error> {
     let mutations = rows.mutations().iter();
     let mut features = mutations.filter_map(|mutation| of_table(mutation.table));
     features.try_for_each(|feature| require(feature, state))
 }
 
-/// Says why this version cannot take part in a cluster with these features, if it cannot.
+/// Checks that this version supports all features that the cluster has enabled.
 pub(crate) fn check_supported(
     enabled: &BTreeSet<String>,
     versions: &Versions,
-) -> Result<(), String> {
-    let names = enabled.iter().map(String::as_str);
-    let unknown: Vec<&str> = names
-        .filter(|name| !versions.features.contains(name))
-        .collect();
+) -> Result<(), FatalError> {
+    let unknown = enabled
+        .iter()
+        .filter(|name| !versions.features.contains(&name.as_str()));
+    let unknown = Vec::from_iter(unknown.cloned());
     if unknown.is_empty() {
-        return Ok(());
+        Ok(())
+    } else {
+        Err(FatalError::UnsupportedFeatures(unknown))
     }
-    Err(format!(
-        "the cluster uses {}, which this version does not support; start the version that the other nodes have",
-        unknown.join(", ")
-    ))
 }
 
 #[cfg(test)]

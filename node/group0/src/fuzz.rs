@@ -11,7 +11,7 @@ use crate::message::Message;
 /// Reads the bytes as each of them, and as what they carry.
 pub fn bodies(bytes: &Bytes) {
     let address = ([127, 0, 0, 1], 7000).into();
-    drop(Discovery::new(address, HostId::default(), []).answer(address, bytes, false));
+    drop(Discovery::new(address, HostId::default(), []).handle_request(address, bytes, false));
     drop((
         Message::decode(bytes),
         Command::decode(bytes),

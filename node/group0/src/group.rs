@@ -1,649 +1,635 @@
-//! The agreed log of this node: events in, effects out. Nothing here waits, reads a clock or touches a disk.
+//! The event loop of group 0: events in, effects out. Nothing here waits, reads a clock or touches a disk.
 //!
 //! ```text
-//! a node alone    Ask ─► MakeRoom ─► Room ─► Keep(entry and effects) ─► Kept ─► Publish, Tell, Answer, Discard
+//! single node  Request ─► WaitForCapacity ─► Persist(entry and effects) ─► Publish, NotifyClients, Respond, Discard
 //!
-//! one of several  Ask ─► Send ─► Received ─► MakeRoom ─► Room ─► Send(command), to the leader
-//!                 Received(entries) ─► Keep(entries) ─► Kept ─► Send
-//!                 Received(they are agreed on) ─► Keep(effects) ─► Kept ─► Publish, Tell, Answer, Discard
+//! cluster      Request ─► Send(read barrier) ─► WaitForCapacity ─► Send(command), to the leader
+//!              Received(entries) ─► Persist(entries) ─► Send
+//!              Received(commit index) ─► Persist(effects) ─► Publish, NotifyClients, Respond, Discard
 //! ```
 //!
 //! # Invariants
-//! * A change is prepared before it is proposed: its command was applied to the newest state, its sizes are known, there
-//!   is room for it, and the numbers of its spaces are durable. What can be refused is refused here.
-//! * A command names the state that it was made from. So it may be handed in as often as nobody answers: it is applied once,
-//!   or another one came first and it never is. The next state tells which, and nothing else has to.
-//! * What a node alone writes is decided: the entry and its effects are one frame of the local log. Several nodes keep an
-//!   entry first, and its effects when most have it.
-//! * From `Keep` on there is no way back: the frame becomes durable, or the node ends. Until then nothing else happens here,
-//!   so a node whose disk hangs falls silent, and another one leads.
-//! * Spaces are given up after the state that does not name them was published.
+//! * A change is prepared before it is proposed: its command was applied to the newest state, its sizes are known, the commit log
+//!   has capacity for it, and its space numbers are durable. Whatever can be rejected is rejected there.
+//! * A command names the state that it was built from, so it may be submitted any number of times: it is applied once, or another
+//!   one came first and it never is. The next state tells which.
+//! * What a sole voter persists is committed: the entry and its effects are one frame of the local commit log. In a cluster the
+//!   entry is persisted first, and its effects once it is committed.
+//! * After `Persist` there is no way back: the frame becomes durable, or the node stops. Until then nothing else happens here, so
+//!   a node whose disk is stalled falls silent, and another one becomes the leader.
+//! * Spaces are discarded after the state that does not name them was published.
 //!
 //! # Cost
-//! A change of a node alone costs one frame with one sync, and what it changes of image and state. In a cluster every node
-//! writes two, and the leader speaks with most of them twice.
+//! On a single node a change costs one frame with one sync, and what it changes in the cache and the state. In a cluster every
+//! node writes two frames, and the leader makes two round trips to a quorum.
 
-mod apply;
-mod changes;
-mod others;
-mod tables;
-
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use cql_mutation::Mutation;
-use cql_schema::SchemaChange;
-use cql_types::{HostId, Space, TableId, Uuid, WriteTime};
-use node_cluster::{ClusterState, schema_events};
-use node_env::{BrokenRule, SeededRng};
-use node_local::LocalFrame;
-use node_raft::{Driver, GroupId, GroupState, LogEntry, Members, Payload, Snapshot};
+use cql_types::{HostId, Uuid, WriteTime};
+use node_env::BrokenRule;
+use node_topology::{JoinRejection, JoinRequest};
 use system_tables::types::NodeState;
 
-use crate::change::{Asked, ChangeOutcome, Group0Error};
-use crate::ids::StateClock;
-use crate::kept_log::KeptLog;
-use crate::machine::{Applied, DeadSpace, forget_rows};
-use crate::marks::clock_rows;
-use crate::message::{Body, Message};
-use crate::operation::{Emptying, Operation};
-use crate::peers::{DEAD_TICKS, Peers};
-use crate::pull::{Pulling, Served, SnapshotPoint};
-use crate::raft_rows::{Broken, add_write, applied_rows, entry_bytes, member_rows, snapshot_rows};
-use crate::versions::Versions;
+use crate::changes::{LocalCommit, PendingChanges, Started};
+use crate::command::Command;
+use crate::context::Context;
+use crate::error::{FatalError, LogRegression, RaftTimeout};
+use crate::event::{Effect, Event, Output};
+use crate::message::{Body, Message, Rejected, Status};
+use crate::peers::{DOWN_TICKS, PeerCheck, Peers};
+use crate::raft_group::{NO_GROUP, RaftGroup};
+use crate::request::ChangeOutcome;
+use crate::snapshot::receiver::{AwaitingSnapshot, InstallStep, SnapshotReceiver};
+use crate::snapshot::sender::SnapshotSender;
+use crate::state_id::write_time;
+use crate::state_machine::{Batch, StateMachine, Update, entries_max};
+use crate::status::{STATUS_TICKS, StatusReporter};
+use crate::time::Now;
+use crate::topology_coordinator::{TopologyCoordinator, announce_joins, handle_join_request};
 
-/// Times of states that are so far ahead of the node, in µs, come from the clock of another.
-const FOREIGN_MICROS: i64 = 100_000;
-
-/// An input event for the agreed log. After [`Effect::Keep`] only [`Event::Kept`] may come.
-#[derive(Debug)]
-pub(crate) enum Event {
-    /// A change is asked for. The next one after this was answered.
-    Ask(Asked),
-    /// A number that no space ever had, durably.
-    Space(Space),
-    /// The log has room.
-    Room,
-    /// There is no number, or no room.
-    Refused { why: String },
-    /// The frame is durable.
-    Kept,
-    /// A dead space was given up.
-    Discarded(DeadSpace),
-    /// No shard works under a version of the topology before this one any more.
-    Drained(i64),
-    /// A tenth of a second has passed. A node alone needs none.
-    Tick,
-    /// Messages of other nodes came: all that there are, so that they share a frame.
-    Received(Vec<(HostId, Bytes)>),
-}
-
-/// An action for the owner of the agreed log, which must carry them out in order.
-#[derive(Debug)]
-pub(crate) enum Effect {
-    /// Get a number for a space: `Space` or `Refused`.
-    NeedSpace,
-    /// Wait for room in the local log: `Room` or `Refused`.
-    MakeRoom { bytes: usize },
-    /// Write a frame: `Kept`, or the end of the node.
-    Keep(LocalFrame),
-    /// Publish a state. What storage is told about these tables may have changed.
-    Publish {
-        state: Arc<ClusterState>,
-        tables: BTreeSet<TableId>,
-    },
-    /// Tell clients everything that a change has changed.
-    Tell(Vec<SchemaChange>),
-    /// Answer the requester.
-    Answer(Result<ChangeOutcome, Group0Error>),
-    /// Give up a space, whenever there is time: `Discarded`.
-    Discard(DeadSpace),
-    /// Send a message, at once or never. It may get lost, and others may come before it.
-    Send { to: HostId, message: Bytes },
-    /// The node must end: it cannot do what was agreed, or must not take part any more.
-    End { why: String },
-    /// The node must end and not start again: its data directory has gone back in time.
-    OlderCopy { why: String },
-}
-
-/// The state that takes effect once a frame is durable.
-#[derive(Debug)]
-pub(crate) struct Next {
-    pub(crate) applied: Applied,
-    /// The id of the newest state.
-    pub(crate) newest: Option<Uuid>,
-    /// The answer for the requester, if there is one.
-    pub(crate) agreed: Option<ChangeOutcome>,
-    /// Where the agreed tables are in the log, if another node has given them.
-    pub(crate) given: Option<Snapshot>,
-}
-
-impl Next {
-    /// Nothing new.
-    fn same(state: &ClusterState, newest: Option<Uuid>) -> Self {
-        Self {
-            applied: Applied {
-                state: state.clone(),
-                tables: BTreeSet::new(),
-                dead: Vec::new(),
-                numbers: 0,
-            },
-            newest,
-            agreed: None,
-            given: None,
-        }
-    }
-}
+/// A forwarded command whose time is so far ahead, in µs, is dropped: all later states would have its times.
+const CLOCK_AHEAD_MAX_MICROS: i64 = 10_000_000;
 
 /// A frame on its way to the disk.
 #[derive(Debug)]
-struct Keeping {
-    /// The last write of the driver that is in it.
+struct PendingPersist {
+    /// The last write of the Raft driver in it.
     write: Option<u64>,
-    /// Up to this entry the tables have everything.
+    /// The applied index once it is durable.
     index: u64,
-    next: Option<Next>,
+    update: Option<Update>,
 }
 
-/// The agreed tables are not here, or only half of them.
-#[derive(Debug)]
-pub(crate) struct Absent {
-    /// The node's stored group state, if it was a member.
-    pub(crate) old: Option<GroupState>,
-    /// Tables that have less than this entry are of no use.
-    pub(crate) at_least: u64,
-    /// Nodes that can be asked, in turn.
-    pub(crate) contacts: VecDeque<HostId>,
-}
-
-/// Tables that another node has given, on their way into the own ones.
-#[derive(Debug)]
-struct Installing {
-    /// The mutations left to write.
-    pieces: VecDeque<Mutation>,
-    place: SnapshotPoint,
-    /// Whether the disk says that the tables are half there.
-    is_marked: bool,
-    /// How many new spaces they need, once that is known. Finding out loads all tables, so it is done once.
-    spaces_needed: usize,
-}
-
-/// The agreed log.
+/// Group 0 on this node: routes events to its parts, and has their rows persisted.
 pub(crate) struct Group0 {
-    driver: Driver,
-    group: GroupId,
-    versions: Versions,
-    /// When this life began.
-    start: i64,
-    /// The newest state that is durable.
-    state: Arc<ClusterState>,
-    /// Its id; `None` before the first command.
-    newest: Option<Uuid>,
-    /// The last entry whose effects are in it.
-    applied: u64,
-    /// The members as they are written down.
-    members: Members,
-    clock: StateClock,
-    /// The node's time while `now`, which never goes back, is ahead of it: for all that other nodes see.
-    pub(crate) corrected: Option<WriteTime>,
-    rng: SeededRng,
-    log: KeptLog,
-    /// The largest frame that the local log takes.
-    frame_max: usize,
-    schema_max: usize,
-    /// Numbers that no space ever had.
-    spaces: Vec<Space>,
-    /// The tick at which a number was asked for, until it comes.
-    space_asked: Option<u64>,
-    /// Messages whose entries wait for a frame with room.
-    inbox: VecDeque<(HostId, Bytes)>,
-    /// Entries that are agreed on and not applied.
-    committed: VecDeque<LogEntry>,
-    /// The next frame, with rows that are not worth one of their own.
-    begun: LocalFrame,
-    /// The last write of the driver that is in it, and the entries.
-    write: Option<u64>,
-    entries: Vec<LogEntry>,
-    keeping: Option<Keeping>,
-    /// Frames written since the start.
-    frames: u64,
-    /// Changes that wait for their turn, and the one under way.
-    queue: VecDeque<Asked>,
-    operation: Option<Operation>,
-    /// A truncation that is agreed on. It holds up no other change: the leader needs one to end it.
-    emptying: Option<Emptying>,
-    ticks: u64,
-    /// Silent for so many, a node counts as dead.
-    pub(crate) dead_ticks: u64,
+    raft: RaftGroup,
+    machine: StateMachine,
     peers: Peers,
-    /// The oldest version of the topology under which a shard may still work.
-    oldest_version: i64,
-    /// Whether a leader should look for its next step.
-    has_news: bool,
-    snapshot_wanted: bool,
-    absent: Option<Absent>,
-    /// How often it has asked for the tables. A question with the number of the last gets the tables of that moment.
-    pulls: u64,
-    /// How many parts of tables it has received.
-    parts: u64,
-    pulling: Option<Pulling>,
-    installing: Option<Installing>,
-    /// Whether a snapshot was installed since the command under way was submitted.
-    has_skipped_entries: bool,
-    served: BTreeMap<HostId, Served>,
-    effects: Vec<Effect>,
-    broken: Option<BrokenRule>,
-}
-
-/// The bytes of entries behind which a message or a frame takes no more: the largest command must still fit beside them.
-pub(crate) fn entries_max(frame_max: usize) -> usize {
-    frame_max / 16
-}
-
-/// The state that an agreed log resumes from.
-pub(crate) struct Begin {
-    pub(crate) driver: Driver,
-    pub(crate) group: GroupId,
-    pub(crate) versions: Versions,
-    /// Rows of this start.
-    pub(crate) frame: LocalFrame,
-    /// The first state.
-    pub(crate) next: Next,
-    pub(crate) applied: u64,
-    pub(crate) members: Members,
-    pub(crate) peers: Peers,
-    pub(crate) absent: Option<Absent>,
-    pub(crate) clock: StateClock,
-    pub(crate) rng: SeededRng,
-    pub(crate) log: KeptLog,
-    pub(crate) frame_max: usize,
-    pub(crate) schema_max: usize,
-    pub(crate) broken: Option<BrokenRule>,
+    changes: PendingChanges,
+    coordinator: TopologyCoordinator,
+    snapshot_receiver: SnapshotReceiver,
+    snapshot_sender: SnapshotSender,
+    status: StatusReporter,
+    /// Messages whose entries wait for the next frame.
+    inbox: VecDeque<(HostId, Bytes)>,
+    persisting: Option<PendingPersist>,
+    out: Output,
+    /// The start time of this run.
+    start: i64,
+    now: Now,
 }
 
 impl Group0 {
-    /// Begins with the frame of this start.
-    pub(crate) fn begin(begin: Begin, now: WriteTime) -> Result<(Self, Vec<Effect>), Broken> {
+    /// Starts by persisting the frame of `machine`, and publishing `first`.
+    pub(crate) fn start(
+        raft: RaftGroup,
+        machine: StateMachine,
+        peers: Peers,
+        changes: PendingChanges,
+        awaiting: Option<AwaitingSnapshot>,
+        first: Update,
+        now: WriteTime,
+    ) -> Result<(Self, Vec<Effect>), FatalError> {
         let mut group0 = Self {
-            driver: begin.driver,
-            group: begin.group,
-            versions: begin.versions,
-            start: now.0,
-            state: Arc::new(begin.next.applied.state.clone()),
-            newest: begin.next.newest,
-            applied: begin.applied,
-            members: begin.members,
-            clock: begin.clock,
-            corrected: None,
-            rng: begin.rng,
-            log: begin.log,
-            frame_max: begin.frame_max,
-            schema_max: begin.schema_max,
-            spaces: Vec::new(),
-            space_asked: None,
+            raft,
+            machine,
+            peers,
+            changes,
+            coordinator: TopologyCoordinator::default(),
+            snapshot_receiver: SnapshotReceiver::new(awaiting, now.0),
+            snapshot_sender: SnapshotSender::default(),
+            status: StatusReporter::default(),
             inbox: VecDeque::new(),
-            committed: VecDeque::new(),
-            begun: begin.frame,
-            write: None,
-            entries: Vec::new(),
-            keeping: None,
-            frames: 0,
-            queue: VecDeque::new(),
-            operation: None,
-            ticks: 0,
-            dead_ticks: DEAD_TICKS,
-            peers: begin.peers,
-            oldest_version: 0,
-            has_news: false,
-            snapshot_wanted: false,
-            absent: begin.absent,
-            pulls: 0,
-            parts: 0,
-            pulling: None,
-            emptying: None,
-            installing: None,
-            has_skipped_entries: false,
-            served: BTreeMap::new(),
-            effects: Vec::new(),
-            broken: begin.broken,
+            persisting: None,
+            out: Output::default(),
+            start: now.0,
+            now: Now {
+                tick: 0,
+                local: now,
+                corrected: None,
+            },
         };
-        group0.turn(now)?;
-        group0.keep(Some(begin.next), begin.applied, None, now)?;
-        let effects = std::mem::take(&mut group0.effects);
+        group0.poll_raft()?;
+        group0.persist(Some(first), group0.machine.applied(), None)?;
+        let effects = group0.take_effects();
         Ok((group0, effects))
     }
 
-    /// Takes an event, at `now` by the node's clock.
+    /// Handles an event, at `now` by the node's clock.
     pub(crate) fn step(&mut self, event: Event, now: WriteTime) -> Vec<Effect> {
-        let taken = self.take(event, now).and_then(|()| self.settle(now));
-        let effects = std::mem::take(&mut self.effects);
-        match taken {
-            Ok(()) => effects,
-            Err(Broken(why)) => vec![Effect::End { why }],
-        }
+        self.now.local = now;
+        let handled = self.handle(event).and_then(|()| self.advance());
+        let effects = self.take_effects();
+        handled.map_or_else(|error| vec![Effect::Fatal(error)], |()| effects)
     }
 
-    /// Whether there are other nodes, so that time counts.
+    /// See [`Now::corrected`].
+    pub(crate) fn set_corrected_time(&mut self, corrected: Option<WriteTime>) {
+        self.now.corrected = corrected;
+    }
+
+    /// Sets after how many ticks of silence a node is down.
+    pub(crate) fn set_down_ticks(&mut self, ticks: u64) {
+        self.peers.down_ticks = ticks;
+    }
+
+    /// Whether there are other nodes, so that ticks are needed.
     pub(crate) fn has_peers(&self) -> bool {
-        self.absent.is_some() || self.state.topology.present().nth(1).is_some()
+        self.snapshot_receiver.is_awaiting() || self.machine.has_peers()
     }
 
-    /// Changes whenever this node gets an entry, or a part of the tables.
+    /// Changes whenever this node applies an entry, or receives a chunk of a snapshot.
     pub(crate) fn progress(&self) -> impl PartialEq + use<> {
-        (self.applied, self.parts)
+        (self.machine.applied(), self.snapshot_receiver.chunks())
     }
 
-    /// Says that an operation has timed out, and which voters are dead if that is why.
-    pub(crate) fn late(&self, operation: &str) -> String {
-        self.driver.late(self.group, operation)
+    /// The error for an operation that has timed out.
+    pub(crate) fn timeout(&self, operation: &str) -> RaftTimeout {
+        self.raft.timeout(operation)
     }
 
-    /// The node that leads; nil while none is known.
-    pub(crate) fn leading_host(&self) -> HostId {
-        let host = self
-            .leader()
-            .and_then(|(leader, _)| self.peers.hosts.get(&leader).copied());
-        // A member without a vote starts no election, so Raft remembers a dead leader for ever.
-        let is_heard = |host: &HostId| {
-            *host == self.state.local.host_id
-                || !self
-                    .peers
-                    .is_silent(*host, self.ticks, self.dead_ticks.max(DEAD_TICKS))
-        };
-        host.filter(is_heard).unwrap_or_default()
+    /// The leader, if it is known and up.
+    pub(crate) fn leader(&self) -> Option<HostId> {
+        let host = self.peers.host(self.raft.status()?.leader?)?;
+        // A learner starts no election, so Raft remembers a dead leader forever.
+        let ticks = self.peers.down_ticks.max(DOWN_TICKS);
+        let is_local = host == self.machine.state().local.host_id;
+        (is_local || !self.peers.is_silent(host, self.now.tick, ticks)).then_some(host)
     }
 
-    /// A look at the Raft group; `None` before the node belongs to one.
+    /// `None` before the node is a member.
     #[cfg(test)]
     pub(crate) fn status(&self) -> Option<node_raft::GroupStatus> {
-        self.driver.status(self.group)
+        self.raft.status()
     }
 
-    fn take(&mut self, event: Event, now: WriteTime) -> Result<(), Broken> {
-        if let Event::Kept = event {
-            return self.kept(now);
-        }
+    /// Appends a command without any check.
+    #[cfg(test)]
+    pub(crate) fn add_command(&mut self, command: Bytes) {
+        self.raft.append(command);
+    }
+
+    fn take_effects(&mut self) -> Vec<Effect> {
+        self.out.take(|to, body| {
+            let message = Message {
+                group: self.raft.id,
+                start: self.start,
+                applied: self.machine.applied(),
+                known: self.peers.applied(to),
+                body,
+            };
+            message.encode()
+        })
+    }
+
+    /// Lends the parts that changes work with.
+    fn split(&mut self) -> (&mut TopologyCoordinator, &mut PendingChanges, Context<'_>) {
+        let cx = Context {
+            raft: &mut self.raft,
+            machine: &mut self.machine,
+            peers: &self.peers,
+            out: &mut self.out,
+            now: self.now,
+            is_awaiting_snapshot: self.snapshot_receiver.is_awaiting(),
+            is_installing_snapshot: self.snapshot_receiver.is_installing(),
+        };
+        (&mut self.coordinator, &mut self.changes, cx)
+    }
+
+    fn with_changes<T>(
+        &mut self,
+        call: impl FnOnce(&mut PendingChanges, &mut Context<'_>) -> T,
+    ) -> T {
+        let (_, changes, mut cx) = self.split();
+        call(changes, &mut cx)
+    }
+
+    fn handle(&mut self, event: Event) -> Result<(), FatalError> {
         assert!(
-            self.keeping.is_none(),
-            "{event:?} while a frame is on its way to the disk"
+            self.persisting.is_none() || matches!(event, Event::Persisted),
+            "{event:?} while a frame is being persisted"
         );
         match event {
-            Event::Ask(asked) => self.queue.push_back(asked),
-            Event::Space(space) => {
-                self.space_asked = None;
-                self.spaces.push(space);
-                self.space_came(now);
+            Event::Request(request) => self.changes.enqueue(request),
+            Event::SpaceAllocated(space) => {
+                self.machine.spaces.on_allocated(space);
+                self.with_changes(PendingChanges::on_space_allocated);
             }
-            Event::Room => self.room_came(now)?,
-            Event::Refused { why } => self.refused(why),
-            Event::Discarded(dead) => {
-                let rows = forget_rows(dead, self.clock.next(now));
-                self.begun.write(rows)?;
+            Event::CapacityAvailable => {
+                if let Some(commit) = self.with_changes(PendingChanges::on_capacity) {
+                    self.commit_locally(commit)?;
+                }
             }
+            Event::Rejected(rejection) => {
+                self.with_changes(|changes, cx| changes.on_rejected(rejection, cx));
+            }
+            Event::Persisted => self.on_persisted()?,
+            Event::Discarded(dead) => self.machine.on_discarded(dead, self.now)?,
             Event::Drained(version) => {
-                self.oldest_version = version;
-                if self.absent.is_none() && !self.state.topology.requests.is_empty() {
-                    self.has_news = true;
-                    self.tell_status();
+                self.coordinator.on_drained(version);
+                if !self.snapshot_receiver.is_awaiting() && self.has_topology_requests() {
+                    self.coordinator.wake();
+                    self.status.broadcast(&self.machine, version, &mut self.out);
                 }
             }
-            Event::Tick => self.tick(now),
+            Event::Tick => self.on_tick(),
             Event::Received(messages) => self.inbox.extend(messages),
-            Event::Kept => unreachable!("it was taken above"),
         }
         Ok(())
     }
 
-    /// Does what can be done until something has to come from outside.
-    fn settle(&mut self, now: WriteTime) -> Result<(), Broken> {
-        while self.keeping.is_none() {
-            self.receive_some(now)?;
-            if std::mem::take(&mut self.has_news) && self.has_peers() {
-                self.lead(now);
+    fn has_topology_requests(&self) -> bool {
+        !self.machine.state().topology.requests.is_empty()
+    }
+
+    fn on_tick(&mut self) {
+        self.now.tick += 1;
+        let (tick, state) = (self.now.tick, self.machine.state());
+        if let Some(awaiting) = &mut self.snapshot_receiver.awaiting {
+            if self.raft.id == NO_GROUP
+                && let Some(contact) = awaiting.next_contact()
+            {
+                let (versions, now) = (&self.machine.versions, self.now.for_peers());
+                let request =
+                    JoinRequest::new(&state.local, versions.release, versions.features, now);
+                self.out.send(contact, Body::Join(request));
             }
-            self.turn(now)?;
-            // A command is sure to fit into a frame with its own entry, not with those of others.
-            if self.write.is_some() && self.begun.bytes() > entries_max(self.frame_max) {
-                return self.keep(None, self.applied, None, now);
+        } else if tick.is_multiple_of(STATUS_TICKS) {
+            let oldest_version = self.coordinator.oldest_version();
+            self.status
+                .broadcast(&self.machine, oldest_version, &mut self.out);
+            self.raft.set_down(self.peers.down(state, tick));
+        }
+        self.raft.tick(tick);
+        self.with_changes(PendingChanges::on_tick);
+        self.snapshot_sender.on_tick(tick);
+        self.snapshot_receiver
+            .on_tick(&mut self.raft, &mut self.out, tick);
+        self.coordinator.wake();
+    }
+
+    /// Does all that can be done without another event.
+    fn advance(&mut self) -> Result<(), FatalError> {
+        while self.persisting.is_none() {
+            self.receive_batch()?;
+            let (coordinator, changes, mut cx) = self.split();
+            coordinator.poll(changes, &mut cx);
+            self.poll_raft()?;
+            // A command is sure to fit in a frame with its own entry, not with those of others.
+            let is_full = || self.machine.frame.bytes() > entries_max(self.machine.frame_max);
+            if self.raft.has_unpersisted() && is_full() {
+                return self.persist_log();
             }
-            self.answer_truncation();
-            if self.overtaken(now)? || self.next_change(now)? {
+            self.with_changes(PendingChanges::poll_truncate);
+            if self.with_changes(PendingChanges::retry_if_superseded)?
+                || self.start_next_change()?
+                || self.raft.take_wanted_snapshot(self.machine.applied())
+                || self.apply()?
+            {
                 continue;
             }
-            if self.snapshot_wanted && self.snapshot().is_some() {
-                self.snapshot_wanted = false;
-                continue;
+            if self.raft.has_unpersisted() {
+                return self.persist_log();
             }
-            let applied = if self.installing.is_some() {
-                self.install(now)?
-            } else {
-                self.apply_committed(now)?
-            };
-            match applied {
-                Some((next, index)) => self.keep(next, index, None, now)?,
-                None if self.write.is_some() => self.keep(None, self.applied, None, now)?,
-                None if self.inbox.is_empty() => return Ok(()),
-                None => {}
+            if self.inbox.is_empty() {
+                break;
             }
         }
         Ok(())
     }
 
-    /// Takes the next messages, as many as share a frame.
-    fn receive_some(&mut self, now: WriteTime) -> Result<(), Broken> {
-        let mut taken = 0;
-        while taken <= entries_max(self.frame_max)
-            && let Some((from, bytes)) = self.inbox.pop_front()
+    fn poll_raft(&mut self) -> Result<(), FatalError> {
+        while let Some(ready) =
+            self.raft
+                .poll(&mut self.machine, &self.peers, &mut self.out, self.now)?
         {
-            taken += bytes.len();
-            self.receive(from, &bytes, now)?;
+            for offer in ready.snapshot_offers {
+                match self.peers.host(offer.from) {
+                    Some(host) => self.fetch_snapshot(host, offer.snapshot.index),
+                    None => self.raft.on_snapshot_failed(),
+                }
+            }
+            for (ticket, result) in ready.responses {
+                self.with_changes(|changes, cx| {
+                    changes.on_raft_response(ticket, result.is_ok(), cx)
+                });
+            }
         }
         Ok(())
     }
 
-    /// Lets the driver say everything, and does it.
-    fn turn(&mut self, now: WriteTime) -> Result<(), Broken> {
-        loop {
-            let output = self.driver.turn();
-            if output.is_empty() {
-                return Ok(());
-            }
-            if let Some((group, why)) = output.failed.into_iter().next() {
-                return Err(Broken(format!("group {group} has failed: {why}")));
-            }
-            // A commit index alone is not worth a frame: the next write with entries repeats it.
-            for write in output.writes.into_iter().filter(|write| write.must_sync) {
-                let at = self.clock.next(now);
-                let last = self.log.last();
-                add_write(&mut self.begun, &write, &self.peers.hosts, last, at)?;
-                if let Some(snapshot) = &write.snapshot {
-                    self.log.restart(snapshot.index);
-                }
-                for entry in &write.entries {
-                    self.log.push(entry.index, entry_bytes(entry));
-                }
-                self.write = Some(write.number);
-                self.entries.extend(write.entries);
-            }
-            for outgoing in output.messages {
-                if let Some(host) = self.peers.hosts.get(&outgoing.to).copied() {
-                    self.send(host, Body::Raft(outgoing.message));
-                }
-            }
-            let entries = output.committed.into_iter().flat_map(|all| all.entries);
-            self.committed
-                .extend(entries.filter(|entry| entry.index > self.applied));
-            self.snapshot_wanted |= !output.snapshots_wanted.is_empty();
-            for offer in output.snapshots_offered {
-                self.offered(&offer);
-            }
-            for (ticket, answer) in output.answers {
-                self.barrier_ended(ticket, answer, now);
-            }
-        }
+    fn fetch_snapshot(&mut self, from: HostId, min_index: u64) {
+        self.snapshot_receiver
+            .fetch_from(from, min_index, &mut self.out, self.now.tick);
     }
 
-    fn send(&mut self, to: HostId, body: Body) {
-        let message = Message {
-            group: self.group,
-            start: self.start,
-            applied: self.applied,
-            known: self.peers.applied(to),
-            body,
-        };
-        let message = message.encode();
-        self.effects.push(Effect::Send { to, message });
-    }
-
-    /// Closes the frame: with it the tables have everything up to `index`. `own` is a command whose effects are in it.
-    fn keep(
-        &mut self,
-        mut next: Option<Next>,
-        mut index: u64,
-        own: Option<&Bytes>,
-        now: WriteTime,
-    ) -> Result<(), Broken> {
-        let entries = std::mem::take(&mut self.entries);
-        // Otherwise they are handed out once they are agreed on.
-        if self.driver.decides_alone(self.group) {
-            for entry in entries {
-                let is_done = match &entry.payload {
-                    Payload::Empty => true,
-                    Payload::Command(command) => Some(command) == own,
-                    Payload::Members(_) => false,
+    /// Returns whether a change was started.
+    fn start_next_change(&mut self) -> Result<bool, FatalError> {
+        match self.with_changes(PendingChanges::start_next) {
+            Started::Nothing => return Ok(false),
+            Started::Change => {}
+            Started::Snapshot => {
+                self.raft
+                    .compact_all(&mut self.machine, self.peers.hosts(), self.now)?;
+                let update = Update {
+                    outcome: Some(ChangeOutcome::default()),
+                    ..self.machine.unchanged()
                 };
-                if !is_done || entry.index != index + 1 {
-                    break;
+                self.persist(Some(update), self.machine.applied(), None)?;
+            }
+        }
+        Ok(true)
+    }
+
+    /// Persists the next part of a snapshot, or else the effects of committed entries. Returns whether there were any.
+    fn apply(&mut self) -> Result<bool, FatalError> {
+        let (machine, raft, now) = (&mut self.machine, &mut self.raft, self.now);
+        let (update, index) =
+            match self
+                .snapshot_receiver
+                .install(machine, raft, &mut self.peers, now)?
+            {
+                Some(InstallStep::Partial) => (None, machine.applied()),
+                Some(InstallStep::Complete(update, index)) => (Some(*update), index),
+                Some(InstallStep::NeedsSpace) => {
+                    machine.spaces.request(&mut self.out, now.tick);
+                    return Ok(false);
                 }
-                index = entry.index;
-            }
+                None => {
+                    let batch = machine.apply_committed(&mut raft.committed, &mut self.out, now)?;
+                    let Some(Batch { index, mut update }) = batch else {
+                        return Ok(false);
+                    };
+                    if let Some(update) = &mut update {
+                        update.outcome = self.changes.on_applied(update.state_id, index);
+                    }
+                    (update.or_else(|| Some(machine.unchanged())), index)
+                }
+            };
+        self.persist(update, index, None)?;
+        Ok(true)
+    }
+
+    /// Appends a command of a sole voter, and persists the entry and its effects in one frame.
+    fn commit_locally(&mut self, commit: LocalCommit) -> Result<(), FatalError> {
+        let (prepared, applied) = (*commit.prepared, self.machine.applied());
+        self.raft.append_local(prepared.command.clone())?;
+        self.machine.frame = prepared.frame;
+        self.poll_raft()?;
+        let update = Update {
+            outcome: commit.outcome,
+            ..Update::new(prepared.applied, Some(prepared.new_state_id))
+        };
+        let (index, bytes) = self.persist(Some(update), applied, Some(&prepared.command))?;
+        assert_eq!(index, applied + 1, "the effects are not those of the entry");
+        let reserved = prepared.bytes;
+        assert!(
+            bytes <= reserved,
+            "a frame of {bytes} bytes exceeds the {reserved} reserved"
+        );
+        Ok(())
+    }
+
+    /// Persists the writes of the Raft driver, without a new state.
+    fn persist_log(&mut self) -> Result<(), FatalError> {
+        self.persist(None, self.machine.applied(), None).map(drop)
+    }
+
+    /// Seals the frame, which applies the entries up to `index`, and the local `command` if one is given. Returns the index that
+    /// it applies in the end, and its size.
+    fn persist(
+        &mut self,
+        mut update: Option<Update>,
+        index: u64,
+        command: Option<&Bytes>,
+    ) -> Result<(u64, usize), FatalError> {
+        let (write, index) = self.raft.take_unpersisted(index, command);
+        let at = self.machine.clock.next(self.now.local);
+        let is_awaiting = self.snapshot_receiver.is_awaiting();
+        // A snapshot brings its own applied index and members.
+        let is_snapshot = update
+            .as_ref()
+            .is_some_and(|update| update.snapshot.is_some());
+        if !is_awaiting && !is_snapshot && (update.is_some() || index > self.machine.applied()) {
+            let (hosts, frame) = (self.peers.hosts(), &mut self.machine.frame);
+            self.raft.write_applied(index, hosts, frame, at)?;
         }
-        let at = self.clock.next(now);
-        // Tables that were given bring these rows along.
-        let is_given = next.as_ref().is_some_and(|next| next.given.is_some());
-        if self.absent.is_none() && !is_given && (next.is_some() || index > self.applied) {
-            let rows = applied_rows(self.group, index, at);
-            self.begun.write(rows)?;
-            let members = self.driver.members_at(self.group, index);
-            if let Some(members) = members.filter(|members| **members != self.members) {
-                let rows = member_rows(self.group, members, &self.peers.hosts, at);
-                self.members = members.clone();
-                self.begun.write(rows)?;
-            }
-        }
-        // The next start goes on behind these rows, and the node's clock will not tell it where that is.
-        if at.0 > now.0 + FOREIGN_MICROS && self.broken != Some(BrokenRule::ClocksStayApart) {
-            self.begun.write(clock_rows(at))?;
-            self.begun.assigned = Some(now);
-        }
-        let following = LocalFrame::on(self.begun.system_cache());
-        let frame = std::mem::replace(&mut self.begun, following);
-        if let Some(next) = &mut next {
-            let system_cache = if self.absent.is_some() && !is_given {
+        let frame = self.machine.seal_frame(at, self.now)?;
+        if let Some(update) = &mut update {
+            update.applied.state.system_cache = Arc::new(if is_awaiting && !is_snapshot {
                 frame.system_cache().without_group0()
             } else {
                 frame.system_cache().clone()
-            };
-            next.applied.state.system_cache = Arc::new(system_cache);
+            });
         }
-        self.keeping = Some(Keeping {
-            write: self.write.take(),
+        self.persisting = Some(PendingPersist {
+            write,
             index,
-            next,
+            update,
         });
-        self.frames += 1;
-        self.effects.push(Effect::Keep(frame));
+        let bytes = frame.bytes();
+        self.out.push(Effect::Persist(frame));
+        Ok((index, bytes))
+    }
+
+    fn on_persisted(&mut self) -> Result<(), FatalError> {
+        let Some(PendingPersist {
+            write,
+            index,
+            update,
+        }) = self.persisting.take()
+        else {
+            unreachable!("no frame is being persisted")
+        };
+        let has_advanced = index > self.machine.applied();
+        self.machine.advance(index);
+        if has_advanced {
+            self.coordinator.wake();
+        }
+        let mut snapshot = None;
+        if let Some(mut update) = update {
+            let (old, new) = (
+                &self.machine.state().topology,
+                &update.applied.state.topology,
+            );
+            self.peers.on_topology(old, new, self.now.tick);
+            announce_joins(old, new, &mut self.out);
+            snapshot = update.snapshot.take();
+            self.machine.publish(update, &mut self.out);
+        }
+        if let Some(write) = write {
+            self.raft.on_persisted(write);
+        }
+        if let Some(snapshot) = snapshot {
+            let local = self.machine.state().local.host_id;
+            self.changes.on_snapshot_installed();
+            self.snapshot_receiver
+                .on_installed(snapshot, local, &mut self.raft)?;
+        } else if has_advanced {
+            // The driver hands entries out before it hears that they are applied.
+            self.poll_raft()?;
+            self.raft.on_applied(index);
+        }
+        self.poll_raft()?;
+        if !self.snapshot_receiver.is_awaiting() {
+            self.raft
+                .compact_if_due(&mut self.machine, self.peers.hosts(), self.now)?;
+        }
         Ok(())
     }
 
-    fn kept(&mut self, now: WriteTime) -> Result<(), Broken> {
-        let Some(Keeping { write, index, next }) = self.keeping.take() else {
-            unreachable!("no frame is on its way to the disk")
-        };
-        let is_more = index > self.applied;
-        self.applied = index;
-        self.has_news |= is_more;
-        let given = next.and_then(|next| self.take_over(next));
-        if let Some(number) = write {
-            self.driver.persisted(self.group, number);
-        }
-        match given {
-            Some(snapshot) => self.given(&snapshot)?,
-            None if is_more => {
-                // The driver hands entries out before it hears that they are applied.
-                self.turn(now)?;
-                self.driver.applied(self.group, index);
-            }
-            None => {}
-        }
-        self.turn(now)?;
-        if self.absent.is_none()
-            && let Some(end) = self.log.shorten(self.applied)
+    /// Handles the next messages, as many as share a frame. An invalid one is dropped: everything that matters is sent again.
+    fn receive_batch(&mut self) -> Result<(), FatalError> {
+        let mut received = 0;
+        while received <= entries_max(self.machine.frame_max)
+            && let Some((from, bytes)) = self.inbox.pop_front()
         {
-            self.shorten_log(end, now)?;
-        }
-        Ok(())
-    }
-
-    /// Makes a state the newest one; returns where its tables are, if they were given.
-    fn take_over(&mut self, next: Next) -> Option<Snapshot> {
-        let Next {
-            applied,
-            newest,
-            agreed,
-            given,
-        } = next;
-        let state = Arc::new(applied.state);
-        let events = schema_events(&self.state.schema, &state.schema, &applied.tables);
-        for (host, node) in state.topology.present() {
-            self.peers.introduce(host);
-            let before = self.state.topology.nodes.get(&host).map(|node| node.state);
-            match (before, node.state) {
-                (None, _) => self.peers.expect(host, self.ticks),
-                // It would hear of it when it asks again.
-                (Some(NodeState::None), NodeState::Bootstrapping) => {
-                    self.send(host, Body::Admitted)
+            received += bytes.len();
+            match Message::decode(&bytes) {
+                Ok(message) => {
+                    if self.check_group(from, &message) && self.check_sender(from, &message) {
+                        self.dispatch(from, message)?;
+                    }
                 }
-                (Some(NodeState::Bootstrapping), NodeState::Normal) => {
-                    tracing::info!(node = %host, address = node.addresses.map(|at| tracing::field::display(at.internal)), "a node has joined the cluster")
-                }
-                _ => {}
+                Err(error) => tracing::debug!(%from, %error, "dropping an invalid group 0 message"),
             }
         }
-        self.state = Arc::clone(&state);
-        self.newest = newest;
-        let tables = applied.tables;
-        self.effects.push(Effect::Publish { state, tables });
-        if !events.is_empty() {
-            self.effects.push(Effect::Tell(events));
-        }
-        if let Some(agreed) = agreed {
-            self.effects.push(Effect::Answer(Ok(agreed)));
-        }
-        let dead = applied.dead.into_iter().map(Effect::Discard);
-        self.effects.extend(dead);
-        given
-    }
-
-    /// Tells the driver that the tables are a snapshot; `None` if they were given and it has yet to hear of their entries.
-    fn snapshot(&mut self) -> Option<Snapshot> {
-        let (index, data) = (self.applied, Bytes::new());
-        self.driver.snapshot_taken(self.group, index, data)
-    }
-
-    /// Lets the entries up to `end` go. The rows go with the next frame: until then the log is longer by one change.
-    fn shorten_log(&mut self, end: u64, now: WriteTime) -> Result<(), Broken> {
-        let Some(snapshot) = self.snapshot() else {
-            return Ok(());
-        };
-        let at = self.clock.next(now);
-        let place = (snapshot.index, snapshot.term);
-        self.begun
-            .write(snapshot_rows(self.group, place, end, at))?;
-        let members = member_rows(self.group, &self.members, &self.peers.hosts, at);
-        self.begun.write(members)?;
-        self.driver.compact(self.group, end);
         Ok(())
+    }
+
+    /// Whether a message belongs to this group, and this node has all that its sender has seen it apply.
+    fn check_group(&mut self, from: HostId, message: &Message) -> bool {
+        let (group, known, applied) = (message.group, message.known, self.machine.applied());
+        if group == NO_GROUP || self.raft.id == NO_GROUP {
+            return true;
+        }
+        if group != self.raft.id {
+            tracing::debug!(%from, %group, "dropping a message of another Raft group");
+            return false;
+        }
+        if let Some(awaiting) = &mut self.snapshot_receiver.awaiting {
+            awaiting.on_member_message(from, known);
+        } else if known > applied && self.rejects_stale_disks() {
+            self.out.push(Effect::StaleDataDirectory(LogRegression {
+                witness: from,
+                known,
+                applied,
+            }));
+            return false;
+        }
+        true
+    }
+
+    /// Whether the sender of a message may take part.
+    fn check_sender(&mut self, from: HostId, message: &Message) -> bool {
+        let (start, applied, body) = (message.start, message.applied, &message.body);
+        let topology = &self.machine.state().topology;
+        if topology
+            .nodes
+            .get(&from)
+            .is_some_and(|node| node.state == NodeState::Left)
+        {
+            if !matches!(body, Body::Rejected(_)) {
+                self.out.send(from, Body::rejected(&JoinRejection::Left));
+            }
+            return false;
+        }
+        if self.peers.has_advanced(from, start, applied) {
+            // Its response to an offered snapshot may be lost: a leader would then send it nothing for ten seconds.
+            self.raft.on_snapshot_delivered(from);
+        }
+        self.peers.evict_unknown_peers(topology);
+        match self.peers.check(from, start, applied, self.now.tick) {
+            PeerCheck::Accept => true,
+            PeerCheck::EarlierRun => false,
+            // It may fetch a snapshot, after which it counts again.
+            PeerCheck::LogRegressed if matches!(body, Body::Join(_) | Body::SnapshotRequest(_)) => {
+                true
+            }
+            PeerCheck::LogRegressed if !self.rejects_stale_disks() => true,
+            PeerCheck::LogRegressed => {
+                tracing::error!(%from, applied, "the applied index of a node has regressed; ignoring it until it installs a snapshot");
+                false
+            }
+        }
+    }
+
+    fn rejects_stale_disks(&self) -> bool {
+        self.machine.broken != Some(BrokenRule::OldDisksAreRefused)
+    }
+
+    fn dispatch(&mut self, from: HostId, message: Message) -> Result<(), FatalError> {
+        let (state, now) = (self.machine.state(), self.now);
+        let is_joining = !state.topology.is_normal(state.local.host_id);
+        let has_tables = !self.snapshot_receiver.is_awaiting();
+        let is_same_group = message.group == self.raft.id;
+        let is_member = is_same_group && has_tables;
+        match message.body {
+            Body::Join(request) if has_tables => {
+                self.with_changes(|changes, cx| handle_join_request(from, request, changes, cx));
+            }
+            Body::Admitted if self.raft.id == NO_GROUP => {
+                self.raft.id = message.group;
+                self.fetch_snapshot(from, 0);
+            }
+            Body::Rejected(Rejected { reason }) if is_joining => {
+                return Err(FatalError::JoinRejected(from, reason));
+            }
+            Body::SnapshotChunk(chunk) if is_same_group => {
+                let (raft, machine, out) = (&mut self.raft, &mut self.machine, &mut self.out);
+                self.snapshot_receiver
+                    .on_chunk(from, &chunk, raft, machine, out, now)?;
+            }
+            Body::SnapshotRequest(request) if is_member => {
+                let (sender, raft) = (&mut self.snapshot_sender, &mut self.raft);
+                if let Some(chunk) =
+                    sender.handle_request(from, &request, raft, &self.machine, now.tick)
+                {
+                    self.out.send(from, Body::SnapshotChunk(chunk));
+                }
+            }
+            Body::Raft(message) if is_member => self.raft.receive(from, message),
+            Body::Propose(command) if is_member => self.on_forwarded_command(from, command),
+            Body::Status(status) if is_member => self.on_status(from, &status),
+            Body::Join(_)
+            | Body::Admitted
+            | Body::Rejected(_)
+            | Body::SnapshotChunk(_)
+            | Body::SnapshotRequest(_)
+            | Body::Raft(_)
+            | Body::Propose(_)
+            | Body::Status(_) => {}
+        }
+        Ok(())
+    }
+
+    fn on_forwarded_command(&mut self, from: HostId, command: Bytes) {
+        match Command::decode(&command) {
+            Ok(decoded) => {
+                let limit = self.machine.clock.next(self.now.local).0 + CLOCK_AHEAD_MAX_MICROS;
+                if write_time(decoded.new_state_id).0 > limit {
+                    tracing::warn!(%from, "dropping a group 0 command: the clock of its node is far ahead");
+                } else {
+                    self.raft.append(command);
+                }
+            }
+            Err(error) => tracing::warn!(%from, %error, "dropping an invalid group 0 command"),
+        }
+    }
+
+    fn on_status(&mut self, from: HostId, status: &Status) {
+        self.peers.set_oldest_version(from, status.oldest_version);
+        if self.has_topology_requests() {
+            self.coordinator.wake();
+        }
+        if self.status.has_diverged(status) {
+            let (state, local) = (
+                Uuid::from_u128(status.state),
+                self.machine.state().local.host_id,
+            );
+            tracing::error!(%from, %local, %state, "group 0 tables have diverged: two nodes have different digests for one state");
+        }
     }
 }

@@ -1,4 +1,4 @@
-//! How the rest of the node asks for agreed changes.
+//! How the rest of the node requests group 0 changes.
 
 use std::time::Duration;
 
@@ -7,31 +7,33 @@ use cql_types::{HostId, TableId};
 use node_auth::{AccessChange, Login};
 use node_cluster::Drain;
 use node_env::{Deadline, Published};
+use node_topology::TabletMove;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::change::{Author, ChangeKind, ChangeOutcome, Group0Error, TabletMove};
-use crate::history;
+use crate::error::{Group0Error, RaftTimeout, StopCause};
 use crate::options::ChangeTimeouts;
+use crate::request::{Author, ChangeKind, ChangeOutcome};
+use crate::rows::history;
 
-/// Changes that may wait. Beyond this, those who ask wait within their own deadline.
+/// Changes that may wait. Beyond this, callers wait within their own deadline.
 const QUEUE_MAX: usize = 256;
 
 /// A request to the control task.
 #[derive(Debug)]
 pub(crate) struct Request {
-    pub(crate) wanted: ChangeKind,
+    pub(crate) kind: ChangeKind,
     pub(crate) description: String,
-    /// Until then it may wait for room.
+    /// Until then it may wait for commit log capacity.
     pub(crate) deadline: Deadline,
-    /// Told when it is taken up. If nobody listens any more, it must not be.
-    pub(crate) begun: oneshot::Sender<()>,
+    /// Signalled when it starts. If the receiver is gone, it must not start.
+    pub(crate) started: oneshot::Sender<()>,
     pub(crate) reply: oneshot::Sender<Result<ChangeOutcome, Group0Error>>,
 }
 
-/// The node that leads the agreed log; while none is known, what a change that times out is told.
-pub(crate) type Leader = Result<HostId, String>;
+/// The leader of group 0; while none is known, the error for a change that times out.
+pub(crate) type Leader = Result<HostId, RaftTimeout>;
 
-/// Asks for agreed changes; clones ask the same control task.
+/// Requests group 0 changes; clones use the same control task.
 #[derive(Debug, Clone)]
 pub struct Group0Handle {
     queue: mpsc::Sender<Request>,
@@ -63,7 +65,7 @@ impl Group0Handle {
         &self.timeouts
     }
 
-    /// The node that leads the agreed log; nil while none is known.
+    /// The leader of group 0; nil while none is known.
     #[must_use]
     pub fn leader(&self) -> HostId {
         self.leader.load().as_ref().clone().unwrap_or_default()
@@ -82,27 +84,27 @@ impl Group0Handle {
         &self.drain
     }
 
-    pub(crate) fn leader_place(&self) -> &Published<Leader> {
+    pub(crate) fn leader_cell(&self) -> &Published<Leader> {
         &self.leader
     }
 
     /// Changes the schema; when it returns, every shard of this node has the new state.
     ///
     /// # Errors
-    /// [`Group0Error`] if the change is invalid, is refused or times out, or if the node stops.
-    /// After `Late` or `Unknown` it may still take effect.
+    /// [`Group0Error`] if the change is invalid, is rejected or times out, or if the node stops.
+    /// After `Timeout` or `OutcomeUnknown` it may still take effect.
     ///
     /// # Cancel safety
-    /// A change that was not taken up yet is not made; of any other the outcome stays unknown.
+    /// A change that has not started yet is not made; of any other the outcome stays unknown.
     pub async fn change_schema(
         &self,
         change: Change,
         author: Author,
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
-        let wanted = ChangeKind::Schema(Box::new(change), author);
+        let kind = ChangeKind::Schema(Box::new(change), author);
         let timeout = self.timeouts.load().change;
-        self.ask(wanted, description, timeout).await
+        self.request(kind, description, timeout).await
     }
 
     /// Changes roles, permissions or service levels, by as many commands as it takes.
@@ -119,11 +121,11 @@ impl Group0Handle {
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
         loop {
-            let (wanted, timeout) = (
+            let (kind, timeout) = (
                 ChangeKind::Access(Box::new(change.clone()), login.cloned()),
                 self.timeouts.load().change,
             );
-            let outcome = self.ask(wanted, description, timeout).await?;
+            let outcome = self.request(kind, description, timeout).await?;
             if !outcome.is_partial {
                 return Ok(outcome);
             }
@@ -133,8 +135,8 @@ impl Group0Handle {
     /// Removes all rows of a table that were written before.
     ///
     /// # Errors
-    /// [`Group0Error`] if the truncation is invalid, is refused or times out, or if the node stops.
-    /// After `Late` or `Unknown` it may still take effect.
+    /// [`Group0Error`] if the truncation is invalid, is rejected or times out, or if the node stops.
+    /// After `Timeout` or `OutcomeUnknown` it may still take effect.
     ///
     /// # Cancel safety
     /// As [`Group0Handle::change_schema`].
@@ -144,53 +146,57 @@ impl Group0Handle {
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
         let timeout = self.timeouts.load().truncate;
-        self.ask(ChangeKind::Truncate(table), description, timeout)
+        self.request(ChangeKind::Truncate(table), description, timeout)
             .await
     }
 
     /// Gives a tablet to another shard of its node; when it returns, that shard owns it and is taking it over.
     ///
     /// # Errors
-    /// [`Group0Error`] if the move is invalid, is refused or times out, or if the node stops.
-    /// After `Late` or `Unknown` it may still take effect.
+    /// [`Group0Error`] if the move is invalid, is rejected or times out, or if the node stops.
+    /// After `Timeout` or `OutcomeUnknown` it may still take effect.
     ///
     /// # Cancel safety
     /// As [`Group0Handle::change_schema`].
     pub async fn move_tablet(
         &self,
-        wanted: TabletMove,
+        tablet_move: TabletMove,
         description: &str,
     ) -> Result<ChangeOutcome, Group0Error> {
         let timeout = self.timeouts.load().change;
-        self.ask(ChangeKind::MoveTablet(wanted), description, timeout)
+        self.request(ChangeKind::MoveTablet(tablet_move), description, timeout)
             .await
     }
 
-    /// Waits until this node has everything that was agreed on anywhere before this call.
+    /// Waits until this node has everything that was committed anywhere before this call.
     ///
     /// # Errors
-    /// [`Group0Error::Late`] names the dead nodes if there are too many of them.
+    /// [`Group0Error::Timeout`] names the dead nodes if there are too many of them.
     ///
     /// # Cancel safety
     /// Safe.
     pub async fn read_barrier(&self, timeout: Duration) -> Result<(), Group0Error> {
-        let passed = self.ask(ChangeKind::Barrier, "read barrier", timeout).await;
+        let passed = self
+            .request(ChangeKind::Barrier, "read barrier", timeout)
+            .await;
         passed.map(drop)
     }
 
-    /// Lets another node lead the agreed log if this one does: before a planned stop, so that nobody waits for an election.
+    /// Transfers the leadership if this node has it: before a planned stop, so that nobody waits for an election.
     ///
     /// # Errors
-    /// [`Group0Error::Late`]: no other node has taken over.
+    /// [`Group0Error::Timeout`]: no other node has taken over.
     ///
     /// # Cancel safety
     /// Safe; another node may lead or not.
     pub async fn step_down(&self, timeout: Duration) -> Result<(), Group0Error> {
-        let done = self.ask(ChangeKind::StepDown, "step down", timeout).await;
+        let done = self
+            .request(ChangeKind::StepDown, "step down", timeout)
+            .await;
         done.map(drop)
     }
 
-    /// Lets this node forget all entries that it has applied: a node that lacks one is given the tables.
+    /// Compacts the Raft log up to the applied index: a node that lacks an entry gets a snapshot.
     ///
     /// # Errors
     /// Other changes take too long, or the node stops.
@@ -198,57 +204,55 @@ impl Group0Handle {
     /// # Cancel safety
     /// Safe.
     pub async fn snapshot(&self, timeout: Duration) -> Result<(), Group0Error> {
-        self.ask(ChangeKind::Snapshot, "snapshot", timeout)
+        self.request(ChangeKind::Snapshot, "snapshot", timeout)
             .await
             .map(drop)
     }
 
-    async fn ask(
+    async fn request(
         &self,
-        wanted: ChangeKind,
+        kind: ChangeKind,
         description: &str,
         timeout: Duration,
     ) -> Result<ChangeOutcome, Group0Error> {
         let deadline = Deadline::after(timeout);
-        let (begun, mut has_begun) = oneshot::channel();
-        let (reply, answer) = oneshot::channel();
+        let (started, mut has_started) = oneshot::channel();
+        let (reply, response) = oneshot::channel();
         let request = Request {
-            wanted,
+            kind,
             description: history::description(description),
             deadline,
-            begun,
+            started,
             reply,
         };
-        let taken_up = async {
+        let accepted = async {
             self.queue
                 .send(request)
                 .await
                 .map_err(|_| Group0Error::Stopping)?;
-            (&mut has_begun).await.map_err(|_| Group0Error::Stopping)
+            (&mut has_started).await.map_err(|_| Group0Error::Stopping)
         };
-        match deadline.run(taken_up).await {
-            Ok(taken_up) => taken_up?,
+        match deadline.run(accepted).await {
+            Ok(accepted) => accepted?,
             Err(_) => {
-                // From here on it cannot be taken up; but it may have been in this moment.
-                has_begun.close();
-                if has_begun.try_recv().is_err() {
+                // From here on it cannot start; but it may have started in this moment.
+                has_started.close();
+                if has_started.try_recv().is_err() {
                     return Err(match &*self.leader.load() {
-                        Ok(_) => Group0Error::Timeout { waited: timeout },
+                        Ok(_) => Group0Error::QueueTimeout { waited: timeout },
                         // Those before it wait for the same.
-                        Err(text) => Group0Error::Late {
-                            text: text.clone(),
-                            is_open: false,
+                        Err(timeout) => Group0Error::Timeout {
+                            cause: timeout.clone().into(),
+                            may_commit: false,
                         },
                     });
                 }
             }
         }
-        // No deadline here: a change that may have been made must not be said to have failed, and whoever makes it answers in
+        // No deadline here: a change that may have been made must not be said to have failed, and whoever makes it responds in
         // time.
-        answer.await.unwrap_or_else(|_| {
-            Err(Group0Error::Unknown {
-                why: "it was told to stop".to_owned(),
-            })
-        })
+        response
+            .await
+            .unwrap_or_else(|_| Err(Group0Error::OutcomeUnknown(StopCause::Shutdown)))
     }
 }

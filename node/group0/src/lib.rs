@@ -1,77 +1,87 @@
-//! The agreed log: guard, commands, state machine, history.
+//! Group 0: the Raft group that replicates schema, topology, tablets and roles.
 //!
 //! ```text
-//! query ─ Group0Handle ─► queue ─► Running, on the control task ── events ──► Group0 ─► Raft, machine
-//!                                   │  ▲  │                        ◄── effects ──
-//! other nodes ◄─ outbox ────────────┘  │  └─► local store, published state, answers
+//! query ─ Group0Handle ─► queue ─► Group0Task, on the control thread ── events ──► Group0: Raft, state machine, changes,
+//!                                   │  ▲  │                           ◄── effects ──        snapshots, topology coordinator
+//! other nodes ◄─ outbox ────────────┘  │  └─► local store, published state, responses
 //!             ── inbox ────────────────┘
 //! ```
 //!
-//! What all nodes agree on (schema, topology, tablets, roles) changes only here, one command after the other.
-//! A command is made from the state that its proposer saw and does nothing when another came first.
+//! The replicated metadata changes only here, one command at a time. A command names the state that it was built from, and
+//! does nothing if another command came first.
 //!
-//! A change is refused while nothing has changed, or it is made, or nobody can say: then the answer says so. Between the two
-//! a node alone has no way out but its end: nothing that could depend on a change is answered before it is decided.
+//! A change is rejected before anything has changed, or it is applied, or its outcome is unknown and the error says so. A
+//! single node that cannot persist a change stops: nothing that could depend on the change is acknowledged before that.
+//!
+//! # Where to look
+//! | what | where |
+//! |---|---|
+//! | the event loop | `group.rs`, driven by `task.rs` |
+//! | a change from request to response | `changes.rs` |
+//! | what a command does | `state_machine/apply.rs` |
+//! | sending, receiving and installing a Raft snapshot | `snapshot/` |
+//! | joining nodes and voters | `topology_coordinator.rs`; the decisions are in [`node_topology`] |
+//! | what is stored in which system table | `rows/` |
 //!
 //! # What the owner does
-//! 1. [`start`] with [`Group0Deps`]. It returns when the first state is published. [`OtherNodes`] are the way to the rest of the
-//!    cluster: messages go and come one by one, each with the host id at the other end, which the connection must have made
-//!    sure of. They may get lost, come twice, late and in any order; one is 16 MiB long at most, mostly far less than 1 MiB.
-//!    Where a node is, [`Topology`](node_cluster::Topology) of the newest state says; answers to one that is not in it yet go
-//!    back the way that its questions came.
-//! 2. On a node that has seeds and belongs to no cluster, [`Group0Task::join`] before anything that depends on agreed tables.
-//! 3. [`Group0Task::run`], for as long as the node lives. Messages are taken while it works, and while `join` does.
+//! 1. [`start`] with [`Group0Deps`]. It returns when the first state is published. [`PeerTransport`] connects the rest of the
+//!    cluster: each message has the host id of the other end, which the connection must have verified. Messages may be lost,
+//!    duplicated, delayed and reordered; one is 16 MiB long at most, mostly far less than 1 MiB.
+//!    The address of a node is in the [`Topology`](node_cluster::Topology) of the newest state; responses to a node that is not
+//!    in it yet go to the address that its requests came from.
+//! 2. On a node that has seeds and belongs to no cluster, [`Group0Task::join`] before anything that needs the group 0 tables.
+//! 3. [`Group0Task::run`], for as long as the node runs. Messages are handled during `run` and `join`.
 //! 4. Before a planned stop, [`Group0Handle::step_down`].
 //!
-//! A node alone sends nothing, needs no time to pass, and has one sync for a change.
+//! A single node sends nothing, needs no ticks, and syncs once for a change.
 
-mod budget;
-mod change;
+mod changes;
 mod command;
+mod context;
 mod discovery;
+mod effect_runner;
+mod error;
+mod event;
 mod features;
 #[doc(hidden)]
 pub mod fuzz;
 mod group;
 mod handle;
-mod history;
-mod ids;
-mod join;
-mod kept_log;
-mod machine;
-mod marks;
+mod log_retention;
 mod membership;
 mod message;
-mod new_tablets;
-mod node_rows;
-mod operation;
 mod options;
-mod peer_rows;
 mod peers;
-mod propose;
-mod pull;
-mod raft_rows;
-mod requests;
+mod raft_group;
+mod request;
+mod rows;
+mod snapshot;
 mod start;
-mod start_error;
-mod tablets;
+mod state_id;
+mod state_machine;
+mod status;
 mod task;
+mod time;
+mod topology_coordinator;
 mod versions;
-mod voters;
 
-#[cfg(test)]
-mod scripts;
 #[cfg(test)]
 mod tests;
 
-pub use change::{Author, ChangeOutcome, Group0Error, TabletMove};
+pub use command::CommandError;
 pub use discovery::{Discovery, DiscoveryOutcome};
+pub use effect_runner::SchemaListener;
+pub use error::{
+    ApplyError, FatalError, Group0Error, RaftTimeout, Rejection, StartError, StopCause,
+    TimeoutCause,
+};
 pub use features::COMMAND_FORMAT_2;
 pub use handle::Group0Handle;
 pub use membership::{MembershipStore, Refusal, group_id, is_standalone};
-pub use options::{ChangeTimeouts, Group0Options, LogLength};
-pub use raft_rows::committed_terms;
+pub use node_topology::TabletMove;
+pub use options::{ChangeTimeouts, Group0Options, LogRetention};
+pub use request::{Author, ChangeOutcome};
+pub use rows::raft::committed_terms;
 pub use start::{new_host_id, start};
-pub use start_error::StartError;
-pub use task::{Group0Deps, Group0Task, OtherNodes, Outbox, SchemaListener};
+pub use task::{Group0Deps, Group0Task, Outbox, PeerTransport};
 pub use versions::Versions;

@@ -13,9 +13,8 @@ use node_rpc::{Generation, Lineage, Membership, MistakenCall};
 use system_tables::system::scylla_local;
 use system_tables::{Change, Local};
 
-use crate::marks::{kept_clock, kept_group, key, mark_rows, read};
-use crate::raft_rows::Broken;
-use crate::start_error::StartError;
+use crate::error::StartError;
+use crate::rows::markers::{incomplete_rows, key, read, stored_clock, stored_group};
 
 const LINEAGE_KEY: &str = "lineage";
 
@@ -45,7 +44,7 @@ pub enum Refusal {
         /// The count of the generation that it lacks; 0 if that is not known.
         count: u64,
     },
-    /// The node has founded a cluster at the address of a member of another.
+    /// The node has created a cluster at the address of a member of another.
     SecondCluster(MistakenCall),
 }
 
@@ -56,12 +55,12 @@ pub struct MembershipStore {
     env: Env,
 }
 
-/// The id of the group 0 that a node has founded or joined. One that was interrupted while it joined has none yet.
+/// The id of the group 0 that a node has created or joined. One that was interrupted while it joined has none yet.
 ///
 /// # Errors
 /// The local tables are damaged.
 pub fn group_id(system_cache: &SystemTableCache) -> Result<Option<Uuid>, StartError> {
-    Ok(kept_group(system_cache)?.map(|group| Uuid::from_u128(group.0)))
+    Ok(stored_group(system_cache)?.map(|group| Uuid::from_u128(group.0)))
 }
 
 /// Whether the operator has said that this node is a cluster of its own, whoever calls it.
@@ -101,12 +100,12 @@ impl MembershipStore {
     ) -> Result<(), StartError> {
         if let Some(reason) = read::<String>(system_cache, REASON_KEY)? {
             if read::<String>(system_cache, CODE_KEY)?.as_deref() != force_start {
-                return Err(Broken(reason).into());
+                return Err(StartError::Refused(reason));
             }
             self.lift_refusal(system_cache).await?;
-            tracing::warn!(reason, "force_start overrides a refusal");
+            tracing::warn!(reason, "force_start overrides a refused start");
         } else if force_start.is_some() {
-            tracing::warn!("force_start is set, and no start was refused; remove the option");
+            tracing::warn!("force_start is set, but no start was refused; remove the option");
         }
         if let Some(group) = group_id(system_cache)? {
             membership.set_group(group);
@@ -123,7 +122,10 @@ impl MembershipStore {
         Ok(())
     }
 
-    async fn lift_refusal(&mut self, system_cache: &mut SystemTableCache) -> Result<(), StartError> {
+    async fn lift_refusal(
+        &mut self,
+        system_cache: &mut SystemTableCache,
+    ) -> Result<(), StartError> {
         let at = self.env.clock.write_time();
         let mut frame = LocalFrame::on(system_cache);
         if let Some(count) = read(system_cache, LOST_KEY)? {
@@ -132,8 +134,8 @@ impl MembershipStore {
             frame.write(row(LINEAGE_KEY, &lineage, at))?;
             // Its Raft log may lack entries that a leader has counted, so it begins again from a snapshot. The last such mark
             // was deleted by the clock of group 0, which may be ahead.
-            let ahead = kept_clock(system_cache)?.map_or(at, |last| at.max(WriteTime(last + 1)));
-            frame.write(mark_rows(0, ahead))?;
+            let ahead = stored_clock(system_cache)?.map_or(at, |last| at.max(WriteTime(last + 1)));
+            frame.write(incomplete_rows(0, ahead))?;
             frame.assigned = Some(at);
         } else {
             frame.write(row(STANDALONE_KEY, &true, at))?;
@@ -177,10 +179,10 @@ impl MembershipStore {
             Refusal::OlderCopy { evidence, count } => {
                 let code = format!("copy-{number:08x}");
                 let reason = format!(
-                    "this node runs on an older copy of its data directory, and may lack writes that it has acknowledged: \
-                     {evidence}. Put the current directory back, or restore all nodes from one set of copies. If there is \
-                     neither, start once with --force-start {code} while all other nodes run, and then read every table at \
-                     consistency ALL to repair this one"
+                    "this node runs on an older copy of its data directory and may be missing acknowledged writes: \
+                     {evidence}. Restore the current directory, or restore all nodes from one set of copies. If neither is \
+                     possible, start once with --force-start {code} while all other nodes are up, and then read every table at \
+                     consistency ALL to repair this node"
                 );
                 (code, reason, Some(row(LOST_KEY, &count, at)))
             }
@@ -189,10 +191,10 @@ impl MembershipStore {
             }) => {
                 let code = format!("alone-{number:08x}");
                 let reason = format!(
-                    "this node has founded a second cluster at the address of node {expected}, whose data directory seems to \
-                     be lost: the node at {caller} calls that member of a cluster with the same name here. What this node \
-                     has acknowledged is not in that cluster. Put the member's directory back, or join at another address \
-                     with an empty workdir and the other nodes as seeds. If this node is meant to be a cluster of its own, \
+                    "this node has created a second cluster at the address of node {expected}, whose data directory seems to \
+                     be lost: the node at {caller} expects that member of a cluster with the same name here. Writes that this \
+                     node has acknowledged are not in that cluster. Restore the member's directory, or join at another address \
+                     with an empty workdir and the other nodes as seeds. If this node is meant to be a separate cluster, \
                      start once with --force-start {code}"
                 );
                 (code, reason, None)
@@ -204,7 +206,9 @@ impl MembershipStore {
             Deadline::after(REFUSAL_TIMEOUT).run(written).await,
             Ok(Ok(()))
         ) {
-            tracing::warn!("the refusal cannot be stored; force_start will not know its code");
+            tracing::warn!(
+                "failed to store the start refusal; force_start will not recognize its code"
+            );
         }
         self.env.fail_stop.refuse(reason);
     }

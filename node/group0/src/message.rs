@@ -1,4 +1,4 @@
-//! Messages between nodes about the agreed log, and their encoding.
+//! The messages of group 0, and their encoding.
 //!
 //! ```text
 //! format  kind  group (16)  start (8)  applied (8)  known (8)  content
@@ -12,16 +12,15 @@ use std::fmt;
 use bytes::Bytes;
 use node_raft::{GroupId, PeerMessage};
 use node_rpc::body;
+use node_topology::JoinRequest;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use crate::join::JoinRequest;
-
 const FORMAT: u8 = 1;
 
 /// The bytes before the content.
-const HEAD: usize = 2 + 16 + 8 + 8 + 8;
+const HEADER_BYTES: usize = 2 + 16 + 8 + 8 + 8;
 
 /// A message from one node to another.
 #[derive(Debug, Clone, PartialEq)]
@@ -30,9 +29,9 @@ pub(crate) struct Message {
     pub(crate) group: GroupId,
     /// When the sender was started, in µs: later starts have larger numbers.
     pub(crate) start: i64,
-    /// The last entry whose effects the sender has on its disk.
+    /// The sender's durable applied index.
     pub(crate) applied: u64,
-    /// The last entry of which the receiver has ever said that.
+    /// The highest applied index that the receiver has ever reported.
     pub(crate) known: u64,
     pub(crate) body: Body,
 }
@@ -42,20 +41,29 @@ pub(crate) struct Message {
 pub(crate) enum Body {
     /// From member to member of the Raft group.
     Raft(PeerMessage),
-    /// For the log of the leader: a command, which is void if another one comes first.
+    /// For the log of the leader: a command, which does nothing if another one comes first.
     Propose(Bytes),
     /// The sender's status, sent twice a second.
     Status(Status),
-    /// Asks for the next rows of the agreed tables.
-    Pull(Pull),
-    /// Some of them.
-    Part(Part),
-    /// Asks to be let in, again and again.
+    /// Requests the next chunk of a snapshot.
+    SnapshotRequest(SnapshotRequest),
+    /// The response to that.
+    SnapshotChunk(SnapshotChunk),
+    /// Asks to join; repeated until there is a response.
     Join(JoinRequest),
-    /// The receiver may get the tables of this group.
+    /// The receiver may fetch a snapshot of this group.
     Admitted,
     /// The receiver must not join.
-    Refused(Refused),
+    Rejected(Rejected),
+}
+
+impl Body {
+    /// Rejects a join.
+    pub(crate) fn rejected(reason: &dyn fmt::Display) -> Self {
+        Self::Rejected(Rejected {
+            reason: reason.to_string(),
+        })
+    }
 }
 
 /// The state that a node has, and its digest.
@@ -63,69 +71,72 @@ pub(crate) enum Body {
 pub(crate) struct Status {
     /// The id of its newest state.
     pub(crate) state: u128,
-    /// The digest of its agreed tables then.
+    /// The digest of its group 0 tables then.
     pub(crate) digest: u128,
     /// The oldest version of the topology under which it may still work.
-    #[serde(default = "never_said")]
+    #[serde(default = "not_reported")]
     pub(crate) oldest_version: i64,
 }
 
-/// An older program is not waited for; the fence shuts it out as it does a silent node.
-fn never_said() -> i64 {
+/// An older version is not waited for; the fence shuts it out like a node that is down.
+fn not_reported() -> i64 {
     i64::MAX
 }
 
-/// Asks for rows.
+/// Requests the next chunk of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Pull {
-    /// All rows of one number are of one moment.
-    pub(crate) pull: u64,
-    /// Which of its questions this is.
-    pub(crate) question: u64,
-    /// Tables that have less than this entry are of no use.
-    pub(crate) at_least: u64,
-    /// What is read.
+pub(crate) struct SnapshotRequest {
+    /// All chunks of one transfer are of one snapshot.
+    #[serde(rename = "pull")]
+    pub(crate) transfer: u64,
+    /// The number of this request in its transfer.
+    #[serde(rename = "question")]
+    pub(crate) sequence: u64,
+    /// The snapshot must include this entry.
+    #[serde(rename = "at_least")]
+    pub(crate) min_index: u64,
+    /// The encoded read command.
     pub(crate) read: ByteBuf,
 }
 
-/// Some rows.
+/// Some rows of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Part {
-    pub(crate) pull: u64,
-    pub(crate) question: u64,
-    /// The last entry that the tables have, its term, and the members then.
+pub(crate) struct SnapshotChunk {
+    #[serde(rename = "pull")]
+    pub(crate) transfer: u64,
+    #[serde(rename = "question")]
+    pub(crate) sequence: u64,
+    /// The last entry of the snapshot, its term, and the members then.
     pub(crate) index: u64,
     pub(crate) term: u64,
     pub(crate) members: ByteBuf,
     pub(crate) schema_version: u128,
-    /// Of all agreed tables.
+    /// Of all group 0 tables.
     pub(crate) digest: u128,
-    /// The answer to the read.
+    /// The encoded result of the read.
     pub(crate) rows: ByteBuf,
 }
 
-/// Why a node must not join.
+/// Why a node must not join, as text for its operator.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Refused {
-    pub(crate) why: String,
+pub(crate) struct Rejected {
+    #[serde(rename = "why")]
+    pub(crate) reason: String,
 }
 
-/// Bytes are no message of this version.
-#[derive(Debug)]
-pub(crate) struct MessageError(String);
-
-impl fmt::Display for MessageError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "a message about the agreed log cannot be read: {}",
-            self.0
-        )
-    }
-}
-
-fn damaged<T>(what: impl fmt::Display) -> Result<T, MessageError> {
-    Err(MessageError(what.to_string()))
+/// Why bytes are not a message of this version.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum MessageError {
+    #[error("truncated header")]
+    Truncated,
+    #[error("unknown format {0}")]
+    UnknownFormat(u8),
+    #[error("unknown message type {0}")]
+    UnknownType(u8),
+    #[error(transparent)]
+    Raft(#[from] node_raft::DecodeError),
+    #[error(transparent)]
+    Body(#[from] body::BadBody),
 }
 
 fn write(out: &mut Vec<u8>, value: &impl Serialize) {
@@ -133,7 +144,7 @@ fn write(out: &mut Vec<u8>, value: &impl Serialize) {
 }
 
 fn read<T: DeserializeOwned>(content: &[u8]) -> Result<T, MessageError> {
-    body::from_bytes(content).or_else(damaged)
+    Ok(body::from_bytes(content)?)
 }
 
 impl Message {
@@ -143,11 +154,11 @@ impl Message {
             Body::Raft(_) => 1,
             Body::Propose(_) => 2,
             Body::Status(_) => 3,
-            Body::Pull(_) => 4,
-            Body::Part(_) => 5,
+            Body::SnapshotRequest(_) => 4,
+            Body::SnapshotChunk(_) => 5,
             Body::Join(_) => 6,
             Body::Admitted => 7,
-            Body::Refused(_) => 8,
+            Body::Rejected(_) => 8,
         };
         let mut out = vec![FORMAT, kind];
         out.extend(self.group.0.to_be_bytes());
@@ -158,23 +169,23 @@ impl Message {
             Body::Raft(message) => out.extend(message.encode()),
             Body::Propose(command) => out.extend_from_slice(command),
             Body::Status(status) => write(&mut out, status),
-            Body::Pull(pull) => write(&mut out, pull),
-            Body::Part(part) => write(&mut out, part),
+            Body::SnapshotRequest(request) => write(&mut out, request),
+            Body::SnapshotChunk(chunk) => write(&mut out, chunk),
             Body::Join(request) => write(&mut out, request),
             Body::Admitted => {}
-            Body::Refused(refused) => write(&mut out, refused),
+            Body::Rejected(rejected) => write(&mut out, rejected),
         }
         out.into()
     }
 
     /// Reads what [`Message::encode`] wrote; entries and commands share the memory.
     pub(crate) fn decode(bytes: &Bytes) -> Result<Self, MessageError> {
-        let Some((head, content)) = bytes.split_first_chunk::<HEAD>() else {
-            return damaged("it is too short");
+        let Some((header, content)) = bytes.split_first_chunk::<HEADER_BYTES>() else {
+            return Err(MessageError::Truncated);
         };
-        let [format, kind, numbers @ ..] = head;
+        let [format, kind, numbers @ ..] = header;
         if *format != FORMAT {
-            return damaged(format_args!("it has format {format}"));
+            return Err(MessageError::UnknownFormat(*format));
         }
         let (group, numbers) = number(numbers);
         let (start, numbers) = number(numbers);
@@ -182,17 +193,17 @@ impl Message {
         let (known, _) = number(numbers);
         let body = match kind {
             1 => {
-                let message = PeerMessage::decode(bytes.slice(HEAD..));
-                Body::Raft(message.or_else(damaged)?)
+                let message = PeerMessage::decode(bytes.slice(HEADER_BYTES..));
+                Body::Raft(message?)
             }
-            2 => Body::Propose(bytes.slice(HEAD..)),
+            2 => Body::Propose(bytes.slice(HEADER_BYTES..)),
             3 => Body::Status(read(content)?),
-            4 => Body::Pull(read(content)?),
-            5 => Body::Part(read(content)?),
+            4 => Body::SnapshotRequest(read(content)?),
+            5 => Body::SnapshotChunk(read(content)?),
             6 => Body::Join(read(content)?),
             7 => Body::Admitted,
-            8 => Body::Refused(read(content)?),
-            kind => return damaged(format_args!("it is of kind {kind}")),
+            8 => Body::Rejected(read(content)?),
+            kind => return Err(MessageError::UnknownType(*kind)),
         };
         Ok(Self {
             group: GroupId(u128::from_be_bytes(group)),
@@ -204,10 +215,10 @@ impl Message {
     }
 }
 
-/// The next number of the head, whose length is known.
+/// The next number of the header, whose length is known.
 fn number<const N: usize>(bytes: &[u8]) -> ([u8; N], &[u8]) {
     match bytes.split_first_chunk() {
         Some((number, rest)) => (*number, rest),
-        None => unreachable!("the head has {HEAD} bytes"),
+        None => unreachable!("the header has {HEADER_BYTES} bytes"),
     }
 }

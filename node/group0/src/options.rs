@@ -1,15 +1,15 @@
-//! How long agreed changes may take, and how much of their log is kept.
+//! The timeouts of group 0 changes, and the retention of the Raft log.
 
 use std::time::Duration;
 
-/// The options of the agreed log.
+/// The options of group 0.
 #[derive(Debug, Clone, Copy)]
 pub struct Group0Options {
     /// How long changes may take.
     pub timeouts: ChangeTimeouts,
-    /// When the log is shortened.
-    pub log_length: LogLength,
-    /// The most bytes of rows in `system_schema`. It binds proposals, and nothing that is agreed already.
+    /// When the Raft log is compacted.
+    pub log_retention: LogRetention,
+    /// The most bytes of rows in `system_schema`. It binds proposals, and nothing that is committed already.
     pub schema_max: usize,
 }
 
@@ -22,9 +22,9 @@ pub struct ChangeTimeouts {
     pub truncate: Duration,
 }
 
-/// When the kept log of the group is shortened, and to what.
+/// When the Raft log is compacted, and how much of it is retained.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct LogLength {
+pub struct LogRetention {
     /// A snapshot is taken when so many entries were applied since the last.
     pub snapshot_entries: u64,
     /// Or when they have so many bytes.
@@ -35,7 +35,7 @@ pub struct LogLength {
     pub trailing_bytes: usize,
 }
 
-impl Default for LogLength {
+impl Default for LogRetention {
     fn default() -> Self {
         Self {
             snapshot_entries: 1_024,

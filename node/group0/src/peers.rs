@@ -1,202 +1,222 @@
-//! This node's view of its peers, from their messages: which are alive, which state each has, which have lost some.
-//! Pure.
+//! What group 0 knows of the other nodes from their messages: how far they are, whether they have lost entries, and whether
+//! they are down. Pure.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 
-use cql_types::{HostId, Uuid};
-use node_cluster::Topology;
+use cql_types::HostId;
+use node_cluster::{ClusterState, Topology};
+use node_liveness::FailureDetector;
+use node_raft::MemberId;
+use node_topology::member_id;
 
-use crate::message::Status;
-use crate::raft_rows::{Hosts, member_of};
+use crate::rows::raft::Hosts;
+use crate::time::duration;
 
-/// Silent for so many ticks, a node counts as dead.
-pub(crate) const DEAD_TICKS: u64 = 20;
+/// A node is down after so many ticks without an accepted message.
+pub(crate) const DOWN_TICKS: u64 = 20;
 
-/// Digests of so many states are remembered.
-const STATES: usize = 16;
-
-/// Another node.
 #[derive(Debug, Clone, Copy)]
 struct Peer {
-    /// Its last start that has been heard of.
+    /// The start time of its newest run.
     start: i64,
-    /// The last entry that it said to have.
+    /// The highest applied index that it has reported.
     applied: u64,
-    /// The tick of its last message.
-    heard: u64,
-    /// It has less than it had.
-    has_forgotten: bool,
-    /// What it last said in a [`Status`].
+    /// It reports a lower one since a restart.
+    has_regressed: bool,
+    /// The oldest topology version that it may still use.
     oldest_version: i64,
 }
 
-/// The decision whether to act on a message.
+impl Peer {
+    fn new(start: i64, applied: u64) -> Self {
+        Self {
+            start,
+            applied,
+            has_regressed: false,
+            oldest_version: 0,
+        }
+    }
+}
+
+/// Whether a message is handled.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum Heed {
-    /// It counts.
-    Yes,
-    /// It is from a former life of its node.
-    No,
-    /// Its node has less than it had: what it says and votes cannot be trusted.
-    Forgotten,
+pub(crate) enum PeerCheck {
+    Accept,
+    /// It is from an earlier run of its node.
+    EarlierRun,
+    /// Its node has lost applied entries, so its messages and votes cannot be trusted.
+    LogRegressed,
 }
 
 /// The other nodes.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Peers {
     peers: BTreeMap<HostId, Peer>,
-    /// The nodes of members.
-    pub(crate) hosts: Hosts,
-    /// Digests of the agreed tables here.
-    states: VecDeque<Status>,
+    hosts: Hosts,
+    detector: FailureDetector,
+    /// [`DOWN_TICKS`], unless an injection overrides it.
+    pub(crate) down_ticks: u64,
+}
+
+/// All nodes of the topology but this one.
+pub(crate) fn other_nodes(state: &ClusterState) -> impl Iterator<Item = HostId> {
+    let hosts = state.topology.present().map(|(host, _)| host);
+    hosts.filter(|host| *host != state.local.host_id)
 }
 
 impl Peers {
     pub(crate) fn new(hosts: Hosts) -> Self {
         Self {
+            peers: BTreeMap::new(),
             hosts,
-            ..Self::default()
+            detector: FailureDetector::default(),
+            down_ticks: DOWN_TICKS,
         }
     }
 
-    /// Learns the node of a member. The first one counts: joiners with the same number are refused.
-    pub(crate) fn introduce(&mut self, host: HostId) {
-        if let Some(member) = member_of(host) {
+    /// The host id of each known member.
+    pub(crate) fn hosts(&self) -> &Hosts {
+        &self.hosts
+    }
+
+    pub(crate) fn host(&self, member: MemberId) -> Option<HostId> {
+        self.hosts.get(&member).copied()
+    }
+
+    /// Learns the host id of a member. The first one counts: joining nodes with the same member id are rejected.
+    pub(crate) fn register(&mut self, host: HostId) {
+        if let Some(member) = member_id(host) {
             let known = self.hosts.entry(member).or_insert(host);
-            // What a group has kept of a member may be its number alone.
+            // The stored configuration may have had the member id alone.
             if known.0.as_u64_pair().1 == 0 {
                 *known = host;
             }
         }
     }
 
-    /// A node has appeared in the topology: its silence counts from now. While it joins it talks to one member only.
-    pub(crate) fn expect(&mut self, host: HostId, tick: u64) {
-        let unheard = Peer {
-            start: i64::MIN,
-            applied: 0,
-            heard: tick,
-            has_forgotten: false,
-            oldest_version: 0,
-        };
-        self.peers.entry(host).or_insert(unheard).heard = tick;
+    /// Takes note of a new topology. A node that is new in it gets a full timeout: while it joins it talks to one member only.
+    pub(crate) fn on_topology(&mut self, old: &Topology, new: &Topology, tick: u64) {
+        for (host, _) in new.present() {
+            self.register(host);
+            if !old.nodes.contains_key(&host) {
+                self.peers.entry(host).or_insert(Peer::new(i64::MIN, 0));
+                self.detector.watch(host, duration(tick));
+            }
+        }
     }
 
-    /// Notes that a message came.
-    pub(crate) fn hear(&mut self, from: HostId, start: i64, applied: u64, tick: u64) -> Heed {
-        self.introduce(from);
-        let peer = self.peers.entry(from).or_insert(Peer {
-            start,
-            applied,
-            heard: tick,
-            has_forgotten: false,
-            oldest_version: 0,
-        });
+    /// Checks the header of a message. Only an accepted one is a sign of life.
+    pub(crate) fn check(&mut self, from: HostId, start: i64, applied: u64, tick: u64) -> PeerCheck {
+        self.register(from);
+        let peer = self.peers.entry(from).or_insert(Peer::new(start, applied));
         if start < peer.start {
-            return Heed::No;
+            return PeerCheck::EarlierRun;
         }
-        // Messages of one life come in any order. A new one begins with what the last has kept.
+        // Messages of one run come in any order. A new run begins with what the last one has persisted.
         if start > peer.start {
             peer.start = start;
-            peer.has_forgotten = applied < peer.applied;
+            peer.has_regressed = applied < peer.applied;
         }
-        // It has been given a snapshot since.
-        peer.has_forgotten &= applied < peer.applied;
-        if peer.has_forgotten {
-            return Heed::Forgotten;
+        // It may have installed a snapshot since.
+        peer.has_regressed &= applied < peer.applied;
+        if peer.has_regressed {
+            return PeerCheck::LogRegressed;
         }
-        peer.heard = tick;
         peer.applied = peer.applied.max(applied);
-        Heed::Yes
+        self.detector.record(from, (), duration(tick));
+        PeerCheck::Accept
     }
 
     /// See [`Topology::evict_unknown_peers`].
     pub(crate) fn evict_unknown_peers(&mut self, topology: &Topology) {
+        self.detector.evict_unknown_peers(topology);
         if topology.evict_unknown_peers(&mut self.peers) {
             self.hosts
                 .retain(|_, host| topology.nodes.contains_key(host));
         }
     }
 
-    /// Whether nothing came from a node for so many ticks. Of one that never said anything this life counts.
-    pub(crate) fn is_silent(&self, host: HostId, now: u64, ticks: u64) -> bool {
-        let heard = self.peers.get(&host).map_or(0, |peer| peer.heard);
-        now - heard >= ticks
+    /// Whether a node has been silent for `ticks`.
+    pub(crate) fn is_silent(&self, host: HostId, tick: u64, ticks: u64) -> bool {
+        self.detector.is_down(host, duration(tick), duration(ticks))
     }
 
-    /// The last entry that a node has ever said to have.
+    /// The other nodes that have been silent for `ticks`.
+    pub(crate) fn silent(&self, state: &ClusterState, tick: u64, ticks: u64) -> BTreeSet<HostId> {
+        let silent = other_nodes(state).filter(|host| self.is_silent(*host, tick, ticks));
+        silent.collect()
+    }
+
+    /// The other nodes that are down.
+    pub(crate) fn down(&self, state: &ClusterState, tick: u64) -> BTreeSet<HostId> {
+        self.silent(state, tick, self.down_ticks)
+    }
+
+    /// The other normal nodes that are up. A joining node has no shards yet, and starts them with a newer state.
+    pub(crate) fn live_normal(
+        &self,
+        state: &ClusterState,
+        tick: u64,
+    ) -> impl Iterator<Item = HostId> {
+        other_nodes(state).filter(move |host| {
+            state.topology.is_normal(*host) && !self.is_silent(*host, tick, self.down_ticks)
+        })
+    }
+
+    /// The highest applied index that a node has ever reported.
     pub(crate) fn applied(&self, host: HostId) -> u64 {
         self.peers.get(&host).map_or(0, |peer| peer.applied)
     }
 
-    /// Whether a node has started again, or has more, since it was last heard.
-    pub(crate) fn is_further(&self, host: HostId, start: i64, applied: u64) -> bool {
+    /// Whether a node has restarted, or applied more, since its last message.
+    pub(crate) fn has_advanced(&self, host: HostId, start: i64, applied: u64) -> bool {
         self.peers
             .get(&host)
             .is_some_and(|peer| (start, applied) > (peer.start, peer.applied))
     }
 
-    /// Notes up to which version a node has drained.
-    pub(crate) fn drained(&mut self, host: HostId, version: i64) {
+    /// Records up to which topology version a node has drained.
+    pub(crate) fn set_oldest_version(&mut self, host: HostId, version: i64) {
         if let Some(peer) = self.peers.get_mut(&host) {
             peer.oldest_version = version;
         }
     }
 
-    /// The oldest version of the topology under which a node may still work.
+    /// The oldest topology version that a node may still use.
     pub(crate) fn oldest_version(&self, host: HostId) -> i64 {
         self.peers.get(&host).map_or(0, |peer| peer.oldest_version)
     }
-
-    /// Remembers what this node has.
-    pub(crate) fn remember(&mut self, status: Status) {
-        self.states.truncate(STATES - 1);
-        self.states.push_front(status);
-    }
-
-    /// This node's last status.
-    pub(crate) fn last(&self) -> Option<&Status> {
-        self.states.front()
-    }
-
-    /// Whether another node has other tables in a state that this one has had, too.
-    pub(crate) fn differs(&self, status: &Status) -> bool {
-        let mut states = self.states.iter();
-        let same = states.find(|known| known.state == status.state);
-        same.is_some_and(|known| known.digest != status.digest)
-    }
-}
-
-/// The id of a state as messages have it; 0 before the first.
-pub(crate) fn state_number(state: Option<Uuid>) -> u128 {
-    state.map_or(0, |id| id.as_u128())
 }
 
 #[cfg(test)]
 mod tests {
+    use cql_types::Uuid;
+
     use super::*;
 
     #[test]
-    fn strangers_do_not_pile_up() {
-        let mut peers = Peers::default();
+    fn unknown_peers_do_not_pile_up() {
+        let mut peers = Peers::new(Hosts::new());
         for number in 1..5_000 {
             peers.evict_unknown_peers(&Topology::default());
-            peers.hear(HostId(Uuid::from_u64_pair(number, 1)), 1, 0, 0);
+            peers.check(HostId(Uuid::from_u64_pair(number, 1)), 1, 0, 0);
             assert!(peers.peers.len().max(peers.hosts.len()) <= 1_001);
         }
     }
 
     #[test]
-    fn one_that_has_forgotten_is_found_by_its_next_life() {
+    fn a_log_regression_is_found_in_the_next_run() {
         let host = HostId(Uuid::from_u64_pair(1, 1));
-        let mut peers = Peers::default();
-        assert_eq!(peers.hear(host, 10, 5, 1), Heed::Yes);
-        // Late, not forgotten.
-        assert_eq!(peers.hear(host, 10, 4, 1), Heed::Yes);
-        assert_eq!(peers.hear(host, 20, 5, 1), Heed::Yes);
-        assert_eq!(peers.hear(host, 10, 5, 1), Heed::No);
-        assert_eq!(peers.hear(host, 30, 4, 1), Heed::Forgotten);
-        assert_eq!(peers.hear(host, 30, 4, 2), Heed::Forgotten);
-        assert_eq!(peers.hear(host, 30, 5, 3), Heed::Yes);
+        let mut peers = Peers::new(Hosts::new());
+        assert_eq!(peers.check(host, 10, 5, 1), PeerCheck::Accept);
+        // Reordered, not regressed.
+        assert_eq!(peers.check(host, 10, 4, 1), PeerCheck::Accept);
+        assert_eq!(peers.check(host, 20, 5, 1), PeerCheck::Accept);
+        assert_eq!(peers.check(host, 10, 5, 1), PeerCheck::EarlierRun);
+        assert_eq!(peers.check(host, 30, 4, 1), PeerCheck::LogRegressed);
+        assert_eq!(peers.check(host, 30, 4, 2), PeerCheck::LogRegressed);
+        assert!(peers.is_silent(host, 1 + DOWN_TICKS, DOWN_TICKS));
+        assert_eq!(peers.check(host, 30, 5, 3), PeerCheck::Accept);
+        assert!(!peers.is_silent(host, 2 + DOWN_TICKS, DOWN_TICKS));
     }
 }

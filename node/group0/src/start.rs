@@ -1,6 +1,6 @@
-//! Starts the agreed log: founds it on the first node, takes it up on an old one, or lets a new one join.
+//! Starts group 0: creates it on the first node, resumes it after a restart, or lets a new node join.
 //!
-//! What a start writes is one frame; what it changes in agreed tables are commands as all others. One of several nodes waits
+//! What a start writes is one frame; what it changes in group 0 tables are commands as all others. One of several nodes waits
 //! for nobody: it serves with what it has, and finds out what is new.
 
 use std::collections::VecDeque;
@@ -8,28 +8,37 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
-use node_cluster::{SystemTableCache, LocalNode, load, topology_key};
+use node_cluster::{LocalNode, SystemTableCache, load, topology_key};
 use node_env::{BrokenRule, Deadline, Rng, SeededRng};
 use node_local::{LocalFrame, LocalStore};
 use node_raft::{Driver, GroupId, GroupState, MemberId, Members, Settings};
+use node_topology::member_id;
 use system_tables::system;
 use system_tables::types::BootstrapState;
 
-use crate::change::ChangeKind;
-use crate::group::{Absent, Begin, Effect, Group0, Next, entries_max};
+use crate::changes::PendingChanges;
+use crate::effect_runner::EffectRunner;
+use crate::error::{FatalError, StartError};
+use crate::event::Effect;
+use crate::features::check_supported;
+use crate::group::Group0;
 use crate::handle::Group0Handle;
-use crate::history;
-use crate::ids::{StateClock, state_id};
-use crate::join::lacking;
-use crate::kept_log::KeptLog;
-use crate::machine::{Applied, dead_spaces};
-use crate::marks::{group_rows, kept_clock, kept_group, mark_rows, missing};
-use crate::node_rows::local_rows;
-use crate::options::{Group0Options, LogLength};
+use crate::log_retention::RetainedLog;
+use crate::options::{Group0Options, LogRetention};
 use crate::peers::Peers;
-use crate::raft_rows::{Hosts, KeptGroup, entry_bytes, member_of, member_rows, snapshot_rows};
-use crate::start_error::StartError;
-use crate::task::{Chore, Group0Deps, Group0Task, Hands, POINTS};
+use crate::raft_group::{NO_GROUP, RaftGroup};
+use crate::request::ChangeKind;
+use crate::rows::history;
+use crate::rows::local_node::local_rows;
+use crate::rows::markers::{
+    group_rows, incomplete_rows, required_snapshot_index, stored_clock, stored_group,
+};
+use crate::rows::raft::{Hosts, StoredGroup, entry_bytes, member_rows, snapshot_rows};
+use crate::snapshot::receiver::AwaitingSnapshot;
+use crate::state_id::{StateClock, state_id};
+use crate::state_machine::apply::{Applied, dead_spaces};
+use crate::state_machine::{StateMachine, Update, entries_max};
+use crate::task::{Group0Deps, Group0Task, POINTS, StartupTask, UPDATE_NODE};
 use crate::versions::Versions;
 
 /// A host id for a new node: a random uuid.
@@ -40,9 +49,9 @@ pub fn new_host_id(rng: &mut SeededRng) -> HostId {
     HostId(Uuid::from_u128((versioned & !(0x3 << 62)) | (0x2 << 62)))
 }
 
-/// Starts the agreed log and publishes the first state.
+/// Starts group 0 and publishes the first state.
 ///
-/// A node that has [seeds](crate::OtherNodes::seeds) and belongs to no cluster has no agreed tables yet: call
+/// A node that has [seeds](crate::PeerTransport::seeds) and belongs to no cluster has no group 0 tables yet: call
 /// [`Group0Task::join`] next.
 ///
 /// # Errors
@@ -51,111 +60,107 @@ pub fn new_host_id(rng: &mut SeededRng) -> HostId {
 /// # Cancel safety
 /// Not safe: start the node again.
 pub async fn start(
-    parts: Group0Deps,
+    deps: Group0Deps,
     versions: &Versions,
     options: Group0Options,
 ) -> Result<(Group0Task, Group0Handle), StartError> {
-    parts.env.injections.register(POINTS);
-    let now = parts.env.clock.write_time();
-    let frame_max = parts.store.frame_max();
-    let origin = match read_group(&parts.store, &parts.system_cache).await? {
-        Some(old) => Origin::Old(Box::new(old)),
-        None if parts.others.seeds.is_empty() => Origin::Found,
-        None => Origin::Join(parts.others.seeds.clone()),
+    deps.env.injections.register(POINTS);
+    let now = deps.env.clock.write_time();
+    let frame_max = deps.store.frame_max();
+    let origin = match read_group(&deps.store, &deps.system_cache).await? {
+        Some(old) => Origin::Resume(Box::new(old)),
+        None if deps.transport.seeds.is_empty() => Origin::Create,
+        None => Origin::Join(deps.transport.seeds.clone()),
     };
-    let is_founder = matches!(origin, Origin::Found);
+    let is_first_node = matches!(origin, Origin::Create);
     let start = Start {
-        system_cache: &parts.system_cache,
-        local: parts.local,
-        rng: parts.env.rng("group 0"),
-        log_length: options.log_length,
+        system_cache: &deps.system_cache,
+        local: deps.local,
+        rng: deps.env.rng("group 0"),
+        log_retention: options.log_retention,
         frame_max,
         schema_max: options.schema_max,
-        broken: parts.env.broken,
+        broken: deps.env.broken,
     };
     let (group0, effects) = start.begin(origin, versions, now)?;
-    let late = group0.late("add_entry");
+    let too_slow = group0.timeout("add_entry");
     let (handle, requests) = Group0Handle::new(options.timeouts);
-    let hands = Hands {
-        store: parts.store,
-        spaces: parts.spaces,
-        env: parts.env,
-        published: parts.published,
-        leader: handle.leader_place().clone(),
+    let runner = EffectRunner {
+        store: deps.store,
+        spaces: deps.spaces,
+        env: deps.env,
+        published: deps.published,
         writing_since: handle.writing_since().clone(),
-        listener: parts.listener,
+        listener: deps.listener,
         dead: VecDeque::new(),
     };
-    if let Some(Effect::Keep(frame)) = effects.first() {
+    if let Some(Effect::Persist(frame)) = effects.first() {
         // Nothing has changed yet: a full disk is a reason not to start, and no broken promise.
-        hands.store.wait_for_capacity(frame.bytes()).await?;
+        runner.store.wait_for_capacity(frame.bytes()).await?;
     }
 
-    let mut running = Group0Task::new(group0, hands, parts.others, requests, &handle, *versions);
-    let patience = options.timeouts.change;
-    let begun = first_changes(&mut running, effects, versions, patience);
-    if is_founder {
+    let mut task = Group0Task::new(group0, runner, deps.transport, requests, &handle, *versions);
+    let timeout = options.timeouts.change;
+    let started = first_changes(&mut task, effects, versions, timeout);
+    if is_first_node {
         // Any other node has data, and waits longer for its disk.
-        let why = format!("{late}: the disk of the commit log is too slow");
-        Deadline::after(patience)
-            .run(begun)
+        Deadline::after(timeout)
+            .run(started)
             .await
-            .map_err(|_| StartError { why })??;
+            .map_err(|_| StartError::SlowDisk(too_slow))??;
     } else {
-        begun.await?;
+        started.await?;
     }
-    Ok((running, handle))
+    Ok((task, handle))
 }
 
-/// Keeps the first frame; a node alone also agrees on what this start has changed.
+/// Persists the first frame; a single node also commits what this start has changed.
 async fn first_changes(
-    running: &mut Group0Task,
+    task: &mut Group0Task,
     effects: Vec<Effect>,
     versions: &Versions,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<(), StartError> {
-    running.carry_out(effects).await;
-    if let Some(why) = running.ended() {
-        return Err(StartError { why });
+    task.run_effects(effects).await;
+    if let Some(cause) = task.stop_cause() {
+        return Err(StartError::Stopped(cause));
     }
-    if running.has_peers() {
-        running.leave(Chore::Introduce);
+    if task.has_peers() {
+        task.defer(StartupTask::UpdateNode);
         return Ok(());
     }
-    running.leave(Chore::SpreadTablets);
-    let deadline = Deadline::after(patience);
-    let describe = "describe this node".to_owned();
-    running
-        .change(ChangeKind::Node(*versions), describe, deadline)
+    task.defer(StartupTask::BalanceShards);
+    let deadline = Deadline::after(timeout);
+    let description = UPDATE_NODE.to_owned();
+    task.change(ChangeKind::UpdateNode(*versions), description, deadline)
         .await?;
-    for table in running.lost_ends() {
+    for table in task.tables_in_dead_spaces() {
         tracing::error!(
             table = %table.0,
-            "a table was dropped or truncated, and what said so is lost with the end of a commit log: the table is empty now"
+            "the record of a DROP or TRUNCATE was lost with the tail of a commit log; the table is now empty"
         );
-        let describe = "empty a table that was given up".to_owned();
-        let deadline = Deadline::after(patience);
-        running
-            .change(ChangeKind::Truncate(table), describe, deadline)
+        let description = "truncate a table whose data was discarded".to_owned();
+        let deadline = Deadline::after(timeout);
+        task.change(ChangeKind::Truncate(table), description, deadline)
             .await?;
     }
     Ok(())
 }
 
-/// A group that was founded before, and what is left to apply.
-pub(crate) struct OldGroup {
+/// A group that was created before, and what is left to apply.
+pub(crate) struct ResumedGroup {
     pub(crate) id: GroupId,
     pub(crate) state: GroupState,
     /// The nodes of its members.
     pub(crate) hosts: Hosts,
 }
 
-/// Where an agreed log comes from.
+/// Where group 0 comes from.
 pub(crate) enum Origin {
-    /// This node begins it.
-    Found,
+    /// This node creates it.
+    Create,
     /// This node has it.
-    Old(Box<OldGroup>),
+    Resume(Box<ResumedGroup>),
     /// These nodes have it.
     Join(Vec<HostId>),
 }
@@ -164,24 +169,20 @@ pub(crate) enum Origin {
 async fn read_group(
     store: &LocalStore,
     system_cache: &SystemTableCache,
-) -> Result<Option<OldGroup>, StartError> {
-    let Some(id) = kept_group(system_cache)? else {
+) -> Result<Option<ResumedGroup>, StartError> {
+    let Some(id) = stored_group(system_cache)? else {
         return Ok(None);
     };
-    let kept = KeptGroup::find(system_cache, id)?.ok_or_else(|| StartError {
-        why: format!("group 0 [{id}] is named but not there; restore the node from a backup"),
-    })?;
+    let stored = StoredGroup::find(system_cache, id)?.ok_or(StartError::MissingGroup(id))?;
     let mut end = SystemTableCache::default();
-    store.read_into(&mut end, kept.read_end()?).await?;
-    let hosts = kept.hosts.clone();
-    let state = kept.state(&end)?;
-    Ok(Some(OldGroup { id, state, hosts }))
+    store.read_into(&mut end, stored.read_end()?).await?;
+    let hosts = stored.hosts.clone();
+    let state = stored.state(&end)?;
+    Ok(Some(ResumedGroup { id, state, hosts }))
 }
 
 fn member(host: HostId) -> Result<MemberId, StartError> {
-    member_of(host).ok_or_else(|| StartError {
-        why: format!("the host id {} cannot be a member", host.0),
-    })
+    member_id(host).ok_or(StartError::InvalidHostId(host))
 }
 
 /// The inputs for the first frame.
@@ -189,14 +190,14 @@ pub(crate) struct Start<'a> {
     pub(crate) system_cache: &'a SystemTableCache,
     pub(crate) local: Arc<LocalNode>,
     pub(crate) rng: SeededRng,
-    pub(crate) log_length: LogLength,
+    pub(crate) log_retention: LogRetention,
     pub(crate) frame_max: usize,
     pub(crate) schema_max: usize,
     pub(crate) broken: Option<BrokenRule>,
 }
 
 impl Start<'_> {
-    /// Makes the agreed log and its first frame: what the node says of itself, and the group as it goes on.
+    /// Makes group 0 and its first frame: what the node says of itself, and the group as it goes on.
     pub(crate) fn begin(
         mut self,
         origin: Origin,
@@ -205,54 +206,50 @@ impl Start<'_> {
     ) -> Result<(Group0, Vec<Effect>), StartError> {
         let newest = history::newest(self.system_cache)?;
         let last = newest.map_or(Ok(0), |id| {
-            timeuuid_micros(&id).ok_or_else(|| StartError {
-                why: format!("the newest state {id} has no time; restore the node from a backup"),
-            })
+            timeuuid_micros(&id).ok_or(StartError::InvalidStateId(id))
         })?;
-        let mut clock =
-            StateClock::after(WriteTime(last.max(kept_clock(self.system_cache)?.unwrap_or(0))));
+        let mut clock = StateClock::after(WriteTime(
+            last.max(stored_clock(self.system_cache)?.unwrap_or(0)),
+        ));
         let at = clock.next(now);
-        let missing = missing(self.system_cache)?;
-        let old = match (origin, missing) {
-            (Origin::Old(old), None) => *old,
-            (Origin::Old(old), Some(at_least)) => {
+        let required = required_snapshot_index(self.system_cache)?;
+        let old = match (origin, required) {
+            (Origin::Resume(old), None) => *old,
+            (Origin::Resume(old), Some(min_index)) => {
                 let contacts = old.hosts.values().copied();
                 let contacts = contacts
                     .filter(|host| *host != self.local.host_id)
                     .collect();
-                return self.join(Some(*old), at_least, contacts, versions, clock, now);
+                return self.join(Some(*old), min_index, contacts, versions, clock, now);
             }
             (Origin::Join(seeds), _) => {
                 return self.join(None, 0, seeds.into(), versions, clock, now);
             }
-            (Origin::Found, Some(_)) => {
-                return Err(StartError {
-                    why: "this node has begun to join a cluster; name the seeds of that, or start with an empty workdir"
-                        .to_owned(),
-                });
+            (Origin::Create, Some(_)) => {
+                return Err(StartError::JoinInterrupted);
             }
-            (Origin::Found, None) => {
+            (Origin::Create, None) => {
                 let id = state_id(at, &mut self.rng);
                 let member = member(self.local.host_id)?;
-                OldGroup {
+                ResumedGroup {
                     id: GroupId(id.as_u128()),
                     state: GroupState::first(Members::of_voters([member])),
                     hosts: Hosts::from([(member, self.local.host_id)]),
                 }
             }
         };
-        self.go_on(old, newest, versions, clock, now)
+        self.resume(old, newest, versions, clock, now)
     }
 
-    fn go_on(
+    fn resume(
         self,
-        old: OldGroup,
+        old: ResumedGroup,
         newest: Option<Uuid>,
         versions: &Versions,
         mut clock: StateClock,
         now: WriteTime,
     ) -> Result<(Group0, Vec<Effect>), StartError> {
-        let OldGroup {
+        let ResumedGroup {
             id,
             mut state,
             hosts,
@@ -281,65 +278,53 @@ impl Start<'_> {
         if self.broken == Some(BrokenRule::StartsAgree) && newest.is_some() {
             frame.apply(&system::topology::set_version(&topology_key(), 1, at).try_into()?);
         }
-        if kept_group(self.system_cache)?.is_none() {
+        if stored_group(self.system_cache)?.is_none() {
             frame.write(group_rows(id, at))?;
         }
         // The tables have everything up to here: the log starts over.
-        let begin = (state.snapshot.index, state.snapshot.term);
-        frame.write(snapshot_rows(id, begin, begin.0, at))?;
+        let position = (state.snapshot.index, state.snapshot.term);
+        frame.write(snapshot_rows(id, position, position.0, at))?;
         frame.write(member_rows(id, &state.members, &hosts, at))?;
-        let mut log = KeptLog::after(begin.0, self.log_length);
+        let mut log = RetainedLog::after(position.0, self.log_retention);
         for entry in &state.entries {
             log.push(entry.index, entry_bytes(entry));
         }
         let members = state.members.clone();
         let mut driver = Driver::new(settings(self.frame_max), self.rng.fork("raft"));
-        let started = driver.start(id, member, state);
-        started.map_err(|error| StartError {
-            why: error.to_string(),
-        })?;
+        driver.start(id, member, state).map_err(FatalError::from)?;
         let state = load(Arc::new(frame.system_cache().clone()), self.local)?;
-        if let Some(why) = lacking(
-            &state.topology,
-            &versions.features.iter().map(ToString::to_string).collect(),
-        ) {
-            return Err(StartError { why });
-        }
-        let begin = Begin {
-            driver,
-            group: id,
-            versions: *versions,
-            next: Next {
-                applied: Applied {
-                    tables: state.spaces.keys().copied().collect(),
-                    dead: dead_spaces(&state)?,
-                    numbers: 0,
-                    state,
-                },
-                newest,
-                agreed: None,
-                given: None,
-            },
-            frame,
-            applied: begin.0,
-            members,
-            peers: Peers::new(hosts),
-            absent: None,
-            clock,
-            rng: self.rng,
-            log,
-            frame_max: self.frame_max,
-            schema_max: self.schema_max,
-            broken: self.broken,
+        check_supported(&state.topology.features, versions)?;
+        let applied = Applied {
+            tables: state.spaces.keys().copied().collect(),
+            dead: dead_spaces(&state)?,
+            spaces_used: 0,
+            state,
         };
-        Ok(Group0::begin(begin, now)?)
+        let first = Update::new(applied, newest);
+        Ok(Group0::start(
+            RaftGroup::new(driver, id, members, log),
+            StateMachine::new(
+                &first,
+                position.0,
+                frame,
+                self.frame_max,
+                clock,
+                *versions,
+                self.broken,
+            ),
+            Peers::new(hosts),
+            PendingChanges::new(self.rng, self.schema_max),
+            None,
+            first,
+            now,
+        )?)
     }
 
-    /// Begins without agreed tables: others have them.
+    /// Starts without group 0 tables, and waits for a snapshot.
     fn join(
         self,
-        old: Option<OldGroup>,
-        at_least: u64,
+        old: Option<ResumedGroup>,
+        min_index: u64,
         contacts: VecDeque<HostId>,
         versions: &Versions,
         mut clock: StateClock,
@@ -356,45 +341,44 @@ impl Start<'_> {
             bootstrapped,
             at,
         )?)?;
-        frame.write(mark_rows(at_least, at))?;
+        frame.write(incomplete_rows(min_index, at))?;
         let state = load(Arc::new(frame.system_cache().without_group0()), self.local)?;
         let (group, old, hosts) = match old {
-            Some(OldGroup { id, state, hosts }) => (id, Some(state), hosts),
-            None => (GroupId(0), None, Hosts::new()),
+            Some(ResumedGroup { id, state, hosts }) => (id, Some(state), hosts),
+            None => (NO_GROUP, None, Hosts::new()),
         };
-        let applied = old.as_ref().map_or(0, |old| old.applied);
-        let begin = Begin {
-            driver: Driver::new(settings(self.frame_max), self.rng.fork("raft")),
-            group,
-            versions: *versions,
-            next: Next {
-                applied: Applied {
-                    tables: state.spaces.keys().copied().collect(),
-                    dead: Vec::new(),
-                    numbers: 0,
-                    state,
-                },
-                newest: None,
-                agreed: None,
-                given: None,
-            },
-            frame,
-            applied,
-            members: Members::default(),
-            peers: Peers::new(hosts),
-            absent: Some(Absent {
-                old,
-                at_least: at_least.max(applied),
-                contacts,
-            }),
-            clock,
-            rng: self.rng,
-            log: KeptLog::after(applied, self.log_length),
-            frame_max: self.frame_max,
-            schema_max: self.schema_max,
-            broken: self.broken,
+        let index = old.as_ref().map_or(0, |old| old.applied);
+        let driver = Driver::new(settings(self.frame_max), self.rng.fork("raft"));
+        let log = RetainedLog::after(index, self.log_retention);
+        let applied = Applied {
+            tables: state.spaces.keys().copied().collect(),
+            dead: Vec::new(),
+            spaces_used: 0,
+            state,
         };
-        Ok(Group0::begin(begin, now)?)
+        let first = Update::new(applied, None);
+        let awaiting = AwaitingSnapshot {
+            old,
+            min_index: min_index.max(index),
+            contacts,
+        };
+        Ok(Group0::start(
+            RaftGroup::new(driver, group, Members::default(), log),
+            StateMachine::new(
+                &first,
+                index,
+                frame,
+                self.frame_max,
+                clock,
+                *versions,
+                self.broken,
+            ),
+            Peers::new(hosts),
+            PendingChanges::new(self.rng, self.schema_max),
+            Some(awaiting),
+            first,
+            now,
+        )?)
     }
 }
 

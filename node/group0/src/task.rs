@@ -1,74 +1,53 @@
-//! The owner of the agreed log, on the control task: does what [`Group0`] says, and tells it what came of it.
+//! The owner of group 0, on the control thread: carries out the effects of [`Group0`], and feeds it events.
 //!
-//! A frame is awaited on the spot: until it is durable this node says nothing to others, so one whose disk hangs loses its
-//! lead. Everything else that takes time goes on beside the rest.
+//! A frame is awaited inline: until it is durable this node sends nothing, so one whose disk is stalled loses the leadership.
+//! Everything else that takes time runs concurrently.
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cql_schema::SchemaChange;
 use cql_types::{HostId, Space, TableId};
-use node_cluster::{ClusterState, Drain, SystemTableCache, LocalNode, SpaceAssignment};
+use node_cluster::{ClusterState, Drain, LocalNode, SpaceAssignment, SystemTableCache};
 use node_env::{Deadline, Env, Point, Published};
-use node_local::{
-    LocalFrame, LocalStore, LocalStoreError, SpaceAllocator, StorageWriteError as WriteError,
-};
+use node_local::{LocalStore, SpaceAllocator};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Interval, MissedTickBehavior};
 
-use crate::change::{Asked, Asker, ChangeKind, ChangeOutcome, Group0Error};
-use crate::group::{Effect, Event, Group0};
+use crate::effect_runner::{
+    AFTER_PERSIST, BEFORE_PERSIST, EffectRunner, PendingEvent, SchemaListener,
+};
+use crate::error::{FatalError, Group0Error, StartError, StopCause};
+use crate::event::{Effect, Event};
+use crate::group::Group0;
 use crate::handle::{Group0Handle, Leader, Request};
-use crate::machine::DeadSpace;
 use crate::membership::{MembershipStore, Refusal};
 use crate::options::ChangeTimeouts;
-use crate::peers::DEAD_TICKS;
+use crate::peers::DOWN_TICKS;
+use crate::request::{ChangeKind, ChangeOutcome, ChangeRequest, Requester};
+use crate::time::TICK;
 use crate::versions::Versions;
 
-/// A frame that is not durable after this time never will be: the disk hangs, and the node with it.
-const SYNC_MAX: Duration = Duration::from_secs(120);
+/// The delay after the node has failed to update its row in the topology. Features wait for that.
+const UPDATE_NODE_RETRY: Duration = Duration::from_secs(60);
 
-/// After a dead space could not be given up.
-const DISCARD_AGAIN: Duration = Duration::from_secs(10);
-
-/// After the node could not tell its cluster what it is now. Features wait for that.
-const INTRODUCE_AGAIN: Duration = Duration::from_secs(60);
-
-/// The length of a tick of the agreed log.
-const TICK: Duration = Duration::from_millis(100);
-
-/// Messages that are taken together bring about so many bytes: what they bring is one frame.
+/// About the most bytes of messages in one event: what they bring is one frame.
 const MESSAGES_BYTES: usize = 4 << 20;
 
-/// A change can still be refused.
-const BEFORE_KEEP: Point = Point::new(
-    "group0_keep_before",
-    "before the frame of an agreed change is written; a failure refuses the change",
-);
-
-/// A change is durable, and nobody knows.
-const AFTER_KEEP: Point = Point::new(
-    "group0_keep_after",
-    "after the frame of an agreed change is durable, before its state is published; a failure ends the node",
-);
+/// The description of [`ChangeKind::UpdateNode`] in the history.
+pub(crate) const UPDATE_NODE: &str = "update node metadata";
 
 /// Named as the tests of other systems know it.
-const DEAD_AFTER: Point = Point::new(
+const DOWN_AFTER: Point = Point::new(
     "raft-group-registry-fd-threshold-in-ms",
-    "a member of group 0 counts as dead after a silence of `value` milliseconds",
+    "a member of group 0 is marked down after `value` milliseconds without a message",
 );
 
-/// Told of everything that an agreed change of the schema has changed, after its state was published.
-pub type SchemaListener = Box<dyn Fn(&[SchemaChange])>;
-
-/// The way to the other nodes of the cluster. Nothing that gets lost on it does harm.
-pub struct OtherNodes {
-    /// Members that let a new node in. Without any it founds a cluster; a node that belongs to one does not need them.
+/// The transport to the other nodes of the cluster. It may lose messages.
+pub struct PeerTransport {
+    /// Members that let a new node in. Without any it creates a cluster; a node that belongs to one does not need them.
     pub seeds: Vec<HostId>,
     /// Messages that came, each with the node that is known to have sent it.
     pub inbox: mpsc::Receiver<(HostId, Bytes)>,
@@ -79,7 +58,7 @@ pub struct OtherNodes {
 /// Sends a message to a node, or loses it.
 pub type Outbox = Box<dyn Fn(HostId, Bytes)>;
 
-impl OtherNodes {
+impl PeerTransport {
     /// For a node alone.
     #[must_use]
     pub fn none() -> Self {
@@ -92,23 +71,23 @@ impl OtherNodes {
     }
 }
 
-impl fmt::Debug for OtherNodes {
+impl fmt::Debug for PeerTransport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("OtherNodes")
+        f.debug_struct("PeerTransport")
             .field("seeds", &self.seeds)
             .finish_non_exhaustive()
     }
 }
 
-/// The agreed log's dependencies on its node.
+/// What group 0 needs from its node.
 pub struct Group0Deps {
-    /// The node's own tables, in the store.
+    /// The node's system tables, in the store.
     pub store: LocalStore,
     /// Their content, and what the program shows besides.
     pub system_cache: SystemTableCache,
-    /// Makes and kills spaces.
+    /// Creates and discards spaces.
     pub spaces: SpaceAllocator,
-    /// Clock, chance, and what ends the node when it cannot do what was agreed.
+    /// Clock, RNG, and the fail-stop for fatal errors.
     pub env: Env,
     /// This node's identity.
     pub local: Arc<LocalNode>,
@@ -116,120 +95,106 @@ pub struct Group0Deps {
     pub published: Arc<Published<ClusterState>>,
     /// The listener for schema changes.
     pub listener: SchemaListener,
-    /// The other nodes.
-    pub others: OtherNodes,
+    /// The transport to the other nodes.
+    pub transport: PeerTransport,
 }
 
-/// The resources used to carry out effects.
-pub(crate) struct Hands {
-    pub(crate) store: LocalStore,
-    pub(crate) spaces: SpaceAllocator,
-    pub(crate) env: Env,
-    pub(crate) published: Arc<Published<ClusterState>>,
-    pub(crate) leader: Published<Leader>,
-    /// Since when a frame is on its way to the disk, by the monotonic clock.
-    pub(crate) writing_since: Published<Option<Duration>>,
-    pub(crate) listener: SchemaListener,
-    /// Spaces to be given up, one at a time.
-    pub(crate) dead: VecDeque<DeadSpace>,
-}
-
-/// An event that takes its time.
-type Coming = Pin<Box<dyn Future<Output = Event>>>;
-
-/// Who waits for the answer to the change under way.
+/// Who waits for the response to the change in flight.
 #[derive(Debug)]
 enum Waiter {
-    /// Somebody on this node.
-    Asker(oneshot::Sender<Result<ChangeOutcome, Group0Error>>),
-    /// Nobody: the node says what it is now.
-    Introduction,
-    /// Nobody: tablets are spread over the shards of this start. The state before had this version.
-    Spreading(u64),
+    /// A caller on this node.
+    Caller(oneshot::Sender<Result<ChangeOutcome, Group0Error>>),
+    /// Nobody: it is [`StartupTask::UpdateNode`].
+    UpdateNode,
+    /// Nobody: it is [`StartupTask::BalanceShards`]. The state before had this version.
+    BalanceShards(u64),
 }
 
 /// Work left over from startup. Nobody waits for it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Chore {
-    Introduce,
-    SpreadTablets,
-    Nothing,
+pub(crate) enum StartupTask {
+    UpdateNode,
+    BalanceShards,
+    Done,
 }
 
-/// The agreed log and the queue that it serves.
+/// Group 0 and the queue that it serves.
 pub struct Group0Task {
     group0: Group0,
-    hands: Hands,
-    others: OtherNodes,
+    runner: EffectRunner,
+    transport: PeerTransport,
     requests: mpsc::Receiver<Request>,
     timeouts: Published<ChangeTimeouts>,
+    leader: Published<Leader>,
     versions: Versions,
-    /// Of the change under way.
+    /// Of the change in flight.
     waiter: Option<(Waiter, Deadline)>,
-    space: Option<Coming>,
-    room: Option<Coming>,
-    discarding: Option<Coming>,
+    space: Option<PendingEvent>,
+    capacity: Option<PendingEvent>,
+    discarding: Option<PendingEvent>,
     drain: Drain,
     /// What the drain said last.
     oldest_version: i64,
-    beat: Interval,
+    ticker: Interval,
     /// Whether messages can come.
     is_connected: bool,
     /// Whether the start is over.
     is_running: bool,
-    chore: Chore,
-    /// When an introduction that has failed is tried again.
-    introduce_at: Option<Deadline>,
+    startup_task: StartupTask,
+    /// When a failed [`StartupTask::UpdateNode`] is retried.
+    update_node_at: Option<Deadline>,
 }
 
 impl Group0Task {
     pub(crate) fn new(
         group0: Group0,
-        hands: Hands,
-        others: OtherNodes,
+        runner: EffectRunner,
+        transport: PeerTransport,
         requests: mpsc::Receiver<Request>,
         handle: &Group0Handle,
         versions: Versions,
     ) -> Self {
-        let mut beat = tokio::time::interval(TICK);
+        let mut ticker = tokio::time::interval(TICK);
         // Time that was lost to a disk is not made up for: the others would count as dead.
-        beat.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        ticker.set_missed_tick_behavior(MissedTickBehavior::Delay);
         Self {
             group0,
-            hands,
-            others,
+            runner,
+            transport,
             requests,
             timeouts: handle.timeouts().clone(),
+            leader: handle.leader_cell().clone(),
             drain: handle.drain().clone(),
             oldest_version: 0,
             versions,
             waiter: None,
             space: None,
-            room: None,
+            capacity: None,
             discarding: None,
-            beat,
+            ticker,
             is_connected: true,
             is_running: false,
-            chore: Chore::Nothing,
-            introduce_at: None,
+            startup_task: StartupTask::Done,
+            update_node_at: None,
         }
     }
 
-    /// Leaves something for when the node serves.
-    pub(crate) fn leave(&mut self, chore: Chore) {
-        self.chore = chore;
+    /// Defers a task until the node serves.
+    pub(crate) fn defer(&mut self, startup_task: StartupTask) {
+        self.startup_task = startup_task;
     }
 
     /// Whether this node takes part in its cluster.
     #[must_use]
     pub fn has_joined(&self) -> bool {
-        let state = self.hands.published.load();
+        let state = self.runner.published.load();
         state.topology.is_normal(state.local.host_id)
     }
 
-    /// Why the node has ended, if it has.
-    pub(crate) fn ended(&self) -> Option<String> {
-        self.hands.env.fail_stop.reason().map(str::to_owned)
+    /// Why the node has stopped, if it has.
+    pub(crate) fn stop_cause(&self) -> Option<StopCause> {
+        let reason = self.runner.env.fail_stop.reason()?;
+        Some(StopCause::FailStop(reason.to_owned()))
     }
 
     /// Whether other nodes have a say.
@@ -237,7 +202,7 @@ impl Group0Task {
         self.group0.has_peers()
     }
 
-    /// Works until this node takes part in its cluster: has all agreed tables, and all others know it. A node that was started
+    /// Works until this node takes part in its cluster: has all group 0 tables, and all others know it. A node that was started
     /// before has joined already.
     ///
     /// # Errors
@@ -245,132 +210,129 @@ impl Group0Task {
     ///
     /// # Cancel safety
     /// Safe: a node that is started again goes on to join.
-    pub async fn join(&mut self) -> Result<(), String> {
-        let patience = self.timeouts.load().change;
-        let (mut progress, mut deadline) = (self.group0.progress(), Deadline::after(patience));
+    pub async fn join(&mut self) -> Result<(), StartError> {
+        let timeout = self.timeouts.load().change;
+        let (mut progress, mut deadline) = (self.group0.progress(), Deadline::after(timeout));
         while !self.has_joined() {
             if progress != self.group0.progress() {
-                (progress, deadline) = (self.group0.progress(), Deadline::after(patience));
+                (progress, deadline) = (self.group0.progress(), Deadline::after(timeout));
             } else if deadline.has_passed() {
-                return Err(format!(
-                    "{}; start this node again when the others are back",
-                    self.group0.late("read_barrier")
-                ));
+                return Err(StartError::JoinTimeout(self.group0.timeout("read_barrier")));
             }
-            if let Some(why) = self.hands.env.fail_stop.reason() {
-                return Err(why.to_owned());
+            if let Some(cause) = self.stop_cause() {
+                return Err(StartError::Stopped(cause));
             }
-            self.work(false).await;
+            self.poll(false).await;
         }
         Ok(())
     }
 
-    /// Works until this node has all that was agreed on while it was away, or for so long: one that reaches no majority goes on
+    /// Works until this node has all that was committed while it was away, or for so long: one that reaches no majority goes on
     /// with what it has.
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn catch_up(&mut self, patience: Duration) {
+    pub async fn catch_up(&mut self, timeout: Duration) {
         if !self.has_peers() {
             return;
         }
-        let deadline = Deadline::after(patience);
-        let describe = "catch up after a start".to_owned();
-        if let Err(error) = self.change(ChangeKind::Barrier, describe, deadline).await {
-            tracing::warn!(%error, "this node may not know yet what the others have agreed on while it was away");
+        let deadline = Deadline::after(timeout);
+        let description = "catch up after startup".to_owned();
+        if let Err(error) = self
+            .change(ChangeKind::Barrier, description, deadline)
+            .await
+        {
+            tracing::warn!(%error, "failed to catch up with group 0; this node may be missing recent schema or topology changes");
         }
     }
 
     /// Serves changes until every handle is gone or the node has ended.
     ///
     /// # Cancel safety
-    /// A change under way may have been made.
+    /// A change in flight may have been made.
     pub async fn run(mut self) {
         self.is_running = true;
-        while !self.hands.env.fail_stop.is_ended() && self.work(true).await {}
-        tracing::debug!("the agreed log has no more users");
+        while !self.runner.env.fail_stop.is_ended() && self.poll(true).await {}
+        tracing::debug!("group 0 task stopped");
     }
 
     /// Makes a change, and returns when it is made.
     pub(crate) async fn change(
         &mut self,
-        wanted: ChangeKind,
+        kind: ChangeKind,
         description: String,
         deadline: Deadline,
     ) -> Result<ChangeOutcome, Group0Error> {
-        let (reply, mut answer) = oneshot::channel();
-        self.ask(wanted, description, Waiter::Asker(reply), deadline)
+        let (reply, mut response) = oneshot::channel();
+        self.request(kind, description, Waiter::Caller(reply), deadline)
             .await;
         loop {
-            match answer.try_recv() {
-                Ok(answer) => return answer,
+            match response.try_recv() {
+                Ok(response) => return response,
                 Err(oneshot::error::TryRecvError::Empty) => {}
-                Err(oneshot::error::TryRecvError::Closed) => return Err(self.unknown()),
+                Err(oneshot::error::TryRecvError::Closed) => return Err(self.outcome_unknown()),
             }
-            self.work(false).await;
+            self.poll(false).await;
         }
     }
 
-    fn unknown(&self) -> Group0Error {
-        let reason = self.hands.env.fail_stop.reason().unwrap_or("it stops");
-        Group0Error::Unknown {
-            why: reason.to_owned(),
-        }
+    fn outcome_unknown(&self) -> Group0Error {
+        Group0Error::OutcomeUnknown(self.stop_cause().unwrap_or(StopCause::Shutdown))
     }
 
-    async fn ask(
+    async fn request(
         &mut self,
-        wanted: ChangeKind,
+        kind: ChangeKind,
         description: String,
         waiter: Waiter,
         deadline: Deadline,
     ) {
         let ticks = deadline.remaining().as_millis() / TICK.as_millis();
-        let asked = Asked {
-            wanted,
+        let request = ChangeRequest {
+            kind,
             description,
-            at: self.hands.env.clock.request_time(),
-            asker: Asker::Owner,
-            patience: u64::try_from(ticks).unwrap_or(u64::MAX),
+            at: self.runner.env.clock.request_time(),
+            requester: Requester::Owner,
+            timeout_ticks: u64::try_from(ticks).unwrap_or(u64::MAX),
         };
         self.waiter = Some((waiter, deadline));
-        self.drive(Event::Ask(asked)).await;
+        self.drive(Event::Request(request)).await;
     }
 
     /// Waits for the next thing that happens, and does everything that follows from it; `false` if nobody can ask any more.
     ///
-    /// Before the node `serves` it takes no requests and gives up no space: old logs may still name one.
-    async fn work(&mut self, serves: bool) -> bool {
+    /// Before the node `serves` it takes no requests and discards no space: old logs may still name one.
+    async fn poll(&mut self, serves: bool) -> bool {
         if serves && self.discarding.is_none() {
-            let next = self.hands.dead.pop_front();
-            self.discarding = next.map(|dead| discard(self.hands.spaces.clone(), dead));
+            self.discarding = self.runner.discard_next();
         }
-        if self.chore == Chore::Nothing && self.introduce_at.take_if(|at| at.has_passed()).is_some()
+        if self.startup_task == StartupTask::Done
+            && self.update_node_at.take_if(|at| at.has_passed()).is_some()
         {
-            self.chore = Chore::Introduce;
+            self.startup_task = StartupTask::UpdateNode;
         }
         let is_free = serves && self.waiter.is_none();
         // Without a leader it would only keep others waiting.
-        let has_chore = self.chore != Chore::Nothing
-            && (!self.has_peers() || self.group0.leading_host() != HostId::default());
+        let has_startup_task = self.startup_task != StartupTask::Done
+            && (!self.has_peers() || self.group0.leader().is_some());
         let event = tokio::select! {
             biased;
-            event = coming(&mut self.discarding) => event,
-            event = coming(&mut self.space) => event,
-            event = coming(&mut self.room) => event,
+            event = wait_for(&mut self.discarding) => event,
+            event = wait_for(&mut self.space) => event,
+            event = wait_for(&mut self.capacity) => event,
             oldest = self.drain.wait_past(self.oldest_version), if self.group0.has_peers() => {
                 self.oldest_version = oldest;
                 Event::Drained(oldest)
             }
-            first = self.others.inbox.recv(), if self.is_connected => match first {
+            first = self.transport.inbox.recv(), if self.is_connected => match first {
                 Some(first) => Event::Received(self.messages(first)),
                 None => {
                     self.is_connected = false;
                     return true;
                 }
             },
-            _ = self.beat.tick(), if self.group0.has_peers() => {
-                self.group0.dead_ticks = self.injected_dead_ticks().unwrap_or(DEAD_TICKS);
+            _ = self.ticker.tick(), if self.group0.has_peers() => {
+                self.group0.set_down_ticks(self.injected_down_ticks().unwrap_or(DOWN_TICKS));
                 Event::Tick
             }
             request = self.requests.recv(), if is_free => {
@@ -381,8 +343,8 @@ impl Group0Task {
                 return false;
             },
             // Nobody who asks for something waits for it.
-            () = std::future::ready(()), if is_free && has_chore => {
-                self.take_up_chore().await;
+            () = std::future::ready(()), if is_free && has_startup_task => {
+                self.run_startup_task().await;
                 return true;
             }
         };
@@ -390,12 +352,12 @@ impl Group0Task {
         true
     }
 
-    fn injected_dead_ticks(&self) -> Option<u64> {
+    fn injected_down_ticks(&self) -> Option<u64> {
         let millis: u128 = self
-            .hands
+            .runner
             .env
             .injections
-            .enter(DEAD_AFTER)?
+            .enter(DOWN_AFTER)?
             .get("value")?
             .parse()
             .ok()?;
@@ -407,7 +369,7 @@ impl Group0Task {
         let mut bytes = first.1.len();
         let mut messages = vec![first];
         while bytes < MESSAGES_BYTES
-            && let Ok(message) = self.others.inbox.try_recv()
+            && let Ok(message) = self.transport.inbox.try_recv()
         {
             bytes += message.1.len();
             messages.push(message);
@@ -417,132 +379,131 @@ impl Group0Task {
 
     async fn serve(&mut self, request: Request) {
         let Request {
-            wanted,
+            kind,
             description,
             deadline,
-            begun,
+            started,
             reply,
         } = request;
         // The caller has given up, and was told that nothing will change.
-        if begun.send(()).is_ok() {
-            self.ask(wanted, description, Waiter::Asker(reply), deadline)
+        if started.send(()).is_ok() {
+            self.request(kind, description, Waiter::Caller(reply), deadline)
                 .await;
         }
     }
 
-    async fn take_up_chore(&mut self) {
+    async fn run_startup_task(&mut self) {
         let deadline = Deadline::after(self.timeouts.load().change);
-        let (wanted, describe, waiter) = match self.chore {
-            Chore::Introduce => {
-                let wanted = ChangeKind::Node(self.versions);
-                (wanted, "describe this node", Waiter::Introduction)
+        let (kind, description, waiter) = match self.startup_task {
+            StartupTask::UpdateNode => {
+                let kind = ChangeKind::UpdateNode(self.versions);
+                (kind, UPDATE_NODE, Waiter::UpdateNode)
             }
-            Chore::SpreadTablets => {
-                let waiter = Waiter::Spreading(self.hands.published.version());
-                let describe = "spread tablets over the shards of this start";
-                (ChangeKind::SpreadTablets, describe, waiter)
+            StartupTask::BalanceShards => {
+                let waiter = Waiter::BalanceShards(self.runner.published.version());
+                let description = "balance tablets over the current shards";
+                (ChangeKind::BalanceShards, description, waiter)
             }
-            Chore::Nothing => return,
+            StartupTask::Done => return,
         };
-        self.ask(wanted, describe.to_owned(), waiter, deadline)
+        self.request(kind, description.to_owned(), waiter, deadline)
             .await;
     }
 
-    fn answer(&mut self, answer: Result<ChangeOutcome, Group0Error>) {
+    fn respond(&mut self, response: Result<ChangeOutcome, Group0Error>) {
         let Some((waiter, _)) = self.waiter.take() else {
-            unreachable!("nobody has asked for what is answered")
+            unreachable!("a response without a request")
         };
-        match (waiter, answer) {
-            // Gone without a word: it is as if the answer had been lost.
-            (Waiter::Asker(reply), answer) => drop(reply.send(answer)),
+        match (waiter, response) {
+            // If the caller is gone, it is as if the response had been lost.
+            (Waiter::Caller(reply), response) => drop(reply.send(response)),
             // Once more, unless a leader will not have it: until then requests go to the address that it had.
-            (Waiter::Introduction, Err(Group0Error::Late { is_open, .. }))
-                if !is_open || self.group0.leading_host() == HostId::default() => {}
-            (Waiter::Introduction, answer) => {
-                if let Err(error) = answer {
-                    tracing::warn!(%error, "the cluster knows this node as it was before this start; it tries again");
-                    self.introduce_at = Some(Deadline::after(INTRODUCE_AGAIN));
+            (Waiter::UpdateNode, Err(Group0Error::Timeout { may_commit, .. }))
+                if !may_commit || self.group0.leader().is_none() => {}
+            (Waiter::UpdateNode, response) => {
+                if let Err(error) = response {
+                    tracing::warn!(%error, "failed to update the metadata of this node in the topology; retrying");
+                    self.update_node_at = Some(Deadline::after(UPDATE_NODE_RETRY));
                 }
-                self.chore = Chore::SpreadTablets;
+                self.startup_task = StartupTask::BalanceShards;
             }
-            (Waiter::Spreading(version), Ok(_)) => {
-                // One change spreads some tables.
-                if self.hands.published.version() == version {
-                    self.chore = Chore::Nothing;
+            (Waiter::BalanceShards(version), Ok(_)) => {
+                // One change balances some tables.
+                if self.runner.published.version() == version {
+                    self.startup_task = StartupTask::Done;
                 }
             }
-            (Waiter::Spreading(_), Err(error)) => {
-                tracing::warn!(%error, "some shards have less to do than others until the next start");
-                self.chore = Chore::Nothing;
+            (Waiter::BalanceShards(_), Err(error)) => {
+                tracing::warn!(%error, "failed to balance tablets; shards stay unbalanced until the next restart");
+                self.startup_task = StartupTask::Done;
             }
         }
     }
 
     /// Takes an event and everything that follows from it at once.
     async fn drive(&mut self, event: Event) {
-        let clock = &self.hands.env.clock;
-        self.group0.corrected = clock.is_floor_ahead().then(|| clock.newest_time());
+        let clock = &self.runner.env.clock;
+        self.group0
+            .set_corrected_time(clock.is_floor_ahead().then(|| clock.newest_time()));
         let now = clock.write_time();
         let effects = self.group0.step(event, now);
-        let leader = Some(self.group0.leading_host())
-            .filter(|host| *host != HostId::default())
-            .ok_or_else(|| self.group0.late("read_barrier"));
-        if leader != *self.hands.leader.load() {
-            self.hands.leader.publish(leader);
+        let leader = self
+            .group0
+            .leader()
+            .ok_or_else(|| self.group0.timeout("read_barrier"));
+        if leader != *self.leader.load() {
+            self.leader.publish(leader);
         }
-        self.carry_out(effects).await;
+        self.run_effects(effects).await;
     }
 
     /// Carries out effects and what follows from them.
-    pub(crate) async fn carry_out(&mut self, effects: Vec<Effect>) {
+    pub(crate) async fn run_effects(&mut self, effects: Vec<Effect>) {
         let mut effects = VecDeque::from(effects);
         while let Some(effect) = effects.pop_front() {
             match effect {
-                Effect::NeedSpace => {
-                    let (spaces, deadline) = (self.hands.spaces.clone(), self.deadline());
-                    self.space = Some(Box::pin(new_space(spaces, deadline)));
+                Effect::AllocateSpace => {
+                    self.space = Some(self.runner.allocate_space(self.deadline()))
                 }
-                Effect::MakeRoom { bytes } => {
-                    let (store, env) = (self.hands.store.store().clone(), self.hands.env.clone());
-                    let admitted = async move { store.admit(bytes).await };
-                    self.room = Some(Box::pin(room(admitted, env, self.deadline())));
+                Effect::WaitForCapacity { bytes } => {
+                    self.capacity = Some(self.runner.wait_for_capacity(bytes, self.deadline()));
                 }
-                Effect::Keep(frame) => match self.hands.keep(&frame).await {
+                Effect::Persist(frame) => match self.runner.persist(&frame).await {
                     Ok(()) => {
-                        let now = self.hands.env.clock.write_time();
-                        effects.extend(self.group0.step(Event::Kept, now));
+                        let now = self.runner.env.clock.write_time();
+                        effects.extend(self.group0.step(Event::Persisted, now));
                     }
-                    Err(why) => return self.end(why),
+                    Err(error) => return self.fail_stop(&error),
                 },
                 Effect::Publish { state, tables } => {
-                    self.hands.spaces.configure(&state, &tables);
-                    self.hands.published.publish(state);
+                    self.runner.spaces.configure(&state, &tables);
+                    self.runner.published.publish(state);
                 }
-                Effect::Tell(changes) => (self.hands.listener)(&changes),
-                Effect::Answer(result) => self.answer(result),
-                Effect::Discard(dead) => self.hands.dead.push_back(dead),
-                Effect::Send { to, message } => (self.others.outbox)(to, message),
-                Effect::End { why } if self.is_running => return self.end(why),
+                Effect::NotifyClients(changes) => (self.runner.listener)(&changes),
+                Effect::Respond(result) => self.respond(result),
+                Effect::Discard(dead) => self.runner.dead.push_back(dead),
+                Effect::Send { to, message } => (self.transport.outbox)(to, message),
+                Effect::Fatal(error) if self.is_running => return self.fail_stop(&error),
                 // It follows from the disk and from what the others say, so every start would end here.
-                Effect::End { why } => {
-                    self.hands.env.fail_stop.refuse(why);
-                    return self.answer_ended();
+                Effect::Fatal(error) => {
+                    self.runner.env.fail_stop.refuse(error);
+                    return self.respond_stopped();
                 }
-                Effect::OlderCopy { why } => {
-                    let mut store = MembershipStore::new(&self.hands.store, &self.hands.env);
+                Effect::StaleDataDirectory(regression) => {
+                    let mut store = MembershipStore::new(&self.runner.store, &self.runner.env);
                     store
                         .refuse(Refusal::OlderCopy {
-                            evidence: why,
+                            evidence: regression.to_string(),
                             count: 0,
                         })
                         .await;
-                    return self.answer_ended();
+                    return self.respond_stopped();
                 }
             }
         }
     }
 
-    /// By when something must be there for the change under way.
+    /// By when something must be there for the change in flight.
     fn deadline(&self) -> Deadline {
         match &self.waiter {
             Some((_, deadline)) => *deadline,
@@ -550,41 +511,41 @@ impl Group0Task {
         }
     }
 
-    fn end(&mut self, why: String) {
-        self.hands.env.fail_stop.end(why);
-        self.answer_ended();
+    fn fail_stop(&mut self, error: &FatalError) {
+        self.runner.env.fail_stop.end(error);
+        self.respond_stopped();
     }
 
-    fn answer_ended(&mut self) {
-        if let Some((Waiter::Asker(reply), _)) = self.waiter.take() {
-            drop(reply.send(Err(self.unknown())));
+    fn respond_stopped(&mut self) {
+        if let Some((Waiter::Caller(reply), _)) = self.waiter.take() {
+            drop(reply.send(Err(self.outcome_unknown())));
         }
     }
 
-    /// Tables in spaces that were given up. A state that names one is older than the end of its table: rows written there
+    /// Tables in spaces that were discarded. A state that names one is older than the end of its table: rows written there
     /// would vanish.
-    pub(crate) fn lost_ends(&self) -> Vec<TableId> {
-        let state = self.hands.published.load();
-        let is_dead = |place: &SpaceAssignment| self.hands.spaces.is_dead(place.space);
+    pub(crate) fn tables_in_dead_spaces(&self) -> Vec<TableId> {
+        let state = self.runner.published.load();
+        let is_dead = |place: &SpaceAssignment| self.runner.spaces.is_dead(place.space);
         let tables = state.spaces.iter();
-        let lost = tables.filter(|(_, places)| places.iter().any(is_dead));
+        let lost = tables.filter(|(_, ranges)| ranges.iter().any(is_dead));
         lost.map(|(table, _)| *table).collect()
     }
 
-    /// Spaces of tables that are gone, and that are still to be given up.
+    /// Spaces of tables that are gone, and that are still to be discarded.
     pub fn dead_spaces(&self) -> impl Iterator<Item = Space> {
-        self.hands.dead.iter().map(|dead| dead.space)
+        self.runner.dead.iter().map(|dead| dead.space)
     }
 
-    /// The node's own tables, for their upkeep.
+    /// The node's system tables, for their maintenance.
     #[must_use]
     pub fn store(&self) -> &LocalStore {
-        &self.hands.store
+        &self.runner.store
     }
 }
 
 /// The event, once it has come.
-async fn coming(slot: &mut Option<Coming>) -> Event {
+async fn wait_for(slot: &mut Option<PendingEvent>) -> Event {
     let event = match slot {
         Some(event) => event.await,
         None => std::future::pending().await,
@@ -593,74 +554,4 @@ async fn coming(slot: &mut Option<Coming>) -> Event {
     event
 }
 
-async fn new_space(spaces: SpaceAllocator, deadline: Deadline) -> Event {
-    match deadline.run(spaces.create()).await {
-        Ok(Ok(space)) => Event::Space(space),
-        Ok(Err(error)) => Event::Refused {
-            why: format!("there is no space for the table: {error}"),
-        },
-        Err(_) => Event::Refused {
-            why: "the storage made no space for the table in time; try again later".to_owned(),
-        },
-    }
-}
-
-async fn room(
-    admitted: impl Future<Output = Result<(), WriteError>>,
-    env: Env,
-    deadline: Deadline,
-) -> Event {
-    let made = deadline.run(admitted).await;
-    let why = match (made, env.injections.pass(BEFORE_KEEP).await) {
-        (Ok(Ok(())), Ok(())) => return Event::Room,
-        (Ok(Err(error)), _) => LocalStoreError::Rejected(error).to_string(),
-        (Err(_), _) => "the local log had no room in time; try again later".to_owned(),
-        (_, Err(injected)) => injected.to_string(),
-    };
-    Event::Refused { why }
-}
-
-impl Hands {
-    async fn write(&mut self, frame: &LocalFrame) -> Result<(), LocalStoreError> {
-        match self.store.write(frame).await {
-            // Nothing has changed. A start asks for no room before it applies what a former run has agreed on.
-            Err(LocalStoreError::Rejected(_)) => {
-                self.store.wait_for_capacity(frame.bytes()).await?;
-                self.store.write(frame).await
-            }
-            written => written,
-        }
-    }
-
-    /// Makes a frame durable. An error is the end of the node: the change may come back with the next start, so nothing may
-    /// be promised from here on.
-    async fn keep(&mut self, frame: &LocalFrame) -> Result<(), String> {
-        self.writing_since.publish(Some(self.env.clock.monotonic()));
-        let written = Deadline::after(SYNC_MAX).run(self.write(frame)).await;
-        let kept = match written {
-            Ok(Ok(())) => self.env.injections.pass(AFTER_KEEP).await,
-            Ok(Err(error)) => return Err(format!("an agreed change cannot be kept: {error}")),
-            Err(_) => {
-                let seconds = SYNC_MAX.as_secs();
-                return Err(format!(
-                    "an agreed change is not durable after {seconds} s: the disk of the commit log hangs"
-                ));
-            }
-        };
-        self.writing_since.publish(None);
-        kept.map_err(|injected| injected.to_string())
-    }
-}
-
-/// Gives up a dead space, however often it takes.
-fn discard(spaces: SpaceAllocator, dead: DeadSpace) -> Coming {
-    Box::pin(async move {
-        while let Err(error) = spaces.discard(dead.space).await {
-            tracing::warn!(space = dead.space.0, %error, "a dead space could not be given up; it is tried again");
-            tokio::time::sleep(DISCARD_AGAIN).await;
-        }
-        Event::Discarded(dead)
-    })
-}
-
-pub(crate) const POINTS: &[Point] = &[BEFORE_KEEP, AFTER_KEEP, DEAD_AFTER];
+pub(crate) const POINTS: &[Point] = &[BEFORE_PERSIST, AFTER_PERSIST, DOWN_AFTER];

@@ -1,7 +1,8 @@
-//! Several nodes that agree: stories that can be read, and seeds that nobody has thought of.
+//! Group 0 without I/O: scripts for one node, scenarios for several, and random faults from seeds.
 
-mod fire;
 mod messages;
-mod stories;
+mod random_faults;
+mod scenarios;
+mod scripts;
 mod upgrades;
 mod world;

@@ -164,7 +164,10 @@ impl Node {
         };
         let mut system_cache = SystemTableCache::default();
         let command = ReadCommand::all_of(table, everything, Seconds(0));
-        self.store.read_into(&mut system_cache, command).await.unwrap();
+        self.store
+            .read_into(&mut system_cache, command)
+            .await
+            .unwrap();
         let rows = system::scylla_local::scan(&system_cache).unwrap();
         let rows: BTreeMap<_, _> = rows
             .into_iter()

@@ -200,16 +200,16 @@ pub(crate) fn read_first(error: &ReadError, consistency: Consistency) -> ErrorBo
 /// As [`group0`]; clients know TRUNCATE that did not get through by a code of its own.
 pub(crate) fn truncate(error: &Group0Error, text: &str) -> ErrorBody {
     match error {
-        Group0Error::Refused { .. }
+        Group0Error::Rejected(_)
+        | Group0Error::QueueTimeout { .. }
         | Group0Error::Timeout { .. }
-        | Group0Error::Late { .. }
-        | Group0Error::Failed { .. }
-        | Group0Error::Unknown { .. } => {
+        | Group0Error::Internal(_)
+        | Group0Error::OutcomeUnknown(_) => {
             ErrorBody::new(ErrorKind::TruncateError, error.to_string())
         }
         Group0Error::Schema(_)
         | Group0Error::TooLarge { .. }
-        | Group0Error::NoMove { .. }
+        | Group0Error::InvalidMove(_)
         | Group0Error::Stopping => group0(error, text),
     }
 }
@@ -217,11 +217,11 @@ pub(crate) fn truncate(error: &Group0Error, text: &str) -> ErrorBody {
 pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
     let kind = match error {
         Group0Error::Schema(error) => return definition(error, text),
-        Group0Error::TooLarge { .. } | Group0Error::NoMove { .. } => ErrorKind::Invalid,
-        Group0Error::Refused { .. } | Group0Error::Timeout { .. } => ErrorKind::Overloaded,
-        Group0Error::Late { .. }
-        | Group0Error::Failed { .. }
-        | Group0Error::Unknown { .. }
+        Group0Error::TooLarge { .. } | Group0Error::InvalidMove(_) => ErrorKind::Invalid,
+        Group0Error::Rejected(_) | Group0Error::QueueTimeout { .. } => ErrorKind::Overloaded,
+        Group0Error::Timeout { .. }
+        | Group0Error::Internal(_)
+        | Group0Error::OutcomeUnknown(_)
         | Group0Error::Stopping => ErrorKind::ServerError,
     };
     ErrorBody::new(kind, error.to_string())

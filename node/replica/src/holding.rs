@@ -115,7 +115,9 @@ impl Holding {
     pub(crate) fn coming(&self, state: &ClusterState, place: ShardAddress) -> Vec<SpaceRange> {
         let mut coming = Vec::new();
         for (table, held) in &self.awaited {
-            let (Some(map), Some(places)) = (self.seen.get(*table), state.space_assignments(*table)) else {
+            let (Some(map), Some(places)) =
+                (self.seen.get(*table), state.space_assignments(*table))
+            else {
                 continue;
             };
             for (first, last) in place.gained(held.as_ref(), map) {

@@ -43,7 +43,7 @@ pub(crate) use clock_readings::clock_troubles;
 pub use error::BootError;
 pub(crate) use error::{BootContext, spawn_until_stopped};
 pub use identity::{PROGRAM, Program, VERSIONS};
-pub use liveness::{Phase, Report};
+pub use liveness::{Heartbeat, Phase};
 pub use options::{Identity, NodeOptions};
 pub use peers::Wire;
 pub use shards::{NodeShared, Shard, ShardSeed};
@@ -122,7 +122,10 @@ pub(crate) async fn boot_with(
         liveness.reports.clone(),
     );
     let clock_skews = liveness.clock_skews.clone();
-    spawn_until_stopped(&tasks, "liveness", liveness.watch())?;
+    spawn_until_stopped(&tasks, "liveness", async move {
+        let (send, monitor) = (liveness.send_heartbeats(), liveness.monitor_heartbeats());
+        tokio::join!(send, monitor, liveness.compare_clocks());
+    })?;
     let search = control.search();
     let finding = search.find_moved(options.config.clone(), env.clone(), down.clone());
     spawn_until_stopped(&tasks, "members that have moved", finding)?;

@@ -7,7 +7,7 @@ use node_config::{CommitlogSync, Config};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::Injections;
 use node_env::injection::{SETTINGS, read_settings};
-use node_group0::{ChangeTimeouts, Group0Options, LogLength};
+use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
 use node_query::{KeyLimits, QueryLimits, QueryOptions, ShardAwareness};
 use node_storage::{LogId, LogOptions, StorageOptions, SyncMode};
 
@@ -43,7 +43,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
                 change: millis(options.group0_raft_op_timeout_in_ms),
                 truncate: millis(options.truncate_request_timeout_in_ms),
             },
-            log_length: LogLength::default(),
+            log_retention: LogRetention::default(),
             // A definition takes about four times the bytes of its rows.
             schema_max: length_usize(config.memory().0 / 8),
         },

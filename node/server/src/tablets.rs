@@ -83,14 +83,14 @@ async fn in_time(
 pub(crate) fn not_agreed(error: Group0Error) -> OperatorError {
     let why = error.to_string();
     match error {
-        Group0Error::NoMove { .. } => OperatorError::Refused { why },
+        Group0Error::InvalidMove(_) => OperatorError::Refused { why },
         Group0Error::Stopping => OperatorError::Stopping,
         Group0Error::Schema(_)
         | Group0Error::TooLarge { .. }
-        | Group0Error::Refused { .. }
+        | Group0Error::Rejected(_)
+        | Group0Error::QueueTimeout { .. }
         | Group0Error::Timeout { .. }
-        | Group0Error::Late { .. }
-        | Group0Error::Failed { .. }
-        | Group0Error::Unknown { .. } => OperatorError::Failed { why },
+        | Group0Error::Internal(_)
+        | Group0Error::OutcomeUnknown(_) => OperatorError::Failed { why },
     }
 }

@@ -549,7 +549,10 @@ fn who_uses_up_the_memory_for_definitions_blocks_no_change_of_roles() {
         let mut bytes = 2_048;
         for number in 0.. {
             if let Err(error) = client.query(&statement(number, &"x".repeat(bytes))).await {
-                assert!(error.to_string().contains("all definitions"), "{error}");
+                assert!(
+                    error.to_string().contains("schema and roles would take"),
+                    "{error}"
+                );
                 if bytes == 0 {
                     return;
                 }

@@ -87,7 +87,7 @@ fn a_wiped_first_node_ends_and_stays_down_until_it_is_forced() {
         sleep(HEALING).await;
         let mut wiped = founder(&network, 1, 2);
         let why = refusal(&mut wiped).await;
-        assert!(why.contains("has founded a second cluster"), "{why}");
+        assert!(why.contains("has created a second cluster"), "{why}");
         assert_eq!(wiped.boot(1).await.err().unwrap().why, why);
         wiped.crash(None, Crash::Process, 1).await;
         force(&mut wiped, &why);
@@ -109,7 +109,7 @@ fn a_first_node_that_was_wiped_while_all_were_down_ends_when_they_are_back() {
         let mut wiped = kill(Member::start(1, wiped).await).await;
         let _second = Member::start(2, machines.remove(1)).await;
         let why = refusal(&mut wiped).await;
-        assert!(why.contains("has founded a second cluster"), "{why}");
+        assert!(why.contains("has created a second cluster"), "{why}");
     });
 }
 
@@ -344,7 +344,7 @@ fn a_node_that_died_while_it_joined_holds_nothing_back() {
             let state = members[0].node.shared.published.load();
             assert!(state.topology.features.contains("traces"));
             let why = refusal(&mut joiner).await;
-            assert!(why.contains("refused or removed before"), "{why}");
+            assert!(why.contains("rejected or removed earlier"), "{why}");
         });
     }
 }

@@ -14,7 +14,7 @@ use node_config::{Authenticator, Authorizer, Bytes, Config, Host, Machine, Seed,
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::spawn::RealSpawnOptions;
 use node_env::{Deadline, Env, TaskGroup};
-use node_group0::{ChangeTimeouts, Group0Options, LogLength};
+use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
 use node_query::{QueryLimits, QueryOptions};
 use node_rpc::TcpNetwork;
 use node_storage::{LogOptions, Storage, StorageOptions, SyncMode};
@@ -295,7 +295,7 @@ fn options(folder: &Path, address: IpAddr, storage_port: u16) -> Outcome<NodeOpt
                 truncate: Duration::from_secs(60),
             },
             schema_max: usize::MAX,
-            log_length: LogLength::default(),
+            log_retention: LogRetention::default(),
         },
         coordinator: CoordinatorOptions {
             write_timeout: Duration::from_secs(60),

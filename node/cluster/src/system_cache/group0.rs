@@ -11,7 +11,7 @@ use cql_mutation::{
 use cql_types::{PartitionKey, TableId, WriteTime};
 use system_tables::{AnyTable, catalog};
 
-use super::{CachedPartition, SystemTableCache, PartitionPosition, row_bytes};
+use super::{CachedPartition, PartitionPosition, SystemTableCache, row_bytes};
 use crate::system_keyspaces::{EARLIEST, group0_tables};
 
 /// About so many bytes of rows are in one mutation of a difference.
@@ -38,7 +38,8 @@ impl SystemTableCache {
         let tables = group0_tables().filter_map(|table| {
             let mut rows = self.tables.get(&table.id())?.clone();
             let partitions = self.partitions(table.id());
-            let unwanted = partitions.filter(|(_, partition)| !is_wanted(partition.is_system_keyspace()));
+            let unwanted =
+                partitions.filter(|(_, partition)| !is_wanted(partition.is_system_keyspace()));
             for (place, _) in unwanted {
                 rows.remove_mut(place);
             }

@@ -69,7 +69,10 @@ impl Coordinator {
         let (mut command, mut reach) = (command.clone(), 1_u64);
         let mut stats = ReadStats::default();
         let narrowing = Narrowing::new(command.page.row_bytes.min(PART_BYTES_MAX));
-        let first = self.state().feature_enabled(FEATURE).then(|| Arc::new(narrowing));
+        let first = self
+            .state()
+            .feature_enabled(FEATURE)
+            .then(|| Arc::new(narrowing));
         command.narrowing.clone_from(&first);
         loop {
             let round = self.compare(&mut read, &command, reach).await?;

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use goldenscript::{Context, Runner};
 use node_env::{Rng, SeededRng};
 use node_raft::GroupId;
+use node_topology::JoinRequest;
 use serde_bytes::ByteBuf;
 
-use crate::join::JoinRequest;
-use crate::message::{Body, Message, Part, Pull, Refused, Status};
+use crate::message::{Body, Message, Rejected, SnapshotChunk, SnapshotRequest, Status};
 
 fn samples() -> Vec<Message> {
     let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
@@ -21,15 +21,15 @@ fn samples() -> Vec<Message> {
             state: 1 << 100,
             digest: 2,
         }),
-        Body::Pull(Pull {
-            pull: 5,
-            question: 6,
-            at_least: 7,
+        Body::SnapshotRequest(SnapshotRequest {
+            transfer: 5,
+            sequence: 6,
+            min_index: 7,
             read: ByteBuf::from(*b"read"),
         }),
-        Body::Part(Part {
-            pull: 5,
-            question: 6,
+        Body::SnapshotChunk(SnapshotChunk {
+            transfer: 5,
+            sequence: 6,
             index: 8,
             term: 9,
             members: ByteBuf::from(*b"members"),
@@ -51,8 +51,8 @@ fn samples() -> Vec<Message> {
             clock: 13,
         }),
         Body::Admitted,
-        Body::Refused(Refused {
-            why: "no".to_owned(),
+        Body::Rejected(Rejected {
+            reason: "no".to_owned(),
         }),
     ];
     let messages = bodies.map(|body| Message {
@@ -104,7 +104,7 @@ fn messages_have_these_bytes() {
 
 /// A peer may send anything.
 #[test]
-fn damaged_messages_are_refused_or_read() {
+fn corrupt_messages_are_rejected_or_read() {
     let mut rng = SeededRng::new(1);
     for message in samples() {
         let whole = message.encode();

@@ -7,12 +7,13 @@ use node_cluster::{ClusterState, topology_key};
 use rstest::rstest;
 use system_tables::{AgreedRows, system};
 
+use super::scripts::{add_field, create_keyspace, create_table, create_type};
 use super::world::{Fate, World, host};
-use crate::change::{ChangeKind, Group0Error};
 use crate::command::{Command, Format};
+use crate::error::Group0Error;
 use crate::features::{COMMAND_FORMAT_2, require};
-use crate::history;
-use crate::scripts::{add_field, create_keyspace, create_table, create_type};
+use crate::request::ChangeKind;
+use crate::rows::history;
 
 const OLD: &[&str] = &["one"];
 const NEW: &[&str] = &["added_fields", COMMAND_FORMAT_2, "one"];
@@ -120,7 +121,7 @@ fn features_and_format_2_come_with_the_last_upgrade() {
         assert_eq!(world.commands(1).pop().unwrap().format, Format::One);
         restart(&mut world, id, NEW);
     }
-    assert_eq!(require("added_fields", state(&world, 1)), Ok(()));
+    require("added_fields", state(&world, 1)).unwrap();
     // The command that enables them.
     assert_eq!(world.commands(1).pop().unwrap().format, Format::Two);
 }
@@ -199,7 +200,9 @@ fn foreign_command(newest: Uuid, unknown: &str) -> Vec<u8> {
 #[case("value", "marker")]
 fn a_command_that_a_node_cannot_read_stops_it(#[case] unknown: &str, #[case] said: &str) {
     let mut world = cluster(&[NEW]);
-    let newest = history::newest(&state(&world, 1).system_cache).unwrap().unwrap();
+    let newest = history::newest(&state(&world, 1).system_cache)
+        .unwrap()
+        .unwrap();
     let group0 = world.nodes.get_mut(&1).unwrap().group0.as_mut().unwrap();
     group0.add_command(foreign_command(newest, unknown).into());
     world.ask(1, ChangeKind::Barrier, 60).unwrap();

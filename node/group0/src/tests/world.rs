@@ -10,21 +10,23 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cql_schema::Change;
 use cql_types::{HostId, Space, Uuid, WriteTime, timeuuid_micros};
-use node_cluster::{ClusterState, SystemTableCache, LocalNode};
+use node_cluster::{ClusterState, LocalNode, SystemTableCache};
 use node_env::{BrokenRule, Rng, SeededRng};
 use node_local::LocalFrame;
 use node_raft::Role;
 use system_tables::system;
 
-use crate::change::{Asked, Asker, ChangeKind, Group0Error};
+use super::scripts::VERSIONS;
 use crate::command::Command;
-use crate::group::{Effect, Event, Group0};
-use crate::history;
-use crate::marks::{kept_group, missing};
-use crate::options::LogLength;
-use crate::raft_rows::{KeptGroup, committed_terms};
-use crate::scripts::VERSIONS;
-use crate::start::{OldGroup, Origin, Start};
+use crate::error::{Group0Error, Rejection};
+use crate::event::{Effect, Event};
+use crate::group::Group0;
+use crate::options::LogRetention;
+use crate::request::{ChangeKind, ChangeRequest, Requester};
+use crate::rows::history;
+use crate::rows::markers::{required_snapshot_index, stored_group};
+use crate::rows::raft::{StoredGroup, committed_terms};
+use crate::start::{Origin, ResumedGroup, Start};
 use crate::versions::Versions;
 
 /// Steps in a tick.
@@ -34,7 +36,7 @@ pub(super) const TICK: u64 = 10;
 #[derive(Clone, Default)]
 pub(super) struct Disk {
     system_cache: SystemTableCache,
-    /// The same with the columns that no image has.
+    /// The same with the columns that no cache has.
     stored: SystemTableCache,
 }
 
@@ -89,7 +91,7 @@ pub(super) struct World {
     pub(super) loss: u64,
     pub(super) delay: u64,
     pub(super) sync_time: u64,
-    /// One in so many wishes for room or a number is refused; 0 for none.
+    /// One in so many wishes for room or a number is rejected; 0 for none.
     pub(super) refusals: u64,
     pub(super) frame_max: usize,
     pub(super) log_entries: u64,
@@ -98,7 +100,7 @@ pub(super) struct World {
     pub(super) seed_node: Option<u64>,
     /// The features of nodes from their next start on, if they are not the usual ones.
     pub(super) features: BTreeMap<u64, &'static [&'static str]>,
-    /// The digest of the agreed tables in each state.
+    /// The digest of the group 0 tables in each state.
     digests: BTreeMap<Uuid, u128>,
     leaders: BTreeMap<u64, u64>,
     /// The term of each committed entry, by its index.
@@ -178,14 +180,16 @@ impl World {
         let others = self.nodes.keys().copied().filter(is_seed);
         let seeds = others.map(host).collect();
         let disk = self.nodes[&id].disk.clone();
-        let origin = match kept_group(&disk.system_cache).unwrap() {
-            None if id == 1 => Origin::Found,
+        let origin = match stored_group(&disk.system_cache).unwrap() {
+            None if id == 1 => Origin::Create,
             None => Origin::Join(seeds),
             Some(group) => {
-                let kept = KeptGroup::find(&disk.system_cache, group).unwrap().unwrap();
+                let kept = StoredGroup::find(&disk.system_cache, group)
+                    .unwrap()
+                    .unwrap();
                 let hosts = kept.hosts.clone();
                 let state = kept.state(&disk.stored).unwrap();
-                Origin::Old(Box::new(OldGroup {
+                Origin::Resume(Box::new(ResumedGroup {
                     id: group,
                     state,
                     hosts,
@@ -208,10 +212,10 @@ impl World {
                 ignore_msb: 12,
             }),
             rng: SeededRng::new(self.rng.next_u64()),
-            log_length: LogLength {
+            log_retention: LogRetention {
                 snapshot_entries: self.log_entries,
                 trailing_entries: self.log_entries / 4,
-                ..LogLength::default()
+                ..LogRetention::default()
             },
             frame_max: self.frame_max,
             schema_max: usize::MAX,
@@ -238,19 +242,19 @@ impl World {
 
     /// A node alone says what it is at every start. With the first one it founds the cluster.
     pub(super) fn introduce(&mut self, id: u64) {
-        let asked = Asked {
-            wanted: ChangeKind::Node(self.versions(id)),
+        let asked = ChangeRequest {
+            kind: ChangeKind::UpdateNode(self.versions(id)),
             description: "describe this node".to_owned(),
             at: self.clock(id),
-            asker: Asker::Cluster,
-            patience: u64::MAX,
+            requester: Requester::Coordinator,
+            timeout_ticks: u64::MAX,
         };
         let at = self.now;
         self.nodes
             .get_mut(&id)
             .unwrap()
             .coming
-            .push((at, Event::Ask(asked)));
+            .push((at, Event::Request(asked)));
     }
 
     /// Ends a node at once. What is on its way to the disk may be there, or not.
@@ -285,9 +289,11 @@ impl World {
         commands.collect()
     }
 
-    /// Whether the agreed tables on the disk of a node are half written.
+    /// Whether the group 0 tables on the disk of a node are half written.
     pub(super) fn is_halfway(&self, id: u64) -> bool {
-        missing(&self.nodes[&id].disk.system_cache).unwrap().is_some()
+        required_snapshot_index(&self.nodes[&id].disk.system_cache)
+            .unwrap()
+            .is_some()
     }
 
     pub(super) fn up(&self) -> Vec<u64> {
@@ -296,7 +302,7 @@ impl World {
     }
 
     /// Asks a node for a change, if it is up and free; returns its place in the list of fates.
-    pub(super) fn ask(&mut self, id: u64, wanted: ChangeKind, seconds: u64) -> Option<usize> {
+    pub(super) fn ask(&mut self, id: u64, kind: ChangeKind, seconds: u64) -> Option<usize> {
         let at = self.clock(id).0;
         let now = self.now;
         let node = self.nodes.get_mut(&id).unwrap();
@@ -306,14 +312,14 @@ impl World {
         let place = self.fates.len();
         self.fates.push(Fate::Open);
         node.asked = Some(place);
-        let asked = Asked {
-            wanted,
+        let asked = ChangeRequest {
+            kind,
             description: "a change".to_owned(),
             at: WriteTime(at),
-            asker: Asker::Owner,
-            patience: seconds * 10,
+            requester: Requester::Owner,
+            timeout_ticks: seconds * 10,
         };
-        node.coming.push((now, Event::Ask(asked)));
+        node.coming.push((now, Event::Request(asked)));
         Some(place)
     }
 
@@ -340,21 +346,22 @@ impl World {
         for effect in effects {
             let soon = self.now + self.rng.below(3);
             match effect {
-                Effect::NeedSpace | Effect::MakeRoom { .. } if self.refuses() => {
-                    let why = "the disk is full".to_owned();
+                Effect::AllocateSpace | Effect::WaitForCapacity { .. } if self.refuses() => {
                     let node = self.nodes.get_mut(&id).unwrap();
-                    node.coming.push((soon, Event::Refused { why }));
+                    node.coming
+                        .push((soon, Event::Rejected(Rejection::CommitLogTimeout)));
                 }
-                Effect::NeedSpace => {
+                Effect::AllocateSpace => {
                     let node = self.nodes.get_mut(&id).unwrap();
                     node.spaces += 1;
-                    node.coming.push((soon, Event::Space(Space(node.spaces))));
+                    node.coming
+                        .push((soon, Event::SpaceAllocated(Space(node.spaces))));
                 }
-                Effect::MakeRoom { .. } => {
+                Effect::WaitForCapacity { .. } => {
                     let node = self.nodes.get_mut(&id).unwrap();
-                    node.coming.push((soon, Event::Room));
+                    node.coming.push((soon, Event::CapacityAvailable));
                 }
-                Effect::Keep(frame) => {
+                Effect::Persist(frame) => {
                     let there = self.now + 1 + self.rng.below(self.sync_time);
                     let node = self.nodes.get_mut(&id).unwrap();
                     assert!(node.keeping.is_none(), "two frames at once");
@@ -363,11 +370,11 @@ impl World {
                 Effect::Publish { state, .. } => {
                     // Loading everything takes long.
                     if state.version.is_multiple_of(7) {
-                        crate::scripts::check(&state);
+                        super::scripts::check(&state);
                     }
                     self.published(id, state);
                 }
-                Effect::Tell(changes) => {
+                Effect::NotifyClients(changes) => {
                     for change in changes {
                         let (kind, target) = (change.change.as_str(), change.target.as_str());
                         let name = change.name.as_deref().unwrap_or("");
@@ -375,20 +382,22 @@ impl World {
                         self.told.push(line.trim_end().to_owned());
                     }
                 }
-                Effect::Answer(answer) => self.answered(id, answer.map(drop)),
+                Effect::Respond(answer) => self.answered(id, answer.map(drop)),
                 Effect::Discard(dead) => {
                     let node = self.nodes.get_mut(&id).unwrap();
                     node.coming.push((soon, Event::Discarded(dead)));
                 }
                 Effect::Send { to, message } => self.send(id, number(to), &message),
-                Effect::End { why } | Effect::OlderCopy { why } => {
-                    self.told.push(format!("{id} ends: {why}"));
-                    self.crash(id, u64::MAX / 2);
-                    self.ended.insert(id, why);
-                    return;
-                }
+                Effect::Fatal(error) => return self.stop(id, error.to_string()),
+                Effect::StaleDataDirectory(error) => return self.stop(id, error.to_string()),
             }
         }
+    }
+
+    fn stop(&mut self, id: u64, reason: String) {
+        self.told.push(format!("{id} ends: {reason}"));
+        self.crash(id, u64::MAX / 2);
+        self.ended.insert(id, reason);
     }
 
     fn answered(&mut self, id: u64, answer: Result<(), Group0Error>) {
@@ -400,9 +409,12 @@ impl World {
         self.told.push(format!("{id} answers: {text}"));
         self.fates[place] = match answer {
             Ok(()) => Fate::Done,
-            Err(Group0Error::Late { is_open: true, .. } | Group0Error::Unknown { .. }) => {
-                Fate::Open
-            }
+            Err(
+                Group0Error::Timeout {
+                    may_commit: true, ..
+                }
+                | Group0Error::OutcomeUnknown(_),
+            ) => Fate::Open,
             Err(error) => Fate::Refused(error.to_string()),
         };
     }
@@ -483,7 +495,7 @@ impl World {
             }
             let (_, frame) = node.keeping.take()?;
             node.disk.write(&frame);
-            return Some(Event::Kept);
+            return Some(Event::Persisted);
         }
         if let Some(place) = node.coming.iter().position(|(at, _)| *at <= now) {
             return Some(node.coming.remove(place).1);

@@ -46,8 +46,10 @@ impl<'s> DdlLog<'s> {
             Ok(outcome) if self.is_schema_change && outcome.done.is_none() => self.outcome = None,
             Ok(_) => self.outcome = Some("applied"),
             Err(
-                Group0Error::Late { is_open: true, .. }
-                | Group0Error::Unknown { .. }
+                Group0Error::Timeout {
+                    may_commit: true, ..
+                }
+                | Group0Error::OutcomeUnknown(_)
                 | Group0Error::Stopping,
             ) => {}
             Err(_) => self.outcome = None,

@@ -7,7 +7,7 @@ use cql_protocol::Event;
 use node_cluster::{ClusterState, LocalNode};
 use node_env::{Env, Point, Published};
 use node_group0::{
-    Group0Deps, Group0Handle, Group0Options, Group0Task, OtherNodes, SchemaListener, Versions,
+    Group0Deps, Group0Handle, Group0Options, Group0Task, PeerTransport, SchemaListener, Versions,
 };
 use node_local::SpaceAllocator;
 use node_query::Events;
@@ -31,20 +31,20 @@ pub(super) async fn agree(
     env: &Env,
     opened: Opened,
     published: Arc<Published<ClusterState>>,
-    others: OtherNodes,
+    others: PeerTransport,
     versions: &Versions,
     options: Group0Options,
     shards: Vec<mpsc::Sender<Events>>,
 ) -> Result<AgreedLog, BootError> {
     let parts = Group0Deps {
         store: opened.store,
-        image: opened.image,
+        system_cache: opened.image,
         spaces: SpaceAllocator::new(opened.storage),
         env: env.clone(),
         local: Arc::clone(&published.load().local),
         published: Arc::clone(&published),
         listener: tell(shards),
-        others,
+        transport: others,
     };
     let (mut running, handle) = node_group0::start(parts, versions, options)
         .await

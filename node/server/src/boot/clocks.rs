@@ -65,14 +65,14 @@ impl Liveness {
 
     async fn read_clock(&self, host: HostId) -> Option<PeerClock> {
         let phase = Some(*self.phase.load()).filter(|phase| *phase != Phase::Stopping)?;
-        let report = self.report(&self.published.load(), phase);
+        let heartbeat = self.heartbeat(&self.published.load(), phase);
         let (peer, asked) = (self.places.peer(host)?, self.clock.monotonic());
         let call = self
             .peers
-            .call(peer, &verb::ALIVE, &report, Deadline::after(TIMEOUT));
+            .call(peer, &verb::ALIVE, &heartbeat, Deadline::after(TIMEOUT));
         let response = call.await.ok()?;
         if response.is_empty() {
-            return self.heard.hellos.reading(host);
+            return self.heartbeats.hellos.reading(host);
         }
         read_time(&response, asked, self.clock.monotonic())
     }

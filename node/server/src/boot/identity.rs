@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cql_protocol::Version;
-use node_cluster::{StoredIdentity, SystemTableCache, LocalNode};
+use node_cluster::{LocalNode, StoredIdentity, SystemTableCache};
 use node_env::Env;
 use node_group0::Versions;
 

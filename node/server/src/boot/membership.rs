@@ -19,7 +19,7 @@ use node_rpc::{Endpoint, Generation, MistakenCall};
 use tokio::sync::Notify;
 
 use super::error::{BootContext as _, BootError};
-use super::liveness::{Liveness, Phase, Report};
+use super::liveness::{Heartbeat, Liveness, Phase};
 use super::open::Opened;
 use super::options::NodeOptions;
 
@@ -132,7 +132,7 @@ struct Recorder {
     endpoint: Endpoint,
     published: Arc<Published<ClusterState>>,
     phase: Published<Phase>,
-    reports: Published<BTreeMap<HostId, Report>>,
+    reports: Published<BTreeMap<HostId, Heartbeat>>,
     has_advanced: Rc<Notify>,
     unsaved: BTreeMap<HostId, Generation>,
 }
@@ -169,7 +169,7 @@ impl Recorder {
     }
 
     /// Returns whether a peer has started or stops. Other generations wait for this node's next one, and share its sync.
-    fn hear(&mut self, reports: &BTreeMap<HostId, Report>) -> bool {
+    fn hear(&mut self, reports: &BTreeMap<HostId, Heartbeat>) -> bool {
         let (membership, mut is_urgent) = (self.endpoint.membership(), false);
         for (host, report) in reports {
             let known = membership.remembered(*host);

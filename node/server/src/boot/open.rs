@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use backend::Factory;
-use node_cluster::{SystemTableCache, system_keyspace_rows, stored_tables, missing_option_defaults};
+use node_cluster::{
+    SystemTableCache, missing_option_defaults, stored_tables, system_keyspace_rows,
+};
 use node_env::{Env, TaskGroup};
 use node_local::{LocalStore, LocalTable};
 use node_storage::{Storage, StorageOptions};

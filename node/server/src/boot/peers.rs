@@ -17,7 +17,7 @@ use cql_types::{HostId, ShardId, length_usize};
 use node_cluster::{ClusterState, LocalNode};
 use node_config::{InternodeCompression, ServerEncryption};
 use node_env::{Env, Published, Rng as _, TaskGroup};
-use node_group0::{Discovery, OtherNodes, Outbox, Versions};
+use node_group0::{Discovery, Outbox, PeerTransport, Versions};
 use node_query::Events;
 use node_rpc::{
     Arrival, Endpoint, Handlers, Hello, LinkOptions, Listener, Network, Peers, Reply, Threads,
@@ -30,7 +30,7 @@ use tokio::sync::mpsc;
 use super::agree::check_not_ended;
 use super::clock_readings::tell_time;
 use super::error::{BootContext as _, BootError, spawn_until_stopped};
-use super::liveness::{Heard, Liveness, Phase};
+use super::liveness::{Heartbeats, Liveness, Phase};
 use super::open::Opened;
 use super::options::NodeOptions;
 use super::places::{Places, Search};
@@ -150,7 +150,7 @@ pub(super) struct Control {
     endpoint: Endpoint,
     peers: Rc<Peers>,
     places: Rc<Places>,
-    heard: Rc<Heard>,
+    heartbeats: Rc<Heartbeats>,
     discovery: Rc<RefCell<Discovery>>,
     inbox: mpsc::Receiver<(HostId, Bytes)>,
 }
@@ -179,13 +179,16 @@ impl Control {
         let (messages, inbox) = mpsc::channel(MESSAGES_MAX);
         let (noted, known) = (Rc::clone(&places), Rc::clone(&places));
         let asked = Rc::clone(&discovery);
-        let heard = Rc::new(Heard::default());
-        let (listening, clock) = (Rc::clone(&heard), Arc::clone(&env.clock));
+        let heartbeats = Rc::new(Heartbeats::default());
+        let (listening, clock) = (Rc::clone(&heartbeats), Arc::clone(&env.clock));
         let greeted = {
-            let (heard, states, clock) =
-                (Rc::clone(&heard), Arc::clone(published), Arc::clone(&clock));
+            let (heartbeats, states, clock) = (
+                Rc::clone(&heartbeats),
+                Arc::clone(published),
+                Arc::clone(&clock),
+            );
             move |hello: &Hello| {
-                heard
+                heartbeats
                     .hellos
                     .note(hello, &states.load().topology, clock.monotonic())
             }
@@ -202,7 +205,7 @@ impl Control {
             })
             .with(&verb::ALIVE, move |says| {
                 let (host, now) = (says.from.host_id, clock.monotonic());
-                let noted = listening.note(host, &says.body, now);
+                let noted = listening.record(host, &says.body, now);
                 greeted(&says.from);
                 Reply::Now(noted.map(|()| tell_time(&clock)))
             })
@@ -211,7 +214,9 @@ impl Control {
                 let state = known.published.load();
                 let is_member = state.topology.is_normal(local.host_id);
                 let from = question.from.address;
-                let answer = asked.borrow_mut().answer(from, &question.body, is_member);
+                let answer = asked
+                    .borrow_mut()
+                    .handle_request(from, &question.body, is_member);
                 Reply::Now(answer.map(Bytes::from).map_err(|bad| bad.to_string()))
             });
         let (control, arrivals) = mpsc::channel(ARRIVALS_MAX);
@@ -226,7 +231,7 @@ impl Control {
             endpoint: endpoint.clone(),
             peers: Rc::new(Peers::new(endpoint.clone(), ShardId(0))),
             places,
-            heard,
+            heartbeats,
             discovery,
             inbox,
         })
@@ -235,7 +240,7 @@ impl Control {
     /// Takes up the membership of a node that had a cluster before this start, unless its peers refuse it.
     pub(super) async fn resume(&self, env: &Env, opened: &Opened) -> Result<(), BootError> {
         // Before anybody is answered: a slow disk may keep the first state away while a new node asks all that it knows.
-        self.discovery.borrow_mut().belong();
+        self.discovery.borrow_mut().mark_member();
         let greeted = self.search().greet_members(opened).await;
         greeted.doing("find the cluster")?;
         if self.endpoint.membership().lost_generation().is_some() {
@@ -264,7 +269,7 @@ impl Control {
         Liveness {
             endpoint: self.endpoint.clone(),
             has_advanced: Rc::default(),
-            heard: Rc::clone(&self.heard),
+            heartbeats: Rc::clone(&self.heartbeats),
             peers: Rc::clone(&self.peers),
             places: Rc::clone(&self.places),
             clock: Arc::clone(&env.clock),
@@ -280,7 +285,7 @@ impl Control {
     }
 
     /// The way of the agreed log to the other nodes.
-    pub(super) fn into_others(self, seed: Option<HostId>) -> OtherNodes {
+    pub(super) fn into_others(self, seed: Option<HostId>) -> PeerTransport {
         let Self {
             peers,
             places,
@@ -291,7 +296,7 @@ impl Control {
             Some(peer) => peers.notify(peer, &verb::GROUP0, &message),
             None => tracing::debug!(%to, "nobody knows where a node is"),
         });
-        OtherNodes {
+        PeerTransport {
             seeds: Vec::from_iter(seed),
             inbox,
             outbox,

@@ -58,7 +58,10 @@ impl Places {
 
     pub(super) fn note(&self, hello: &Hello) {
         let mut said = self.said.borrow_mut();
-        self.published.load().topology.evict_unknown_peers(&mut said);
+        self.published
+            .load()
+            .topology
+            .evict_unknown_peers(&mut said);
         said.insert(hello.host_id, hello.address);
     }
 }
@@ -92,7 +95,7 @@ impl Search {
             let unknown_names = self.learn_seeds(config, env).await;
             self.ask_all().await;
             let mut frame = LocalFrame::on(&opened.image);
-            for (host, address) in self.discovery.borrow().places() {
+            for (host, address) in self.discovery.borrow().addresses() {
                 let row = discovery::Row {
                     ip_addr: address.ip(),
                     raft_server_id: host.0,
@@ -108,18 +111,18 @@ impl Search {
             }
             let found = self.discovery.borrow_mut().decide(unknown_names.is_empty());
             match found {
-                Some(DiscoveryOutcome::Member(member)) => {
+                Some(DiscoveryOutcome::Join(member)) => {
                     let mut said = self.places.said.borrow_mut();
-                    said.extend(self.discovery.borrow().places());
+                    said.extend(self.discovery.borrow().addresses());
                     return Ok(Some(member));
                 }
-                Some(DiscoveryOutcome::Nobody) => return Ok(None),
+                Some(DiscoveryOutcome::CreateCluster) => return Ok(None),
                 None => {}
             }
-            let (silent, _) = self.discovery.borrow().questions();
+            let (silent, _) = self.discovery.borrow().pending_requests();
             if silent.is_empty() {
                 // Another one is to found the cluster.
-                self.discovery.borrow_mut().ask_again();
+                self.discovery.borrow_mut().start_new_round();
             }
             if told.has_passed() {
                 told = Deadline::after(TOLD_EVERY);
@@ -178,12 +181,12 @@ impl Search {
             self.discovery
                 .borrow_mut()
                 .learn(members.iter().map(|member| member.address));
-            self.discovery.borrow_mut().ask_again();
+            self.discovery.borrow_mut().start_new_round();
             self.ask_all().await;
             self.places.said.borrow_mut().extend(
                 self.discovery
                     .borrow()
-                    .places()
+                    .addresses()
                     .filter(|(host, _)| down.load().contains(host)),
             );
             tokio::time::sleep(rest).await;
@@ -227,7 +230,7 @@ impl Search {
     }
 
     async fn ask_all(&self) {
-        let (silent, question) = self.discovery.borrow().questions();
+        let (silent, question) = self.discovery.borrow().pending_requests();
         join_all(silent.iter().map(|address| self.ask(*address, &question))).await;
     }
 
@@ -241,7 +244,7 @@ impl Search {
         let answer = asked.await.map_err(|error| error.to_string());
         let answered = answer.and_then(|answer| {
             let mut discovery = self.discovery.borrow_mut();
-            let answered = discovery.answered(address, &answer);
+            let answered = discovery.handle_response(address, &answer);
             answered.map_err(|bad| bad.to_string())
         });
         if let Err(why) = answered {

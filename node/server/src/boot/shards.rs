@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 use super::clock_file::ClockFile;
 use super::clock_readings::ClockSkews;
 use super::error::{BootContext, BootError, spawn_until_stopped};
-use super::liveness::{Phase, Report};
+use super::liveness::{Heartbeat, Phase};
 use super::peers;
 
 /// Schema changes, with all their events, that may wait for one shard.
@@ -50,7 +50,7 @@ pub struct NodeShared {
     /// Whether it starts, serves or stops; the other nodes are told.
     pub phase: Published<Phase>,
     /// What the other nodes have last said of themselves.
-    pub reports: Published<BTreeMap<HostId, Report>>,
+    pub reports: Published<BTreeMap<HostId, Heartbeat>>,
     /// How the clocks of the other nodes differ from this one's.
     pub clock_skews: Published<ClockSkews>,
     /// Keeps a correction of the clock for the next start.

@@ -6,7 +6,10 @@ use super::error::{BootContext as _, BootError};
 use super::options::NodeOptions;
 
 /// The same options with those names, since keyspaces, drivers and other nodes go by them.
-pub(super) fn keep(mut options: NodeOptions, image: &SystemTableCache) -> Result<NodeOptions, BootError> {
+pub(super) fn keep(
+    mut options: NodeOptions,
+    image: &SystemTableCache,
+) -> Result<NodeOptions, BootError> {
     let Some(kept) = StoredIdentity::read(image).doing("find out who this node is")? else {
         return Ok(options);
     };

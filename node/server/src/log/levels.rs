@@ -15,12 +15,14 @@ const LOGGERS: &[&str] = &[
     "node_coordinator",
     "node_env",
     "node_group0",
+    "node_liveness",
     "node_query",
     "node_raft",
     "node_replica",
     "node_rpc",
     "node_storage",
     "node_tls",
+    "node_topology",
 ];
 
 /// One level for all, and other levels for some.

@@ -105,7 +105,7 @@ pub(crate) fn play<W: Workload>(plot: &Plot) -> Result<u64, String> {
             let set_up = |mut machine: Machine| {
                 machine.broken = plot.broken;
                 if W::LONG_RAFT_LOG && !plot.seed.is_multiple_of(5) {
-                    machine.options.group0.log_length.trailing_entries = 100;
+                    machine.options.group0.log_retention.trailing_entries = 100;
                 }
                 if W::HAS_LOGINS {
                     machine.with_logins()

@@ -1,0 +1,418 @@
+//! From a requested change to the rows of a command, against the current state. Pure but for the ids.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cql_schema::{DataCenter, Delta, Diff, Proposer, RateLimit, Schema, apply};
+use cql_types::{CqlType, Space, TableId, Uuid, WriteTime, timeuuid_from};
+use node_auth::{
+    AccessChange, AccessRows, Inspection, Login, User, check_definition, rows_of_objects,
+};
+use node_cluster::{ClusterState, rows_of_delta, truncation_id};
+use node_env::{Rng, SeededRng};
+use node_topology::{
+    JoinStatus, PlacementLimits, check_join, check_replication_change, plan_move,
+    tablets_for_new_table,
+};
+use system_tables::{Change, Group0, system};
+
+use super::budget::{Budget, left_for_tablets};
+use crate::command::{COMMAND_MAX, SpaceChange};
+use crate::error::Group0Error;
+use crate::features::require;
+use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest};
+use crate::rows::join::{request_rows, step_rows};
+use crate::rows::local_node::topology_rows;
+use crate::rows::requests;
+use crate::rows::tablets::{balanced_tablet_rows, moved_tablet_rows, tablet_rows};
+use crate::state_id::write_time;
+use crate::state_machine::apply::spaces_of;
+
+/// The result of preparing a requested change.
+#[derive(Debug)]
+pub(super) enum Proposal {
+    /// There is nothing to change.
+    Nothing(ChangeOutcome),
+    /// It creates or truncates a table, and there is no number left for the new space.
+    NeedsSpace,
+    /// A command.
+    Change(Draft),
+}
+
+/// The content of a command.
+#[derive(Debug, Default)]
+pub(super) struct Draft {
+    pub(super) rows: Change<Group0>,
+    pub(super) spaces: Vec<SpaceChange>,
+    /// The outcome to report once it is applied.
+    pub(super) outcome: ChangeOutcome,
+    /// The schema that the rows must give, if they change schema or roles.
+    pub(super) schema: Option<Schema>,
+    /// The memory budget that they count against.
+    pub(super) budget: Budget,
+}
+
+/// Gives ids to new objects.
+struct Ids<'a> {
+    state: &'a ClusterState,
+    requested_at: WriteTime,
+    state_id: Uuid,
+    rng: &'a mut SeededRng,
+}
+
+impl Proposer for Ids<'_> {
+    fn table_id(&mut self) -> TableId {
+        let [a, b, c, d, e, f, g, h] = self.rng.next_u64().to_be_bytes();
+        let node = [a | 1, b, c, d, e, f];
+        let sequence = u16::from_be_bytes([g, h]) & 0x3fff;
+        TableId(timeuuid_from(write_time(self.state_id).0, node, sequence))
+    }
+
+    fn version(&mut self) -> Uuid {
+        self.state_id
+    }
+
+    fn write_time(&self) -> WriteTime {
+        self.requested_at
+    }
+
+    fn data_centers(&self) -> Vec<DataCenter> {
+        let mut nodes: BTreeMap<&str, u32> = BTreeMap::new();
+        // The first command of all is made before this node is in the topology.
+        nodes.insert(&self.state.local.data_center, 0);
+        let topology = &self.state.topology;
+        // One that is still joining gets no replicas, and may never finish.
+        for (_, node) in topology
+            .present()
+            .filter(|(host, _)| topology.is_normal(*host))
+        {
+            *nodes.entry(&node.data_center).or_default() += 1;
+        }
+        let centers = nodes.into_iter().map(|(name, nodes)| DataCenter {
+            name: Arc::from(name),
+            nodes: nodes.max(1),
+        });
+        centers.collect()
+    }
+}
+
+/// Makes the content of the command for a request. `spaces` are numbers that no space ever had, `frame_max` is
+/// the size of the largest frame, `schema_max` the memory budget of the schema.
+///
+/// # Errors
+/// The change is invalid for the schema or the tablets, or a value in it cannot be stored.
+pub(super) fn propose(
+    request: &ChangeRequest,
+    state: &ClusterState,
+    state_id: Uuid,
+    spaces: &[Space],
+    frame_max: usize,
+    schema_max: usize,
+    rng: &mut SeededRng,
+) -> Result<Proposal, Group0Error> {
+    let draft = match &request.kind {
+        ChangeKind::Access(change, login) => {
+            return access_change(
+                change,
+                login.as_ref(),
+                state,
+                write_time(state_id),
+                frame_max,
+            );
+        }
+        ChangeKind::Schema(change, author) => {
+            let mut ids = Ids {
+                state,
+                requested_at: request.at,
+                state_id,
+                rng,
+            };
+            let user = author
+                .login
+                .clone()
+                .map(|login| User::new(login, &state.access));
+            user.iter()
+                .try_for_each(|user| check_definition(user, change))?;
+            let delta = checked_delta(change, author, &mut ids)?;
+            let limits = PlacementLimits {
+                downtimes: &author.downtimes,
+                bytes_max: left_for_tablets(state, schema_max).min(COMMAND_MAX.min(frame_max / 2)),
+            };
+            let proposal = schema_change(delta, user.as_ref(), state, state_id, spaces, &limits)?;
+            return truncate_given_id(proposal, change, state, state_id);
+        }
+        ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
+        ChangeKind::Truncate(table) => {
+            let truncated = discard_spaces(state, *table);
+            let live = match spaces.first() {
+                // Other nodes keep all of it.
+                _ if truncated.dead.is_empty() => None,
+                Some(space) => Some(*space),
+                None => return Ok(Proposal::NeedsSpace),
+            };
+            let mut rows = truncation_rows(*table, state_id, state.created_with_id(*table));
+            rows.add(requests::truncation(state, *table, state_id)?);
+            Draft {
+                rows,
+                spaces: vec![SpaceChange { live, ..truncated }],
+                ..Draft::default()
+            }
+        }
+        ChangeKind::UpdateNode(versions) => Draft {
+            rows: topology_rows(state, versions, write_time(state_id))?,
+            ..Draft::default()
+        },
+        ChangeKind::BalanceShards => Draft {
+            rows: balanced_tablet_rows(state, frame_max, write_time(state_id)),
+            ..Draft::default()
+        },
+        ChangeKind::MoveTablet(tablet_move) => Draft {
+            rows: moved_tablet_rows(
+                tablet_move.table,
+                &plan_move(state, tablet_move)?,
+                write_time(state_id),
+            ),
+            ..Draft::default()
+        },
+        // The requester has seen by now what is committed.
+        ChangeKind::Barrier | ChangeKind::Snapshot | ChangeKind::StepDown => Draft::default(),
+        ChangeKind::Join(host, join) => {
+            let at = write_time(state_id);
+            match check_join(join, *host, state, request.at) {
+                JoinStatus::New => Draft {
+                    rows: request_rows(state, *host, join, state_id, at)?,
+                    ..Draft::default()
+                },
+                // It gets the response to its next request.
+                JoinStatus::Pending | JoinStatus::Admitted | JoinStatus::Rejected(_) => {
+                    Draft::default()
+                }
+            }
+        }
+        ChangeKind::Step(step) => Draft {
+            rows: step_rows(&state.topology, step, write_time(state_id)),
+            ..Draft::default()
+        },
+    };
+    if draft.rows.is_empty() && draft.spaces.is_empty() {
+        Ok(Proposal::Nothing(ChangeOutcome::default()))
+    } else {
+        Ok(Proposal::Change(draft))
+    }
+}
+
+/// What a change does to the schema, unless a guardrail or an older node is against it.
+fn checked_delta(
+    change: &cql_schema::Change,
+    author: &Author,
+    ids: &mut Ids<'_>,
+) -> Result<Delta, Group0Error> {
+    let state = ids.state;
+    let mut delta = apply(change, &state.schema, ids)?;
+    let mut warnings = std::mem::take(&mut delta.warnings);
+    Inspection {
+        guardrails: &author.guardrails,
+        counters: &author.counters,
+        warnings: &mut warnings,
+    }
+    .definition(change, &delta)?;
+    delta.warnings = warnings;
+    check_features(&delta, state)?;
+    Ok(delta)
+}
+
+/// Lets a table that is created `WITH ID` begin with a truncation: hints, batches and replicas may still have rows of a
+/// dropped table with that id.
+fn truncate_given_id(
+    mut proposal: Proposal,
+    change: &cql_schema::Change,
+    state: &ClusterState,
+    state_id: Uuid,
+) -> Result<Proposal, Group0Error> {
+    if change.names_table_id()
+        && let Proposal::Change(Draft { rows, spaces, .. }) = &mut proposal
+    {
+        // An older node would not note the truncation, and truncate the table at its next snapshot.
+        require("table_incarnations", state)?;
+        for SpaceChange { table, .. } in spaces {
+            rows.add(truncation_rows(
+                *table,
+                state_id,
+                Some(write_time(state_id)),
+            ));
+        }
+    }
+    Ok(proposal)
+}
+
+fn access_change(
+    change: &AccessChange,
+    login: Option<&Login>,
+    state: &ClusterState,
+    at: WriteTime,
+    frame_max: usize,
+) -> Result<Proposal, Group0Error> {
+    /// What the removal of a grant takes of a frame at most, and how many a command has, so that applying it is brief.
+    const REMOVAL_BYTES: usize = 4 << 10;
+    const REMOVALS_MAX: usize = 500;
+    // An older node would drop a table and leave its grants to the next one of that name.
+    require("roles", state)?;
+    let user = login.map(|login| User::new(login.clone(), &state.access));
+    let AccessRows {
+        rows,
+        warnings,
+        is_partial,
+    } = change.rows(
+        user.as_ref(),
+        &state.access,
+        &state.schema,
+        frame_max.div_ceil(REMOVAL_BYTES).min(REMOVALS_MAX),
+        at,
+    )?;
+    let outcome = ChangeOutcome {
+        done: None,
+        warnings,
+        is_partial,
+    };
+    if rows.is_empty() {
+        return Ok(Proposal::Nothing(outcome));
+    }
+    let budget = if change.is_removal() {
+        Budget::Unbounded
+    } else if login.is_none_or(|login| state.access.is_superuser(&login.role)) {
+        Budget::Superuser
+    } else {
+        Budget::Access
+    };
+    Ok(Proposal::Change(Draft {
+        rows,
+        outcome,
+        schema: Some(state.schema.clone()),
+        budget,
+        ..Draft::default()
+    }))
+}
+
+fn schema_change(
+    delta: Delta,
+    user: Option<&User>,
+    state: &ClusterState,
+    state_id: Uuid,
+    spaces: &[Space],
+    limits: &PlacementLimits<'_>,
+) -> Result<Proposal, Group0Error> {
+    let outcome = ChangeOutcome {
+        done: delta.done.clone(),
+        warnings: delta.warnings.clone(),
+        is_partial: false,
+    };
+    if delta.is_empty() {
+        return Ok(Proposal::Nothing(outcome));
+    }
+    check_replication_change(state, &delta.keyspaces)?;
+    let at = write_time(state_id);
+    let mut draft = Draft {
+        rows: rows_of_delta(&delta, at),
+        schema: Some(delta.schema.clone()),
+        budget: Budget::Schema,
+        outcome,
+        ..Draft::default()
+    };
+    draft
+        .rows
+        .add(rows_of_objects(&delta, user, &state.access, at));
+    let mut spaces = spaces.iter();
+    for diff in &delta.tables {
+        match diff {
+            Diff::Created(table) => {
+                let Some(keyspace) = delta.schema.keyspace(&table.keyspace) else {
+                    unreachable!("table {} was created in no keyspace", table.name)
+                };
+                let tablets =
+                    tablets_for_new_table(state, keyspace, limits, &mut draft.outcome.warnings)?;
+                let mut replicas = tablets.tablets().iter().flat_map(|one| &one.replicas);
+                let live = if replicas.any(|replica| replica.host == state.local.host_id) {
+                    let Some(space) = spaces.next() else {
+                        return Ok(Proposal::NeedsSpace);
+                    };
+                    Some(*space)
+                } else {
+                    None
+                };
+                draft.rows.add(tablet_rows(table, &tablets, at));
+                draft.spaces.push(SpaceChange {
+                    table: table.id,
+                    live,
+                    dead: Vec::new(),
+                });
+            }
+            Diff::Dropped(table) => draft.spaces.push(discard_spaces(state, table.id)),
+            Diff::Updated { .. } => {}
+        }
+    }
+    Ok(Proposal::Change(draft))
+}
+
+/// Discards all spaces that a table has at this moment.
+fn discard_spaces(state: &ClusterState, table: TableId) -> SpaceChange {
+    SpaceChange {
+        table,
+        live: None,
+        dead: spaces_of(state, table),
+    }
+}
+
+/// Records a truncation, for a node that installs a snapshot instead of the command, and for writes that come late or again.
+fn truncation_rows(
+    table: TableId,
+    state_id: Uuid,
+    created_with_id: Option<WriteTime>,
+) -> Change<Group0> {
+    let (key, at) = (
+        system::tablets::Key { table_id: table.0 },
+        write_time(state_id),
+    );
+    let id = created_with_id.map_or(state_id, |created| truncation_id(at, created));
+    system::tablets::set_truncated_by(&key, id, at)
+}
+
+/// Rejects a schema that some node of an older version could not load, or would ignore.
+fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error> {
+    let tables = || delta.tables.iter().filter_map(Diff::after);
+    let columns = tables()
+        .flat_map(|table| table.columns())
+        .map(|column| &column.ty);
+    let fields = delta
+        .types
+        .iter()
+        .filter_map(Diff::after)
+        .flat_map(|def| &def.fields)
+        .map(|(_, ty)| ty);
+    for (feature, is_used) in [
+        (
+            "added_fields",
+            delta
+                .types
+                .iter()
+                .filter_map(Diff::after)
+                .any(|def| def.added > 0),
+        ),
+        (
+            "custom_types",
+            columns.chain(fields).any(CqlType::contains_custom),
+        ),
+        (
+            "large_data_guardrails",
+            tables().any(|table| table.options.large_data_guardrails_enabled),
+        ),
+        (
+            "rate_limits",
+            tables().any(|table| table.options.rate_limit != RateLimit::default()),
+        ),
+    ] {
+        if is_used {
+            require(feature, state)?;
+        }
+    }
+    Ok(())
+}

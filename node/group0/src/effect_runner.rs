@@ -1,0 +1,118 @@
+//! Carries out the effects of group 0 that need the disk.
+
+use std::collections::VecDeque;
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_schema::SchemaChange;
+use node_cluster::ClusterState;
+use node_env::{Deadline, Env, Point, Published};
+use node_local::{LocalFrame, LocalStore, LocalStoreError, SpaceAllocator};
+
+use crate::error::{FatalError, Rejection};
+use crate::event::Event;
+use crate::state_machine::apply::DeadSpace;
+
+/// A frame that is not durable after this time never will be: the disk is stalled.
+const PERSIST_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// The delay after a dead space could not be discarded.
+const DISCARD_RETRY: Duration = Duration::from_secs(10);
+
+/// A change can still be rejected.
+pub(crate) const BEFORE_PERSIST: Point = Point::new(
+    "group0_keep_before",
+    "before a group 0 change is persisted; a failure rejects the change",
+);
+
+/// A change is durable, and nobody knows.
+pub(crate) const AFTER_PERSIST: Point = Point::new(
+    "group0_keep_after",
+    "after a group 0 change is persisted, before its state is published; a failure stops the node",
+);
+
+/// Called with all that a schema change has changed, after its state was published.
+pub type SchemaListener = Box<dyn Fn(&[SchemaChange])>;
+
+/// An event that an effect will cause.
+pub(crate) type PendingEvent = Pin<Box<dyn Future<Output = Event>>>;
+
+/// The resources used to carry out effects.
+pub(crate) struct EffectRunner {
+    pub(crate) store: LocalStore,
+    pub(crate) spaces: SpaceAllocator,
+    pub(crate) env: Env,
+    pub(crate) published: Arc<Published<ClusterState>>,
+    /// Since when a frame is being persisted, by the monotonic clock.
+    pub(crate) writing_since: Published<Option<Duration>>,
+    pub(crate) listener: SchemaListener,
+    /// Spaces to discard, one at a time.
+    pub(crate) dead: VecDeque<DeadSpace>,
+}
+
+impl EffectRunner {
+    pub(crate) fn allocate_space(&self, deadline: Deadline) -> PendingEvent {
+        let spaces = self.spaces.clone();
+        Box::pin(async move {
+            match deadline.run(spaces.create()).await {
+                Ok(Ok(space)) => Event::SpaceAllocated(space),
+                Ok(Err(error)) => Event::Rejected(Rejection::SpaceAllocation(error)),
+                Err(_) => Event::Rejected(Rejection::SpaceTimeout),
+            }
+        })
+    }
+
+    pub(crate) fn wait_for_capacity(&self, bytes: usize, deadline: Deadline) -> PendingEvent {
+        let (store, env) = (self.store.clone(), self.env.clone());
+        Box::pin(async move {
+            let admitted = deadline.run(store.wait_for_capacity(bytes)).await;
+            Event::Rejected(
+                match (admitted, env.injections.pass(BEFORE_PERSIST).await) {
+                    (Ok(Ok(())), Ok(())) => return Event::CapacityAvailable,
+                    (Ok(Err(error)), _) => Rejection::LocalStore(error),
+                    (Err(_), _) => Rejection::CommitLogTimeout,
+                    (_, Err(injected)) => Rejection::Injected(injected),
+                },
+            )
+        })
+    }
+
+    /// Discards the next dead space, with as many retries as it takes.
+    pub(crate) fn discard_next(&mut self) -> Option<PendingEvent> {
+        let (dead, spaces) = (self.dead.pop_front()?, self.spaces.clone());
+        Some(Box::pin(async move {
+            while let Err(error) = spaces.discard(dead.space).await {
+                tracing::warn!(space = dead.space.0, %error, "failed to discard the data of a dropped or truncated table; retrying");
+                tokio::time::sleep(DISCARD_RETRY).await;
+            }
+            Event::Discarded(dead)
+        }))
+    }
+
+    /// Makes a frame durable. After an error the change may come back with the next start, so the node must stop.
+    pub(crate) async fn persist(&mut self, frame: &LocalFrame) -> Result<(), FatalError> {
+        self.writing_since.publish(Some(self.env.clock.monotonic()));
+        let written = Deadline::after(PERSIST_TIMEOUT)
+            .run(self.write(frame))
+            .await;
+        written
+            .map_err(|_| FatalError::PersistTimeout(PERSIST_TIMEOUT))?
+            .map_err(FatalError::Persist)?;
+        let passed = self.env.injections.pass(AFTER_PERSIST).await;
+        self.writing_since.publish(None);
+        passed.map_err(FatalError::Injected)
+    }
+
+    async fn write(&mut self, frame: &LocalFrame) -> Result<(), LocalStoreError> {
+        match self.store.write(frame).await {
+            // Nothing has changed. A start waits for no capacity before it applies what an earlier run has committed.
+            Err(LocalStoreError::Rejected(_)) => {
+                self.store.wait_for_capacity(frame.bytes()).await?;
+                self.store.write(frame).await
+            }
+            written => written,
+        }
+    }
+}

@@ -1,0 +1,10 @@
+//! The rows that group 0 reads and writes in system tables. Pure.
+
+pub(crate) mod history;
+pub(crate) mod join;
+pub(crate) mod local_node;
+pub(crate) mod markers;
+pub(crate) mod peers;
+pub(crate) mod raft;
+pub(crate) mod requests;
+pub(crate) mod tablets;

@@ -1,0 +1,125 @@
+//! This node in system tables: `system.local`, where drivers look, and `system.topology`.
+
+use std::collections::BTreeSet;
+
+use cql_types::{Partitioner, Uuid, WriteTime};
+use node_cluster::{ClusterState, LocalNode, SystemTableCache, topology_key};
+use system_tables::types::{BootstrapState, NodeState};
+use system_tables::{Change, Group0, Local, TableError, system};
+
+use super::history;
+use super::tablets::int;
+use crate::versions::Versions;
+
+/// The rows in which the node describes itself at startup.
+pub(crate) fn local_rows(
+    system_cache: &SystemTableCache,
+    local: &LocalNode,
+    versions: &Versions,
+    bootstrapped: BootstrapState,
+    at: WriteTime,
+) -> Result<Change<Local>, TableError> {
+    let key = system::local::Key {
+        key: "local".to_owned(),
+    };
+    let seconds = i32::try_from(at.0.div_euclid(1_000_000)).ok();
+    let stored = system::local::read(system_cache, &key)?;
+    let row = system::local::Row {
+        bootstrapped: Some(bootstrapped),
+        broadcast_address: local.listen_address,
+        cluster_name: local.cluster_name.clone(),
+        cql_version: versions.cql.to_owned(),
+        data_center: local.data_center.clone(),
+        gossip_generation: seconds,
+        host_id: local.host_id.0,
+        listen_address: local.listen_address,
+        native_protocol_version: versions.protocol.to_string(),
+        partitioner: Partitioner::default().class().to_owned(),
+        rack: local.rack.clone(),
+        release_version: versions.release.to_owned(),
+        rpc_address: local.rpc_address,
+        schema_version: stored
+            .as_ref()
+            .map_or(Uuid::nil(), |row| row.schema_version),
+        supported_features: Some(versions.features.join(",")),
+        tokens: local.ring_tokens().map(|token| token.to_string()).collect(),
+        truncated_at: Default::default(),
+        broadcast_port: Some(i32::from(local.storage_port)),
+        listen_port: Some(i32::from(local.storage_port)),
+        rpc_port: Some(i32::from(local.native_port)),
+    };
+    let mut rows = system::local::upsert(&key, &row, at);
+    // Where tools look whether roles and service levels are in the group 0 tables. They never were anywhere else.
+    for key in ["auth_version", "service_level_version"] {
+        rows.add(system::scylla_local::set_value(
+            &system::scylla_local::Key {
+                key: key.to_owned(),
+            },
+            "2",
+            at,
+        ));
+    }
+    Ok(rows)
+}
+
+/// What the cluster knows of this node, if it has changed. The first node creates the cluster with it; all others have joined.
+pub(crate) fn topology_rows(
+    state: &ClusterState,
+    versions: &Versions,
+    at: WriteTime,
+) -> Result<Change<Group0>, TableError> {
+    let local = &state.local;
+    let is_first = state.topology.nodes.is_empty();
+    if !is_first && !state.topology.is_normal(local.host_id) {
+        return Ok(Change::new());
+    }
+    let key = topology_key();
+    let features: BTreeSet<String> = versions
+        .features
+        .iter()
+        .map(|name| (*name).to_owned())
+        .collect();
+    let row = system::topology::Row {
+        host_id: local.host_id.0,
+        cleanup_status: None,
+        datacenter: local.data_center.clone(),
+        ignore_msb: i32::from(local.ignore_msb),
+        intended_storage_mode: None,
+        node_state: NodeState::Normal,
+        num_tokens: LocalNode::RING_TOKENS.into(),
+        rack: local.rack.clone(),
+        rebuild_option: None,
+        release_version: versions.release.to_owned(),
+        replaced_id: None,
+        request_id: None,
+        shard_count: int(local.shards),
+        supported_features: features.clone(),
+        tokens: local.ring_tokens().map(|token| token.to_string()).collect(),
+        tokens_string: None,
+        topology_request: None,
+        broadcast_address: Some(local.listen_address),
+        rpc_address: Some(local.rpc_address),
+        rpc_port: Some(i32::from(local.native_port)),
+    };
+    let stored = system::topology::read(&*state.system_cache, &key)?;
+    let is_known = |(_, rows): &(_, Vec<system::topology::Row>)| rows.contains(&row);
+    // Among several nodes the leader enables features; a node alone takes no steps.
+    let is_alone = state.topology.present().nth(1).is_none();
+    let enables = is_alone && !features.is_subset(&state.topology.features);
+    // What is known already is said again if the history needs a command.
+    if stored.as_ref().is_some_and(is_known)
+        && !enables
+        && !history::is_far_too_long(&state.system_cache)?
+    {
+        return Ok(Change::new());
+    }
+    let mut rows = system::topology::upsert(&key, &row, at);
+    if is_first {
+        rows.add(system::topology::set_version(&key, 1, at));
+        rows.add(system::topology::set_fence_version(&key, 1, at));
+    }
+    if enables {
+        rows.add(system::topology::set_enabled_features(&key, &features, at));
+    }
+    Ok(rows)
+}

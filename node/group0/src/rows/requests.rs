@@ -1,0 +1,124 @@
+//! Topology requests as rows, and the barrier that those of the whole cluster wait for. Pure.
+//!
+//! ```text
+//!  TRUNCATE ─► one command: the table is empty, request and session are open, the topology has a new version
+//!           ─► every live node reports that it has drained the versions before
+//!           ─► one command of whoever leads then: the fence is at that version, the request is done
+//! ```
+//!
+//! Behind it no write of an older version is applied anywhere: its coordinator has finished it, or is silent and fenced off.
+//! A node alone needs none of this.
+
+use std::collections::BTreeSet;
+
+use cql_types::{HostId, TableId, Uuid, WriteTime};
+use node_cluster::{ClusterState, Topology, topology_key};
+use system_tables::system::{topology, topology_requests as requests};
+use system_tables::types::GlobalRequest;
+use system_tables::{Change, Group0, TableError, Timestamp};
+
+use crate::state_id::write_time;
+
+/// Nodes with this feature say what they have drained.
+const FEATURE: &str = "topology_barrier";
+
+/// A request is remembered for so long after it was done, unless there are so many newer ones.
+const RETENTION_MILLIS: i64 = 30 * 86_400_000;
+const RETAINED_MAX: usize = 100;
+
+/// The rows of a new request, whose id is that of its state, and the end of those that are long done.
+pub(crate) fn opened(
+    state: &ClusterState,
+    id: Uuid,
+    kind: &str,
+    by: HostId,
+) -> Result<Change<Group0>, TableError> {
+    let (key, at) = (requests::Key { id }, write_time(id));
+    let mut rows = requests::set_done(&key, false, at);
+    rows.add(requests::set_request_type(&key, kind, at));
+    rows.add(requests::set_initiating_host(&key, by.0, at));
+    rows.add(requests::set_start_time(&key, Timestamp::from(at), at));
+    let done = requests::scan(&*state.system_cache)?
+        .into_iter()
+        .filter_map(|(key, row)| Some((at.millis() - row.end_time?.0, key)));
+    let mut done = Vec::from_iter(done);
+    done.sort_by_key(|(age, _)| *age);
+    for (newer, (age, key)) in done.iter().enumerate() {
+        if newer >= RETAINED_MAX || *age > RETENTION_MILLIS {
+            rows.add(requests::delete_partition(key, at));
+        }
+    }
+    Ok(rows)
+}
+
+/// The rows of a request that is done.
+pub(crate) fn closed(id: Uuid, error: Option<&str>, at: WriteTime) -> Change<Group0> {
+    let key = requests::Key { id };
+    let mut rows = requests::set_done(&key, true, at);
+    rows.add(requests::set_end_time(&key, Timestamp::from(at), at));
+    if let Some(error) = error {
+        rows.add(requests::set_error(&key, error, at));
+    }
+    rows
+}
+
+/// The request of a truncation, where it needs one.
+pub(crate) fn truncation(
+    state: &ClusterState,
+    table: TableId,
+    id: Uuid,
+) -> Result<Change<Group0>, TableError> {
+    let (old, at) = (&state.topology, write_time(id));
+    if old.present().nth(1).is_none() || !old.features.contains(FEATURE) {
+        return Ok(Change::new());
+    }
+    let mut rows = opened(
+        state,
+        id,
+        GlobalRequest::TruncateTable.stored(),
+        state.local.host_id,
+    )?;
+    rows.add(requests::set_truncate_table_id(
+        &requests::Key { id },
+        table.0,
+        at,
+    ));
+    rows.add(topology::set_global_requests(
+        &topology_key(),
+        &(&old.requests | &[id].into()),
+        at,
+    ));
+    rows.add(topology::set_session(
+        &topology_key(),
+        old.session.unwrap_or(id),
+        at,
+    ));
+    rows.add(topology::set_version(&topology_key(), old.version + 1, at));
+    Ok(rows)
+}
+
+/// The end of a barrier, and of the requests that were open at its version.
+pub(crate) fn fenced(
+    old: &Topology,
+    version: i64,
+    done: &BTreeSet<Uuid>,
+    at: WriteTime,
+) -> Change<Group0> {
+    // Another leader was quicker.
+    if version <= old.fence_version {
+        return Change::new();
+    }
+    let mut rows = topology::set_fence_version(&topology_key(), version, at);
+    rows.add(topology::set_global_requests(
+        &topology_key(),
+        &(&old.requests - done),
+        at,
+    ));
+    if old.requests.is_subset(done) {
+        rows.add(topology::clear_session(&topology_key(), at));
+    }
+    for id in &old.requests & done {
+        rows.add(closed(id, None, at));
+    }
+    rows
+}

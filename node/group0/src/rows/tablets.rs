@@ -1,0 +1,99 @@
+//! The rows of `system.tablets`.
+
+use cql_schema::Table;
+use cql_types::{TableId, WriteTime};
+use node_cluster::{ClusterState, Tablet, TabletMap};
+use node_topology::{TABLET_BYTES, balance_shards};
+use system_tables::types::TabletReplica as ReplicaRow;
+use system_tables::{Change, Group0, system};
+
+use crate::command::COMMAND_MAX;
+
+/// The most bytes that a table takes in a frame beside its tablets, as Raft entry and as rows.
+const TABLE_BYTES: usize = 1_024;
+
+/// A number of tablets or of a shard, as tables keep it.
+pub(crate) fn int(number: impl TryInto<i32> + Copy + std::fmt::Display) -> i32 {
+    match number.try_into() {
+        Ok(number) => number,
+        Err(_) => unreachable!("shard or tablet count {number} does not fit in an int"),
+    }
+}
+
+/// The rows of a table's tablets.
+pub(crate) fn tablet_rows(table: &Table, map: &TabletMap, at: WriteTime) -> Change<Group0> {
+    let key = system::tablets::Key {
+        table_id: table.id.0,
+    };
+    let count = int(map.tablets().len());
+    let mut rows = system::tablets::set_keyspace_name(&key, &table.keyspace, at);
+    rows.add(system::tablets::set_table_name(&key, &table.name, at));
+    rows.add(system::tablets::set_tablet_count(&key, count, at));
+    rows.and(rows_of_tablets(&key, map.tablets(), at))
+}
+
+/// Merges halves: adding thousands of rows one by one would take quadratic time.
+fn rows_of_tablets(
+    key: &system::tablets::Key,
+    tablets: &[Tablet],
+    at: WriteTime,
+) -> Change<Group0> {
+    match tablets {
+        [] => Change::new(),
+        [tablet] => replica_rows(key, tablet, at),
+        _ => {
+            let (first, second) = tablets.split_at(tablets.len() / 2);
+            rows_of_tablets(key, first, at).and(rows_of_tablets(key, second, at))
+        }
+    }
+}
+
+/// The row that says where a tablet is.
+fn replica_rows(key: &system::tablets::Key, tablet: &Tablet, at: WriteTime) -> Change<Group0> {
+    let clustering = system::tablets::Clustering {
+        last_token: tablet.last_token.0,
+    };
+    let replicas = tablet.replicas.iter().map(|replica| ReplicaRow {
+        host_id: replica.host.0,
+        shard: int(replica.shard.0),
+    });
+    system::tablets::set_replicas(key, &clustering, &replicas.collect::<Vec<_>>(), at)
+}
+
+/// The rows that balance tablets over the current shards, for as many tables as fit into a command; none if each shard
+/// has its part of every table.
+pub(crate) fn balanced_tablet_rows(
+    state: &ClusterState,
+    frame_max: usize,
+    at: WriteTime,
+) -> Change<Group0> {
+    let (host, shards) = (state.local.host_id, state.local.shards);
+    let mut bytes_left = frame_max.min(2 * COMMAND_MAX);
+    let mut rows = Change::new();
+    for (id, map) in state.tablets.iter() {
+        // The tablets of system tables are balanced at every start, and are not replicated.
+        let (Some(table), Some(balanced)) = (
+            state.schema.table_by_id(id),
+            balance_shards(map, host, shards),
+        ) else {
+            continue;
+        };
+        let bytes = TABLE_BYTES + balanced.tablets().len() * TABLET_BYTES;
+        if bytes > bytes_left && !rows.is_empty() {
+            break;
+        }
+        bytes_left = bytes_left.saturating_sub(bytes);
+        rows.add(tablet_rows(table, &balanced, at));
+    }
+    rows
+}
+
+/// The rows of the tablets that a move changes.
+pub(crate) fn moved_tablet_rows(
+    table: TableId,
+    changed: &[Tablet],
+    at: WriteTime,
+) -> Change<Group0> {
+    let key = system::tablets::Key { table_id: table.0 };
+    rows_of_tablets(&key, changed, at)
+}

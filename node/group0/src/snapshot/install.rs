@@ -1,0 +1,231 @@
+//! Installs a Raft snapshot: replaces the group 0 tables of this node with those that it has fetched.
+//!
+//! The difference is written, so rows that the others have deleted meanwhile are removed, although nobody has their tombstones.
+//! If it does not fit in one frame, the first frame marks the tables as incomplete and the last one removes the mark: a node
+//! that starts with the mark has no group 0 tables until it has installed a whole snapshot.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use cql_mutation::Mutation;
+use cql_types::{Space, WriteTime};
+use node_cluster::{ClusterState, SystemTableCache, load};
+use node_env::BrokenRule;
+use node_local::LocalFrame;
+use node_raft::{HardState, Snapshot};
+use system_tables::{AgreedRows, TableError};
+
+use super::fetch::SnapshotMeta;
+use crate::error::{ApplyError, FatalError};
+use crate::peers::Peers;
+use crate::raft_group::RaftGroup;
+use crate::rows::history;
+use crate::rows::markers::{complete_rows, group_rows, incomplete_rows};
+use crate::rows::peers::peer_rows;
+use crate::rows::raft::{Hosts, applied_rows, hard_state_rows, member_rows, snapshot_rows};
+use crate::state_id::write_time;
+use crate::state_machine::apply::{
+    Applied, dead_spaces_of, space_changes_after_snapshot, space_rows, truncated_rows, version_rows,
+};
+use crate::state_machine::{StateMachine, Update};
+use crate::time::Now;
+
+/// What one step of an installation has put into the frame.
+pub(crate) enum InstallStep {
+    /// Some of the rows; the frame must be persisted before the next step.
+    Partial,
+    /// All rows, but a space number must be allocated before the next step.
+    NeedsSpace,
+    /// Everything up to this index.
+    Complete(Box<Update>, u64),
+}
+
+/// A fetched snapshot on its way into the local tables.
+#[derive(Debug)]
+pub(super) struct SnapshotInstall {
+    meta: SnapshotMeta,
+    /// The mutations left to write.
+    mutations: VecDeque<Mutation>,
+    /// The hard state to store, if the Raft member starts from this snapshot.
+    hard_state: Option<HardState>,
+    /// Whether the tables are marked as incomplete.
+    is_marked: bool,
+    /// How many new spaces the tables need, once that is known. Finding out loads all tables, so it is done once.
+    spaces_needed: usize,
+}
+
+impl SnapshotInstall {
+    /// Computes the difference between the local tables and `rows`. A node that passes a `hard_state` has started without tables.
+    pub(super) fn new(
+        meta: SnapshotMeta,
+        rows: &SystemTableCache,
+        hard_state: Option<HardState>,
+        machine: &mut StateMachine,
+        now: Now,
+    ) -> Self {
+        let state_id = history::newest(rows).ok().flatten();
+        // Before the first frame, which has rows of that time already.
+        if let Some(state_id) = state_id {
+            machine.clock.follow(state_id);
+        }
+        // Above everything that is here: this node has seen less.
+        let at = state_id.map_or_else(|| machine.clock.next(now.local), write_time);
+        let local = if machine.broken == Some(BrokenRule::TablesAreReplaced) {
+            SystemTableCache::default()
+        } else {
+            machine.frame.system_cache().group0_part()
+        };
+        Self {
+            meta,
+            mutations: local.difference(rows, at).into(),
+            hard_state,
+            is_marked: hard_state.is_some(),
+            spaces_needed: 0,
+        }
+    }
+
+    /// Adds the next rows to the frame. The last step also makes the new state.
+    pub(super) fn step(
+        &mut self,
+        machine: &mut StateMachine,
+        raft: &mut RaftGroup,
+        peers: &mut Peers,
+        now: Now,
+    ) -> Result<InstallStep, FatalError> {
+        self.write_some(&mut machine.frame, machine.frame_max / 2);
+        let (at, index) = (machine.clock.next(now.local), self.meta.snapshot.index);
+        let is_last = self.mutations.is_empty();
+        if is_last && machine.spaces.free().len() >= self.spaces_needed {
+            let digest = machine.frame.system_cache().group0_part().digest();
+            if digest != self.meta.digest && machine.broken.is_none() {
+                return Err(FatalError::SnapshotDigest);
+            }
+            match self.finish(machine, raft, peers, at) {
+                Ok(update) => return Ok(InstallStep::Complete(Box::new(update), index)),
+                Err(ApplyError::NeedsSpace) => {}
+                Err(error) => return Err(FatalError::Snapshot(error)),
+            }
+        }
+        if !self.is_marked && machine.broken != Some(BrokenRule::HalvesAreMarked) {
+            machine.frame.write(incomplete_rows(index, at))?;
+            self.is_marked = true;
+        }
+        Ok(if is_last {
+            InstallStep::NeedsSpace
+        } else {
+            InstallStep::Partial
+        })
+    }
+
+    /// Moves about `budget` bytes of mutations into the frame, and at least one mutation.
+    fn write_some(&mut self, frame: &mut LocalFrame, budget: usize) {
+        let mut left = budget;
+        while let Some(mutation) = self.mutations.pop_front() {
+            let bytes = mutation.encoded_len();
+            if bytes > left && left < budget {
+                return self.mutations.push_front(mutation);
+            }
+            left = left.saturating_sub(bytes);
+            match AgreedRows::decoded(vec![mutation]) {
+                Ok(rows) => frame.apply(&rows),
+                Err(table) => unreachable!("table {} is not a group 0 table", table.0),
+            }
+        }
+    }
+
+    /// Adds the local rows that go with the complete tables, and loads the state. An error leaves the frame as it was.
+    fn finish(
+        &mut self,
+        machine: &mut StateMachine,
+        raft: &mut RaftGroup,
+        peers: &mut Peers,
+        at: WriteTime,
+    ) -> Result<Update, ApplyError> {
+        let local = Arc::clone(&machine.state().local);
+        let load_state =
+            |frame: &LocalFrame| load(Arc::new(frame.system_cache().clone()), Arc::clone(&local));
+        let mut frame = machine.frame.clone();
+        frame.write(version_rows(self.meta.schema_version, at))?;
+        frame.write(peer_rows(frame.system_cache(), &local, at)?)?;
+        let state = load_state(&frame)?;
+        for (host, _) in state.topology.present() {
+            peers.register(host);
+        }
+        let spaces = space_changes_after_snapshot(&state, machine.spaces.free());
+        if let Err(ApplyError::NeedsSpace) = spaces {
+            self.spaces_needed = count_new_spaces(&state)?;
+        }
+        let spaces = spaces?;
+        let state_id = history::newest(frame.system_cache())?;
+        // Not `at`: commands after this snapshot may have been built already, and their rows must win over these.
+        let state_time = state_id.map_or(at, write_time);
+        for change in &spaces {
+            frame.write(space_rows(change, state_time))?;
+            // Also of a table that is new here, or the next snapshot would truncate it once more.
+            if change.live.is_some() && state.truncation(change.table) > WriteTime(0) {
+                frame.write(truncated_rows(change.table, state_time))?;
+            }
+        }
+        self.write_raft_rows(&mut frame, raft, peers.hosts(), at)?;
+        let old = machine.state();
+        let state = load_state(&frame)?.replacing(old);
+        let applied = Applied {
+            tables: state
+                .spaces
+                .keys()
+                .chain(old.spaces.keys())
+                .copied()
+                .collect(),
+            dead: dead_spaces_of(&spaces),
+            spaces_used: 0,
+            state,
+        };
+        let used = spaces.iter().filter(|change| change.live.is_some());
+        machine.spaces.consume(used.count());
+        machine.frame = frame;
+        raft.members = self.meta.snapshot.members.clone();
+        Ok(Update {
+            snapshot: Some(self.meta.snapshot.clone()),
+            ..Update::new(applied, state_id)
+        })
+    }
+
+    fn write_raft_rows(
+        &self,
+        frame: &mut LocalFrame,
+        raft: &RaftGroup,
+        hosts: &Hosts,
+        at: WriteTime,
+    ) -> Result<(), TableError> {
+        let (
+            group,
+            Snapshot {
+                index,
+                term,
+                members,
+                ..
+            },
+        ) = (raft.id, &self.meta.snapshot);
+        frame.write(snapshot_rows(group, (*index, *term), *index, at))?;
+        frame.write(member_rows(group, members, hosts, at))?;
+        frame.write(applied_rows(group, *index, at))?;
+        frame.write(group_rows(group, at))?;
+        if let Some(hard_state) = &self.hard_state {
+            frame.write(hard_state_rows(group, hosts, hard_state, at))?;
+        }
+        if self.is_marked {
+            frame.write(complete_rows(at))?;
+        }
+        Ok(())
+    }
+}
+
+/// How many space numbers this node needs for the tables of a snapshot.
+fn count_new_spaces(state: &ClusterState) -> Result<usize, ApplyError> {
+    let enough = vec![Space(0); state.schema.tables().count()];
+    let changes = space_changes_after_snapshot(state, &enough)?;
+    Ok(changes
+        .iter()
+        .filter(|change| change.live.is_some())
+        .count())
+}

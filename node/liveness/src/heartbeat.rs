@@ -1,0 +1,59 @@
+//! The heartbeat that every node sends to all others.
+
+use std::time::Duration;
+
+use node_rpc::Generation;
+use serde::{Deserialize, Serialize};
+
+/// The time between two heartbeats.
+pub const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Where a node is in its run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Phase {
+    /// Clients cannot connect yet.
+    Starting,
+    /// They can.
+    Serving,
+    /// It was told to stop; other nodes send it nothing new.
+    Stopping,
+}
+
+/// A node's heartbeat. The field names are wire format; older versions leave fields out.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Heartbeat {
+    /// It is in [`Phase::Serving`].
+    pub serves_clients: bool,
+    /// It is in [`Phase::Stopping`].
+    pub is_stopping: bool,
+    /// The newest generation of its data directory.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub generation: Option<Generation>,
+    /// Bytes of its engine's files.
+    pub disk_bytes: Option<u64>,
+    /// The version of its schema, in two halves.
+    pub schema_version: Option<(u64, u64)>,
+}
+
+#[cfg(test)]
+mod tests {
+    use node_rpc::body;
+
+    use super::*;
+
+    #[test]
+    fn a_heartbeat_has_these_bytes() {
+        let heartbeat = Heartbeat {
+            serves_clients: true,
+            is_stopping: false,
+            generation: None,
+            disk_bytes: Some(1),
+            schema_version: Some((2, 3)),
+        };
+        assert_eq!(
+            body::to_bytes(&heartbeat).escape_ascii().to_string(),
+            r"\xa4nserves_clients\xf5kis_stopping\xf4jdisk_bytes\x01nschema_version\x82\x02\x03"
+        );
+    }
+}

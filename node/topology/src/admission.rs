@@ -1,0 +1,301 @@
+//! Admission of a joining node: its request, and the checks that it must pass.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+
+use cql_types::{HostId, WriteTime};
+use node_cluster::{ClusterNode, ClusterState, LocalNode, NodeAddresses, Topology};
+use serde::{Deserialize, Serialize};
+use system_tables::types::NodeState;
+
+use crate::member::member_id;
+
+/// The largest clock skew of a joining node: its writes compete with those of the others by timestamp.
+const CLOCK_SKEW_MAX_MICROS: u64 = 10_000_000;
+
+/// How a joining node describes itself. The field names are wire format.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JoinRequest {
+    /// The cluster that it wants to join.
+    pub cluster_name: String,
+    /// Its data center.
+    pub data_center: String,
+    /// Its rack.
+    pub rack: String,
+    /// Its release version.
+    pub release: String,
+    /// The cluster features that it supports.
+    pub features: BTreeSet<String>,
+    /// Its shard count.
+    pub shards: i32,
+    /// How many upper bits of a token do not count for the shard.
+    pub ignore_msb: u8,
+    /// Its address for other nodes.
+    pub internal: IpAddr,
+    /// Its address for clients.
+    pub clients: IpAddr,
+    /// Its port for clients.
+    pub native_port: u16,
+    /// Its clock, in µs.
+    pub clock: i64,
+}
+
+/// The status of a node that asks to join.
+#[derive(Debug, PartialEq, Eq)]
+pub enum JoinStatus {
+    /// It is not in the topology, and passes all checks.
+    New,
+    /// Its request is recorded, and not decided yet.
+    Pending,
+    /// It may fetch a snapshot.
+    Admitted,
+    /// It must not join.
+    Rejected(JoinRejection),
+}
+
+/// Why a node must not join. The text is sent to that node, and stored with its request.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum JoinRejection {
+    /// It is configured for another cluster.
+    #[error(
+        "cluster name mismatch: the cluster is {cluster:?}, but the node has cluster_name {node:?}; correct cluster_name or the seeds"
+    )]
+    ClusterName {
+        /// The name of this cluster.
+        cluster: String,
+        /// The name in the request.
+        node: String,
+    },
+    /// It would have the Raft member id of this node.
+    #[error(
+        "its host id has the same first half as that of node {0}; start it with an empty data directory to get a new one"
+    )]
+    MemberIdTaken(HostId),
+    /// A normal node has its address.
+    #[error(
+        "its address {address} belongs to node {owner}; start it with the data directory of that node, or at another address"
+    )]
+    AddressTaken {
+        /// The address in the request.
+        address: IpAddr,
+        /// The node that has it.
+        owner: HostId,
+    },
+    /// A node at another address, if that is known, has its host id.
+    #[error(
+        "its host id belongs to the node at {}; if its data directory is a copy, start it with an empty one",
+        .0.map_or("another address".to_owned(), |address| address.to_string())
+    )]
+    HostIdTaken(Option<IpAddr>),
+    /// Its host id has left the cluster.
+    #[error(
+        "its host id was rejected or removed earlier; start it with an empty data directory to get a new one"
+    )]
+    Left,
+    /// It reports fewer than one shard.
+    #[error("it reports an invalid shard count of {0}")]
+    ShardCount(i32),
+    /// Its clock is ahead by so many µs, or behind if they are negative.
+    #[error(
+        "its clock is {} s {} that of the cluster, so later writes would lose to earlier ones; \
+         synchronize the clocks and restart it",
+        .0.unsigned_abs() / 1_000_000,
+        if *.0 > 0 { "ahead of" } else { "behind" }
+    )]
+    ClockSkew(i64),
+    /// It lacks these enabled features.
+    #[error(
+        "it does not support {}, which this cluster uses; run the same version as the other nodes",
+        .0.join(", ")
+    )]
+    MissingFeatures(Vec<String>),
+    /// It has been unreachable for much longer than a restart takes.
+    #[error("it became unreachable while joining and did not come back")]
+    Abandoned,
+    /// It is unreachable, and keeps the cluster from enabling this feature.
+    #[error("it became unreachable while joining and lacks {0}, which all members support")]
+    BlocksFeature(String),
+}
+
+impl JoinRequest {
+    /// The request of this node, at `now` by its clock.
+    #[must_use]
+    pub fn new(local: &LocalNode, release: &str, features: &[&str], now: WriteTime) -> Self {
+        Self {
+            cluster_name: local.cluster_name.clone(),
+            data_center: local.data_center.clone(),
+            rack: local.rack.clone(),
+            release: release.to_owned(),
+            features: features.iter().map(|name| (*name).to_owned()).collect(),
+            shards: local.shards.cast_signed(),
+            ignore_msb: local.ignore_msb,
+            internal: local.listen_address,
+            clients: local.rpc_address,
+            native_port: local.native_port,
+            clock: now.0,
+        }
+    }
+
+    pub(crate) fn addresses(&self) -> NodeAddresses {
+        NodeAddresses {
+            internal: self.internal,
+            clients: self.clients,
+            native_port: self.native_port,
+        }
+    }
+}
+
+/// Decides on the request of `host`; `now` is the local time.
+#[must_use]
+pub fn check_join(
+    request: &JoinRequest,
+    host: HostId,
+    state: &ClusterState,
+    now: WriteTime,
+) -> JoinStatus {
+    let status = if state.local.cluster_name != request.cluster_name {
+        Err(JoinRejection::ClusterName {
+            cluster: state.local.cluster_name.clone(),
+            node: request.cluster_name.clone(),
+        })
+    } else if let Some(node) = state.topology.nodes.get(&host) {
+        check_known_node(node, request)
+    } else {
+        check_new_node(request, host, &state.topology, now).map(|()| JoinStatus::New)
+    };
+    status.unwrap_or_else(|rejection| {
+        tracing::debug!(node = %host, %rejection, "join request rejected");
+        JoinStatus::Rejected(rejection)
+    })
+}
+
+fn check_known_node(
+    node: &ClusterNode,
+    request: &JoinRequest,
+) -> Result<JoinStatus, JoinRejection> {
+    let is_same = node.addresses == Some(request.addresses());
+    match node.state {
+        NodeState::None if is_same => Ok(JoinStatus::Pending),
+        NodeState::Bootstrapping | NodeState::Normal if is_same => Ok(JoinStatus::Admitted),
+        NodeState::Left => Err(JoinRejection::Left),
+        NodeState::None
+        | NodeState::Bootstrapping
+        | NodeState::Replacing
+        | NodeState::Normal
+        | NodeState::Decommissioning
+        | NodeState::Removing
+        | NodeState::Rebuilding => Err(JoinRejection::HostIdTaken(
+            node.addresses.map(|addresses| addresses.internal),
+        )),
+    }
+}
+
+fn check_new_node(
+    request: &JoinRequest,
+    host: HostId,
+    topology: &Topology,
+    now: WriteTime,
+) -> Result<(), JoinRejection> {
+    let mut hosts = topology.nodes.keys();
+    if let Some(other) = hosts.find(|other| member_id(**other) == member_id(host)) {
+        return Err(JoinRejection::MemberIdTaken(*other));
+    }
+    let address = request.internal;
+    let has_address = |node: &ClusterNode| {
+        node.state == NodeState::Normal && node.addresses.is_some_and(|at| at.internal == address)
+    };
+    if let Some((owner, _)) = topology.present().find(|(_, node)| has_address(node)) {
+        return Err(JoinRejection::AddressTaken { address, owner });
+    }
+    if request.shards < 1 {
+        return Err(JoinRejection::ShardCount(request.shards));
+    }
+    let skew = request.clock.saturating_sub(now.0);
+    if skew.unsigned_abs() > CLOCK_SKEW_MAX_MICROS {
+        return Err(JoinRejection::ClockSkew(skew));
+    }
+    check_features(topology, &request.features)
+}
+
+/// Rejects a node that does not support all enabled features.
+pub(crate) fn check_features(
+    topology: &Topology,
+    supported: &BTreeSet<String>,
+) -> Result<(), JoinRejection> {
+    let missing = Vec::from_iter(topology.features.difference(supported).cloned());
+    if missing.is_empty() {
+        Ok(())
+    } else {
+        Err(JoinRejection::MissingFeatures(missing))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv4Addr;
+
+    use super::*;
+    use crate::fixtures::{NOW, cluster, host, request};
+
+    /// The response to a node that joins the cluster of node 1, in which node 2 has the given state.
+    fn response(id: HostId, state: NodeState, change: impl Fn(&mut JoinRequest)) -> String {
+        let state = cluster(&[(1, NodeState::Normal), (2, state)]);
+        let mut request = request();
+        change(&mut request);
+        match check_join(&request, id, &state, NOW) {
+            JoinStatus::Rejected(rejection) => rejection.to_string(),
+            status => format!("{status:?}"),
+        }
+    }
+
+    #[test]
+    fn rejections_name_cause_and_remedy() {
+        let new = |change: fn(&mut JoinRequest)| {
+            response(host(3, 1), NodeState::Normal, |request| {
+                request.internal = Ipv4Addr::new(127, 0, 0, 3).into();
+                change(request);
+            })
+        };
+        assert!(
+            response(host(3, 1), NodeState::Normal, |_| {})
+                .starts_with("its address 127.0.0.2 belongs to node")
+        );
+        assert_eq!(new(|_| {}), "New");
+        assert_eq!(
+            new(|request| request.cluster_name = "other".to_owned()),
+            "cluster name mismatch: the cluster is \"test\", but the node has cluster_name \"other\"; correct cluster_name or the seeds"
+        );
+        assert_eq!(
+            new(|request| request.clock -= 11_000_000),
+            "its clock is 11 s behind that of the cluster, so later writes would lose to earlier ones; \
+             synchronize the clocks and restart it"
+        );
+        assert_eq!(
+            new(|request| {
+                request.features.remove("two");
+            }),
+            "it does not support two, which this cluster uses; run the same version as the other nodes"
+        );
+        assert_eq!(
+            new(|request| request.shards = -1),
+            "it reports an invalid shard count of -1"
+        );
+        assert_eq!(
+            response(host(2, 9), NodeState::Normal, |_| {}),
+            "its host id has the same first half as that of node 00000000-0000-0002-0000-000000000001; \
+             start it with an empty data directory to get a new one"
+        );
+        let known = |state| response(host(2, 1), state, |_| {});
+        assert_eq!(known(NodeState::None), "Pending");
+        assert_eq!(known(NodeState::Bootstrapping), "Admitted");
+        assert_eq!(
+            known(NodeState::Left),
+            "its host id was rejected or removed earlier; start it with an empty data directory to get a new one"
+        );
+        let elsewhere = |request: &mut JoinRequest| request.native_port = 9043;
+        assert_eq!(
+            response(host(2, 1), NodeState::Normal, elsewhere),
+            "its host id belongs to the node at 127.0.0.2; if its data directory is a copy, start it with an empty one"
+        );
+    }
+}

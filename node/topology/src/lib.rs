@@ -1,0 +1,33 @@
+//! Topology decisions: which node may join, who votes, and where tablets go.
+//!
+//! ```text
+//! JoinRequest ─► check_join ─► rows ─► next_step ─► admit ─► add learner ─► select voters ─► complete the join
+//! CREATE TABLE ─► tablets_for_new_table      new shard count ─► balance_shards      REST ─► plan_move
+//! ```
+//!
+//! Everything here is a pure function of the cluster state and of what the leader observes: no I/O, clock or async. Group 0
+//! commits the results, so a new leader continues where the last one stopped.
+
+mod admission;
+mod balance;
+mod features;
+mod member;
+mod new_table;
+mod placement;
+mod step;
+mod tablet_move;
+mod voters;
+
+#[cfg(test)]
+mod fixtures;
+
+pub use admission::{JoinRejection, JoinRequest, JoinStatus, check_join};
+pub use balance::balance_shards;
+pub use features::common_features;
+pub use member::member_id;
+pub use new_table::{
+    PlacementLimits, TABLET_BYTES, check_replication_change, tablets_for_new_table,
+};
+pub use placement::PlacementError;
+pub use step::{LeaderView, Step, TopologyStep, next_step};
+pub use tablet_move::{TabletMove, TabletMoveError, plan_move};

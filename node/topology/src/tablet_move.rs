@@ -1,0 +1,180 @@
+//! Moves of tablets that an operator requests.
+
+use cql_types::{HostId, ShardId, TableId, Token};
+use node_cluster::{ClusterState, Tablet, TabletReplica};
+use system_tables::catalog;
+
+/// A request to move a tablet to another shard.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct TabletMove {
+    /// The table that the tablet belongs to.
+    pub table: TableId,
+    /// A token that the tablet owns.
+    pub token: Token,
+    /// The source.
+    pub from: TabletReplica,
+    /// The destination.
+    pub to: TabletReplica,
+}
+
+/// Why a tablet cannot be moved as requested.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum TabletMoveError {
+    /// The table has no tablet map.
+    #[error("the table has no tablets or was dropped")]
+    NoTablets,
+    /// The tablets of system tables follow from the shard count.
+    #[error("the tablets of a system table cannot be moved")]
+    SystemTable,
+    /// Source or destination is not in the topology.
+    #[error("there is no node {0} in this cluster")]
+    UnknownNode(HostId),
+    /// No data would be streamed.
+    #[error("tablets cannot move between nodes yet; src_host and dst_host must be the same")]
+    BetweenNodes,
+    /// The move is within this other node.
+    #[error("a node moves only its own tablets; send the request to node {0}")]
+    NotLocal(HostId),
+    /// The source node does not own the tablet.
+    #[error("node {0} has no replica of the tablet")]
+    NotAReplica(HostId),
+    /// The source shard does not own the tablet.
+    #[error("the tablet is on shard {actual}, not on shard {requested}")]
+    WrongSource {
+        /// The owner.
+        actual: ShardId,
+        /// The source in the request.
+        requested: ShardId,
+    },
+    /// The destination shard does not exist.
+    #[error("there is no shard {shard}: the node has {shards}, numbered from 0")]
+    NoSuchShard {
+        /// The destination in the request.
+        shard: ShardId,
+        /// The shard count of the node.
+        shards: u32,
+    },
+    /// The destination owns the tablet.
+    #[error("the tablet is already on shard {0}")]
+    AlreadyThere(ShardId),
+}
+
+/// Validates a move, and returns the tablets that change with their new replicas.
+///
+/// # Errors
+/// The tablet is not at the source, or cannot go to the destination.
+pub fn plan_move(
+    state: &ClusterState,
+    request: &TabletMove,
+) -> Result<Vec<Tablet>, TabletMoveError> {
+    let TabletMove {
+        table,
+        token,
+        from,
+        to,
+    } = *request;
+    let map = state.tablets.get(table).ok_or(TabletMoveError::NoTablets)?;
+    if catalog::find(table).is_some() {
+        return Err(TabletMoveError::SystemTable);
+    }
+    check_hosts(state, from.host, to.host)?;
+    let local = &state.local;
+    // Other nodes have their own shard counts.
+    let effective = |replica: &TabletReplica| TabletReplica {
+        shard: if replica.host == local.host_id {
+            replica.shard_of(local.shards)
+        } else {
+            replica.shard
+        },
+        ..*replica
+    };
+    let moved = map.tablet(token);
+    let mut replicas = moved.into_iter().flat_map(|tablet| &tablet.replicas);
+    let source = replicas.find(|replica| replica.host == from.host);
+    let source = effective(source.ok_or(TabletMoveError::NotAReplica(from.host))?);
+    if source != from {
+        let (actual, requested) = (source.shard, from.shard);
+        return Err(TabletMoveError::WrongSource { actual, requested });
+    }
+    if to.shard.0 >= local.shards {
+        let (shard, shards) = (to.shard, local.shards);
+        return Err(TabletMoveError::NoSuchShard { shard, shards });
+    }
+    if to == source {
+        return Err(TabletMoveError::AlreadyThere(to.shard));
+    }
+    // Shards that no longer exist leave the map with this move, or the next start would balance the table again.
+    let changed = map.tablets().iter().filter_map(|tablet| {
+        let is_moved = |replica| Some(tablet) == moved && replica == source;
+        let replicas = tablet.replicas.iter().map(effective);
+        let replicas = Vec::from_iter(replicas.map(|one| if is_moved(one) { to } else { one }));
+        (replicas != tablet.replicas).then_some(Tablet {
+            last_token: tablet.last_token,
+            replicas,
+        })
+    });
+    Ok(changed.collect())
+}
+
+/// Rejects a move that is not between the shards of this node.
+fn check_hosts(state: &ClusterState, from: HostId, to: HostId) -> Result<(), TabletMoveError> {
+    let is_unknown = |host: &HostId| !state.topology.nodes.contains_key(host);
+    if let Some(host) = [from, to].into_iter().find(is_unknown) {
+        Err(TabletMoveError::UnknownNode(host))
+    } else if from != to {
+        Err(TabletMoveError::BetweenNodes)
+    } else if from != state.local.host_id {
+        Err(TabletMoveError::NotLocal(from))
+    } else {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_types::Uuid;
+    use node_cluster::TabletMap;
+    use system_tables::types::NodeState;
+
+    use super::*;
+    use crate::fixtures::{cluster, host};
+
+    /// Moves the first tablet of a table that node 1 placed when it had `shards` shards; returns the changed tablets' shards.
+    fn plan(shards: u32, from: (u64, u32), to: (u64, u32)) -> Result<Vec<u32>, TabletMoveError> {
+        let table = TableId(Uuid::from_u128(9));
+        let mut state = cluster(&[(1, NodeState::Normal), (2, NodeState::Normal)]);
+        state.tablets = [(table, TabletMap::even(host(1, 1), shards, 1))]
+            .into_iter()
+            .collect();
+        let [from, to] = [from, to].map(|(id, shard)| TabletReplica {
+            host: host(id, 1),
+            shard: ShardId(shard),
+        });
+        let token = Token(i64::MIN);
+        let changed = plan_move(
+            &state,
+            &TabletMove {
+                table,
+                token,
+                from,
+                to,
+            },
+        )?;
+        Ok(changed.iter().map(|one| one.replicas[0].shard.0).collect())
+    }
+
+    #[test]
+    fn a_move_changes_its_tablet_and_those_of_missing_shards() {
+        assert_eq!(plan(2, (1, 0), (1, 1)), Ok(vec![1]));
+        assert_eq!(plan(4, (1, 0), (1, 1)), Ok(vec![1, 0, 1]));
+    }
+
+    #[test]
+    fn only_moves_between_local_shards_are_accepted() {
+        use TabletMoveError::{BetweenNodes, NotLocal, UnknownNode};
+        assert_eq!(plan(2, (1, 0), (2, 0)), Err(BetweenNodes));
+        assert_eq!(plan(2, (2, 0), (1, 0)), Err(BetweenNodes));
+        assert_eq!(plan(2, (2, 0), (2, 1)), Err(NotLocal(host(2, 1))));
+        assert_eq!(plan(2, (1, 0), (3, 0)), Err(UnknownNode(host(3, 1))));
+    }
+}
