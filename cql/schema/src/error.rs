@@ -26,8 +26,8 @@ pub enum SchemaErrorKind {
     Invalid,
     /// `CONFIG_ERROR`: an option has a value that cannot be used.
     Config,
-    /// `UNAUTHORIZED`: the object belongs to the node, or the user lacks a permission.
-    Unauthorized,
+    /// `UNAUTHORIZED`: the object is in a system keyspace, which no user can modify.
+    SystemKeyspace,
     /// `ALREADY_EXISTS`, with the names that its body carries.
     AlreadyExists {
         /// The keyspace that exists, or that of the table.
@@ -56,10 +56,8 @@ impl SchemaError {
         Self::new(SchemaErrorKind::Config, message.into())
     }
 
-    /// An `UNAUTHORIZED`.
-    #[must_use]
-    pub fn unauthorized(message: impl Into<String>) -> Self {
-        Self::new(SchemaErrorKind::Unauthorized, message.into())
+    pub(crate) fn system_keyspace(message: impl Into<String>) -> Self {
+        Self::new(SchemaErrorKind::SystemKeyspace, message.into())
     }
 
     pub(crate) fn keyspace_exists(keyspace: &str) -> Self {

@@ -26,9 +26,10 @@ const SYSTEM_KEYSPACES: [&str; 8] = [
 /// Checks the name of a new keyspace.
 pub(crate) fn check_keyspace(name: &str) -> Result<(), SchemaError> {
     if SYSTEM_KEYSPACES.contains(&name) {
-        return Err(
-            SchemaError::unauthorized(format!("{name} keyspace is not user-modifiable.")).at(name),
-        );
+        return Err(SchemaError::system_keyspace(format!(
+            "{name} keyspace is not user-modifiable."
+        ))
+        .at(name));
     }
     if !is_plain(name) || name.len() > MAX_KEYSPACE {
         return Err(SchemaError::invalid(format!(

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_schema::SchemaError;
 use cql_syntax::Permission::{Alter, Authorize, Create, Drop};
 use cql_syntax::Secret;
 use cql_types::CqlDuration;
 use system_tables::types::WorkloadType;
 
 use crate::access::Access;
+use crate::error::AccessError;
 use crate::password::SaltedHash;
 use crate::permission::{Permissions, Resource};
 use crate::user::{Login, User, check_levels, logged_in};
@@ -126,7 +126,7 @@ impl AccessChange {
     ///
     /// # Errors
     /// `UNAUTHORIZED`; `INVALID` for permissions on a node without an authorizer.
-    pub fn authorize(&self, user: Option<&User>, access: &Access) -> Result<(), SchemaError> {
+    pub fn authorize(&self, user: Option<&User>, access: &Access) -> Result<(), AccessError> {
         self.check(user, access)?;
         // A change holds on all nodes, so one node without an authorizer must not undo the permissions of the others.
         match user {
@@ -143,7 +143,7 @@ impl AccessChange {
         }
     }
 
-    fn check(&self, user: Option<&User>, access: &Access) -> Result<(), SchemaError> {
+    fn check(&self, user: Option<&User>, access: &Access) -> Result<(), AccessError> {
         // Whoever may do anything to a superuser can become one, or lock all of them out.
         let check_role = |permission, role: &str| {
             let user = logged_in(user)?;
@@ -170,7 +170,7 @@ impl AccessChange {
                 if options.is_superuser.is_some() {
                     user.check_superuser("alter superuser status")?;
                     if access.inherits(&user.login.role, &self.name) {
-                        return Err(SchemaError::unauthorized(
+                        return Err(AccessError::unauthorized(
                             "You aren't allowed to alter your own superuser status or that of a role granted to you",
                         ));
                     }
@@ -212,7 +212,7 @@ impl AccessChange {
 
 impl RoleOptions {
     /// Who brings a hash chooses what each attempt to log in costs.
-    fn check_import(&self, user: &User) -> Result<(), SchemaError> {
+    fn check_import(&self, user: &User) -> Result<(), AccessError> {
         match self.password {
             Some(Password::Imported(_)) => user.check_superuser("set a hashed password"),
             _ => Ok(()),

@@ -15,6 +15,7 @@
 
 mod access;
 mod change;
+mod error;
 mod guardrails;
 mod level;
 mod list;
@@ -26,6 +27,7 @@ mod user;
 
 pub use access::Access;
 pub use change::AccessChange;
+pub use error::{AccessError, Unauthorized};
 pub use guardrails::{GuardrailCounters, Guardrails, Inspection, Strictness, Thresholds};
 pub use level::{EffectiveLevel, ServiceLevel};
 pub use list::{AccessList, Listed};

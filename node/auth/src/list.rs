@@ -10,6 +10,7 @@ use cql_types::Value;
 use system_tables::types::WorkloadType;
 
 use crate::access::{Access, LEVEL, OPTION, Role};
+use crate::error::AccessError;
 use crate::level::{EffectiveLevel, ServiceLevel};
 use crate::permission::{Permissions, Resource};
 use crate::user::{User, check_levels, logged_in};
@@ -60,7 +61,7 @@ impl AccessList {
     ///
     /// # Errors
     /// `UNAUTHORIZED`; `INVALID` for permissions on a node without an authorizer.
-    pub fn authorize(&self, user: Option<&User>, access: &Access) -> Result<(), SchemaError> {
+    pub fn authorize(&self, user: Option<&User>, access: &Access) -> Result<(), AccessError> {
         if self.is_about_levels() {
             return check_levels(user, Describe);
         }

@@ -12,6 +12,7 @@ use system_tables::{Change, Group0};
 
 use crate::access::{Access, IDENTITY, LEVEL, OPTION, Role};
 use crate::change::{AccessChange, Action, LevelOption, Password, RoleOptions};
+use crate::error::AccessError;
 use crate::level::ServiceLevel;
 use crate::permission::{Permissions, Resource};
 use crate::user::User;
@@ -45,7 +46,7 @@ impl AccessChange {
         schema: &Schema,
         removals_max: usize,
         at: WriteTime,
-    ) -> Result<AccessRows, SchemaError> {
+    ) -> Result<AccessRows, AccessError> {
         self.authorize(user, access)?;
         let mut writer = Writer {
             access,
@@ -128,7 +129,7 @@ fn check_grantable(
     named: Permissions,
     resource: &Resource,
     schema: &Schema,
-) -> Result<(), SchemaError> {
+) -> Result<(), AccessError> {
     let refused = named.without(Permissions::from_iter([
         Permission::Select,
         Permission::Alter,
@@ -137,7 +138,7 @@ fn check_grantable(
         return Ok(());
     }
     Err(
-        SchemaError::unauthorized(format!("{refused} cannot be granted on {resource}"))
+        AccessError::unauthorized(format!("{refused} cannot be granted on {resource}"))
             .help("system keyspaces take only SELECT and ALTER"),
     )
 }
@@ -155,9 +156,9 @@ impl Writer<'_> {
         change: &AccessChange,
         schema: &Schema,
         removals_max: usize,
-    ) -> Result<(), SchemaError> {
+    ) -> Result<(), AccessError> {
         let (access, name, at) = (self.access, &*change.name, self.at);
-        let invalid = |message: String| Err(SchemaError::invalid(message).at(name));
+        let invalid = |message: String| Err(SchemaError::invalid(message).at(name).into());
         let new_role = Role {
             name: name.into(),
             ..Role::default()

@@ -9,6 +9,7 @@ use cql_types::{TableId, Uuid};
 use system_tables::{system, system_schema, system_traces, system_virtual_schema};
 
 use crate::access::{Access, Role};
+use crate::error::AccessError;
 use crate::permission::{Permissions, Resource};
 
 /// How many tables a user remembers its permissions on.
@@ -57,9 +58,9 @@ impl User {
     ///
     /// # Errors
     /// `UNAUTHORIZED`.
-    pub fn check_login(&self) -> Result<(), SchemaError> {
+    pub fn check_login(&self) -> Result<(), AccessError> {
         if self.roles.is_empty() {
-            return Err(SchemaError::unauthorized(format!(
+            return Err(AccessError::unauthorized(format!(
                 "User {} is not permitted to log in any more",
                 self.login.role
             )));
@@ -81,7 +82,7 @@ impl User {
     ///
     /// # Errors
     /// `UNAUTHORIZED`.
-    pub fn check_table(&self, permission: Permission, table: &Table) -> Result<(), SchemaError> {
+    pub fn check_table(&self, permission: Permission, table: &Table) -> Result<(), AccessError> {
         let mut newest = (table.id, Permissions::from_iter([permission]));
         match permission {
             Select if is_public(table) => self.check_login()?,
@@ -111,42 +112,43 @@ impl User {
         &self,
         permission: Permission,
         resource: &Resource,
-    ) -> Result<(), SchemaError> {
+    ) -> Result<(), AccessError> {
         self.check_login()?;
         if self.permissions(resource).contains(permission) {
             return Ok(());
         }
         let (role, permission) = (&self.login.role, permission.word());
-        Err(SchemaError::unauthorized(format!(
+        Err(AccessError::unauthorized(format!(
             "User {role} has no {permission} permission on {resource} or any of its parents"
         )))
     }
 
-    pub(crate) fn check_superuser(&self, deed: &str) -> Result<(), SchemaError> {
+    pub(crate) fn check_superuser(&self, deed: &str) -> Result<(), AccessError> {
         if self.is_superuser {
             Ok(())
         } else {
-            Err(SchemaError::unauthorized(format!(
+            Err(AccessError::unauthorized(format!(
                 "Only superusers can {deed}"
             )))
         }
     }
 
-    pub(crate) fn check_authorizer(&self) -> Result<(), SchemaError> {
+    pub(crate) fn check_authorizer(&self) -> Result<(), AccessError> {
         if self.login.needs_permissions {
             return Ok(());
         }
         Err(
             SchemaError::invalid("Permissions are not supported by AllowAllAuthorizer")
-                .help("set the option authorizer to CassandraAuthorizer"),
+                .help("set the option authorizer to CassandraAuthorizer")
+                .into(),
         )
     }
 }
 
 /// Refuses a client of a node without logins.
-pub(crate) fn logged_in(user: Option<&User>) -> Result<&User, SchemaError> {
+pub(crate) fn logged_in(user: Option<&User>) -> Result<&User, AccessError> {
     let user = user.ok_or_else(|| {
-        SchemaError::unauthorized(
+        AccessError::unauthorized(
             "You have to be logged in and not anonymous to perform this request",
         )
         .help("set the option authenticator to PasswordAuthenticator")
@@ -155,7 +157,7 @@ pub(crate) fn logged_in(user: Option<&User>) -> Result<&User, SchemaError> {
 }
 
 /// Refuses what needs a permission on service levels. Without logins there are no permissions either.
-pub(crate) fn check_levels(user: Option<&User>, permission: Permission) -> Result<(), SchemaError> {
+pub(crate) fn check_levels(user: Option<&User>, permission: Permission) -> Result<(), AccessError> {
     user.map_or(Ok(()), |user| {
         user.check(permission, &Resource::AllServiceLevels)
     })
@@ -165,7 +167,7 @@ pub(crate) fn check_levels(user: Option<&User>, permission: Permission) -> Resul
 ///
 /// # Errors
 /// `UNAUTHORIZED`.
-pub fn check_definition(user: &User, change: &Change) -> Result<(), SchemaError> {
+pub fn check_definition(user: &User, change: &Change) -> Result<(), AccessError> {
     let (keyspace, name) = change.subject();
     let (all_tables, table) = (
         Resource::AllTables(keyspace.into()),

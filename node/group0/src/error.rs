@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use cql_schema::SchemaError;
 use cql_types::{HostId, Uuid};
+use node_auth::{AccessError, Unauthorized};
 use node_cluster::LoadError;
 use node_env::Injected;
 use node_local::{LocalStoreError, StorageError};
@@ -21,6 +22,9 @@ pub enum Group0Error {
     /// The change is invalid for the current schema or roles.
     #[error(transparent)]
     Schema(#[from] SchemaError),
+    /// The user lacks the right to it.
+    #[error(transparent)]
+    Unauthorized(Unauthorized),
     /// The tablet cannot be moved as requested.
     #[error(transparent)]
     InvalidMove(#[from] TabletMoveError),
@@ -65,6 +69,15 @@ pub enum Group0Error {
 impl From<TableError> for Group0Error {
     fn from(error: TableError) -> Self {
         Self::Internal(error.into())
+    }
+}
+
+impl From<AccessError> for Group0Error {
+    fn from(error: AccessError) -> Self {
+        match error {
+            AccessError::Unauthorized(error) => Self::Unauthorized(error),
+            AccessError::Invalid(error) => Self::Schema(error),
+        }
     }
 }
 

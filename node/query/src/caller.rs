@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use cql_plan::Draft;
 use cql_protocol::{ErrorBody, ErrorKind};
-use cql_schema::{SchemaError, Table};
+use cql_schema::Table;
 use cql_syntax::Permission;
 use cql_types::Consistency;
-use node_auth::{Access, Login, User, check_definition, is_public};
+use node_auth::{Access, AccessError, Login, User, check_definition, is_public};
 use tokio::sync::Mutex;
 
 use crate::audit::Trail;
@@ -111,7 +111,7 @@ impl Caller {
         if let Some(trail) = &self.trail {
             trail.note_statement(statement, Some(level), verdict.is_err());
         }
-        verdict.map_err(|error| failure::definition(&error, &statement.text))
+        verdict.map_err(|error| failure::access(&error, &statement.text))
     }
 
     /// Preparing needs no permission: it tells no more than the schema, which all may read.
@@ -120,7 +120,7 @@ impl Caller {
             trail.note_statement(statement, None, false);
         }
         self.check(User::check_login)
-            .map_err(|error| failure::definition(&error, &statement.text))
+            .map_err(|error| failure::access(&error, &statement.text))
     }
 
     /// Keeps the lists that a write must read from a role that may not select them.
@@ -137,7 +137,7 @@ impl Caller {
         Ok(())
     }
 
-    fn authorize(&self, kind: &StatementKind, access: &Access) -> Result<(), SchemaError> {
+    fn authorize(&self, kind: &StatementKind, access: &Access) -> Result<(), AccessError> {
         match kind {
             StatementKind::Read(select) => {
                 self.check_table(Permission::Select, select.plan.table())
@@ -164,7 +164,7 @@ impl Caller {
         }
     }
 
-    fn check_table(&self, permission: Permission, table: &Table) -> Result<(), SchemaError> {
+    fn check_table(&self, permission: Permission, table: &Table) -> Result<(), AccessError> {
         let was_allowed = |user: &User| user.was_allowed(permission, table);
         if self.user.as_ref().is_some_and(was_allowed) {
             return Ok(());
@@ -177,8 +177,8 @@ impl Caller {
 
     fn check(
         &self,
-        check: impl FnOnce(&User) -> Result<(), SchemaError>,
-    ) -> Result<(), SchemaError> {
+        check: impl FnOnce(&User) -> Result<(), AccessError>,
+    ) -> Result<(), AccessError> {
         self.user.as_ref().map_or(Ok(()), check)
     }
 }

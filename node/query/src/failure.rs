@@ -4,6 +4,7 @@ use cql_plan::{PlanError, PlanErrorKind, Topic};
 use cql_protocol::{Consistency, ErrorBody, ErrorKind, Failures, WriteType};
 use cql_schema::{SchemaError, SchemaErrorKind};
 use cql_syntax::{Problem, SyntaxError};
+use node_auth::{AccessError, Unauthorized};
 use node_coordinator::{ClockOutvoted, ReadError, Unavailable, WriteError};
 use node_group0::Group0Error;
 
@@ -208,6 +209,7 @@ pub(crate) fn truncate(error: &Group0Error, text: &str) -> ErrorBody {
             ErrorBody::new(ErrorKind::TruncateError, error.to_string())
         }
         Group0Error::Schema(_)
+        | Group0Error::Unauthorized(_)
         | Group0Error::TooLarge { .. }
         | Group0Error::InvalidMove(_)
         | Group0Error::Stopping => group0(error, text),
@@ -217,6 +219,7 @@ pub(crate) fn truncate(error: &Group0Error, text: &str) -> ErrorBody {
 pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
     let kind = match error {
         Group0Error::Schema(error) => return definition(error, text),
+        Group0Error::Unauthorized(error) => return unauthorized(error, text),
         Group0Error::TooLarge { .. } | Group0Error::InvalidMove(_) => ErrorKind::Invalid,
         Group0Error::Rejected(_) | Group0Error::QueueTimeout { .. } => ErrorKind::Overloaded,
         Group0Error::Timeout { .. }
@@ -227,13 +230,29 @@ pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
     ErrorBody::new(kind, error.to_string())
 }
 
-/// A definition that makes no sense, or a statement that is not allowed.
+/// A statement that fails its access check.
+pub(crate) fn access(error: &AccessError, text: &str) -> ErrorBody {
+    match error {
+        AccessError::Unauthorized(error) => unauthorized(error, text),
+        AccessError::Invalid(error) => definition(error, text),
+    }
+}
+
+fn unauthorized(error: &Unauthorized, text: &str) -> ErrorBody {
+    let shown = PlanError {
+        help: error.help.clone(),
+        ..PlanError::invalid(error.message.as_str())
+    };
+    ErrorBody::new(ErrorKind::Unauthorized, shown.render(text))
+}
+
+/// A definition that makes no sense.
 pub(crate) fn definition(schema: &SchemaError, text: &str) -> ErrorBody {
     let kind = match &schema.kind {
         SchemaErrorKind::Syntax => ErrorKind::SyntaxError,
         SchemaErrorKind::Invalid => ErrorKind::Invalid,
         SchemaErrorKind::Config => ErrorKind::ConfigError,
-        SchemaErrorKind::Unauthorized => ErrorKind::Unauthorized,
+        SchemaErrorKind::SystemKeyspace => ErrorKind::Unauthorized,
         SchemaErrorKind::AlreadyExists { keyspace, table } => ErrorKind::AlreadyExists {
             keyspace: keyspace.clone(),
             table: table.clone(),

@@ -86,6 +86,7 @@ pub(crate) fn not_agreed(error: Group0Error) -> OperatorError {
         Group0Error::InvalidMove(_) => OperatorError::Refused { why },
         Group0Error::Stopping => OperatorError::Stopping,
         Group0Error::Schema(_)
+        | Group0Error::Unauthorized(_)
         | Group0Error::TooLarge { .. }
         | Group0Error::Rejected(_)
         | Group0Error::QueueTimeout { .. }

@@ -37,7 +37,7 @@ impl Work<'_> {
         };
         match keyspace.kind {
             KeyspaceKind::User => Ok(keyspace),
-            KeyspaceKind::System | KeyspaceKind::Virtual => Err(SchemaError::unauthorized(
+            KeyspaceKind::System | KeyspaceKind::Virtual => Err(SchemaError::system_keyspace(
                 format!("{name} keyspace is not user-modifiable."),
             )
             .at(name)),
