@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 use bytes::Bytes;
 use cql_types::Uuid;
 use node_env::{BrokenRule, SeededRng};
-use node_raft::Ticket;
+use node_raft::RequestId;
 use system_tables::TableError;
 
 use self::prepare::{CommandBuilder, Preparation, Prepared};
@@ -45,7 +45,7 @@ enum Stage {
     /// The next tick, to start a read barrier.
     Retry,
     /// The read barrier.
-    Barrier(Ticket),
+    Barrier(RequestId),
     /// A space number.
     Space,
     /// Capacity in the local commit log.
@@ -162,7 +162,12 @@ impl PendingChanges {
     }
 
     /// The driver has completed a request of this node. Only barriers wait for theirs.
-    pub(crate) fn on_raft_response(&mut self, ticket: Ticket, is_ok: bool, cx: &mut Context<'_>) {
+    pub(crate) fn on_raft_response(
+        &mut self,
+        ticket: RequestId,
+        is_ok: bool,
+        cx: &mut Context<'_>,
+    ) {
         let waits = |stage: &Stage| matches!(stage, Stage::Barrier(own) if *own == ticket);
         let Some((change, _)) = self.take_if(waits) else {
             return;

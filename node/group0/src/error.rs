@@ -8,7 +8,7 @@ use node_auth::{AccessError, Unauthorized};
 use node_cluster::LoadError;
 use node_env::Injected;
 use node_local::{LocalStoreError, StorageError};
-use node_raft::{BrokenState, GroupId, RaftError};
+use node_raft::{GroupId, InvalidState, RaftError};
 use node_topology::{PlacementError, TabletMoveError};
 use system_tables::TableError;
 use thiserror::Error;
@@ -174,7 +174,7 @@ pub enum FatalError {
     Raft(#[from] RaftError),
     /// Raft cannot start from the stored state.
     #[error(transparent)]
-    RaftState(#[from] BrokenState),
+    RaftState(#[from] InvalidState),
     /// The committed entry with this index cannot be read. Skipping it would leave the node behind for good, while it passes
     /// read barriers.
     #[error(

@@ -9,7 +9,7 @@ use cql_types::{HostId, Uuid, WriteTime};
 use node_cluster::SystemTableCache;
 use node_env::{Deadline, Env, Rng as _};
 use node_local::{LocalFrame, LocalStore};
-use node_rpc::{Generation, Lineage, Membership, MistakenCall};
+use node_rpc::{Generation, Lineage, Membership, MisdirectedCall};
 use system_tables::system::scylla_local;
 use system_tables::{Change, Local};
 
@@ -45,7 +45,7 @@ pub enum Refusal {
         count: u64,
     },
     /// The node has created a cluster at the address of a member of another.
-    SecondCluster(MistakenCall),
+    SecondCluster(MisdirectedCall),
 }
 
 /// Reads and writes those rows.
@@ -116,7 +116,7 @@ impl MembershipStore {
             if let Some(Ok(host)) = host
                 && let Some(generation) = read(system_cache, &name.key)?
             {
-                membership.remember(HostId(host), generation);
+                membership.set_peer_generation(HostId(host), generation);
             }
         }
         Ok(())
@@ -186,7 +186,7 @@ impl MembershipStore {
                 );
                 (code, reason, Some(row(LOST_KEY, &count, at)))
             }
-            Refusal::SecondCluster(MistakenCall {
+            Refusal::SecondCluster(MisdirectedCall {
                 caller, expected, ..
             }) => {
                 let code = format!("alone-{number:08x}");

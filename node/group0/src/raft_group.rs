@@ -7,8 +7,8 @@ use bytes::Bytes;
 use cql_types::{HostId, WriteTime};
 use node_local::LocalFrame;
 use node_raft::{
-    Done, Driver, GroupId, GroupState, GroupStatus, IncomingSnapshot, LogEntry, MemberId,
-    MemberStep, Members, MembersChange, Payload, PeerMessage, RaftError, Role, Snapshot, Ticket,
+    Driver, GroupId, GroupState, GroupStatus, IncomingSnapshot, LogEntry, LogPosition, MemberId,
+    MemberStep, Members, MembersChange, Payload, PeerMessage, RaftError, RequestId, Role, Snapshot,
     Wait,
 };
 use node_topology::member_id;
@@ -32,7 +32,7 @@ pub(crate) const RESUBMIT_TICKS: u64 = 10;
 /// What one poll of the driver leaves to the other parts of group 0.
 pub(crate) struct Ready {
     pub(crate) snapshot_offers: Vec<IncomingSnapshot>,
-    pub(crate) responses: Vec<(Ticket, Result<Done, RaftError>)>,
+    pub(crate) responses: Vec<(RequestId, Result<LogPosition, RaftError>)>,
 }
 
 /// The Raft member. It is not started while the node awaits its first snapshot.
@@ -88,7 +88,7 @@ impl RaftGroup {
 
     /// The error for an operation that has timed out.
     pub(crate) fn timeout(&self, operation: &str) -> RaftTimeout {
-        RaftTimeout(self.driver.late(self.id, operation))
+        RaftTimeout(self.driver.timeout_message(self.id, operation))
     }
 
     /// Tells the driver which nodes to name in timeouts.
@@ -117,7 +117,7 @@ impl RaftGroup {
         out: &mut Output,
         now: Now,
     ) -> Result<Option<Ready>, FatalError> {
-        let output = self.driver.turn();
+        let output = self.driver.poll();
         if output.is_empty() {
             return Ok(None);
         }
@@ -151,10 +151,10 @@ impl RaftGroup {
         let entries = output.committed.into_iter().flat_map(|all| all.entries);
         self.committed
             .extend(entries.filter(|entry| entry.index > machine.applied()));
-        self.is_snapshot_wanted |= !output.snapshots_wanted.is_empty();
+        self.is_snapshot_wanted |= !output.snapshots_requested.is_empty();
         Ok(Some(Ready {
-            snapshot_offers: output.snapshots_offered,
-            responses: output.answers,
+            snapshot_offers: output.incoming_snapshots,
+            responses: output.responses,
         }))
     }
 
@@ -172,7 +172,7 @@ impl RaftGroup {
         command: Option<&Bytes>,
     ) -> (Option<u64>, u64) {
         let entries = std::mem::take(&mut self.unpersisted_entries);
-        if self.driver.decides_alone(self.id) {
+        if self.driver.is_sole_leader(self.id) {
             for entry in entries {
                 let is_applied = match &entry.payload {
                     Payload::Empty => true,
@@ -223,7 +223,7 @@ impl RaftGroup {
     /// Whether a new command would be the next one to be applied, and be committed by its own frame. A sole voter may still
     /// have to apply a command of a learner.
     pub(crate) fn commits_locally(&self, applied: u64) -> bool {
-        self.driver.decides_alone(self.id) && self.log.last() <= applied
+        self.driver.is_sole_leader(self.id) && self.log.last() <= applied
     }
 
     /// Appends a command while this member [commits locally](Self::commits_locally).
@@ -265,7 +265,7 @@ impl RaftGroup {
     }
 
     /// Starts a read barrier; `None` if too many are waiting.
-    pub(crate) fn read_barrier(&mut self, timeout_ticks: u64) -> Option<Ticket> {
+    pub(crate) fn read_barrier(&mut self, timeout_ticks: u64) -> Option<RequestId> {
         self.driver
             .read_barrier(self.id, duration(timeout_ticks))
             .ok()
@@ -292,7 +292,7 @@ impl RaftGroup {
         });
         if let Some(successor) = successor {
             // This member is the leader, so it is not rejected.
-            drop(self.driver.transfer(self.id, successor));
+            drop(self.driver.transfer_leadership(self.id, successor));
         }
         successor.is_some()
     }

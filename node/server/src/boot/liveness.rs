@@ -90,7 +90,7 @@ impl Liveness {
         let mut bytes = None;
         for peer in others(&state).filter_map(|(host, _)| self.places.peer(host)) {
             let bytes = bytes.get_or_insert_with(|| self.heartbeat(&state, phase));
-            self.peers.notify(peer, &verb::ALIVE, bytes);
+            self.peers.notify(peer, &verb::HEARTBEAT, bytes);
         }
     }
 
