@@ -17,7 +17,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use cql_types::Uuid;
-use node_env::{BrokenRule, SeededRng};
+use node_env::{SeededRng, injected_bug};
 use node_raft::RequestId;
 use system_tables::TableError;
 
@@ -241,7 +241,7 @@ impl PendingChanges {
             return Some(LocalCommit { prepared, outcome });
         }
         cx.raft.submit(&prepared.command, cx.peers, cx.out);
-        if cx.machine.broken == Some(BrokenRule::AnswersWait) {
+        if injected_bug!(cx.machine.bugs, RespondBeforeCommit) {
             change.respond(Ok(outcome), cx.out);
             return None;
         }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use cql_schema::SchemaChange;
 use node_cluster::ClusterState;
-use node_env::{Deadline, Env, Point, Published};
+use node_env::{Deadline, Env, InjectionPoint, Published};
 use node_local::{LocalFrame, LocalStore, LocalStoreError, SpaceAllocator};
 
 use crate::error::{FatalError, Rejection};
@@ -22,13 +22,13 @@ const PERSIST_TIMEOUT: Duration = Duration::from_secs(120);
 const DISCARD_RETRY: Duration = Duration::from_secs(10);
 
 /// A change can still be rejected.
-pub(crate) const BEFORE_PERSIST: Point = Point::new(
+pub(crate) const BEFORE_PERSIST: InjectionPoint = InjectionPoint::new(
     "group0_keep_before",
     "before a group 0 change is persisted; a failure rejects the change",
 );
 
 /// A change is durable, and nobody knows.
-pub(crate) const AFTER_PERSIST: Point = Point::new(
+pub(crate) const AFTER_PERSIST: InjectionPoint = InjectionPoint::new(
     "group0_keep_after",
     "after a group 0 change is persisted, before its state is published; a failure stops the node",
 );

@@ -28,7 +28,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cql_types::{HostId, Uuid, WriteTime};
-use node_env::BrokenRule;
+use node_env::injected_bug;
 use node_topology::{JoinRejection, JoinRequest};
 use system_tables::types::NodeState;
 
@@ -557,7 +557,7 @@ impl Group0 {
     }
 
     fn rejects_stale_disks(&self) -> bool {
-        self.machine.broken != Some(BrokenRule::OldDisksAreRefused)
+        !injected_bug!(self.machine.bugs, AcceptStaleDataDirectory)
     }
 
     fn dispatch(&mut self, from: HostId, message: Message) -> Result<(), FatalError> {

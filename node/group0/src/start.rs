@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use cql_types::{HostId, Uuid, WriteTime, timeuuid_micros};
 use node_cluster::{LocalNode, SystemTableCache, load, topology_key};
-use node_env::{BrokenRule, Deadline, Rng, SeededRng};
+use node_env::{Deadline, InjectedBugs, Rng, SeededRng, injected_bug};
 use node_local::{LocalFrame, LocalStore};
 use node_raft::{Driver, GroupId, GroupState, MemberId, Members, Settings};
 use node_topology::member_id;
@@ -80,7 +80,7 @@ pub async fn start(
         log_retention: options.log_retention,
         frame_max,
         schema_max: options.schema_max,
-        broken: deps.env.broken,
+        bugs: deps.env.bugs,
     };
     let (group0, effects) = start.begin(origin, versions, now)?;
     let too_slow = group0.timeout("add_entry");
@@ -193,7 +193,7 @@ pub(crate) struct Start<'a> {
     pub(crate) log_retention: LogRetention,
     pub(crate) frame_max: usize,
     pub(crate) schema_max: usize,
-    pub(crate) broken: Option<BrokenRule>,
+    pub(crate) bugs: InjectedBugs,
 }
 
 impl Start<'_> {
@@ -255,7 +255,7 @@ impl Start<'_> {
             hosts,
         } = old;
         let member = member(self.local.host_id)?;
-        if self.broken == Some(BrokenRule::MembersAreKept) {
+        if injected_bug!(self.bugs, ForgetMembers) {
             state.members = Members::of_voters([member]);
             state.snapshot.members = state.members.clone();
         }
@@ -269,13 +269,13 @@ impl Start<'_> {
             bootstrapped,
             at,
         )?)?;
-        if self.broken == Some(BrokenRule::VotesAreKept) {
+        if injected_bug!(self.bugs, ForgetVote) {
             state.hard_state.vote = None;
         }
-        if self.broken == Some(BrokenRule::CommitIndexIsPersisted) {
+        if injected_bug!(self.bugs, ForgetCommitIndex) {
             state.hard_state.commit = state.applied;
         }
-        if self.broken == Some(BrokenRule::StartsAgree) && newest.is_some() {
+        if injected_bug!(self.bugs, WriteOutsideRaftLog) && newest.is_some() {
             frame.apply(&system::topology::set_version(&topology_key(), 1, at).try_into()?);
         }
         if stored_group(self.system_cache)?.is_none() {
@@ -310,7 +310,7 @@ impl Start<'_> {
                 self.frame_max,
                 clock,
                 *versions,
-                self.broken,
+                self.bugs,
             ),
             Peers::new(hosts),
             PendingChanges::new(self.rng, self.schema_max),
@@ -371,7 +371,7 @@ impl Start<'_> {
                 self.frame_max,
                 clock,
                 *versions,
-                self.broken,
+                self.bugs,
             ),
             Peers::new(hosts),
             PendingChanges::new(self.rng, self.schema_max),

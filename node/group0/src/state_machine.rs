@@ -8,7 +8,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cql_types::{Space, Uuid, WriteTime};
 use node_cluster::{ClusterState, schema_events};
-use node_env::BrokenRule;
+use node_env::{InjectedBugs, injected_bug};
 use node_local::LocalFrame;
 use node_raft::{LogEntry, Payload, Snapshot};
 use system_tables::TableError;
@@ -120,7 +120,7 @@ pub(crate) struct StateMachine {
     pub(crate) clock: StateClock,
     pub(crate) spaces: SpacePool,
     pub(crate) versions: Versions,
-    pub(crate) broken: Option<BrokenRule>,
+    pub(crate) bugs: InjectedBugs,
 }
 
 /// The bytes of entries after which a message or a frame takes no more: the largest command must still fit beside them.
@@ -137,7 +137,7 @@ impl StateMachine {
         frame_max: usize,
         clock: StateClock,
         versions: Versions,
-        broken: Option<BrokenRule>,
+        bugs: InjectedBugs,
     ) -> Self {
         Self {
             state: Arc::new(first.applied.state.clone()),
@@ -149,7 +149,7 @@ impl StateMachine {
             clock,
             spaces: SpacePool::default(),
             versions,
-            broken,
+            bugs,
         }
     }
 
@@ -230,7 +230,7 @@ impl StateMachine {
         command: &Command,
         now: WriteTime,
     ) -> Result<(Applied, LocalFrame), ApplyError> {
-        let state_id = if self.broken == Some(BrokenRule::StatesAreChecked) {
+        let state_id = if injected_bug!(self.bugs, SkipStateIdCheck) {
             command.prev_state_id
         } else {
             self.state_id
@@ -272,9 +272,7 @@ impl StateMachine {
     /// Takes the frame, whose newest rows have the time `at`, and begins the next one.
     pub(crate) fn seal_frame(&mut self, at: WriteTime, now: Now) -> Result<LocalFrame, TableError> {
         // The next start must continue after these rows, and the node's clock will not tell it where that is.
-        if at.0 > now.local.0 + REMOTE_CLOCK_MICROS
-            && self.broken != Some(BrokenRule::ClocksStayApart)
-        {
+        if at.0 > now.local.0 + REMOTE_CLOCK_MICROS && !injected_bug!(self.bugs, AdoptRemoteClock) {
             self.frame.write(clock_rows(at))?;
             self.frame.assigned = Some(now.local);
         }

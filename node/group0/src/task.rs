@@ -11,7 +11,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use cql_types::{HostId, Space, TableId};
 use node_cluster::{ClusterState, Drain, LocalNode, SpaceAssignment, SystemTableCache};
-use node_env::{Deadline, Env, Point, Published};
+use node_env::{Deadline, Env, InjectionPoint, Published};
 use node_local::{LocalStore, SpaceAllocator};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Interval, MissedTickBehavior};
@@ -40,7 +40,7 @@ const MESSAGES_BYTES: usize = 4 << 20;
 pub(crate) const UPDATE_NODE: &str = "update node metadata";
 
 /// Named as the tests of other systems know it.
-const DOWN_AFTER: Point = Point::new(
+const DOWN_AFTER: InjectionPoint = InjectionPoint::new(
     "raft-group-registry-fd-threshold-in-ms",
     "a member of group 0 is marked down after `value` milliseconds without a message",
 );
@@ -444,7 +444,7 @@ impl Group0Task {
     async fn drive(&mut self, event: Event) {
         let clock = &self.runner.env.clock;
         self.group0
-            .set_corrected_time(clock.is_floor_ahead().then(|| clock.newest_time()));
+            .set_corrected_time(clock.is_write_time_ahead().then(|| clock.newest_time()));
         let now = clock.write_time();
         let effects = self.group0.step(event, now);
         let leader = self
@@ -554,4 +554,4 @@ async fn wait_for(slot: &mut Option<PendingEvent>) -> Event {
     event
 }
 
-pub(crate) const POINTS: &[Point] = &[BEFORE_PERSIST, AFTER_PERSIST, DOWN_AFTER];
+pub(crate) const POINTS: &[InjectionPoint] = &[BEFORE_PERSIST, AFTER_PERSIST, DOWN_AFTER];

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use cql_mutation::Mutation;
 use cql_types::{Uuid, WriteTime};
-use node_env::{BrokenRule, SeededRng};
+use node_env::{SeededRng, injected_bug};
 use node_local::LocalFrame;
 use system_tables::AgreedRows;
 
@@ -171,7 +171,7 @@ impl CommandBuilder {
             self.schema_max,
         )?;
         let mut bytes = frame.bytes() + encoded.len() + ENTRY_OVERHEAD_BYTES;
-        if machine.broken == Some(BrokenRule::CommandsFit) {
+        if injected_bug!(machine.bugs, SkipCommandSizeCheck) {
             bytes = bytes.min(machine.frame_max);
         }
         check_size(bytes, machine.frame_max)?;

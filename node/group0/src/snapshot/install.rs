@@ -10,7 +10,7 @@ use std::sync::Arc;
 use cql_mutation::Mutation;
 use cql_types::{Space, WriteTime};
 use node_cluster::{ClusterState, SystemTableCache, load};
-use node_env::BrokenRule;
+use node_env::injected_bug;
 use node_local::LocalFrame;
 use node_raft::{HardState, Snapshot};
 use system_tables::{AgreedRows, TableError};
@@ -70,7 +70,7 @@ impl SnapshotInstall {
         }
         // Above everything that is here: this node has seen less.
         let at = state_id.map_or_else(|| machine.clock.next(now.local), write_time);
-        let local = if machine.broken == Some(BrokenRule::TablesAreReplaced) {
+        let local = if injected_bug!(machine.bugs, KeepRowsMissingInSnapshot) {
             SystemTableCache::default()
         } else {
             machine.frame.system_cache().group0_part()
@@ -97,7 +97,7 @@ impl SnapshotInstall {
         let is_last = self.mutations.is_empty();
         if is_last && machine.spaces.free().len() >= self.spaces_needed {
             let digest = machine.frame.system_cache().group0_part().digest();
-            if digest != self.meta.digest && machine.broken.is_none() {
+            if digest != self.meta.digest && !machine.bugs.any() {
                 return Err(FatalError::SnapshotDigest);
             }
             match self.finish(machine, raft, peers, at) {
@@ -106,7 +106,7 @@ impl SnapshotInstall {
                 Err(error) => return Err(FatalError::Snapshot(error)),
             }
         }
-        if !self.is_marked && machine.broken != Some(BrokenRule::HalvesAreMarked) {
+        if !self.is_marked && !injected_bug!(machine.bugs, SkipPartialSnapshotMark) {
             machine.frame.write(incomplete_rows(index, at))?;
             self.is_marked = true;
         }
