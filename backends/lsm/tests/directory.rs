@@ -127,7 +127,7 @@ fn a_foreign_directory_is_refused() {
         .expect("refused")
         .to_string();
     assert!(
-        refused.contains("holds holiday-pictures and no database"),
+        refused.contains("contains holiday-pictures but no database"),
         "{refused}"
     );
 }
