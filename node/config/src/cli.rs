@@ -6,7 +6,7 @@ use std::ffi::OsString;
 use clap::{Arg, ArgAction, Command};
 
 use crate::options::{OptionSpec, TABLE};
-use crate::unserved;
+use crate::unsupported;
 
 /// The flags of the command line.
 #[derive(Clone, Debug)]
@@ -15,8 +15,8 @@ pub(crate) struct Flags {
     pub(crate) file: Option<String>,
     /// Values of options in the table, by name.
     pub(crate) values: Vec<(&'static str, String)>,
-    /// Values of options that we know and do not serve.
-    pub(crate) unserved: Vec<(&'static str, String)>,
+    /// Values of options that we know and do not support.
+    pub(crate) unsupported: Vec<(&'static str, String)>,
 }
 
 /// The outcome of reading the command line.
@@ -29,21 +29,23 @@ pub(crate) enum Parsed {
 
 const FILE: &str = "options_file";
 
-/// The command, with every option as a flag. Of the hundreds of options that are not served, only those that the
+/// The command, with every option as a flag. Of the hundreds of options that are not supported, only those that the
 /// arguments name become flags, hidden ones.
 fn command(arguments: &[OsString]) -> Command {
     let file = Arg::new(FILE)
         .long("options-file")
         .visible_alias("config")
         .value_name("PATH")
-        .help("File with options, as `name: value` lines (YAML)");
+        .help("Options file (YAML)");
     let mut command = Command::new("messina")
         .version(env!("CARGO_PKG_VERSION"))
-        .about("Messina, a database that speaks CQL")
+        .about("Runs a node of Messina, a database compatible with Apache Cassandra and ScyllaDB drivers")
+        .override_usage("messina [OPTIONS]\n       messina nodetool [OPTIONS] <COMMAND>")
         .after_help(
-            "A flag wins over the environment variable of its name in capitals (MESSINA_API_PORT), \
-             which wins over the CASSANDRA_* variables of the Docker image, which win over the file, which wins over the default. No argument at all must do.\n\n\
-             `messina nodetool --help` lists the commands that show a running node and its cluster.",
+            "Precedence, highest first: flag, environment variable (MESSINA_API_PORT for --api-port), \
+             CASSANDRA_* variable of Cassandra's Docker image, options file, default. No option is \
+             required.\n\nRun `messina nodetool --help` for the commands that inspect a running node and \
+             its cluster.",
         )
         .arg(file);
     for spec in TABLE {
@@ -54,7 +56,7 @@ fn command(arguments: &[OsString]) -> Command {
         .filter_map(|argument| argument.to_str()?.strip_prefix("--"))
         .map(|flag| flag.split('=').next().unwrap_or(flag).replace('-', "_"))
         .collect();
-    for name in unserved::names().filter(|name| given.contains(*name)) {
+    for name in unsupported::names().filter(|name| given.contains(*name)) {
         let hidden = Arg::new(name)
             .long(name.replace('_', "-"))
             .alias(name)
@@ -69,11 +71,8 @@ fn command(arguments: &[OsString]) -> Command {
 }
 
 fn flag(spec: &'static OptionSpec) -> Arg {
-    let mut help = sentence(spec.doc);
-    let default = spec.default_text();
-    if !default.is_empty() {
-        help = format!("{help} [{default}]");
-    }
+    let default = spec.default_doc().replace('`', "");
+    let help = format!("{} [default: {default}]", sentence(spec.doc));
     let mut arg = Arg::new(spec.name)
         .long(spec.flag())
         .value_name(spec.kind)
@@ -89,6 +88,9 @@ fn flag(spec: &'static OptionSpec) -> Arg {
     if spec.name.contains('_') {
         arg = arg.alias(spec.name);
     }
+    for former in spec.former_names() {
+        arg = arg.alias(former).alias(former.replace('_', "-"));
+    }
     if spec.kind == "true|false" {
         arg = arg.num_args(0..=1).default_missing_value("true");
     }
@@ -103,6 +105,13 @@ pub(crate) fn sentence(doc: &str) -> String {
 /// Reads the command line, program name first.
 pub(crate) fn parse(arguments: Vec<OsString>) -> Result<Parsed, String> {
     use clap::error::ErrorKind;
+    let first = arguments.get(1).and_then(|argument| argument.to_str());
+    let tip = match first {
+        Some(word) if !word.starts_with('-') => {
+            format!("To administer a running node, try 'messina nodetool {word}'.\n")
+        }
+        Some(_) | None => String::new(),
+    };
     let matches = match command(&arguments).try_get_matches_from(arguments) {
         Ok(matches) => matches,
         Err(error)
@@ -113,13 +122,13 @@ pub(crate) fn parse(arguments: Vec<OsString>) -> Result<Parsed, String> {
         {
             return Ok(Parsed::Print(error.to_string()));
         }
-        Err(error) => return Err(error.to_string()),
+        Err(error) => return Err(format!("{error}{tip}")),
     };
     let given = |name: &'static str| {
         let value = matches.try_get_one::<String>(name).ok().flatten()?;
         Some((name, value.clone()))
     };
-    // An unserved option that was not given is no argument of the command.
+    // An unsupported option that was not given is no argument of the command.
     let all_given = |name: &'static str| {
         let values = matches.try_get_many::<String>(name).ok().flatten();
         values
@@ -130,6 +139,6 @@ pub(crate) fn parse(arguments: Vec<OsString>) -> Result<Parsed, String> {
     Ok(Parsed::Flags(Flags {
         file: matches.get_one::<String>(FILE).cloned(),
         values: TABLE.iter().filter_map(|spec| given(spec.name)).collect(),
-        unserved: unserved::names().flat_map(all_given).collect(),
+        unsupported: unsupported::names().flat_map(all_given).collect(),
     }))
 }

@@ -8,7 +8,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use crate::memory::{Machine, MemorySplit, default_memory};
-use crate::options::{Given, Live, OptionSpec, Options, TABLE, spec};
+use crate::options::{Live, OptionSpec, Options, RawValue, TABLE, spec};
 use crate::problem::{ConfigError, Problem, Source};
 use crate::value::{Authenticator, Authorizer, Bytes, CommitlogSync};
 
@@ -73,9 +73,9 @@ impl Config {
 
     /// The same, with its warnings, if a node can run with it.
     fn checked(mut self) -> Result<Self, ConfigError> {
-        let mut problems = self.contradictions();
+        let mut problems = self.conflicts();
         if self.host_names().all(|name| self.hosts.contains_key(name)) {
-            problems.extend(self.misplacements());
+            problems.extend(self.address_conflicts());
         }
         if !problems.is_empty() {
             return Err(ConfigError::Values(problems));
@@ -141,13 +141,14 @@ impl Config {
         u64::from(self.options.commitlog_segment_size_in_mb) << 20
     }
 
-    /// The rows of `system.config`, by name.
+    /// The rows of `system.config`, by name. A renamed option also has a row under its former name.
     #[must_use]
     pub fn rows(&self) -> Vec<ConfigRow> {
         let mut rows: Vec<ConfigRow> = TABLE
             .iter()
-            .map(|spec| ConfigRow {
-                name: spec.name,
+            .flat_map(|spec| spec.names().map(move |name| (spec, name)))
+            .map(|(spec, name)| ConfigRow {
+                name,
                 source: self.source(spec.name).word(),
                 kind: spec.kind,
                 value: (spec.get)(&self.options),
@@ -191,7 +192,7 @@ impl Config {
             .filter(|change| change.live == Live::Yes)
         {
             if let Some(spec) = spec(change.name) {
-                let given = Given::Text(&change.to);
+                let given = RawValue::Text(&change.to);
                 // It was the text of a value that passed before.
                 drop((spec.set)(&mut merged.options, given));
                 merged.sources.insert(spec.name, new.source(spec.name));
@@ -210,87 +211,81 @@ impl Config {
         value: &str,
         source: &Source,
     ) -> Result<Self, ConfigError> {
-        let refused = |cure: String| {
+        let rejected = |hint: String| {
             ConfigError::Values(vec![Problem {
                 name: name.to_owned(),
                 value: value.to_owned(),
                 source: source.clone(),
-                cure,
+                hint,
             }])
         };
-        let spec = spec(name).ok_or_else(|| refused("there is no such option".to_owned()))?;
+        let spec = spec(name).ok_or_else(|| rejected("unknown option".to_owned()))?;
         if spec.live == Live::AtStart {
-            return Err(refused(
-                "it counts only at the start of a node; change it in the options file and restart"
+            return Err(rejected(
+                "cannot be changed on a running node; change it in the options file and restart"
                     .to_owned(),
             ));
         }
         let mut new = self.clone();
-        (spec.set)(&mut new.options, Given::Text(value)).map_err(refused)?;
+        (spec.set)(&mut new.options, RawValue::Text(value)).map_err(rejected)?;
         new.sources.insert(spec.name, source.clone());
         new.checked()
     }
 
-    fn problem(&self, name: &'static str, cure: impl Into<String>) -> Problem {
+    fn problem(&self, name: &'static str, hint: impl Into<String>) -> Problem {
         Problem {
             name: name.to_owned(),
             value: self.value(name).unwrap_or_default(),
             source: self.source(name),
-            cure: cure.into(),
+            hint: hint.into(),
         }
     }
 
     /// Values that are fine alone and not together.
-    fn contradictions(&self) -> Vec<Problem> {
+    fn conflicts(&self) -> Vec<Problem> {
         let options = &self.options;
         let mut problems = Vec::new();
-        let mut check = |fine: bool, name: &'static str, cure: &dyn Fn() -> String| {
+        let mut check = |fine: bool, name: &'static str, hint: &dyn Fn() -> String| {
             if !fine {
-                problems.push(self.problem(name, cure()));
+                problems.push(self.problem(name, hint()));
             }
         };
         check(!options.cluster_name.is_empty(), "cluster_name", &|| {
-            "a cluster has a name".to_owned()
+            "must not be empty".to_owned()
         });
         for (name, value) in [("dc", &options.dc), ("rack", &options.rack)] {
-            check(!value.is_empty(), name, &|| "it has a name".to_owned());
+            check(!value.is_empty(), name, &|| "must not be empty".to_owned());
         }
         check(
             options.batch_size_warn_threshold_in_kb <= options.batch_size_fail_threshold_in_kb,
             "batch_size_warn_threshold_in_kb",
-            &|| "it must not be above batch_size_fail_threshold_in_kb".to_owned(),
+            &|| "must not exceed batch_size_fail_threshold_in_kb".to_owned(),
         );
         check(
             u64::from(options.batch_size_fail_threshold_in_kb) << 10 <= self.segment_bytes() / 2,
             "batch_size_fail_threshold_in_kb",
             &|| {
-                "a batch must fit into half a segment of the commit log: lower it, or raise \
-                 commitlog_segment_size_in_mb"
+                "a batch must fit in half a commit log segment; lower it, or raise commitlog_segment_size_in_mb"
                     .to_owned()
             },
         );
         check(
             options.tombstone_warn_threshold <= options.tombstone_failure_threshold,
             "tombstone_warn_threshold",
-            &|| "it must not be above tombstone_failure_threshold".to_owned(),
+            &|| "must not exceed tombstone_failure_threshold".to_owned(),
         );
         check(
             options.native_transport_max_frame_size.0 <= self.memory().0 / 2,
             "native_transport_max_frame_size",
-            &|| {
-                format!(
-                    "a frame must fit into half the memory, which is {}",
-                    self.memory()
-                )
-            },
+            &|| format!("must not exceed half of memory, which is {}", self.memory()),
         );
-        for (fine, name, cure) in self.security_rules() {
-            check(fine, name, &|| cure.to_owned());
+        for (fine, name, hint) in self.security_rules() {
+            check(fine, name, &|| hint.to_owned());
         }
         problems
     }
 
-    /// Whether each rule is kept, the option that would break it, and the cure.
+    /// Whether each rule is kept, the option that would break it, and the hint.
     fn security_rules(&self) -> [(bool, &'static str, &'static str); 5] {
         let options = &self.options;
         let verifies = options
@@ -303,7 +298,7 @@ impl Config {
                 options.authorizer == Authorizer::AllowAll
                     || options.authenticator != Authenticator::AllowAll,
                 "authorizer",
-                "permissions need logins: set authenticator to PasswordAuthenticator",
+                "authorization requires authentication; set authenticator to PasswordAuthenticator",
             ),
             (
                 verifies
@@ -312,7 +307,7 @@ impl Config {
                         Authenticator::AllowAll | Authenticator::Password
                     ),
                 "authenticator",
-                "it needs client_encryption_options with `enabled`, `require_client_auth` and a `truststore`",
+                "requires client_encryption_options with `enabled`, `require_client_auth` and a `truststore`",
             ),
             (
                 !options.auth_superuser_reset
@@ -321,18 +316,18 @@ impl Config {
                         .as_ref()
                         .is_some_and(|hash| !hash.0.is_empty()),
                 "auth_superuser_reset",
-                "it needs auth_superuser_salted_password",
+                "requires auth_superuser_salted_password",
             ),
             (
                 !options.audit_logging_options.enabled
                     || options.audit.0.iter().all(|sink| sink == "none"),
                 "audit",
-                "audit_logging_options is enabled, too: keep one of them",
+                "conflicts with audit_logging_options; enable only one of them",
             ),
             (
                 options.audit_tables.0.iter().all(|name| name.contains('.')),
                 "audit_tables",
-                "each is written as keyspace.table",
+                "each entry must have the form keyspace.table",
             ),
         ]
     }
@@ -342,30 +337,31 @@ impl Config {
         let mut warnings = BTreeSet::new();
         if self.options.commitlog_sync == CommitlogSync::Periodic {
             warnings.insert(format!(
-                "commitlog_sync is periodic: up to {} ms of acknowledged writes are lost when the machine fails",
+                "commitlog_sync is periodic: up to {} ms of acknowledged writes can be lost on power \
+                 failure, and about the last 10 ms on kill -9",
                 self.options.commitlog_sync_period_in_ms
             ));
         }
         if !self.options.error_injections_at_startup.0.is_empty() {
             warnings.insert(
-                "error_injections_at_startup is set: this node does wrong on purpose".to_owned(),
+                "error_injections_at_startup is set: this node injects faults; do not use it in production".to_owned(),
             );
         }
         if self.shards() > self.machine.processors {
             warnings.insert(format!(
-                "smp is {} on {} processors: shards will wait for each other",
+                "smp is {} but only {} CPUs are available; shards will compete for CPU time",
                 self.shards(),
                 self.machine.processors
             ));
         }
         if self.memory() > self.machine.memory {
             warnings.insert(format!(
-                "memory is {}, more than the {} there is",
+                "memory is {}, more than the {} available",
                 self.memory(),
                 self.machine.memory
             ));
         }
-        warnings.extend(self.hidden_hosts());
+        warnings.extend(self.loopback_warnings());
         let new: Vec<String> = warnings
             .into_iter()
             .filter(|warning| !self.warnings.contains(warning))

@@ -28,7 +28,7 @@ pub(crate) const OPTIONS: [&str; 10] = [
 
 /// The image's variable for an option.
 pub(crate) fn variable(option: &str) -> String {
-    format!("{}{}", Source::IMAGE_PREFIX, option.to_ascii_uppercase())
+    format!("{}{}", Source::DOCKER_PREFIX, option.to_ascii_uppercase())
 }
 
 /// Sets the options that neither a flag nor a variable of ours has set.
@@ -60,8 +60,8 @@ pub(crate) fn apply(
             ("listen_address" | "broadcast_address", "auto") => match own_address() {
                 Ok(address) => merge.set(spec, &address.to_string(), source),
                 Err(error) => {
-                    let cure = format!("{error}: write the address itself");
-                    merge.problem(spec.name, value, source, cure);
+                    let hint = format!("{error}; use an explicit IP address");
+                    merge.problem(spec.name, value, source, hint);
                 }
             },
             // The image writes these into a file of properties, where quotes are characters as any other.
@@ -70,7 +70,7 @@ pub(crate) fn apply(
         }
     }
     if let Some((value, source)) = given("start_rpc") {
-        merge.unserved("start_rpc", &Node::Text(unquoted(value)), source);
+        merge.unsupported("start_rpc", &Node::Text(unquoted(value)), source);
     }
     derive_addresses(merge);
 }
@@ -89,7 +89,7 @@ fn unquoted(value: &str) -> String {
 /// Drivers reach a node of the image where other nodes do, unless a variable says otherwise.
 fn derive_addresses(merge: &mut Merge) {
     let listen = merge.source("listen_address");
-    if listen.is_of_image() {
+    if listen.is_docker_variable() {
         let address = merge.options.listen_address.clone();
         if matches!(address, Host::Address(address) if address.is_loopback()) {
             set_default(merge, "rpc_address", &address, listen.clone());
@@ -107,13 +107,15 @@ fn derive_addresses(merge: &mut Merge) {
     let rpc = merge.source("rpc_address");
     let is_everywhere =
         matches!(merge.options.rpc_address, Host::Address(address) if address.is_unspecified());
-    if rpc.is_of_image() && (is_everywhere || merge.source("broadcast_address").is_of_image()) {
-        let told = merge.options.broadcast_address.as_ref();
-        let told = told.unwrap_or(&merge.options.listen_address).clone();
-        set_default(merge, "broadcast_rpc_address", &told, rpc);
+    if rpc.is_docker_variable()
+        && (is_everywhere || merge.source("broadcast_address").is_docker_variable())
+    {
+        let advertised = merge.options.broadcast_address.as_ref();
+        let advertised = advertised.unwrap_or(&merge.options.listen_address).clone();
+        set_default(merge, "broadcast_rpc_address", &advertised, rpc);
     }
     for option in ["seeds", "broadcast_address"] {
-        if listen == Source::Default && merge.source(option).is_of_image() {
+        if listen == Source::Default && merge.source(option).is_docker_variable() {
             merge.warnings.push(format!(
                 "{} is set, but this node listens on 127.0.0.1 only; to listen as Cassandra's image does, set \
                  CASSANDRA_LISTEN_ADDRESS=auto",

@@ -46,11 +46,13 @@ impl TlsOptions {
         }
         let file = |key, or: &Option<PathBuf>| {
             match field(node, key)?.or(or.clone()) {
-                None => Err(format!("`{key}` is missing: a file in PEM")),
+                None => Err(format!(
+                    "`{key}` is missing; expected the path of a PEM file"
+                )),
                 // Paths are shown in the log and in `system.config`.
-                Some(path) if path.to_text().contains("-----") => {
-                    Err(format!("`{key}` is the path of a file, not its content"))
-                }
+                Some(path) if path.to_text().contains("-----") => Err(format!(
+                    "`{key}` must be the path of a file, not its content"
+                )),
                 Some(path) => Ok(path),
             }
         };
@@ -113,7 +115,7 @@ impl OptionValue for ServerEncryption {
             )?;
         }
         if scope.is_none() && matches!(node, Node::Map(entries) if !entries.is_empty()) {
-            return Err("`internode_encryption` must say `all` or `none`".to_owned());
+            return Err("`internode_encryption` must be `all` or `none`".to_owned());
         }
         Ok(Self {
             is_on,
@@ -174,10 +176,10 @@ impl OptionValue for ClientEncryption {
             && tls.is_none()
             && matches!(node, Node::Map(entries) if !entries.is_empty())
         {
-            return Err("`enabled` must say `true` or `false`".to_owned());
+            return Err("`enabled` must be `true` or `false`".to_owned());
         }
         if tls.is_some() && field(node, "require_endpoint_verification")? == Some(true) {
-            return Err("`require_endpoint_verification` is not supported for clients: their certificates name roles, not hosts".to_owned());
+            return Err("`require_endpoint_verification` is not supported for clients: client certificates identify roles, not hosts".to_owned());
         }
         Ok(Self {
             require_client_auth,

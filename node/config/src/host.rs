@@ -61,9 +61,9 @@ impl OptionValue for Host {
             text => match text.parse() {
                 Ok(address) => Ok(Self::Address(address)),
                 Err(_) if is_name(text) => Ok(Self::Name(text.to_owned())),
-                Err(_) => Err(
-                    "an IP address such as 127.0.0.1 or the name of a host is needed".to_owned(),
-                ),
+                Err(_) => {
+                    Err("expected an IP address such as 127.0.0.1, or a host name".to_owned())
+                }
             },
         }
     }
@@ -93,7 +93,7 @@ impl Seed {
         let port = port.map(u16::from_text).transpose();
         Ok(Self {
             host: Host::from_text(host.trim_matches(['[', ']']))?,
-            port: port.map_err(|_| "a port such as 7000 is needed after the colon")?,
+            port: port.map_err(|_| "expected a port such as 7000 after the colon")?,
         })
     }
 }
@@ -125,7 +125,7 @@ impl OptionValue for Seeds {
     /// `seed_provider: [{class_name: ..., parameters: [{seeds: "a,b"}]}]`.
     fn from_node(node: &Node) -> Result<Self, String> {
         let shape = || {
-            "a list of addresses or `- class_name: ..., parameters: [seeds: \"...\"]` is needed"
+            "expected a list of addresses, or `- class_name: ..., parameters: [seeds: \"...\"]`"
                 .to_owned()
         };
         match node {

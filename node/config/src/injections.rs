@@ -29,13 +29,14 @@ impl StartupInjection {
                 "one_shot" | "skip" | "delay_ms" => value.canonical_text(),
                 _ => value.scalar_text(),
             };
-            let text = text
-                .ok_or_else(|| format!("`{key}` needs a single value, not {}", value.describe()))?;
+            let text = text.ok_or_else(|| {
+                format!("`{key}` must be a single value, not {}", value.describe())
+            })?;
             settings.insert(key.clone(), text);
         }
         let name = settings
             .remove("name")
-            .ok_or("a mapping needs the `name` of the point, as in {name: stop_begins}")?;
+            .ok_or("missing the `name` of the injection point, as in {name: stop_begins}")?;
         Ok(Self { name, settings })
     }
 
@@ -77,7 +78,7 @@ impl OptionValue for StartupInjections {
                 Ok(Self(lists.into_iter().flat_map(|list| list.0).collect()))
             }
             Node::Plain { .. } => Err(format!(
-                "names of injection points are needed, not {}",
+                "expected injection point names, not {}",
                 node.describe()
             )),
         }

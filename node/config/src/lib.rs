@@ -8,18 +8,19 @@
 //! ```
 //!
 //! [`load`] merges command line over environment over file over defaults, remembers where each value came from,
-//! checks types, ranges and contradictions, and reports all problems together, each with its value, source and cure.
-//! Names and units of newer versions of Cassandra are rewritten into ours (`spelling.rs`).
-//! Options of this ecosystem that are not served yet are known by name (`unserved.rs`): ignored with a warning, or
+//! checks types, ranges and contradictions, and reports all problems together, each with its value, source and hint.
+//! Names and units of newer versions of Cassandra are rewritten into ours (`aliases.rs`).
+//! Options of this ecosystem that are not supported yet are known by name (`unsupported.rs`): ignored with a warning, or
 //! refused where ignoring them would break a promise. Unknown names are errors with a proposal.
 //!
-//! With `GossipingPropertyFileSnitch` the place of the node comes from a file of its own (`place.rs`).
+//! With `GossipingPropertyFileSnitch` the data center and rack of the node comes from a file of its own (`snitch.rs`).
 //! The variables of Cassandra's Docker image count too (`docker.rs`). Data that a release stored under another reading of
 //! the same configuration is still found (`upgrade.rs`).
 //!
 //! Pure: arguments, variables, the file's text and the machine's size are handed in.
 //! So are the addresses of hosts that options name: [`Config::host_names`], then [`Config::with_hosts`].
 
+mod aliases;
 mod cgroup;
 mod cli;
 mod config;
@@ -32,12 +33,11 @@ mod markdown;
 mod memory;
 mod merge;
 mod options;
-mod place;
 mod policy;
 mod problem;
 mod properties;
-mod spelling;
-mod unserved;
+mod snitch;
+mod unsupported;
 mod upgrade;
 mod value;
 mod yaml;
@@ -55,7 +55,7 @@ pub use host::{Host, Seed, Seeds};
 pub use injections::{StartupInjection, StartupInjections};
 pub use load::{Loaded, Sources, load};
 pub use markdown::options_markdown;
-pub use memory::{LEAST_MEMORY, Machine, MemorySplit, default_memory, usable_memory};
+pub use memory::{MIN_MEMORY, Machine, MemorySplit, default_memory, usable_memory};
 pub use options::{Live, OptionSpec, Options, TABLE, spec};
 pub use policy::{AuditLogging, AuditSinks, Categories, Levels, Limit, Names, Secret, Strategies};
 pub use problem::{ConfigError, Problem, Source};

@@ -93,12 +93,12 @@ pub fn load(sources: Sources<'_>) -> Result<Loaded, ConfigError> {
 
     released.environment(&sources.environment);
     released.flags(flags.clone());
-    released.place(sources.read_file, &folders);
+    released.apply_snitch(sources.read_file, &folders);
 
     merge.environment(&environment);
     merge.flags(flags);
     docker::apply(&mut merge, &environment, sources.own_address);
-    merge.place(sources.read_file, &folders);
+    merge.apply_snitch(sources.read_file, &folders);
     let read_file = sources.read_file;
     let stored = Upgrade {
         released,

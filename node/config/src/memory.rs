@@ -3,7 +3,7 @@
 use crate::value::Bytes;
 
 /// The least that a node runs with.
-pub const LEAST_MEMORY: Bytes = Bytes(64 << 20);
+pub const MIN_MEMORY: Bytes = Bytes(64 << 20);
 
 /// Cores and memory of the machine; detected by the code that starts the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,12 +41,12 @@ impl MemorySplit {
     }
 }
 
-/// A quarter of what there is, at least [`LEAST_MEMORY`].
+/// A quarter of what there is, at least [`MIN_MEMORY`].
 #[must_use]
 pub fn default_memory(machine: &Machine) -> Bytes {
     // Whole megabytes, so that it reads well.
     let quarter = machine.memory.0 / 4 / (1 << 20) * (1 << 20);
-    Bytes(quarter).max(LEAST_MEMORY)
+    Bytes(quarter).max(MIN_MEMORY)
 }
 
 /// The smaller of the total in the text of `/proc/meminfo` and the limit of this process's cgroup. `None` if neither says
@@ -92,7 +92,7 @@ mod tests {
             memory: Bytes(memory),
         };
         assert_eq!(default_memory(&machine(1024 * MB)), Bytes(256 * MB));
-        assert_eq!(default_memory(&machine(100 * MB)), LEAST_MEMORY);
+        assert_eq!(default_memory(&machine(100 * MB)), MIN_MEMORY);
         let split = MemorySplit::of(Bytes(1000));
         assert_eq!(
             (split.memtables, split.caches, split.requests),

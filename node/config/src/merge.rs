@@ -7,19 +7,19 @@ use std::path::{Path, PathBuf};
 use cql_suggest::did_you_mean;
 use cql_text::Lookalike;
 
+use crate::aliases;
 use crate::cli::Flags;
 use crate::config::Config;
 use crate::memory::Machine;
-use crate::options::{Given, OptionSpec, Options, TABLE, spec};
-use crate::place::{self, RackDc};
+use crate::options::{self, OptionSpec, Options, RawValue, TABLE, spec};
 use crate::problem::{ConfigError, Problem, Source};
-use crate::spelling;
-use crate::unserved::{self, Verdict};
+use crate::snitch::{self, RackDc};
+use crate::unsupported::{self, Verdict};
 use crate::value::Snitch;
 use crate::yaml::{self, Node};
 
 /// The place that the file of properties in Cassandra's Docker image says.
-const PLACE_IN_IMAGE: [(&str, &str); 2] = [("dc", "dc1"), ("rack", "rack1")];
+const DOCKER_RACKDC: [(&str, &str); 2] = [("dc", "dc1"), ("rack", "rack1")];
 
 #[derive(Default)]
 pub(crate) struct Merge {
@@ -45,10 +45,10 @@ impl Merge {
                 path: path.to_owned(),
                 line: entry.line,
             };
-            let spelling = spelling::find(&entry.name);
-            let name = spelling.map_or(entry.name.as_str(), |spelling| spelling.option);
+            let alias = aliases::find(&entry.name);
+            let name = alias.map_or(entry.name.as_str(), |alias| alias.option);
             let Some(spec) = spec(name) else {
-                self.unserved(&entry.name, &entry.value, source);
+                self.unsupported(&entry.name, &entry.value, source);
                 continue;
             };
             // A name without a value is as good as none.
@@ -57,22 +57,23 @@ impl Merge {
             }
             let shown = entry.value.to_string();
             if let Some(other) = written.insert(spec.name, entry.name.clone()) {
-                let cure = format!("{other} stands there too and means the same: keep one of them");
-                self.problem(&entry.name, &shown, source, cure);
+                let hint =
+                    format!("duplicates {other}, which sets the same option; remove one of them");
+                self.problem(&entry.name, &shown, source, hint);
                 continue;
             }
             if matches!(entry.value, Node::List(_)) {
                 self.lists.insert(spec.name);
             }
-            let rewritten = spelling.map_or(Ok(None), |spelling| spelling.rewritten(&entry.value));
+            let rewritten = alias.map_or(Ok(None), |alias| alias.rewritten(&entry.value));
             let set = match &rewritten {
-                Ok(Some(text)) => (spec.set)(&mut self.options, Given::Text(text)),
-                Ok(None) => (spec.set)(&mut self.options, Given::Node(&entry.value)),
-                Err(cure) => Err(cure.clone()),
+                Ok(Some(text)) => (spec.set)(&mut self.options, RawValue::Text(text)),
+                Ok(None) => (spec.set)(&mut self.options, RawValue::Node(&entry.value)),
+                Err(hint) => Err(hint.clone()),
             };
             match set {
                 Ok(()) => drop(self.sources.insert(spec.name, source)),
-                Err(cure) => self.problem(&entry.name, &shown, source, cure),
+                Err(hint) => self.problem(&entry.name, &shown, source, hint),
             }
         }
     }
@@ -85,19 +86,27 @@ impl Merge {
             let source = Source::Environment {
                 variable: variable.clone(),
             };
-            if let Some(spec) = TABLE.iter().find(|spec| spec.variable() == *variable) {
-                self.set(spec, value, source);
+            let is_named = |spec: &&OptionSpec| {
+                spec.names()
+                    .any(|name| options::variable(name) == *variable)
+            };
+            if let Some(spec) = TABLE.iter().find(is_named) {
+                // The current name wins over a former one, in whatever order they come.
+                let current = spec.variable();
+                if *variable == current || variables.iter().all(|(other, _)| *other != current) {
+                    self.set(spec, value, source);
+                }
             } else if !["OPTIONS_FILE", "CONFIG"]
                 .iter()
                 .any(|name| variable.ends_with(name))
             {
                 let all: Vec<String> = TABLE.iter().map(OptionSpec::variable).collect();
                 let similar = did_you_mean(variable, all.iter().map(String::as_str));
-                let hint = similar
+                let suggestion = similar
                     .map(|name| format!("; did you mean {name}?"))
                     .unwrap_or_default();
                 self.warnings
-                    .push(format!("{source} is no option and is ignored{hint}"));
+                    .push(format!("ignoring {source}: unknown option{suggestion}"));
             }
         }
     }
@@ -111,45 +120,45 @@ impl Merge {
                 self.set(spec, &value, source(name));
             }
         }
-        for (name, value) in flags.unserved {
-            self.unserved(name, &Node::Text(value), source(name));
+        for (name, value) in flags.unsupported {
+            self.unsupported(name, &Node::Text(value), source(name));
         }
     }
 
     pub(crate) fn set(&mut self, spec: &'static OptionSpec, value: &str, source: Source) {
-        match (spec.set)(&mut self.options, Given::Text(value)) {
+        match (spec.set)(&mut self.options, RawValue::Text(value)) {
             Ok(()) => drop(self.sources.insert(spec.name, source)),
-            Err(cure) => self.problem(spec.name, value, source, cure),
+            Err(hint) => self.problem(spec.name, value, source, hint),
         }
     }
 
     /// Takes data center and rack from a file of their own, if the snitch says so.
-    pub(crate) fn place(
+    pub(crate) fn apply_snitch(
         &mut self,
         read_file: &dyn Fn(&Path) -> io::Result<Vec<u8>>,
         folders: &[PathBuf],
     ) {
-        let placed = match self.options.endpoint_snitch {
+        let applied = match self.options.endpoint_snitch {
             Snitch::Simple => Ok(()),
             Snitch::GossipingPropertyFile => RackDc::read(read_file, folders)
-                .and_then(|file| self.place_by(file.as_ref(), folders)),
+                .and_then(|file| self.apply_rackdc(file.as_ref(), folders)),
         };
-        if let Err(cure) = placed {
+        if let Err(hint) = applied {
             let snitch = self.options.endpoint_snitch.to_string();
             self.problem(
                 "endpoint_snitch",
                 &snitch,
                 self.source("endpoint_snitch"),
-                cure,
+                hint,
             );
         }
     }
 
-    fn place_by(&mut self, file: Option<&RackDc>, folders: &[PathBuf]) -> Result<(), String> {
+    fn apply_rackdc(&mut self, file: Option<&RackDc>, folders: &[PathBuf]) -> Result<(), String> {
         // Whoever uses the variables of the image counts on the file that it brings along.
         let sources = ["endpoint_snitch", "dc", "rack"].map(|name| self.source(name));
-        let image = sources.into_iter().find(Source::is_of_image);
-        for (name, in_image) in PLACE_IN_IMAGE {
+        let image = sources.into_iter().find(Source::is_docker_variable);
+        for (name, in_image) in DOCKER_RACKDC {
             let Some(spec) = spec(name) else {
                 unreachable!("{name} is an option");
             };
@@ -162,19 +171,19 @@ impl Merge {
                 (_, _, Some(_)) => {}
                 (source, Some((file, _)), None) => {
                     let value = (spec.get)(&self.options);
-                    let cure = format!("{} says it, too: leave it out here", file.path);
-                    self.problem(name, &value, source, cure);
+                    let hint = format!("also set in {}; remove it here", file.path);
+                    self.problem(name, &value, source, hint);
                 }
-                (_, None, None) => return Err(place::missing(file, name, folders)),
+                (_, None, None) => return Err(snitch::missing(file, name, folders)),
             }
         }
         let Some(file) = file else {
             return Ok(());
         };
         for (name, property) in &file.properties {
-            let is_met = matches!(name.as_str(), "dc" | "rack")
+            let is_satisfied = matches!(name.as_str(), "dc" | "rack")
                 || name == "prefer_local" && property.value.eq_ignore_ascii_case("false");
-            if !is_met {
+            if !is_satisfied {
                 self.ignore(name, file.source(property));
             }
         }
@@ -186,25 +195,25 @@ impl Merge {
         let engine = self.options.backend.clone();
         if !engines.contains(&engine.as_str()) {
             let source = self.sources.get("backend").cloned();
-            let cure = format!("{} is needed", engines.join(" or "));
-            self.problem("backend", &engine, source.unwrap_or(Source::Default), cure);
+            let hint = format!("expected {}", engines.join(" or "));
+            self.problem("backend", &engine, source.unwrap_or(Source::Default), hint);
         }
     }
 
-    pub(crate) fn unserved(&mut self, name: &str, value: &Node, source: Source) {
-        match unserved::judge(name, value) {
-            Verdict::Met => {}
+    pub(crate) fn unsupported(&mut self, name: &str, value: &Node, source: Source) {
+        match unsupported::classify(name, value) {
+            Verdict::Satisfied => {}
             Verdict::Ignored => self.ignore(name, source),
-            Verdict::Refused { cure } => self.problem(name, &value.to_string(), source, cure),
+            Verdict::Rejected { hint } => self.problem(name, &value.to_string(), source, hint),
             Verdict::Unknown { similar } => {
-                let hint = similar
+                let suggestion = similar
                     .map(|name| format!("; did you mean `{name}`?"))
                     .unwrap_or_default();
                 self.problem(
                     name,
                     &value.to_string(),
                     source,
-                    format!("there is no such option{hint}"),
+                    format!("unknown option{suggestion}"),
                 );
             }
         }
@@ -222,11 +231,11 @@ impl Merge {
             .insert(name.to_owned());
     }
 
-    pub(crate) fn problem(&mut self, name: &str, value: &str, source: Source, mut cure: String) {
+    pub(crate) fn problem(&mut self, name: &str, value: &str, source: Source, mut hint: String) {
         // What cannot be seen in the message may be the whole mistake.
         let found = Lookalike::first_in(name).or(Lookalike::first_in(value));
-        if let Some(found) = found.filter(|_| !cure.contains("(U+")) {
-            cure = format!("{cure}; it has {found}");
+        if let Some(found) = found.filter(|_| !hint.contains("(U+")) {
+            hint = format!("{hint}; it contains {found}");
         }
         let is_secret = name.contains("password")
             || ["_password", "PRIVATE KEY", "$2", "$5$", "$6$"]
@@ -236,7 +245,7 @@ impl Merge {
             name: name.to_owned(),
             value: if is_secret { "***" } else { value }.to_owned(),
             source,
-            cure,
+            hint,
         });
     }
 
@@ -250,7 +259,7 @@ impl Merge {
                 format!("{} (from {place})", Vec::from_iter(names).join(", "))
             });
             self.warnings.push(format!(
-                "these options are not supported yet and are ignored: {}",
+                "ignoring unsupported options: {}",
                 Vec::from_iter(places).join("; ")
             ));
         }

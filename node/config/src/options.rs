@@ -29,7 +29,7 @@ pub enum Live {
 
 /// A value as given, before it has a type.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Given<'a> {
+pub(crate) enum RawValue<'a> {
     Text(&'a str),
     Node(&'a Node),
 }
@@ -49,7 +49,9 @@ pub struct OptionSpec {
     pub live: Live,
     /// Numbers that are allowed.
     pub range: Option<RangeInclusive<u64>>,
-    pub(crate) set: fn(&mut Options, Given<'_>) -> Result<(), String>,
+    /// The default in words, for an option that is unset by default.
+    derived_default: Option<&'static str>,
+    pub(crate) set: fn(&mut Options, RawValue<'_>) -> Result<(), String>,
     pub(crate) get: fn(&Options) -> String,
 }
 
@@ -63,7 +65,7 @@ impl OptionSpec {
     /// The environment variable: `MESSINA_NATIVE_TRANSPORT_PORT`.
     #[must_use]
     pub fn variable(&self) -> String {
-        format!("{}{}", crate::PREFIX, self.name.to_ascii_uppercase())
+        variable(self.name)
     }
 
     /// The default as text; empty if it follows from other options.
@@ -71,11 +73,35 @@ impl OptionSpec {
     pub fn default_text(&self) -> String {
         (self.get)(&Options::default())
     }
+
+    /// The default for `--help` and the reference page, with values in backticks.
+    pub(crate) fn default_doc(&self) -> String {
+        match self.default_text() {
+            text if text.is_empty() => self.derived_default.unwrap_or("none").to_owned(),
+            text => format!("`{text}`"),
+        }
+    }
+
+    /// The names that released versions had for this option. They work wherever its name does.
+    pub(crate) fn former_names(&self) -> impl Iterator<Item = &'static str> {
+        let renamed = RENAMED.iter().filter(|(_, current)| *current == self.name);
+        renamed.map(|(former, _)| *former)
+    }
+
+    /// Its name, then its former names.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &'static str> {
+        std::iter::once(self.name).chain(self.former_names())
+    }
+}
+
+/// The environment variable for the name of an option.
+pub(crate) fn variable(name: &str) -> String {
+    format!("{}{}", crate::PREFIX, name.to_ascii_uppercase())
 }
 
 /// Converts, and checks the range.
 fn converted<T: OptionValue>(
-    given: Given<'_>,
+    given: RawValue<'_>,
     range: Option<&RangeInclusive<u64>>,
 ) -> Result<T, String> {
     let allowed = range.map(|range| {
@@ -83,8 +109,8 @@ fn converted<T: OptionValue>(
         format!("from {least} to {most}")
     });
     let value = match given {
-        Given::Text(text) => T::from_text(text),
-        Given::Node(node) => T::from_node(node),
+        RawValue::Text(text) => T::from_text(text),
+        RawValue::Node(node) => T::from_node(node),
     };
     let value = value.map_err(|why| match &allowed {
         Some(allowed) => format!("{why}, {allowed}"),
@@ -92,7 +118,7 @@ fn converted<T: OptionValue>(
     })?;
     match (range, value.as_number(), allowed) {
         (Some(range), Some(number), Some(allowed)) if !range.contains(&number) => {
-            Err(format!("it must be {allowed}"))
+            Err(format!("must be {allowed}"))
         }
         _ => Ok(value),
     }
@@ -101,7 +127,7 @@ fn converted<T: OptionValue>(
 macro_rules! options {
     ($( $section:literal { $(
         $(#[doc = $doc:literal])+
-        $name:ident: $type:ty = $default:expr, $live:ident $(, in $range:expr)?;
+        $name:ident: $type:ty = $default:expr, $live:ident $(, in $range:expr)? $(, default $derived:literal)?;
     )+ } )+) => {
         /// All options with their values. The fields are those of the table; see `docs/reference/options.md`.
         #[derive(Clone, Debug, PartialEq, Eq)]
@@ -124,9 +150,10 @@ macro_rules! options {
                 doc: concat!($($doc, "\n"),+),
                 kind: <$type as OptionValue>::KIND,
                 live: Live::$live,
-                range: options!(@range $($range)?),
+                range: options!(@some $($range)?),
+                derived_default: options!(@some $($derived)?),
                 set: |options, given| {
-                    let range: Option<RangeInclusive<u64>> = options!(@range $($range)?);
+                    let range: Option<RangeInclusive<u64>> = options!(@some $($range)?);
                     options.$name = converted::<$type>(given, range.as_ref())?;
                     Ok(())
                 },
@@ -134,242 +161,267 @@ macro_rules! options {
             },
         )+)+ ];
     };
-    (@range) => { None };
-    (@range $range:expr) => { Some($range) };
+    (@some) => { None };
+    (@some $value:expr) => { Some($value) };
 }
 
+/// Renamed options: the name in released versions, and the current one.
+const RENAMED: &[(&str, &str)] = &[("clock_jump_patience_in_ms", "clock_jump_grace_period_in_ms")];
+
 /// An hour, for timeouts.
-const LONGEST_MS: u64 = 3_600_000;
+const HOUR_MS: u64 = 3_600_000;
 
 options! {
     "Node" {
-        /// The cluster's name, the same on all its nodes.
-        /// It cannot change once there is data.
+        /// Name of the cluster; it must be the same on all nodes.
+        /// Cannot be changed once the node has data.
         cluster_name: String = "Messina".to_owned(), AtStart;
-        /// Directory of everything that the node keeps.
+        /// Directory for all of the node's files.
         workdir: PathBuf = PathBuf::from("./messina-data"), AtStart;
-        /// Directory of the engine's files; by default `data` in `workdir`.
-        /// One directory is supported.
-        data_file_directories: Option<DataDirectory> = None, AtStart;
-        /// Directory of the commit log; by default `commitlog` in `workdir`.
-        commitlog_directory: Option<PathBuf> = None, AtStart;
-        /// Shards, each with a thread of its own; by default as many as there are processors, within the CPU quota of its cgroup.
-        /// Another number at the next start is fine.
-        smp: Option<u32> = None, AtStart, in 1..=256;
-        /// Memory for memtables, caches and requests of all shards.
-        /// By default a quarter of what this process may use (the machine's memory, or the least limit of its cgroup and those above), at least 64MB.
-        memory: Option<Bytes> = None, AtStart, in (64 << 20)..=(1 << 50);
-        /// The storage engine: `lsm`, `fjall`, `memory`, which keeps nothing, or one that was added to the program.
-        /// It cannot change once there is data.
-        /// The page on storage engines, `backends.md`, says what each can do.
+        /// Directory for the storage engine's files.
+        /// Only one directory is supported.
+        data_file_directories: Option<DataDirectory> = None, AtStart, default "`data` in `workdir`";
+        /// Directory for the commit log.
+        commitlog_directory: Option<PathBuf> = None, AtStart, default "`commitlog` in `workdir`";
+        /// Number of shards; each shard runs on its own thread.
+        /// Can be changed between restarts.
+        smp: Option<u32> = None, AtStart, in 1..=256, default "the number of CPUs, within the cgroup's CPU quota";
+        /// Memory for the memtables, caches and requests of all shards.
+        /// Available memory is the machine's memory or the lowest limit of the process's cgroup and its ancestors.
+        memory: Option<Bytes> = None, AtStart, in (64 << 20)..=(1 << 50), default "a quarter of available memory, at least 64MB";
+        /// Storage engine: `lsm`, `fjall`, `memory` (persists nothing), or a custom engine compiled into the binary.
+        /// Cannot be changed once the node has data.
+        /// See `docs/internals/backends.md`.
         backend: String = "lsm".to_owned(), AtStart;
-        /// The data center of this node.
-        /// It cannot change once there is data.
+        /// Data center of this node.
+        /// Cannot be changed once the node has data.
         dc: String = "datacenter1".to_owned(), AtStart;
-        /// The rack of this node.
-        /// It cannot change once there is data.
+        /// Rack of this node.
+        /// Cannot be changed once the node has data.
         rack: String = "rack1".to_owned(), AtStart;
-        /// How the place of this node is known.
-        /// With `SimpleSnitch` it is in the options `dc` and `rack`.
-        /// With `GossipingPropertyFileSnitch` it is in `cassandra-rackdc.properties`, in the lines `dc=` and `rack=`.
-        /// That file lies beside the options file, or in the folder that the variable `CASSANDRA_CONF` names.
+        /// How the node determines its data center and rack.
+        /// `SimpleSnitch` uses the options `dc` and `rack`.
+        /// `GossipingPropertyFileSnitch` reads `dc=` and `rack=` from `cassandra-rackdc.properties`, next to the options file or in the directory named by `CASSANDRA_CONF`.
         endpoint_snitch: Snitch = Snitch::Simple, AtStart;
-        /// How keys become tokens.
+        /// Partitioner that maps partition keys to tokens.
         partitioner: Partitioner = Partitioner::Murmur3, AtStart;
-        /// Accepted for the files of other systems; data is spread by tablets, whatever it says.
+        /// Accepted for compatibility with Cassandra and ScyllaDB configuration files.
+        /// It has no effect on data distribution, which uses tablets.
         num_tokens: u32 = 256, AtStart, in 1..=1536;
-        /// Nodes to ask for the cluster at the first start, with or without a port.
-        /// The file also takes the nested `seed_provider`.
+        /// Nodes to contact on first start to discover the cluster, as `host` or `host:port`.
+        /// The options file also accepts Cassandra's `seed_provider`.
         seeds: Seeds = Seeds::default(), AtStart;
-        /// How much is logged.
+        /// Log level of all loggers.
         log_level: LogLevel = LogLevel::Info, Yes;
-        /// Whether `UPDATE system.config SET value = '...' WHERE name = '...'` changes a live option of this node.
-        /// Superusers may do so; without logins, whoever can connect.
+        /// Allows changing this node's live options with `UPDATE system.config SET value = '...' WHERE name = '...'`.
+        /// Requires a superuser; without authentication, any client can do it.
         enable_cql_config_updates: bool = true, Yes;
     }
     "Addresses and ports" {
-        /// Address for other nodes.
-        /// Here and below, the name of a host will do for an address; it is looked up when the node starts.
+        /// Address to listen on for internode connections.
+        /// A host name is resolved at startup.
         listen_address: Host = Host::LOCAL, AtStart;
-        /// Address that other nodes are told; by default `listen_address`.
-        broadcast_address: Option<Host> = None, AtStart;
-        /// Address for drivers.
+        /// Address advertised to other nodes.
+        /// A host name is resolved at startup.
+        broadcast_address: Option<Host> = None, AtStart, default "`listen_address`";
+        /// Address to listen on for CQL clients.
+        /// A host name is resolved at startup.
         rpc_address: Host = Host::LOCAL, AtStart;
-        /// Address that drivers are told; by default `rpc_address`.
-        /// Needed when `rpc_address` is 0.0.0.0 or ::.
-        broadcast_rpc_address: Option<Host> = None, AtStart;
-        /// Port for other nodes, the same in the whole cluster.
+        /// Address advertised to CQL clients; required if `rpc_address` is 0.0.0.0 or ::.
+        /// A host name is resolved at startup.
+        broadcast_rpc_address: Option<Host> = None, AtStart, default "`rpc_address`";
+        /// Port for internode connections; it must be the same on all nodes.
         storage_port: u16 = 7000, AtStart, in 1..=65535;
-        /// TLS between nodes: `internode_encryption` (`none` or `all`), the files `certificate`, `keyfile` and `truststore` in PEM, `optional` and `require_endpoint_verification`.
-        /// The page on clusters, `cluster.md`, has an example.
-        server_encryption_options: ServerEncryption = ServerEncryption::default(), AtStart;
-        /// To which nodes messages are compressed with LZ4; `dc` is those of other data centers.
+        /// Internode TLS: `internode_encryption` (`none` or `all`), `optional`, `require_endpoint_verification`, and the PEM files `certificate`, `keyfile` and `truststore`.
+        /// See `docs/operations/cluster.md`.
+        server_encryption_options: ServerEncryption = ServerEncryption::default(), AtStart, default "disabled";
+        /// Which internode traffic is compressed with LZ4; `dc` compresses only traffic between data centers.
         internode_compression: InternodeCompression = InternodeCompression::None, AtStart;
-        /// Port for drivers.
+        /// Port for CQL clients.
         native_transport_port: u16 = 9042, AtStart, in 1..=65535;
-        /// Port where a driver chooses the shard that serves its connection, by its own port modulo the shards; 0 for none.
+        /// Shard-aware CQL port: a connection is served by the shard numbered client port modulo shard count.
+        /// 0 disables it.
         native_shard_aware_transport_port: u16 = 19042, AtStart;
-        /// Whether drivers are told of shards and tablets, so that they can send each request to a shard that has its row.
+        /// Advertises shards and tablets to drivers, so that they can send each request to a shard that owns its partition.
         enable_shard_aware_drivers: bool = true, AtStart;
-        /// The largest frame of the native protocol that is accepted.
-        /// Those above 64 KB share a tenth of `memory`.
+        /// Maximum size of a native protocol frame.
+        /// Frames larger than 64 KB share a budget of one tenth of `memory`.
         native_transport_max_frame_size: Bytes = Bytes(16 << 20), AtStart, in (1 << 16)..=(256 << 20);
-        /// Address of the REST interface; by default `listen_address`.
-        /// Without an `authenticator`, whoever reaches it can administrate the node. It has no TLS, so it should be a loopback address or behind a firewall.
-        api_address: Option<Host> = None, AtStart;
-        /// Port of the REST interface; 0 means none.
+        /// Address of the REST API; a host name is resolved at startup.
+        /// The API has no TLS, and without an `authenticator` anyone who can reach it can administer the node: use a loopback address or a firewall.
+        api_address: Option<Host> = None, AtStart, default "`listen_address`";
+        /// Port of the REST API; 0 disables it.
         api_port: u16 = 10000, AtStart;
-        /// Address of the metrics, `/health` and `/ready`; by default `listen_address`.
-        prometheus_address: Option<Host> = None, AtStart;
-        /// Port of the metrics, `/health` and `/ready`; 0 means none.
+        /// Address that serves `/metrics`, `/health` and `/ready`; a host name is resolved at startup.
+        prometheus_address: Option<Host> = None, AtStart, default "`listen_address`";
+        /// Port that serves `/metrics`, `/health` and `/ready`; 0 disables it.
         prometheus_port: u16 = 9180, AtStart;
     }
     "Durability" {
-        /// When a write is acknowledged: when it is durable (`batch`), or at once (`periodic`).
-        /// With `periodic`, up to a period of acknowledged writes is lost when the machine fails.
+        /// When a write is acknowledged: after the commit log is synced (`batch`), or immediately (`periodic`).
+        /// With `periodic`, a power failure can lose up to `commitlog_sync_period_in_ms` of acknowledged writes, and a crash or `kill -9` can lose those of about the last 10 ms.
         commitlog_sync: CommitlogSync = CommitlogSync::Batch, AtStart;
-        /// With `periodic`, how often the commit log is synced.
-        commitlog_sync_period_in_ms: u64 = 10_000, AtStart, in 1..=LONGEST_MS;
-        /// Size of a segment of the commit log; the largest mutation is half of it.
+        /// Interval between commit log syncs when `commitlog_sync` is `periodic`.
+        commitlog_sync_period_in_ms: u64 = 10_000, AtStart, in 1..=HOUR_MS;
+        /// Size of a commit log segment.
+        /// The maximum mutation size is half a segment.
         commitlog_segment_size_in_mb: u32 = 32, AtStart, in 1..=1024;
-        /// Commit logs, separated by commas, that are replayed although acknowledged writes are missing in them.
-        /// The error of a start that was refused names them; their files stay, under names that end in `.damaged`.
+        /// Comma-separated commit logs to replay even though they are missing acknowledged writes.
+        /// The startup error names them; their files are kept with the suffix `.damaged`.
         start_without_commitlog: Option<String> = None, AtStart;
-        /// Starts a node that was refused as an older copy of a member, or as a second cluster at a member's address.
-        /// The refusal names the code to give here, which overrides no other refusal.
+        /// Overrides one startup check that failed because the data directory is an older copy, or because the node formed a second cluster at a member's address.
+        /// The error message gives the code to set; it overrides no other check.
         force_start: Option<String> = None, AtStart;
     }
-    "Time" {
-        /// When the wall clock jumps by more than 10 seconds, how long it must keep to its new time until the node follows it.
-        /// Meanwhile rows expire, tombstones are purged and writes are stamped at the old pace.
-        clock_jump_patience_in_ms: u64 = 600_000, Yes, in 0..=(24 * LONGEST_MS);
+    "Clock" {
+        /// How long a wall clock jump of more than 10 seconds must persist before the node accepts the new time.
+        /// Until then, TTL expiry, tombstone purging and write timestamps continue from the old time.
+        clock_jump_grace_period_in_ms: u64 = 600_000, Yes, in 0..=(24 * HOUR_MS);
     }
     "Requests" {
-        /// How long the coordinator waits for a read of partitions.
-        read_request_timeout_in_ms: u64 = 5_000, Yes, in 1..=LONGEST_MS;
-        /// How long the coordinator waits for a read of a range.
-        range_request_timeout_in_ms: u64 = 10_000, Yes, in 1..=LONGEST_MS;
-        /// How long the coordinator waits for a write.
-        write_request_timeout_in_ms: u64 = 2_000, Yes, in 1..=LONGEST_MS;
-        /// How long the coordinator waits for a write of counters. No effect yet.
-        counter_write_request_timeout_in_ms: u64 = 5_000, AtStart, in 1..=LONGEST_MS;
-        /// How long the coordinator tries a conditional write against others. No effect yet.
-        cas_contention_timeout_in_ms: u64 = 1_000, AtStart, in 1..=LONGEST_MS;
-        /// How long the coordinator waits for a truncation.
-        truncate_request_timeout_in_ms: u64 = 60_000, Yes, in 1..=LONGEST_MS;
-        /// How long the coordinator waits for anything else. No effect yet.
-        request_timeout_in_ms: u64 = 10_000, AtStart, in 1..=LONGEST_MS;
-        /// How long a schema change waits for the agreed log.
-        group0_raft_op_timeout_in_ms: u64 = 60_000, Yes, in 1..=LONGEST_MS;
-        /// A larger batch over several partitions gets a warning.
+        /// Coordinator timeout for reads by partition key.
+        read_request_timeout_in_ms: u64 = 5_000, Yes, in 1..=HOUR_MS;
+        /// Coordinator timeout for range scans.
+        range_request_timeout_in_ms: u64 = 10_000, Yes, in 1..=HOUR_MS;
+        /// Coordinator timeout for writes.
+        write_request_timeout_in_ms: u64 = 2_000, Yes, in 1..=HOUR_MS;
+        /// Coordinator timeout for counter writes.
+        /// Has no effect: counters are not supported yet.
+        counter_write_request_timeout_in_ms: u64 = 5_000, AtStart, in 1..=HOUR_MS;
+        /// How long the coordinator retries a contended lightweight transaction (LWT).
+        /// Has no effect: LWT is not supported yet.
+        cas_contention_timeout_in_ms: u64 = 1_000, AtStart, in 1..=HOUR_MS;
+        /// Coordinator timeout for TRUNCATE.
+        truncate_request_timeout_in_ms: u64 = 60_000, Yes, in 1..=HOUR_MS;
+        /// Coordinator timeout for requests that have no timeout option of their own.
+        /// Has no effect yet.
+        request_timeout_in_ms: u64 = 10_000, AtStart, in 1..=HOUR_MS;
+        /// Timeout for committing a schema change or other metadata change to the group 0 Raft log.
+        group0_raft_op_timeout_in_ms: u64 = 60_000, Yes, in 1..=HOUR_MS;
+        /// Warns about a multi-partition batch larger than this.
         batch_size_warn_threshold_in_kb: u32 = 5, Yes, in 1..=1_048_576;
-        /// A larger batch over several partitions is refused.
+        /// Rejects a multi-partition batch larger than this.
         batch_size_fail_threshold_in_kb: u32 = 1_024, Yes, in 1..=1_048_576;
-        /// An unlogged batch over more partitions gets a warning.
+        /// Warns about an unlogged batch that spans more partitions than this.
         unlogged_batch_across_partitions_warn_threshold: u16 = 10, Yes, in 1..=65_535;
-        /// The most partitions that a statement may name by IN; combinations of several count.
+        /// Maximum number of partitions that a statement can select with IN; multiple IN restrictions multiply.
         max_partition_key_restrictions_per_query: u16 = 20_000, Yes, in 1..=65_535;
-        /// The most rows of a partition that a statement may name by IN; combinations of several count.
+        /// Maximum number of rows per partition that a statement can select with IN; multiple IN restrictions multiply.
         max_clustering_key_restrictions_per_query: u16 = 20_000, Yes, in 1..=65_535;
-        /// A page of results ends when it has grown to this size, even before it has all the rows asked for.
+        /// Size at which a result page ends, even if it has fewer rows than requested.
         query_page_size_in_bytes: u64 = 1 << 20, Yes, in 1_024..=(256 << 20);
-        /// A page of a read that passes more tombstones gets a warning.
+        /// Warns about a read that scans more tombstones than this for one page.
         tombstone_warn_threshold: u32 = 1_000, Yes, in 1..=4_294_967_295;
-        /// A page of a read that passes more tombstones fails.
+        /// Fails a read that scans more tombstones than this for one page.
         tombstone_failure_threshold: u32 = 100_000, Yes, in 1..=4_294_967_295;
     }
     "Security" {
-        /// Who may connect; the page on security, `security.md`, has examples.
+        /// How clients are authenticated.
+        /// See `docs/operations/security.md`.
         authenticator: Authenticator = Authenticator::AllowAll, AtStart;
-        /// Who may do what.
+        /// How requests are authorized: `CassandraAuthorizer` enforces the permissions given with GRANT.
         authorizer: Authorizer = Authorizer::AllowAll, AtStart;
-        /// Where roles are kept.
+        /// Where roles are stored: `CassandraRoleManager` uses system tables replicated by Raft.
         role_manager: RoleManager = RoleManager::Cassandra, AtStart;
-        /// The superuser that is made while there are no roles; by default `cassandra`, with the password `cassandra`.
-        auth_superuser_name: Option<String> = None, AtStart;
-        /// The hash of its password, as `openssl passwd -6` prints it.
-        auth_superuser_salted_password: Option<Secret> = None, AtStart;
-        /// Whether this start makes that role a superuser with that password although there are roles: for a password that is lost.
+        /// Name of the initial superuser, which is created if the cluster has no roles.
+        auth_superuser_name: Option<String> = None, AtStart, default "`cassandra`";
+        /// Password hash of the initial superuser, as printed by `openssl passwd -6`.
+        auth_superuser_salted_password: Option<Secret> = None, AtStart, default "the password `cassandra` if the name is `cassandra`, otherwise none";
+        /// Recovers a lost password: at this start, makes `auth_superuser_name` a superuser with `auth_superuser_salted_password`, even if roles exist.
         auth_superuser_reset: bool = false, AtStart;
-        /// TLS for drivers: `enabled`, `optional`, `require_client_auth`, and the files `certificate`, `keyfile` and `truststore` in PEM.
-        /// The files are read again when they change.
-        client_encryption_options: ClientEncryption = ClientEncryption::default(), AtStart;
-        /// Where the audit trail goes: `none`, `log`, `table`, or both; `syslog` means `log`.
+        /// Client TLS: `enabled`, `optional`, `require_client_auth`, and the PEM files `certificate`, `keyfile` and `truststore`.
+        /// The files are reloaded when they change.
+        client_encryption_options: ClientEncryption = ClientEncryption::default(), AtStart, default "disabled";
+        /// Audit destinations: `none`, `log`, `table`, or `log,table`; `syslog` is an alias of `log`.
         audit: AuditSinks = AuditSinks::default(), Yes;
-        /// What is audited, of `AUTH`, `DCL`, `DDL`, `DML`, `QUERY`, `ADMIN`, `PREPARE`, `OTHER` and `ERROR`.
+        /// Categories to audit: any of `AUTH`, `DCL`, `DDL`, `DML`, `QUERY`, `ADMIN`, `PREPARE`, `OTHER` and `ERROR`.
         audit_categories: Categories = Categories(["AUTH", "DCL", "DDL", "ADMIN"].map(String::from).into()), Yes;
-        /// Keyspaces whose statements are audited; all, if neither this nor `audit_tables` names any.
+        /// Keyspaces whose statements are audited.
+        /// If this and `audit_tables` are both empty, all keyspaces are audited.
         audit_keyspaces: Names = Names::default(), Yes;
         /// Tables whose statements are audited, as `keyspace.table`.
         audit_tables: Names = Names::default(), Yes;
-        /// How long `system.audit_log` keeps a row.
+        /// TTL of the rows in `system.audit_log`.
         audit_table_ttl_in_days: u32 = 90, Yes, in 1..=7_300;
-        /// The audit as Cassandra's file has it, into the log: `enabled`, and `included_` or `excluded_` before `categories`, `keyspaces` and `users`.
-        audit_logging_options: AuditLogging = AuditLogging::default(), Yes;
+        /// Cassandra-style audit configuration, written to the log: `enabled`, and `included_` or `excluded_` followed by `categories`, `keyspaces` or `users`.
+        audit_logging_options: AuditLogging = AuditLogging::default(), Yes, default "disabled";
     }
     "Overload" {
-        /// Connections of drivers; more are refused. Here and for guardrails, -1 is no limit.
+        /// Maximum number of CQL connections; further ones are rejected.
+        /// -1 means unlimited.
         native_transport_max_concurrent_connections: Limit = Limit(None), Yes;
-        /// The same from one address.
+        /// Maximum number of CQL connections from one IP address; further ones are rejected.
+        /// -1 means unlimited.
         native_transport_max_concurrent_connections_per_ip: Limit = Limit(None), Yes;
-        /// Requests that a shard has begun and not answered; more are answered with OVERLOADED.
+        /// Maximum number of in-flight requests per shard; further ones fail with OVERLOADED.
+        /// -1 means unlimited.
         max_concurrent_requests_per_shard: Limit = Limit(None), Yes;
     }
     "Guardrails" {
-        /// A keyspace with fewer replicas in a data center gets a warning; none at all is fine.
+        /// Warns about a keyspace whose replication factor in a data center is below this; a factor of 0 is exempt.
+        /// -1 disables it.
         minimum_replication_factor_warn_threshold: Limit = Limit(None), Yes;
-        /// One with fewer is refused.
+        /// Rejects a keyspace whose replication factor in a data center is below this; a factor of 0 is exempt.
+        /// -1 disables it.
         minimum_replication_factor_fail_threshold: Limit = Limit(None), Yes;
-        /// A keyspace with more replicas in a data center gets a warning.
+        /// Warns about a keyspace whose replication factor in a data center is above this.
+        /// -1 disables it.
         maximum_replication_factor_warn_threshold: Limit = Limit(None), Yes;
-        /// One with more is refused.
+        /// Rejects a keyspace whose replication factor in a data center is above this.
+        /// -1 disables it.
         maximum_replication_factor_fail_threshold: Limit = Limit(None), Yes;
-        /// Strategies of replication that get a warning.
+        /// Replication strategies that trigger a warning.
         replication_strategy_warn_list: Strategies = Strategies::default(), Yes;
-        /// Those that are refused.
+        /// Replication strategies that are rejected.
         replication_strategy_fail_list: Strategies = Strategies::default(), Yes;
-        /// Whether `SimpleStrategy` is refused.
+        /// Whether `SimpleStrategy` is allowed (`false`), triggers a warning (`warn`) or is rejected (`true`).
         restrict_replication_simplestrategy: Restriction = Restriction::No, Yes;
-        /// Consistency levels at which a write gets a warning.
+        /// Consistency levels at which a write triggers a warning.
         write_consistency_levels_warned: Levels = Levels::default(), Yes;
-        /// Those at which it is refused.
+        /// Consistency levels at which a write is rejected.
         write_consistency_levels_disallowed: Levels = Levels::default(), Yes;
-        /// How many windows of `TimeWindowCompactionStrategy` the default TTL of a table may span.
+        /// Maximum number of `TimeWindowCompactionStrategy` windows that a table's default TTL can span.
+        /// -1 means unlimited.
         twcs_max_window_count: Limit = Limit(None), Yes;
-        /// Whether such a table without a default TTL is refused.
+        /// Whether a `TimeWindowCompactionStrategy` table without a default TTL is allowed (`false`), triggers a warning (`warn`) or is rejected (`true`).
         restrict_twcs_without_default_ttl: Restriction = Restriction::No, Yes;
-        /// Whether a table may be made `WITH COMPACT STORAGE`.
+        /// Allows creating tables `WITH COMPACT STORAGE`.
         enable_create_table_with_compact_storage: bool = true, Yes;
-        /// What one write may bring to a partition of a table with `large_data_guardrails_enabled`; more than half of it gets a warning.
+        /// Maximum size of one write to a partition, in tables with `large_data_guardrails_enabled`.
+        /// Warns above half of it; -1 disables it.
         large_partition_fail_threshold_mb: Limit = Limit(Some(2_000)), Yes;
-        /// The same to a row.
+        /// Maximum size of one write to a row, in tables with `large_data_guardrails_enabled`.
+        /// Warns above half of it; -1 disables it.
         large_row_fail_threshold_mb: Limit = Limit(Some(20)), Yes;
-        /// The same to a cell.
+        /// Maximum size of one write to a cell, in tables with `large_data_guardrails_enabled`.
+        /// Warns above half of it; -1 disables it.
         large_cell_fail_threshold_mb: Limit = Limit(Some(2)), Yes;
-        /// The same in rows of a partition.
+        /// Maximum number of rows in one write to a partition, in tables with `large_data_guardrails_enabled`.
+        /// Warns above half of it; -1 disables it.
         rows_count_fail_threshold: Limit = Limit(Some(200_000)), Yes;
-        /// The same in elements of a collection.
+        /// Maximum number of elements in one write to a collection, in tables with `large_data_guardrails_enabled`.
+        /// Warns above half of it; -1 disables it.
         large_collection_elements_fail_threshold: Limit = Limit(Some(20_000)), Yes;
     }
-    "Hints" {
-        /// Whether writes that another node misses are kept for it.
+    "Hints and batchlog" {
+        /// Stores hints for writes that another replica misses, and replays them when it is back.
         hinted_handoff_enabled: bool = true, Yes;
-        /// How long a hint is kept, and for how long a node that is down gets new ones.
+        /// How long hints are stored, and how long new hints are written for a node that is down.
         max_hint_window_in_ms: u64 = 10_800_000, Yes, in 0..=2_592_000_000;
-        /// How much of its hints a shard sends to one node in a second; 0 for as much as that node takes.
+        /// Maximum hint replay throughput per second from one shard to one node; 0 means unthrottled.
         hinted_handoff_throttle_in_kb: u32 = 10_240, Yes, in 0..=1_048_576;
-        /// After so many looks for logged batches that were left, one a minute, the batch log is cleaned up.
+        /// Number of batchlog replay rounds, one per minute, between batchlog cleanups.
         batchlog_replay_cleanup_after_replays: u32 = 1, Yes, in 1..=1_000_000;
     }
     "Data placement" {
-        /// Bits of the token, from the left, that do not decide about the shard.
-        /// Drivers are told; it cannot change once there is data.
+        /// Number of most significant token bits that are ignored when mapping a token to a shard; advertised to drivers.
+        /// Cannot be changed once the node has data.
         murmur3_partitioner_ignore_msb_bits: u8 = 12, AtStart, in 0..=63;
     }
-    "Tests and exercises" {
-        /// Injection points that are enabled from the first moment of the start, as a list.
-        /// Each is a name, which then fails at every passing, or a mapping with `name`, `one_shot`, `skip`, `action`, `delay_ms` and any parameters.
-        /// The page on operations, `operations.md`, says what they do.
+    "Testing" {
+        /// Error injection points to enable before startup begins; for testing only.
+        /// Each list entry is a name, which fails on every hit, or a mapping with `name`, `one_shot`, `skip`, `action`, `delay_ms` and any parameters.
+        /// See `docs/operations/troubleshooting.md`.
         error_injections_at_startup: StartupInjections = StartupInjections::default(), AtStart;
     }
 }
@@ -388,8 +440,10 @@ impl Options {
     }
 }
 
-/// The row of an option.
+/// The row of an option, by its name or a former one.
 #[must_use]
 pub fn spec(name: &str) -> Option<&'static OptionSpec> {
-    TABLE.iter().find(|spec| spec.name == name)
+    TABLE
+        .iter()
+        .find(|spec| spec.names().any(|known| known == name))
 }

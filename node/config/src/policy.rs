@@ -66,7 +66,7 @@ fn words(text: &str, known: &str) -> Result<Vec<String>, String> {
             });
             found
                 .map(str::to_owned)
-                .ok_or_else(|| format!("`{word}` is none of {}", known.replace(' ', ", ")))
+                .ok_or_else(|| format!("`{word}` is not one of {}", known.replace(' ', ", ")))
         })
         .collect()
 }

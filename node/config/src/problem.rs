@@ -24,19 +24,19 @@ pub enum Source {
         /// With its dashes.
         flag: String,
     },
-    /// An operator, while the node runs; until its options are read again.
-    Operator,
+    /// The REST API, while the node runs; until its options are read again.
+    Rest,
     /// An UPDATE of `system.config`; until the options are read again.
-    Statement,
+    Cql,
 }
 
 impl Source {
     /// The prefix of the variables of Cassandra's Docker image.
-    pub(crate) const IMAGE_PREFIX: &str = "CASSANDRA_";
+    pub(crate) const DOCKER_PREFIX: &str = "CASSANDRA_";
 
     /// Whether it is one of them.
-    pub(crate) fn is_of_image(&self) -> bool {
-        matches!(self, Self::Environment { variable } if variable.starts_with(Self::IMAGE_PREFIX))
+    pub(crate) fn is_docker_variable(&self) -> bool {
+        matches!(self, Self::Environment { variable } if variable.starts_with(Self::DOCKER_PREFIX))
     }
 
     /// The word for it in `system.config`.
@@ -47,8 +47,8 @@ impl Source {
             Self::File { .. } => "config",
             Self::Environment { .. } => "env",
             Self::CommandLine { .. } => "cli",
-            Self::Operator => "api",
-            Self::Statement => "cql",
+            Self::Rest => "api",
+            Self::Cql => "cql",
         }
     }
 }
@@ -60,8 +60,8 @@ impl fmt::Display for Source {
             Self::File { path, line } => write!(f, "{path}:{line}"),
             Self::Environment { variable } => write!(f, "the environment variable {variable}"),
             Self::CommandLine { flag } => write!(f, "the flag {flag}"),
-            Self::Operator => f.write_str("the REST interface"),
-            Self::Statement => f.write_str("an UPDATE of system.config"),
+            Self::Rest => f.write_str("the REST API"),
+            Self::Cql => f.write_str("an UPDATE of system.config"),
         }
     }
 }
@@ -76,19 +76,18 @@ pub struct Problem {
     /// The file and line, flag or variable that gave the value.
     pub source: Source,
     /// Why it cannot be, or what to do.
-    pub cure: String,
+    pub hint: String,
 }
 
 impl fmt::Display for Problem {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "{} = {} (from {}): {}",
-            self.name,
-            quoted(&self.value),
-            self.source,
-            self.cure
-        )
+        let Self {
+            name,
+            value,
+            source,
+            hint,
+        } = self;
+        write!(f, "{name} = {} (from {source}): {hint}", quoted(value))
     }
 }
 
@@ -101,11 +100,13 @@ fn quoted(value: &str) -> String {
 }
 
 /// A configuration that no node can run with.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ConfigError {
     /// The command line cannot be read; the text says why, as the parser words it.
+    #[error("{0}")]
     CommandLine(String),
     /// The options file cannot be read.
+    #[error("cannot use the options file {path}: {text}")]
     File {
         /// Its path.
         path: String,
@@ -113,22 +114,10 @@ pub enum ConfigError {
         text: String,
     },
     /// Values that cannot be; at least one.
+    #[error("invalid configuration:\n  {}", lines(.0))]
     Values(Vec<Problem>),
 }
 
-impl fmt::Display for ConfigError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::CommandLine(text) => f.write_str(text),
-            Self::File { path, text } => write!(f, "cannot use the options file {path}: {text}"),
-            Self::Values(problems) => {
-                f.write_str("this configuration cannot be used:")?;
-                problems
-                    .iter()
-                    .try_for_each(|problem| write!(f, "\n  {problem}"))
-            }
-        }
-    }
+fn lines(problems: &[Problem]) -> String {
+    Vec::from_iter(problems.iter().map(Problem::to_string)).join("\n  ")
 }
-
-impl std::error::Error for ConfigError {}

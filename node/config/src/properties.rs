@@ -24,11 +24,11 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Property>, String> {
             continue;
         }
         let mut whole = begin.to_owned();
-        while goes_on(&whole) {
+        while is_continued(&whole) {
             whole.pop();
             whole.push_str(lines.next().map_or("", |(_, next)| next));
         }
-        let (name, value) = divided(&whole);
+        let (name, value) = split_property(&whole);
         let wrong = |why| format!("line {line}: {why}");
         properties.push(Property {
             name: unescaped(name).map_err(wrong)?,
@@ -40,13 +40,13 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Property>, String> {
 }
 
 /// Whether the last backslash stands for itself alone, and not behind another one.
-fn goes_on(line: &str) -> bool {
+fn is_continued(line: &str) -> bool {
     let backslashes = line.len() - line.trim_end_matches('\\').len();
     backslashes % 2 == 1
 }
 
 /// Name and value, still with their escapes.
-fn divided(line: &str) -> (&str, &str) {
+fn split_property(line: &str) -> (&str, &str) {
     let mut escaped = false;
     let is_end = |c: char| {
         let ends = !escaped && (c.is_whitespace() || matches!(c, '=' | ':'));
@@ -88,7 +88,7 @@ fn character(chars: &mut Chars<'_>) -> Result<char, &'static str> {
     let code = u32::from_str_radix(&digits, 16).ok();
     code.filter(|_| is_code)
         .and_then(char::from_u32)
-        .ok_or("the four hexadecimal digits of a character are needed behind \\u")
+        .ok_or("expected four hexadecimal digits after \\u")
 }
 
 #[cfg(test)]
@@ -123,7 +123,7 @@ mod tests {
         assert_eq!(lines, [("3".to_owned(), 4), ("4".to_owned(), 6)]);
         for wrong in ["\\u12", "\\ud800", "\\u+123"] {
             let error = parse(&format!("\na={wrong}")).unwrap_err();
-            assert!(error.starts_with("line 2: the four"), "{error}");
+            assert!(error.starts_with("line 2: expected four"), "{error}");
         }
     }
 }

@@ -196,43 +196,43 @@ fn the_file_takes(#[case] file: &str, #[case] name: &str, #[case] value: &str) {
 }
 
 #[rstest]
-#[case::unknown("native_transprt_port: 1", &[], "m.yaml:1): there is no such option; did you mean `native_transport_port`?")]
-#[case::nonsense("xyzzy: 1", &[], "xyzzy = 1 (from m.yaml:1): there is no such option")]
-#[case::no_number("api_port: many", &[], "api_port = many (from m.yaml:1): a whole number is needed")]
-#[case::out_of_range("native_transport_port: 0", &[], "it must be from 1 to 65535")]
-#[case::a_list("api_port: [1]", &[], "a NUMBER is needed, not a list")]
-#[case::too_little_memory("", &["--memory", "10MB"], "memory = 10MB (from the flag --memory): it must be from 64MB to 1PB")]
-#[case::no_login("authorizer: CassandraAuthorizer", &[], "permissions need logins")]
-#[case::no_certificates("authenticator: MutualTlsAuthenticator", &[], "it needs client_encryption_options")]
+#[case::unknown("native_transprt_port: 1", &[], "m.yaml:1): unknown option; did you mean `native_transport_port`?")]
+#[case::nonsense("xyzzy: 1", &[], "xyzzy = 1 (from m.yaml:1): unknown option")]
+#[case::no_number("api_port: many", &[], "api_port = many (from m.yaml:1): expected an integer")]
+#[case::out_of_range("native_transport_port: 0", &[], "must be from 1 to 65535")]
+#[case::a_list("api_port: [1]", &[], "expected a NUMBER, not a list")]
+#[case::too_little_memory("", &["--memory", "10MB"], "memory = 10MB (from the flag --memory): must be from 64MB to 1PB")]
+#[case::no_login("authorizer: CassandraAuthorizer", &[], "authorization requires authentication")]
+#[case::no_certificates("authenticator: MutualTlsAuthenticator", &[], "requires client_encryption_options")]
 #[case::misspelled_switch("client_encryption_options: {enabled: true, keystore: k.pem, require_client_aut: true}", &[], "`require_client_aut` is not supported")]
-#[case::reset_to_nothing("auth_superuser_reset: true\nauth_superuser_salted_password: ''", &[], "it needs auth_superuser_salted_password")]
+#[case::reset_to_nothing("auth_superuser_reset: true\nauth_superuser_salted_password: ''", &[], "requires auth_superuser_salted_password")]
 #[case::secret("client_encryption_options: {keystore_password: word}", &[], "client_encryption_options = ***")]
 #[case::encryption("client_encryption_options:\n  enabled: true\n", &[], "`certificate` is missing")]
-#[case::half_an_address("rpc_address: 10.0.0", &[], "rpc_address = 10.0.0 (from m.yaml:1): an IP address such as 127.0.0.1 or the name of a host is needed")]
-#[case::no_name("rpc_address: db 1", &[], "the name of a host is needed")]
-#[case::no_port_of_a_seed("seeds: 'db1:x'", &[], "a port such as 7000 is needed after the colon")]
+#[case::half_an_address("rpc_address: 10.0.0", &[], "rpc_address = 10.0.0 (from m.yaml:1): expected an IP address such as 127.0.0.1, or a host name")]
+#[case::no_name("rpc_address: db 1", &[], "or a host name")]
+#[case::no_port_of_a_seed("seeds: 'db1:x'", &[], "expected a port such as 7000 after the colon")]
 #[case::another_snitch("endpoint_snitch: Ec2Snitch", &[], "this snitch is not supported yet: use SimpleSnitch")]
 #[case::two_directories("data_file_directories: [/a, /b]", &[], "one directory is supported, not 2")]
 #[case::two_directories_in_a_flag("", &["--data-file-directories", "/a,/b"], "one directory is supported, not 2")]
-#[case::no_port("", &["--api-port", "99999"], "it is larger than 65535")]
-#[case::no_shards("", &["--smp", "abc"], "a whole number is needed, from 1 to 256")]
-#[case::no_unit("read_request_timeout: 5000", &[], "the unit is missing: write 5000ms")]
-#[case::no_unit_of_size("commitlog_segment_size: 32", &[], "the unit is missing: write 32MiB")]
-#[case::half_a_unit("batch_size_fail_threshold: 1500B", &[], "whole KiB are needed")]
-#[case::a_new_name_out_of_range("write_request_timeout: 2h", &[], "write_request_timeout = 2h (from m.yaml:1): it must be from 1 to 3600000")]
-#[case::both_spellings("read_request_timeout: 5s\nread_request_timeout_in_ms: 5000\n", &[], "read_request_timeout stands there too and means the same")]
+#[case::no_port("", &["--api-port", "99999"], "must not exceed 65535")]
+#[case::no_shards("", &["--smp", "abc"], "expected an integer, from 1 to 256")]
+#[case::no_unit("read_request_timeout: 5000", &[], "missing unit; write 5000ms")]
+#[case::no_unit_of_size("commitlog_segment_size: 32", &[], "missing unit; write 32MiB")]
+#[case::half_a_unit("batch_size_fail_threshold: 1500B", &[], "whole number of KiB")]
+#[case::a_new_name_out_of_range("write_request_timeout: 2h", &[], "write_request_timeout = 2h (from m.yaml:1): must be from 1 to 3600000")]
+#[case::both_spellings("read_request_timeout: 5s\nread_request_timeout_in_ms: 5000\n", &[], "duplicates read_request_timeout, which sets the same option")]
 #[case::a_new_name_misspelt("read_request_timout: 5s", &[], "did you mean `read_request_timeout`?")]
-#[case::no_colon("smp 2", &[], "cannot use the options file m.yaml: line 1: a colon is missing")]
+#[case::no_colon("smp 2", &[], "cannot use the options file m.yaml: line 1: missing colon")]
 #[case::network_permissions("network_authorizer: CassandraNetworkAuthorizer", &[], "use AllowAllNetworkAuthorizer")]
-#[case::one_port("", &["--api-port", "9042"], "native_transport_port is the same: choose another")]
-#[case::the_port_of_others("", &["--storage-port", "9042"], "storage_port = 9042 (from the flag --storage-port): native_transport_port is the same")]
+#[case::one_port("", &["--api-port", "9042"], "conflicts with native_transport_port; choose another")]
+#[case::the_port_of_others("", &["--storage-port", "9042"], "storage_port = 9042 (from the flag --storage-port): conflicts with native_transport_port")]
 #[case::everywhere("rpc_address: 0.0.0.0", &[], "set broadcast_rpc_address")]
-#[case::thresholds("tombstone_warn_threshold: 200000", &[], "must not be above tombstone_failure_threshold")]
-#[case::small_segments("commitlog_segment_size_in_mb: 1", &[], "a batch must fit into half a segment")]
+#[case::thresholds("tombstone_warn_threshold: 200000", &[], "must not exceed tombstone_failure_threshold")]
+#[case::small_segments("commitlog_segment_size_in_mb: 1", &[], "a batch must fit in half a commit log segment")]
 #[case::an_unknown_flag("", &["--native-transport-prt", "1"], "--native-transport-port")]
 #[case::a_flag_not_served("", &["--replace-address", "1.2.3.4"], "nodes cannot be replaced or recovered yet")]
-#[case::a_point_without_name("error_injections_at_startup: [{one_shot: true}]", &[], "a mapping needs the `name` of the point")]
-#[case::a_list_as_parameter("error_injections_at_startup: [{name: a, rows: [1]}]", &[], "`rows` needs a single value, not a list")]
+#[case::a_point_without_name("error_injections_at_startup: [{one_shot: true}]", &[], "missing the `name` of the injection point")]
+#[case::a_list_as_parameter("error_injections_at_startup: [{name: a, rows: [1]}]", &[], "`rows` must be a single value, not a list")]
 #[case::no_yaml("a: [", &[], "cannot use the options file m.yaml")]
 fn mistakes_are_explained(#[case] file: &str, #[case] flags: &[&str], #[case] expected: &str) {
     let text = problem(file, &[], flags);
@@ -256,7 +256,7 @@ fn only_engines_that_there_are_can_be_chosen() {
         "other"
     );
     let text = problem("backend: rocks\n", &[], &[]);
-    for part in ["m.yaml:1", "rocks", "lsm or other is needed"] {
+    for part in ["m.yaml:1", "rocks", "expected lsm or other"] {
         assert!(text.contains(part), "{text}");
     }
 }
@@ -286,10 +286,10 @@ fn what_is_not_served_is_ignored_with_a_warning() {
     let flags = ["--developer-mode", "1", "--overprovisioned", "--smp", "4"];
     let config = config(file, &[("MESSINA_API_PROT", "1")], &flags);
     let expected = [
-        "the environment variable MESSINA_API_PROT is no option and is ignored; did you mean MESSINA_API_PORT?",
-        "these options are not supported yet and are ignored: auto_hints_cleanup_enabled (from m.yaml); developer_mode, overprovisioned (from the command line)",
-        "commitlog_sync is periodic: up to 10000 ms of acknowledged writes are lost when the machine fails",
-        "smp is 4 on 2 processors: shards will wait for each other",
+        "ignoring the environment variable MESSINA_API_PROT: unknown option; did you mean MESSINA_API_PORT?",
+        "ignoring unsupported options: auto_hints_cleanup_enabled (from m.yaml); developer_mode, overprovisioned (from the command line)",
+        "commitlog_sync is periodic: up to 10000 ms of acknowledged writes can be lost on power failure, and about the last 10 ms on kill -9",
+        "smp is 4 but only 2 CPUs are available; shards will compete for CPU time",
     ];
     assert_eq!(config.warnings, expected);
 }
@@ -344,18 +344,18 @@ fn a_host_will_do_for_an_address() {
     assert_eq!(config.options.log_level, LogLevel::Warn);
     assert_eq!(config.broadcast_address(), address);
     let config = looked_up("listen_address: myself").unwrap();
-    let warning = "listen_address is myself, which is 127.0.1.1 here: no other machine reaches that; write the address itself";
+    let warning = "listen_address is myself, which resolves to the loopback address 127.0.1.1 and is unreachable from other machines; use an IP address";
     assert_eq!(config.warnings, [warning]);
 }
 
 #[rstest]
 #[case::unknown(
     "rpc_address: db3",
-    "rpc_address = db3 (from m.yaml:1): this host is not found (no such name): write"
+    "rpc_address = db3 (from m.yaml:1): cannot resolve host (no such name); use"
 )]
 #[case::one_port(
     "listen_address: db1\nrpc_address: 10.0.0.1\nstorage_port: 9042",
-    "native_transport_port is the same"
+    "conflicts with native_transport_port"
 )]
 fn hosts_are_checked_when_they_are_known(#[case] file: &str, #[case] expected: &str) {
     let text = looked_up(file).unwrap_err().to_string();
@@ -399,8 +399,7 @@ fn a_file_says_where_the_node_is(#[case] folder: &str, #[case] options_file: &st
         ("DC 2", "RAC1")
     );
     assert_eq!(config.source("rack").to_string(), format!("{path}:3"));
-    let ignored =
-        format!("these options are not supported yet and are ignored: dc_suffix (from {path})");
+    let ignored = format!("ignoring unsupported options: dc_suffix (from {path})");
     assert_eq!(config.warnings, [ignored]);
 }
 
@@ -409,31 +408,31 @@ fn a_file_says_where_the_node_is(#[case] folder: &str, #[case] options_file: &st
     "other",
     "",
     "",
-    "there is no cassandra-rackdc.properties in .: write it, with a line dc=... and a line rack=..."
+    "cassandra-rackdc.properties not found in .; create it with the lines dc=... and rack=..."
 )]
 #[case::no_rack(
     RACKDC,
     "dc=DC1",
     "",
-    "(from m.yaml:1): ./cassandra-rackdc.properties has no rack: add a line rack=..."
+    "(from m.yaml:1): ./cassandra-rackdc.properties does not set rack; add a line rack=..."
 )]
 #[case::an_empty_name(
     RACKDC,
     "dc=\nrack=r",
     "",
-    "dc = \"\" (from ./cassandra-rackdc.properties:1): it has a name"
+    "dc = \"\" (from ./cassandra-rackdc.properties:1): must not be empty"
 )]
 #[case::said_twice(
     RACKDC,
     "dc=DC1\nrack=r2",
     "rack: r1",
-    "rack = r1 (from m.yaml:2): ./cassandra-rackdc.properties says it, too: leave it out here"
+    "rack = r1 (from m.yaml:2): also set in ./cassandra-rackdc.properties; remove it here"
 )]
 #[case::no_property(
     RACKDC,
     "dc=\\u1",
     "",
-    "./cassandra-rackdc.properties: line 1: the four hexadecimal digits"
+    "./cassandra-rackdc.properties: line 1: expected four hexadecimal digits"
 )]
 fn a_place_that_is_not_clear_is_refused(
     #[case] name: &str,
@@ -443,8 +442,8 @@ fn a_place_that_is_not_clear_is_refused(
 ) {
     let path = format!("./{name}");
     let file = format!("endpoint_snitch: GossipingPropertyFileSnitch\n{options}\n");
-    let refused = loaded_beside(&[(&path, text)], &file, &[], &[]);
-    let error = refused.unwrap_err().to_string();
+    let rejected = loaded_beside(&[(&path, text)], &file, &[], &[]);
+    let error = rejected.unwrap_err().to_string();
     assert!(error.contains(expected), "{error}");
 }
 
@@ -469,6 +468,53 @@ fn help_is_made_from_the_table() {
 }
 
 #[test]
+fn help_states_every_default_and_points_to_pages_that_exist() {
+    let Loaded::Print(help) = loaded("", &[], &["--help"]).unwrap() else {
+        panic!("help was asked for")
+    };
+    assert_eq!(help.matches("[default: ").count(), TABLE.len());
+    assert!(help.contains("[default: commitlog in workdir]"), "{help}");
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let pages = Vec::from_iter(help.split('`').filter(|part| part.ends_with(".md")));
+    assert!(!pages.is_empty());
+    for page in pages {
+        assert!(root.join(page).is_file(), "{page}");
+    }
+}
+
+#[test]
+fn a_command_without_nodetool_gets_a_tip() {
+    assert!(problem("", &[], &["status"]).contains("'messina nodetool status'"));
+    assert!(!problem("", &[], &["--status"]).contains("To administer"));
+}
+
+#[rstest]
+#[case::file("clock_jump_patience_in_ms: 7000", &[], &[])]
+#[case::file_with_unit("clock_jump_patience: 7s", &[], &[])]
+#[case::variable("", &[("MESSINA_CLOCK_JUMP_PATIENCE_IN_MS", "7000")], &[])]
+#[case::both_variables("", &[("MESSINA_CLOCK_JUMP_GRACE_PERIOD_IN_MS", "7000"), ("MESSINA_CLOCK_JUMP_PATIENCE_IN_MS", "1")], &[])]
+#[case::flag("", &[], &["--clock-jump-patience-in-ms", "7000"])]
+#[case::flag_with_underscores("", &[], &["--clock_jump_patience_in_ms=7000"])]
+#[case::current_name("", &[], &["--clock-jump-grace-period-in-ms", "7000"])]
+fn a_renamed_option_works_under_its_former_name(
+    #[case] file: &str,
+    #[case] environment: &[(&str, &str)],
+    #[case] flags: &[&str],
+) {
+    let config = config(file, environment, flags);
+    assert_eq!(config.options.clock_jump_grace_period_in_ms, 7000);
+    assert_eq!(config.warnings, [""; 0]);
+
+    let names = ["clock_jump_grace_period_in_ms", "clock_jump_patience_in_ms"];
+    let changed = config.with_live_value(names[1], "8", &Source::Rest);
+    let rows = changed.unwrap().rows();
+    for name in names {
+        let row = rows.iter().find(|row| row.name == name).unwrap();
+        assert_eq!((row.source, &*row.value), ("api", "8"));
+    }
+}
+
+#[test]
 fn the_table_is_in_order() {
     let mut names: Vec<&str> = TABLE.iter().map(|spec| spec.name).collect();
     names.sort_unstable();
@@ -477,14 +523,14 @@ fn the_table_is_in_order() {
     for spec in TABLE {
         assert!(spec.doc.trim_end().ends_with('.'), "{}", spec.name);
         assert!(
-            !unserved::names().any(|other| other == spec.name),
+            !unsupported::names().any(|other| other == spec.name),
             "{} is served",
             spec.name
         );
         // Every default passes its own check.
         let default = spec.default_text();
         if !default.is_empty() {
-            let taken = (spec.set)(&mut Options::default(), options::Given::Text(&default));
+            let taken = (spec.set)(&mut Options::default(), options::RawValue::Text(&default));
             assert!(taken.is_ok(), "{} {taken:?}", spec.name);
         }
     }
@@ -492,12 +538,12 @@ fn the_table_is_in_order() {
 
 #[test]
 fn every_name_in_a_file_has_one_meaning() {
-    let known: Vec<&str> = unserved::names().collect();
-    for spelling in spelling::SPELLINGS {
-        assert!(spec(spelling.option).is_some(), "{}", spelling.option);
-        assert!(!known.contains(&spelling.name), "{}", spelling.name);
+    let known: Vec<&str> = unsupported::names().collect();
+    for alias in aliases::ALIASES {
+        assert!(spec(alias.option).is_some(), "{}", alias.option);
+        assert!(!known.contains(&alias.name), "{}", alias.name);
         assert_eq!(
-            config(spelling.example, &[], &[]).warnings,
+            config(alias.example, &[], &[]).warnings,
             Vec::<String>::new()
         );
     }
@@ -514,7 +560,9 @@ fn the_page_on_options_is_complete() {
         assert!(page.contains(&format!("### `{}`", spec.name)));
     }
     assert!(
-        page.contains("Default `5000`, 1 to 3600000, live; `--read-request-timeout-in-ms NUMBER`"),
+        page.contains(
+            "Default: `5000`; range 1 to 3600000; live; `--read-request-timeout-in-ms NUMBER`"
+        ),
         "{page}"
     );
 }
@@ -530,25 +578,21 @@ fn the_page_on_options_is_what_the_table_says() {
 fn an_operator_changes_one_live_option() {
     let now = config("", &[], &[]);
     let then = now
-        .with_live_value("read_request_timeout_in_ms", "7", &Source::Operator)
+        .with_live_value("read_request_timeout_in_ms", "7", &Source::Rest)
         .unwrap();
     assert_eq!(then.options.read_request_timeout_in_ms, 7);
     assert_eq!(then.source("read_request_timeout_in_ms").word(), "api");
-    for (name, value, cure) in [
+    for (name, value, hint) in [
         ("smp", "2", "restart"),
-        ("nothing", "2", "no such option"),
+        ("nothing", "2", "unknown option"),
         ("read_request_timeout_in_ms", "0", "from 1"),
-        (
-            "batch_size_warn_threshold_in_kb",
-            "4096",
-            "must not be above",
-        ),
+        ("batch_size_warn_threshold_in_kb", "4096", "must not exceed"),
     ] {
         let error = now
-            .with_live_value(name, value, &Source::Operator)
+            .with_live_value(name, value, &Source::Rest)
             .unwrap_err()
             .to_string();
-        assert!(error.contains(cure), "{error}");
+        assert!(error.contains(hint), "{error}");
     }
 }
 

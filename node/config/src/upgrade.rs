@@ -53,15 +53,16 @@ impl Upgrade<'_> {
         self.keep_engine(now);
         self.check_commas(now);
         self.check_lookalikes(now);
-        self.tolerate_image_variables(now);
+        self.tolerate_docker_variables(now);
         let [was, is] = [&self.released, &*now].map(|merge| &merge.options.auth_superuser_name);
         if let (Some(was), Some(is)) = (was, is)
             && was != is
             && self.has_data(&now.options)
         {
             now.warnings.push(format!(
-                "auth_superuser_name is {is:?}, which an earlier version read as {was:?}; a superuser that it made keeps \
-                 that name: log in with it, and write it in quotes"
+                "auth_superuser_name is {is:?}, which an earlier version read as {was:?}; a superuser \
+                 created by that version keeps the old name: log in with it, and quote it in the options \
+                 file"
             ));
         }
         let stored = STORED.into_iter().filter_map(spec).map(|spec| {
@@ -99,12 +100,13 @@ impl Upgrade<'_> {
         let (old_shown, new_shown) = (old.display(), new.display());
         if self.is_in_use(new) {
             return now.warnings.push(format!(
-                "the node uses {new_shown}; an earlier version read this configuration as {old_shown}, which has data too"
+                "using {new_shown}; an earlier version read this configuration as {old_shown}, which also contains data"
             ));
         }
         now.warnings.push(format!(
-            "an earlier version read this configuration as {old_shown}, not {new_shown}, and the node goes on with its \
-             data there: write data_file_directories: [{:?}] and commitlog_directory: {:?}, or stop the node and move them",
+            "an earlier version read this configuration as {old_shown}, not {new_shown}; using the \
+             existing data there: write data_file_directories: [{:?}] and commitlog_directory: {:?}, or \
+             stop the node and move the directories",
             data.0, logs.0
         ));
         now.options.workdir.clone_from(&was.workdir);
@@ -133,7 +135,8 @@ impl Upgrade<'_> {
         });
         if is_of_release {
             now.warnings.push(format!(
-                "backend is {} (from {}), which an earlier version did not read; its data stays with {was}: write backend: {was}",
+                "backend is {} (from {}), which an earlier version ignored; the existing data requires \
+                 {was}: write backend: {was}",
                 now.options.backend,
                 now.source("backend")
             ));
@@ -144,11 +147,13 @@ impl Upgrade<'_> {
     }
 
     /// A node that has data may have run with a `CASSANDRA_*` value that cannot be honoured.
-    fn tolerate_image_variables(&self, now: &mut Merge) {
+    fn tolerate_docker_variables(&self, now: &mut Merge) {
         if now.problems.is_empty() || !self.has_data(&now.options) {
             return;
         }
-        let ignored = now.problems.extract_if(.., |one| one.source.is_of_image());
+        let ignored = now
+            .problems
+            .extract_if(.., |one| one.source.is_docker_variable());
         let warnings = ignored.map(|one| format!("ignored, because the node has data: {one}"));
         now.warnings.extend(warnings);
     }
@@ -170,11 +175,11 @@ impl Upgrade<'_> {
             (true, true) => {}
             (true, false) => now.warnings.push(format!("{one}, {path}; several are not supported")),
             (false, true) => now.warnings.push(format!(
-                "{one}, because an earlier version has stored its data there: write {OPTION}: [{path:?}] in the options file"
+                "{one}, because an earlier version stored its data there: write {OPTION}: [{path:?}] in the options file"
             )),
             (false, false) => {
-                let cure = format!("one directory is supported, not {count}");
-                now.problem(OPTION, &path, source, cure);
+                let hint = format!("one directory is supported, not {count}");
+                now.problem(OPTION, &path, source, hint);
             }
         }
     }
@@ -207,12 +212,13 @@ impl Upgrade<'_> {
             };
             if self.has_data(&now.options) {
                 now.warnings.push(format!(
-                    "{} (from {source}) is taken as it is, because the node has data; for a new node it would be refused for {found}",
+                    "{} (from {source}) contains {found}; accepted only because the node already has data",
                     spec.name
                 ));
             } else {
-                let cure = format!("it has {found}; if it is meant, give the value as a flag");
-                now.problem(spec.name, &shown, source, cure);
+                let hint =
+                    format!("contains {found}; if this is intended, pass the value as a flag");
+                now.problem(spec.name, &shown, source, hint);
             }
         }
     }

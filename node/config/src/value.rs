@@ -27,7 +27,7 @@ pub(crate) trait OptionValue: Sized {
         match text {
             Some(text) => Self::from_text(&text),
             None => Err(format!(
-                "a {} is needed, not {}",
+                "expected a {}, not {}",
                 Self::KIND,
                 node.describe()
             )),
@@ -55,8 +55,8 @@ macro_rules! numbers {
 
             fn from_text(text: &str) -> Result<Self, String> {
                 text.trim().parse().map_err(|error: ParseIntError| match error.kind() {
-                    IntErrorKind::PosOverflow => format!("it is larger than {}", Self::MAX),
-                    _ => "a whole number is needed".to_owned(),
+                    IntErrorKind::PosOverflow => format!("must not exceed {}", Self::MAX),
+                    _ => "expected an integer".to_owned(),
                 })
             }
 
@@ -80,7 +80,7 @@ impl OptionValue for bool {
         match text.trim().to_ascii_lowercase().as_str() {
             "true" | "yes" | "on" | "1" => Ok(true),
             "false" | "no" | "off" | "0" => Ok(false),
-            _ => Err("true or false is needed".to_owned()),
+            _ => Err("expected true or false".to_owned()),
         }
     }
 
@@ -108,7 +108,7 @@ impl OptionValue for PathBuf {
 
     fn from_text(text: &str) -> Result<Self, String> {
         if text.is_empty() {
-            return Err("a path is needed".to_owned());
+            return Err("expected a path".to_owned());
         }
         Ok(Self::from(text))
     }
@@ -201,7 +201,7 @@ impl OptionValue for Bytes {
     const KIND: &'static str = "SIZE";
 
     fn from_text(text: &str) -> Result<Self, String> {
-        let needed = || "a size such as 512MB, 2G or 67108864 is needed".to_owned();
+        let needed = || "expected a size such as 512MB, 2G or 67108864".to_owned();
         let upper = text.trim().to_ascii_uppercase();
         let digits = upper
             .find(|c: char| !c.is_ascii_digit() && c != '.')
@@ -220,7 +220,7 @@ impl OptionValue for Bytes {
         let whole: u64 = whole.parse().map_err(|_| needed())?;
         let mut bytes = whole
             .checked_mul(size)
-            .ok_or_else(|| "that is more than there can be".to_owned())?;
+            .ok_or_else(|| "size is too large".to_owned())?;
         if !fraction.is_empty() {
             // Three digits are enough: a thousandth of a terabyte is a gigabyte.
             let millis: u64 = format!("{fraction:0<3.3}").parse().map_err(|_| needed())?;
@@ -246,7 +246,7 @@ macro_rules! choices {
     ($(
         $(#[doc = $doc:literal])+
         $name:ident { $(#[doc = $choice_doc:literal] $choice:ident = $text:literal,)+ }
-        $(refuses $($refused:literal)|+ : $why:literal)?
+        $(rejects $($rejected:literal)|+ : $why:literal)?
     )*) => {$(
         $(#[doc = $doc])+
         #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -268,10 +268,10 @@ macro_rules! choices {
                     Some(_) | None => text.trim(),
                 };
                 $(if short.eq_ignore_ascii_case($text) { return Ok(Self::$choice); })+
-                $($(if short.eq_ignore_ascii_case($refused) {
+                $($(if short.eq_ignore_ascii_case($rejected) {
                     return Err($why.to_owned());
                 })+)?
-                Err(format!("{} is needed", Self::KIND.replace('|', " or ")))
+                Err(format!("expected {}", Self::KIND.replace('|', " or ")))
             }
 
             /// Also `class_name: ...`, as Cassandra 5 writes classes that take parameters.
@@ -279,7 +279,7 @@ macro_rules! choices {
                 let node = node.get("class_name").unwrap_or(node);
                 match node.canonical_text() {
                     Some(text) => Self::from_text(&text),
-                    None => Err(format!("{} is needed, not {}", Self::KIND, node.describe())),
+                    None => Err(format!("expected {}, not {}", Self::KIND, node.describe())),
                 }
             }
 
@@ -302,7 +302,7 @@ choices! {
         /// At once; it is durable a period later.
         Periodic = "periodic",
     }
-    refuses "group": "`group` is not supported; `batch` gives the same promise and shares syncs too"
+    rejects "group": "`group` is not supported; use `batch`, which is as durable and also groups syncs"
 
     /// Who may connect.
     Authenticator {
@@ -317,7 +317,7 @@ choices! {
         /// The same, and by password without a certificate.
         MutualTlsOrPassword = "MutualTlsWithPasswordFallbackAuthenticator",
     }
-    refuses "TransitionalAuthenticator" | "SaslauthdAuthenticator":
+    rejects "TransitionalAuthenticator" | "SaslauthdAuthenticator":
         "this authenticator is not supported: use PasswordAuthenticator"
 
     /// Who may do what.
@@ -327,11 +327,11 @@ choices! {
         /// Each role what it was granted.
         Cassandra = "CassandraAuthorizer",
     }
-    refuses "TransitionalAuthorizer": "this authorizer is not supported: use CassandraAuthorizer"
+    rejects "TransitionalAuthorizer": "this authorizer is not supported: use CassandraAuthorizer"
 
     /// Where roles are kept.
     RoleManager {
-        /// In the agreed tables.
+        /// In the group 0 tables.
         Cassandra = "CassandraRoleManager",
     }
 
@@ -345,14 +345,14 @@ choices! {
         Yes = "true",
     }
 
-    /// How the place of a node is known.
+    /// How the data center and rack of a node is known.
     Snitch {
         /// From the options `dc` and `rack`.
         Simple = "SimpleSnitch",
         /// From the file `cassandra-rackdc.properties`.
         GossipingPropertyFile = "GossipingPropertyFileSnitch",
     }
-    refuses "PropertyFileSnitch" | "RackInferringSnitch" | "Ec2Snitch" | "Ec2MultiRegionSnitch" | "GoogleCloudSnitch" | "AzureSnitch":
+    rejects "PropertyFileSnitch" | "RackInferringSnitch" | "Ec2Snitch" | "Ec2MultiRegionSnitch" | "GoogleCloudSnitch" | "AzureSnitch":
         "this snitch is not supported yet: use SimpleSnitch with the options dc and rack, or GossipingPropertyFileSnitch"
 
     /// How keys become tokens.
@@ -360,7 +360,7 @@ choices! {
         /// The ecosystem's default.
         Murmur3 = "Murmur3Partitioner",
     }
-    refuses "RandomPartitioner" | "ByteOrderedPartitioner" | "OrderPreservingPartitioner":
+    rejects "RandomPartitioner" | "ByteOrderedPartitioner" | "OrderPreservingPartitioner":
         "this partitioner is not supported: use Murmur3Partitioner"
 
     /// To which nodes messages are compressed.
@@ -418,14 +418,14 @@ pub(crate) fn mapping(node: &Node, keys: &str) -> Result<(), String> {
         Node::Null => None,
         Node::Text(text) if text.contains(':') => {
             return Err(
-                "a mapping is needed, not a text: write a space after each colon".to_owned(),
+                "expected a mapping, not a string; write a space after each colon".to_owned(),
             );
         }
-        other => return Err(format!("a mapping is needed, not {}", other.describe())),
+        other => return Err(format!("expected a mapping, not {}", other.describe())),
     };
     unknown.map_or(Ok(()), |(key, _)| {
         Err(format!(
-            "`{key}` is not supported; there are {}",
+            "`{key}` is not supported; valid keys are {}",
             keys.replace(' ', ", ")
         ))
     })

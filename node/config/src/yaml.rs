@@ -75,10 +75,10 @@ impl Node {
     /// For error messages.
     pub(crate) fn describe(&self) -> &'static str {
         match self {
-            Self::Null => "nothing",
-            Self::Plain { canonical, .. } if canonical.parse::<bool>().is_ok() => "a truth value",
+            Self::Null => "null",
+            Self::Plain { canonical, .. } if canonical.parse::<bool>().is_ok() => "a boolean",
             Self::Plain { .. } => "a number",
-            Self::Text(_) => "a text",
+            Self::Text(_) => "a string",
             Self::List(_) => "a list",
             Self::Map(_) => "a mapping",
         }
@@ -225,7 +225,7 @@ pub(crate) struct Entry {
 pub(crate) fn parse(file: impl AsRef<[u8]>) -> Result<Vec<Entry>, String> {
     if file.as_ref().len() > FILE_BYTES_MAX {
         return Err(format!(
-            "it is too large; an options file has at most {FILE_BYTES_MAX} bytes"
+            "file is too large; at most {FILE_BYTES_MAX} bytes are allowed"
         ));
     }
     let text = cql_text::decode(file.as_ref()).map_err(|error| error.to_string())?;
@@ -255,7 +255,7 @@ pub(crate) fn is_blank(text: &str) -> bool {
 /// Reads a value as it could stand in the file behind a name.
 pub(crate) fn parse_value(text: &str) -> Result<Node, String> {
     if text.len() > FILE_BYTES_MAX {
-        return Err(format!("it has more than {FILE_BYTES_MAX} bytes"));
+        return Err(format!("value is larger than {FILE_BYTES_MAX} bytes"));
     }
     let text = cql_text::normalize(text);
     if is_blank(&text) {
@@ -286,21 +286,21 @@ fn explained(text: &str, error: &serde_saphyr::Error) -> String {
             && let Some(before) = seen.insert(name.trim_end(), number)
         {
             return format!(
-                "{name} stands twice, in lines {before} and {number}: keep one of them"
+                "duplicate key {name} on lines {before} and {number}; remove one of them"
             );
         }
     }
     let said = error.without_snippet().to_string();
     if said.contains("multiple YAML documents") {
-        return "a `---` in the middle of the file begins a second document: remove that line"
+        return "a `---` in the middle of the file begins a second document; remove that line"
             .to_owned();
     }
-    let cure = if said.contains("mapping values are not allowed") {
-        "; indent the line as its neighbours, or put a value with `: ` in quotes"
+    let hint = if said.contains("mapping values are not allowed") {
+        "; indent the line like its neighbours, or quote a value that contains `: `"
     } else {
         ""
     };
-    said.replace("<input>", "the file") + cure
+    said.replace("<input>", "the file") + hint
 }
 
 fn is_of_name(c: char) -> bool {
@@ -314,7 +314,7 @@ fn mistake(line: &str, has_stopped_parser: bool) -> Option<String> {
         return None;
     }
     if line.trim_start_matches(' ').starts_with('\t') {
-        return Some("it is indented with a tab, which YAML forbids: use spaces".to_owned());
+        return Some("YAML does not allow tabs for indentation; use spaces".to_owned());
     }
     if content.starts_with("```") {
         return Some("``` is Markdown, not YAML: remove the line".to_owned());
@@ -324,18 +324,16 @@ fn mistake(line: &str, has_stopped_parser: bool) -> Option<String> {
     let value = rest.trim_start_matches(' ').strip_prefix(':');
     let after_name = value.unwrap_or(rest).chars().next().and_then(Lookalike::of);
     if let Some(found) = after_name.or(Lookalike::first_in(line).filter(|_| has_stopped_parser)) {
-        return Some(format!("it has {found}"));
+        return Some(format!("contains {found}"));
     }
     // Further in, `db1:7000` may be a value.
     let is_entry = line.starts_with(is_of_name) || has_stopped_parser && !name.is_empty();
     match value {
         Some(value) if is_entry && !value.is_empty() && !value.starts_with([' ', '\t']) => {
-            Some(format!("a space is needed after the colon of `{name}:`"))
+            Some(format!("missing space after the colon of `{name}:`"))
         }
         None if line.starts_with(is_of_name) && !line.contains(": ") && !line.ends_with(':') => {
-            Some(format!(
-                "a colon is missing after the name: write `{name}: ...`"
-            ))
+            Some(format!("missing colon after the name; write `{name}: ...`"))
         }
         Some(_) | None => None,
     }
@@ -369,13 +367,11 @@ mod tests {
             "{shown:?}"
         );
         assert!(
-            shown
-                .iter()
-                .any(|line| line.ends_with("d = null (nothing)")),
+            shown.iter().any(|line| line.ends_with("d = null (null)")),
             "{shown:?}"
         );
         assert!(
-            shown.iter().any(|line| line.ends_with("e = 7 (a text)")),
+            shown.iter().any(|line| line.ends_with("e = 7 (a string)")),
             "{shown:?}"
         );
     }
@@ -387,11 +383,11 @@ mod tests {
         assert!(parse("a: [1\n").is_err());
         assert_eq!(
             parse("a: 1\n\na: 2\n").unwrap_err(),
-            "a stands twice, in lines 1 and 3: keep one of them"
+            "duplicate key a on lines 1 and 3; remove one of them"
         );
         assert_eq!(
             parse("smp 2\n").unwrap_err(),
-            "line 1: a colon is missing after the name: write `smp: ...`"
+            "line 1: missing colon after the name; write `smp: ...`"
         );
         assert!(
             parse("a".repeat(FILE_BYTES_MAX + 1))

@@ -88,7 +88,7 @@ impl NodeShared {
         self.group0.timeouts().publish(options.group0.timeouts);
         self.clients.policy.publish(options.query.policy);
         self.clients.limits.publish(options.query.limits);
-        let patience = Duration::from_millis(new.options.clock_jump_patience_in_ms);
+        let patience = Duration::from_millis(new.options.clock_jump_grace_period_in_ms);
         self.env.clock.set_jump_timeout(patience);
     }
 }

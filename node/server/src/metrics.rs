@@ -283,7 +283,7 @@ mod tests {
     use backend_memory::MemoryFactory;
     use goldenfile::Mint;
     use node_api::{endpoints_markdown, metrics_markdown};
-    use node_config::{Config, LEAST_MEMORY, Machine};
+    use node_config::{Config, MIN_MEMORY, Machine};
     use node_env::SimMachine;
     use node_env::simulation::run;
     use node_env::spawn::SimSpawnOptions;
@@ -304,7 +304,7 @@ mod tests {
         let env = sim.boot();
         let machine = Machine {
             processors: 2,
-            memory: LEAST_MEMORY,
+            memory: MIN_MEMORY,
         };
         let config = Config::with(machine, |_| {}).unwrap();
         let options = node_options(&config);

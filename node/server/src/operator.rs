@@ -185,7 +185,7 @@ impl Operator for NodeOperator {
     }
 
     fn set_option(&self, name: &str, value: &str) -> Result<(), OperatorError> {
-        let set = self.node.set_options([(name, value)], &Source::Operator);
+        let set = self.node.set_options([(name, value)], &Source::Rest);
         set.map_err(|error| OperatorError::Refused {
             why: error.to_string(),
         })

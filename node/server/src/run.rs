@@ -120,7 +120,7 @@ async fn start(
     introduce(&config);
     env.injections
         .register(&[CLOCK_LOOKS, CONNECTION_BEGINS, STOP_BEGINS]);
-    let patience = Duration::from_millis(config.options.clock_jump_patience_in_ms);
+    let patience = Duration::from_millis(config.options.clock_jump_grace_period_in_ms);
     env.clock.set_jump_timeout(patience);
     let mut options = node_options(&config);
     options.storage.start_without = damaged_logs(&config)?;

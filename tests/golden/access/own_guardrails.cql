@@ -73,7 +73,7 @@ INSERT INTO t (p, s) VALUES (1, {1, 2, 3});
 UPDATE system.config SET value = 'ALL' WHERE name = 'write_consistency_levels_warned';
 -- ok
 UPDATE system.config SET value = 'ONE,ENY' WHERE name = 'write_consistency_levels_disallowed';
--- error INVALID: cannot parse option value: write_consistency_levels_disallowed: `ENY` is none of ANY, ONE, TWO, THREE, QUORUM, ALL, LOCAL_QUORUM, EACH_QUORUM, SERIAL, LOCAL_SERIAL, LOCAL_ONE [errors#invalid]
+-- error INVALID: cannot parse option value: write_consistency_levels_disallowed: `ENY` is not one of ANY, ONE, TWO, THREE, QUORUM, ALL, LOCAL_QUORUM, EACH_QUORUM, SERIAL, LOCAL_SERIAL, LOCAL_ONE [errors#invalid]
 UPDATE system.config SET value = 'ONE,ANY' WHERE name = 'write_consistency_levels_disallowed';
 -- ok
 @consistency ALL DELETE FROM t WHERE p = 1;

@@ -26,10 +26,10 @@ impl Config {
     ) -> Result<Self, ConfigError> {
         let missing = self.own_hosts().filter_map(|(option, host)| {
             let why = found.get(host.name()?)?.as_ref().err()?;
-            let cure = format!(
-                "this host is not found ({why}): write an IP address, or make the name known in DNS or /etc/hosts"
+            let hint = format!(
+                "cannot resolve host ({why}); use an IP address, or add the name to DNS or /etc/hosts"
             );
-            Some(self.problem(option, cure))
+            Some(self.problem(option, hint))
         });
         let missing: Vec<Problem> = missing.collect();
         if !missing.is_empty() {
@@ -85,15 +85,15 @@ impl Config {
     /// Address that other nodes are told.
     #[must_use]
     pub fn broadcast_address(&self) -> IpAddr {
-        let told = self.options.broadcast_address.as_ref();
-        self.address(told.unwrap_or(&self.options.listen_address))
+        let advertised = self.options.broadcast_address.as_ref();
+        self.address(advertised.unwrap_or(&self.options.listen_address))
     }
 
     /// Address that drivers are told.
     #[must_use]
     pub fn broadcast_rpc_address(&self) -> IpAddr {
-        let told = self.options.broadcast_rpc_address.as_ref();
-        self.address(told.unwrap_or(&self.options.rpc_address))
+        let advertised = self.options.broadcast_rpc_address.as_ref();
+        self.address(advertised.unwrap_or(&self.options.rpc_address))
     }
 
     /// Where the node listens for other nodes.
@@ -119,26 +119,26 @@ impl Config {
     /// Where the REST interface listens.
     #[must_use]
     pub fn api(&self) -> Option<(IpAddr, u16)> {
-        self.operators(self.options.api_address.as_ref(), self.options.api_port)
+        self.admin_socket(self.options.api_address.as_ref(), self.options.api_port)
     }
 
     /// Where the metrics are.
     #[must_use]
     pub fn prometheus(&self) -> Option<(IpAddr, u16)> {
         let host = self.options.prometheus_address.as_ref();
-        self.operators(host, self.options.prometheus_port)
+        self.admin_socket(host, self.options.prometheus_port)
     }
 
     /// Where the node listens for operators, if it does.
-    fn operators(&self, host: Option<&Host>, port: u16) -> Option<(IpAddr, u16)> {
+    fn admin_socket(&self, host: Option<&Host>, port: u16) -> Option<(IpAddr, u16)> {
         let address = self.address(host.unwrap_or(&self.options.listen_address));
         Some((address, port)).filter(|(_, port)| *port != 0)
     }
 
     /// Addresses and ports that cannot be, or not together.
-    pub(super) fn misplacements(&self) -> Vec<Problem> {
-        let mut problems = self.shared_ports();
-        for (told, listens, other) in [
+    pub(super) fn address_conflicts(&self) -> Vec<Problem> {
+        let mut problems = self.port_conflicts();
+        for (advertised, listens, other) in [
             (
                 self.broadcast_rpc_address(),
                 "rpc_address",
@@ -150,11 +150,11 @@ impl Config {
                 "broadcast_address",
             ),
         ] {
-            if told.is_unspecified() {
-                let cure = format!(
-                    "nobody can connect to it: set {other} to an address that others can reach"
+            if advertised.is_unspecified() {
+                let hint = format!(
+                    "a wildcard address cannot be advertised; set {other} to a reachable address"
                 );
-                problems.push(self.problem(listens, cure));
+                problems.push(self.problem(listens, hint));
             }
         }
         problems
@@ -181,21 +181,22 @@ impl Config {
 
     /// Warnings of names that mean this machine on itself and something else elsewhere. Many systems have their own name in
     /// `/etc/hosts` with an address such as 127.0.1.1.
-    pub(super) fn hidden_hosts(&self) -> impl Iterator<Item = String> {
-        let for_operators = ["api_address", "prometheus_address"];
+    pub(super) fn loopback_warnings(&self) -> impl Iterator<Item = String> {
+        let admin_options = ["api_address", "prometheus_address"];
         let hosts = self.own_hosts();
-        let hosts = hosts.filter(move |(option, _)| !for_operators.contains(option));
+        let hosts = hosts.filter(move |(option, _)| !admin_options.contains(option));
         hosts.filter_map(|(option, host)| {
             let name = host.name()?;
             let address = self.found(name).filter(IpAddr::is_loopback)?;
             Some(format!(
-                "{option} is {name}, which is {address} here: no other machine reaches that; write the address itself"
+                "{option} is {name}, which resolves to the loopback address {address} and is unreachable \
+                 from other machines; use an IP address"
             ))
         })
     }
 
     /// Ports that two listeners want.
-    fn shared_ports(&self) -> Vec<Problem> {
+    fn port_conflicts(&self) -> Vec<Problem> {
         let native = self.native();
         let shard_aware = self.shard_aware_port().map(|port| (native.0, port));
         let listeners = [
@@ -216,7 +217,9 @@ impl Config {
                     && (*other == address || other.is_unspecified() || address.is_unspecified())
             });
             if let Some((other, _)) = clash {
-                problems.push(self.problem(name, format!("{other} is the same: choose another")));
+                problems.push(
+                    self.problem(name, format!("conflicts with {other}; choose another port")),
+                );
             }
             taken.push((name, (address, port)));
         }

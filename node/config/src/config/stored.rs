@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::Config;
-use crate::options::{Given, spec};
-use crate::place;
+use crate::options::{RawValue, spec};
 use crate::problem::Source;
+use crate::snitch;
 
 impl Config {
     /// The same, knowing what a released version may have stored under this configuration, by option.
@@ -28,24 +28,25 @@ impl Config {
         if configured == stored || !self.was_stored_as(option, stored) {
             return None;
         }
-        (spec.set)(&mut self.options, Given::Text(stored)).ok()?;
+        (spec.set)(&mut self.options, RawValue::Text(stored)).ok()?;
         let line = match &source {
-            _ if source.is_of_image() => {
+            _ if source.is_docker_variable() => {
                 format!(
                     "{}{}={stored}",
-                    Source::IMAGE_PREFIX,
+                    Source::DOCKER_PREFIX,
                     option.to_ascii_uppercase()
                 )
             }
             Source::Environment { variable } => format!("{variable}={stored:?}"),
-            Source::File { path, .. } if path.ends_with(place::FILE) => {
+            Source::File { path, .. } if path.ends_with(snitch::FILE) => {
                 format!("{option}={stored}")
             }
             _ => format!("{option}: {stored:?}"),
         };
         Some(format!(
-            "{option} is {configured:?} (from {source}), but the data directory has {stored:?}, which is what earlier \
-             versions made of this configuration; the node keeps {stored:?}: write {line}, also for nodes that are to join it"
+            "{option} is {configured:?} (from {source}), but the data directory has {stored:?}, as \
+             earlier versions parsed this configuration; keeping {stored:?}: write {line}, also on nodes \
+             that will join this cluster"
         ))
     }
 }

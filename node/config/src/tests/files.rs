@@ -114,25 +114,25 @@ fn bytes_that_are_no_text_are_named(#[case] file: &[u8], #[case] expected: &str)
 #[rstest]
 #[case(
     "cluster_name:a",
-    "line 1: a space is needed after the colon of `cluster_name:`"
+    "line 1: missing space after the colon of `cluster_name:`"
 )]
 #[case("dc: a\n---\nrack: b", "begins a second document")]
 #[case("dc: a\n  rack: b", "indent the line")]
-#[case("dc: a\nrack:b\nsmp: 1", "line 2: a space is needed")]
+#[case("dc: a\nrack:b\nsmp: 1", "line 2: missing space")]
 #[case(
     "client_encryption_options:\n  enabled:true",
     "write a space after each colon"
 )]
 #[case(
     "cluster_name:\u{a0}a",
-    "line 1: it has a no-break space (U+00A0): write a plain space"
+    "line 1: contains a no-break space (U+00A0): write a plain space"
 )]
 #[case("cluster_name\u{a0}: a", "no-break space")]
 #[case("cluster_name: a\u{a0}", "no-break space")]
 #[case("cluster_name: a\u{200b}", "invisible character")]
 #[case("seeds:\n\u{a0}\u{a0}- a", "no-break space")]
 #[case("cluster_name：a", "full-width character (U+FF1A): write a plain :")]
-#[case("seeds:\n\t- a", "line 2: it is indented with a tab")]
+#[case("seeds:\n\t- a", "line 2: YAML does not allow tabs")]
 #[case("cluster_name: “shop”", "typographic quote (U+201C): write a plain \"")]
 #[case("audit_keyspaces: [a, ‘b’]", "typographic quote")]
 #[case("authenticator: ‘PasswordAuthenticator’", "typographic quote")]
@@ -171,14 +171,14 @@ fn files_and_flags_of_scylladb_start_a_node() {
     let flags: Vec<&str> = flags.split_whitespace().collect();
     let config = config(file, &[], &flags);
     assert_eq!((config.shards(), config.memory().0), (1, 1 << 30));
-    let warning = "these options are not supported yet and are ignored: allow_filtering_enabled, force_schema_commit_log, \
+    let warning = "ignoring unsupported options: allow_filtering_enabled, force_schema_commit_log, \
                    triggers_policy (from m.yaml); commitlog_total_space_in_mb, default_log_level, logger_log_level, \
                    reactor_backend (from the command line)";
     assert_eq!(config.warnings, [warning]);
 }
 
 #[rstest]
-#[case("start_native_transport: false", &[], "cannot run without its port for drivers")]
+#[case("start_native_transport: false", &[], "native transport cannot be disabled")]
 #[case("join_ring: no", &[], "cannot run without joining")]
 #[case("", &["--join-ring", "0"], "cannot run without joining")]
 #[case("replace_address: 0.0.0.0", &[], "cannot be replaced")]

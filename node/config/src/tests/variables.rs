@@ -42,7 +42,7 @@ fn pairs(prefix: &str, text: &str) -> Vec<(String, String)> {
     "LISTEN_ADDRESS=10.0.0.1 BROADCAST_ADDRESS=auto",
     "broadcast_address=10.0.0.9 rpc_address=0.0.0.0 broadcast_rpc_address=10.0.0.9"
 )]
-#[case::told(
+#[case::advertised(
     "RPC_ADDRESS=0.0.0.0 BROADCAST_RPC_ADDRESS=10.0.0.2",
     "broadcast_rpc_address=10.0.0.2"
 )]
@@ -90,7 +90,7 @@ fn they_win_over_the_file_only() {
 #[rstest]
 #[case("CASSANDRA_SEEDS", "db1", "set CASSANDRA_LISTEN_ADDRESS=auto")]
 #[case("CASSANDRA_BROADCAST_ADDRESS", "10.0.0.1", "listens on 127.0.0.1 only")]
-#[case("CASSANDRA_START_RPC", "true", "are ignored: start_rpc")]
+#[case("CASSANDRA_START_RPC", "true", "unsupported options: start_rpc")]
 #[case(
     "CASSANDRA_AUTHENTICATOR",
     "PasswordAuthenticator",

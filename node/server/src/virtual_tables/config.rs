@@ -51,11 +51,11 @@ fn change_options(node: &NodeShared, mutations: &[Mutation]) -> Result<(), Strin
         values.push((live_option(&name)?, written_value(mutation)?));
     }
     let values = values.iter().map(|(name, value)| (*name, value.as_str()));
-    let changed = node.set_options(values, &Source::Statement);
+    let changed = node.set_options(values, &Source::Cql);
     changed.map_err(|error| match error {
         ConfigError::Values(problems) => {
             let cures = problems.iter();
-            let cures = cures.map(|problem| format!("{}: {}", problem.name, problem.cure));
+            let cures = cures.map(|problem| format!("{}: {}", problem.name, problem.hint));
             let cures: Vec<String> = cures.collect();
             format!("cannot parse option value: {}", cures.join("; "))
         }

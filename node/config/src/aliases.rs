@@ -1,4 +1,4 @@
-//! Other spellings of options: the names and units of Cassandra since 4.1, and older ones of its file.
+//! Aliases in the options file: the names and units of Cassandra since 4.1, and older ones of its file.
 //!
 //! `read_request_timeout: 5s` is `read_request_timeout_in_ms: 5000` here. The value is rewritten into the unit of the
 //! option, so that there is one meaning, one range and one default.
@@ -8,7 +8,7 @@ use crate::yaml::Node;
 
 /// Another name for an option in the options file.
 #[derive(Debug)]
-pub(crate) struct Spelling {
+pub(crate) struct Alias {
     /// The name in the file.
     pub(crate) name: &'static str,
     /// The option in the table.
@@ -33,10 +33,10 @@ enum Unit {
     NumberOfMebibytes,
 }
 
-macro_rules! spellings {
+macro_rules! aliases {
     ($($name:literal $unit:ident => $option:ident, $example:literal;)+) => {
-        /// The table of spellings.
-        pub(crate) const SPELLINGS: &[Spelling] = &[ $( Spelling {
+        /// The table of aliases.
+        pub(crate) const ALIASES: &[Alias] = &[ $( Alias {
             name: $name,
             option: stringify!($option),
             unit: Unit::$unit,
@@ -45,7 +45,7 @@ macro_rules! spellings {
     };
 }
 
-spellings! {
+aliases! {
     "seed_provider" Same => seeds, "seed_provider: [{class_name: SimpleSeedProvider, parameters: [{seeds: \"127.0.0.1\"}]}]";
     "compact_tables_enabled" Same => enable_create_table_with_compact_storage, "compact_tables_enabled: true";
     "read_request_timeout" Duration => read_request_timeout_in_ms, "read_request_timeout: 5s";
@@ -56,7 +56,8 @@ spellings! {
     "truncate_request_timeout" Duration => truncate_request_timeout_in_ms, "truncate_request_timeout: 1m";
     "request_timeout" Duration => request_timeout_in_ms, "request_timeout: 10s";
     "group0_raft_op_timeout" Duration => group0_raft_op_timeout_in_ms, "group0_raft_op_timeout: 1m";
-    "clock_jump_patience" Duration => clock_jump_patience_in_ms, "clock_jump_patience: 10m";
+    "clock_jump_grace_period" Duration => clock_jump_grace_period_in_ms, "clock_jump_grace_period: 10m";
+    "clock_jump_patience" Duration => clock_jump_grace_period_in_ms, "clock_jump_patience: 10m";
     "max_hint_window" Duration => max_hint_window_in_ms, "max_hint_window: 3h";
     "hinted_handoff_throttle" Kibibytes => hinted_handoff_throttle_in_kb, "hinted_handoff_throttle: 10MiB";
     "commitlog_sync_period" Duration => commitlog_sync_period_in_ms, "commitlog_sync_period: 10s";
@@ -67,17 +68,17 @@ spellings! {
 }
 
 /// The row of another name.
-pub(crate) fn find(name: &str) -> Option<&'static Spelling> {
-    SPELLINGS.iter().find(|spelling| spelling.name == name)
+pub(crate) fn find(name: &str) -> Option<&'static Alias> {
+    ALIASES.iter().find(|alias| alias.name == name)
 }
 
-impl Spelling {
+impl Alias {
     /// The value as the option takes it; `None` if it needs no rewriting.
     pub(crate) fn rewritten(&self, value: &Node) -> Result<Option<String>, String> {
         let text = || {
             value
                 .canonical_text()
-                .ok_or_else(|| format!("a single value is needed, not {}", value.describe()))
+                .ok_or_else(|| format!("expected a single value, not {}", value.describe()))
         };
         match self.unit {
             Unit::Same => Ok(None),
@@ -105,9 +106,9 @@ fn milliseconds(text: &str) -> Result<String, String> {
     let text = text.trim();
     let digits = text
         .find(|c: char| !c.is_ascii_digit())
-        .ok_or_else(|| format!("the unit is missing: write {text}ms"))?;
+        .ok_or_else(|| format!("missing unit; write {text}ms"))?;
     let (number, unit) = text.split_at(digits);
-    let needed = || "a duration such as 500ms, 10s or 2m is needed".to_owned();
+    let needed = || "expected a duration such as 500ms, 10s or 2m".to_owned();
     let number: u64 = number.parse().map_err(|_| needed())?;
     let (_, length) = DURATIONS
         .into_iter()
@@ -117,19 +118,19 @@ fn milliseconds(text: &str) -> Result<String, String> {
     if nanoseconds.is_multiple_of(1_000_000) {
         Ok((nanoseconds / 1_000_000).to_string())
     } else {
-        Err("whole milliseconds are needed".to_owned())
+        Err("must be a whole number of milliseconds".to_owned())
     }
 }
 
 fn multiples(text: &str, unit: &str, bytes: u64) -> Result<String, String> {
     let text = text.trim();
     if text.bytes().all(|byte| byte.is_ascii_digit()) {
-        return Err(format!("the unit is missing: write {text}{unit}"));
+        return Err(format!("missing unit; write {text}{unit}"));
     }
     let Bytes(size) = Bytes::from_text(text)?;
     if size.is_multiple_of(bytes) {
         Ok((size / bytes).to_string())
     } else {
-        Err(format!("whole {unit} are needed"))
+        Err(format!("must be a whole number of {unit}"))
     }
 }

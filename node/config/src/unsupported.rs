@@ -1,4 +1,4 @@
-//! Options of this ecosystem that we know and do not serve yet.
+//! Cassandra and ScyllaDB options that we know and do not support yet.
 //!
 //! Ignoring most of them costs speed or comfort and they share one warning.
 //! Ignoring some of them would break a promise, of secrecy above all; those are refused unless they ask for nothing.
@@ -12,13 +12,13 @@ use crate::yaml::Node;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// It asks for nothing, or for what the node does anyway.
-    Met,
+    Satisfied,
     /// Known and harmless: a warning.
     Ignored,
     /// It asks for what we cannot promise.
-    Refused {
+    Rejected {
         /// What to write instead, for the message.
-        cure: String,
+        hint: String,
     },
     /// Nobody knows it.
     Unknown {
@@ -35,83 +35,82 @@ fn ignored() -> impl Iterator<Item = &'static str> {
 }
 
 /// Refused unless the value asks for nothing, with what to do.
-const REFUSED: &[(&str, &str)] = &[
+const REJECTED: &[(&str, &str)] = &[
     (
         "transparent_data_encryption_options",
-        "encryption of stored data is not supported: encrypt the file system",
+        "encryption at rest is not supported; use an encrypted file system",
     ),
     (
         "system_key_directory",
-        "encryption of stored data is not supported: encrypt the file system",
+        "encryption at rest is not supported; use an encrypted file system",
     ),
     (
         "user_info_encryption",
-        "encryption of stored data is not supported: encrypt the file system",
+        "encryption at rest is not supported; use an encrypted file system",
     ),
     (
         "system_info_encryption",
-        "encryption of stored data is not supported: encrypt the file system",
+        "encryption at rest is not supported; use an encrypted file system",
     ),
     (
         "native_transport_port_ssl",
-        "TLS has no port of its own: leave it out, and say `optional: true` in client_encryption_options to take both kinds of clients",
+        "a separate TLS port is not supported; remove this option, and set `optional: true` in \
+         client_encryption_options to accept both TLS and plaintext clients",
     ),
     (
         "native_shard_aware_transport_port_ssl",
-        "TLS has no port of its own: leave it out, and say `optional: true` in client_encryption_options to take both kinds of clients",
+        "a separate TLS port is not supported; remove this option, and set `optional: true` in \
+         client_encryption_options to accept both TLS and plaintext clients",
     ),
     (
         "auth_certificate_role_queries",
-        "CertificateAuthenticator takes the common name for the role: leave it out",
+        "CertificateAuthenticator always uses the common name as the role; remove this option",
     ),
     (
         "network_authorizer",
-        "roles cannot be kept to data centers or networks yet: use AllowAllNetworkAuthorizer",
+        "restricting roles to data centers or networks is not supported yet; use AllowAllNetworkAuthorizer",
     ),
     (
         "cidr_authorizer",
-        "roles cannot be kept to data centers or networks yet: use AllowAllCIDRAuthorizer",
+        "restricting roles to data centers or networks is not supported yet; use AllowAllCIDRAuthorizer",
     ),
     (
         "internode_authenticator",
-        "nodes prove who they are by server_encryption_options: use AllowAllInternodeAuthenticator",
+        "nodes authenticate with the certificates of server_encryption_options; use AllowAllInternodeAuthenticator",
     ),
     (
         "replace_address",
-        "nodes cannot be replaced or recovered yet: leave it out",
+        "nodes cannot be replaced or recovered yet; remove this option",
     ),
     (
         "replace_address_first_boot",
-        "nodes cannot be replaced or recovered yet: leave it out",
+        "nodes cannot be replaced or recovered yet; remove this option",
     ),
     (
         "replace_node_first_boot",
-        "nodes cannot be replaced or recovered yet: leave it out",
+        "nodes cannot be replaced or recovered yet; remove this option",
     ),
     (
         "ignore_dead_nodes_for_replace",
-        "nodes cannot be replaced or recovered yet: leave it out",
+        "nodes cannot be replaced or recovered yet; remove this option",
     ),
     (
         "recovery_leader",
-        "nodes cannot be replaced or recovered yet: leave it out",
+        "nodes cannot be replaced or recovered yet; remove this option",
     ),
     (
         "maintenance_mode",
-        "there is no maintenance mode yet: leave it out",
+        "maintenance mode is not supported yet; remove this option",
     ),
     (
         "start_native_transport",
-        "a node cannot run without its port for drivers: leave it out, and keep clients away with rpc_address: 127.0.0.1",
+        "the native transport cannot be disabled; remove this option, and set rpc_address: 127.0.0.1 to block remote clients",
     ),
     (
         "join_ring",
-        "a node cannot run without joining its cluster and taking data: leave it out",
+        "a node cannot run without joining its cluster and owning data; remove this option",
     ),
-    (
-        "seed_provider_parameters",
-        "write --seeds with the addresses",
-    ),
+    ("seed_provider_parameters", "use --seeds instead"),
 ];
 
 /// Switches that are on elsewhere unless they are set, so that `false` is what asks for something.
@@ -137,7 +136,7 @@ const ON_BY_DEFAULT: &[&str] = &[
 ];
 
 /// Whether a value asks for nothing: off, none, zero, empty, a class that allows all, or a mapping that says so.
-fn asks_for_nothing(value: &Node) -> bool {
+fn is_disabled(value: &Node) -> bool {
     match value {
         Node::Null => true,
         Node::Plain {
@@ -160,38 +159,36 @@ fn asks_for_nothing(value: &Node) -> bool {
                 || ["enabled", "class_name"]
                     .into_iter()
                     .filter_map(|key| value.get(key))
-                    .any(asks_for_nothing)
+                    .any(is_disabled)
         }
     }
 }
 
-/// Judges an option that is not in the table.
-pub(crate) fn judge(name: &str, value: &Node) -> Verdict {
-    let is_met = if ON_BY_DEFAULT.contains(&name) {
+/// Classifies an option that is not in the table.
+pub(crate) fn classify(name: &str, value: &Node) -> Verdict {
+    let is_satisfied = if ON_BY_DEFAULT.contains(&name) {
         *value == Node::Null || bool::from_node(value) == Ok(true)
     } else {
-        asks_for_nothing(value)
+        is_disabled(value)
     };
     if names().any(|known| known == name) {
-        return match REFUSED.iter().find(|(known, _)| *known == name) {
-            _ if is_met => Verdict::Met,
-            Some((_, cure)) => Verdict::Refused {
-                cure: (*cure).to_owned(),
+        return match REJECTED.iter().find(|(known, _)| *known == name) {
+            _ if is_satisfied => Verdict::Satisfied,
+            Some((_, hint)) => Verdict::Rejected {
+                hint: (*hint).to_owned(),
             },
             None => Verdict::Ignored,
         };
     }
     let ours = crate::options::TABLE.iter().map(|spec| spec.name);
-    let spellings = crate::spelling::SPELLINGS
-        .iter()
-        .map(|spelling| spelling.name);
-    let known = ours.chain(spellings).chain(names());
+    let aliases = crate::aliases::ALIASES.iter().map(|alias| alias.name);
+    let known = ours.chain(aliases).chain(names());
     Verdict::Unknown {
         similar: did_you_mean(name, known).map(str::to_owned),
     }
 }
 
-/// All names that [`judge`] knows, so that they are known as flags too.
+/// All names that [`classify`] knows, so that they are known as flags too.
 pub(crate) fn names() -> impl Iterator<Item = &'static str> {
-    ignored().chain(REFUSED.iter().map(|(name, _)| *name))
+    ignored().chain(REJECTED.iter().map(|(name, _)| *name))
 }

@@ -1,4 +1,4 @@
-//! Where a node is, as the file says that Cassandra has for it.
+//! Reads the data center and rack from `cassandra-rackdc.properties`.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -32,11 +32,11 @@ impl RackDc {
             let path = file.display().to_string();
             let bytes = match read_file(&file) {
                 Ok(bytes) if bytes.len() > FILE_BYTES_MAX => {
-                    return Err(format!("{path} has more than {FILE_BYTES_MAX} bytes"));
+                    return Err(format!("{path} is larger than {FILE_BYTES_MAX} bytes"));
                 }
                 Ok(bytes) => bytes,
                 Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                Err(error) => return Err(format!("{path} cannot be read: {error}")),
+                Err(error) => return Err(format!("cannot read {path}: {error}")),
             };
             // Java writes properties in Latin-1.
             let text =
@@ -66,11 +66,13 @@ impl RackDc {
 pub(crate) fn missing(file: Option<&RackDc>, name: &str, folders: &[PathBuf]) -> String {
     if let Some(RackDc { path, properties }) = file {
         return match properties.keys().find_map(|name| Lookalike::first_in(name)) {
-            Some(found) => format!("{path} has no {name}, and a name with {found}"),
-            None => format!("{path} has no {name}: add a line {name}=..."),
+            Some(found) => {
+                format!("{path} does not set {name}, and has a key that contains {found}")
+            }
+            None => format!("{path} does not set {name}; add a line {name}=..."),
         };
     }
     let folders = folders.iter().map(|folder| folder.display().to_string());
     let folders = folders.collect::<Vec<_>>().join(" or ");
-    format!("there is no {FILE} in {folders}: write it, with a line dc=... and a line rack=...")
+    format!("{FILE} not found in {folders}; create it with the lines dc=... and rack=...")
 }
