@@ -13,6 +13,7 @@
 //! Cost of passing a point while nothing is enabled on the node: one relaxed atomic load.
 
 mod action;
+mod aliases;
 
 #[cfg(test)]
 mod tests;
@@ -28,8 +29,10 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 use crate::deadline::{Deadline, DeadlinePassed};
+use aliases::declared_name;
 
 pub use action::{Action, SETTINGS, Times, read_settings};
+pub use aliases::{ALIASES, names};
 
 /// A place in the code where something can be made to happen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -206,6 +209,7 @@ impl Injections {
     /// # Errors
     /// [`UnknownPoint`] if nobody registered it.
     pub fn disable(&self, name: &str) -> Result<(), UnknownPoint> {
+        let name = declared_name(name);
         self.registry.lock().point(name)?;
         self.registry.disable(|enabled, _| enabled == name);
         Ok(())
@@ -222,6 +226,7 @@ impl Injections {
     /// # Errors
     /// [`UnknownPoint`] if nobody registered it.
     pub fn message(&self, name: &str) -> Result<(), UnknownPoint> {
+        let name = declared_name(name);
         let mut state = self.registry.lock();
         state.point(name)?;
         if let Some(enabled) = state.enabled.get_mut(name) {
@@ -492,6 +497,7 @@ impl Registry {
 
     /// Enables a point and answers with the number of this enabling.
     fn enable(&self, name: &str, action: Action, times: Times, parameters: Parameters) -> u64 {
+        let name = declared_name(name);
         let mut state = self.lock();
         state.generations += 1;
         let number = state.generations;
@@ -542,6 +548,7 @@ impl Registry {
 
 impl State {
     fn point(&self, name: &str) -> Result<InjectionPoint, UnknownPoint> {
+        let name = declared_name(name);
         let found = self.known.iter().find(|point| point.name == name);
         found.copied().ok_or_else(|| UnknownPoint {
             name: name.to_owned(),
