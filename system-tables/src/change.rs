@@ -90,7 +90,7 @@ impl CellTimes {
 
 /// Changes to tables of one home, at most one mutation for each partition.
 ///
-/// Code that takes changes takes those of one home, so that agreed tables cannot be written by one node alone:
+/// Code that takes changes takes those of one home, so that group 0 tables cannot be written by one node alone:
 ///
 /// ```compile_fail,E0308
 /// use cql_types::{Uuid, WriteTime};
@@ -182,7 +182,7 @@ impl<H: Home> Change<H> {
     }
 }
 
-/// Rows of agreed tables, as a command of group 0 carries them.
+/// Rows of group 0 tables, as a command of group 0 carries them.
 ///
 /// Code that keeps tables takes these apart from a [`Change`] to its own, and from group 0 only.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -194,7 +194,7 @@ impl AgreedRows {
     /// Takes mutations that were read from a command.
     ///
     /// # Errors
-    /// The first table that is not agreed, or not known to this version.
+    /// The first table that is not a group 0 table, or not known to this version.
     pub fn decoded(mutations: Vec<Mutation>) -> Result<Self, TableId> {
         let is_agreed = |mutation: &Mutation| {
             catalog::find(mutation.table).is_some_and(|table| table.home() == HomeKind::Group0)

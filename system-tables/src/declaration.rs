@@ -1,7 +1,6 @@
 //! The generated code's declarations of tables, types and keyspaces, and their conversion to schema objects.
 
 use std::collections::BTreeMap;
-use std::fmt;
 use std::sync::Arc;
 
 use cql_schema::{Column, ColumnKind, ColumnNumber, TableOptions, TableParts, TablePartsError};
@@ -136,9 +135,10 @@ pub struct KeyspaceDeclaration {
 }
 
 /// A declaration that makes no schema object: a mistake of the generator, found by a test that builds all tables.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum DeclarationError {
     /// A type that cannot be read.
+    #[error("cannot parse the type of `{name}`: {source}")]
     Type {
         /// The column or field.
         name: &'static str,
@@ -146,21 +146,9 @@ pub enum DeclarationError {
         source: TypeParseError,
     },
     /// Columns that make no table.
+    #[error("invalid table definition: {0}")]
     Columns(TablePartsError),
 }
-
-impl fmt::Display for DeclarationError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Type { name, source } => {
-                write!(f, "the type of `{name}` cannot be read: {source}")
-            }
-            Self::Columns(source) => write!(f, "the columns make no table: {source}"),
-        }
-    }
-}
-
-impl std::error::Error for DeclarationError {}
 
 impl TableDeclaration {
     /// The schema object.

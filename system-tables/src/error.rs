@@ -1,14 +1,13 @@
 //! System table errors, in terms of table, key and column.
 
-use std::fmt;
-
 use cql_types::{KeyError, ValueError};
 
 /// Whatever made a store fail.
 pub type StoreFailure = Box<dyn std::error::Error + Send + Sync>;
 
 /// A system table cannot be read, holds what it must not, or cannot take a value.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
 pub struct TableError(Box<TableFailure>);
 
 impl TableError {
@@ -25,22 +24,11 @@ impl From<TableFailure> for TableError {
     }
 }
 
-impl fmt::Display for TableError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-impl std::error::Error for TableError {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        self.0.source()
-    }
-}
-
 /// The reason of a [`TableError`].
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum TableFailure {
     /// The store below failed. Nothing is known of the data; reading again may succeed.
+    #[error("cannot read {table}: {source}")]
     Store {
         /// `keyspace.table`
         table: String,
@@ -48,6 +36,7 @@ pub enum TableFailure {
         source: StoreFailure,
     },
     /// A stored key is not one of this table: the store is damaged, or was written by a newer version.
+    #[error("{table} contains the invalid key 0x{key}: {source}")]
     StoredKey {
         /// `keyspace.table`
         table: String,
@@ -58,6 +47,7 @@ pub enum TableFailure {
     },
     /// A stored value is not of its type or no value of its enum: the store is damaged, or was written by a newer
     /// version.
+    #[error("{table}, key {key}: cannot decode the value of {column}: {source}")]
     StoredValue {
         /// `keyspace.table`
         table: String,
@@ -69,6 +59,7 @@ pub enum TableFailure {
         source: ValueError,
     },
     /// A mandatory value is absent: only part of the row was written.
+    #[error("{table}, key {key}: required column {column} has no value; write the row again")]
     Absent {
         /// `keyspace.table`
         table: String,
@@ -78,6 +69,7 @@ pub enum TableFailure {
         column: String,
     },
     /// A key cannot be written, most often because it is too long. Nothing was changed.
+    #[error("cannot write to {table}: {source}")]
     Key {
         /// `keyspace.table`
         table: String,
@@ -85,6 +77,7 @@ pub enum TableFailure {
         source: KeyError,
     },
     /// A value cannot be written. Nothing was changed.
+    #[error("cannot write {column} of {table}: {source}")]
     Value {
         /// `keyspace.table`
         table: String,
@@ -93,54 +86,6 @@ pub enum TableFailure {
         /// The reason why the value does not fit its type.
         source: ValueError,
     },
-}
-
-impl fmt::Display for TableFailure {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Store { table, source } => write!(f, "cannot read {table}: {source}"),
-            Self::StoredKey { table, key, source } => {
-                write!(
-                    f,
-                    "{table} holds the key 0x{key}, which is none of its keys: {source}"
-                )
-            }
-            Self::StoredValue {
-                table,
-                key,
-                column,
-                source,
-            } => {
-                write!(
-                    f,
-                    "{table}, key {key}: the value of {column} cannot be read: {source}"
-                )
-            }
-            Self::Absent { table, key, column } => {
-                write!(
-                    f,
-                    "{table}, key {key}: {column} has no value, but must have one; write the row again"
-                )
-            }
-            Self::Key { table, source } => write!(f, "cannot write to {table}: {source}"),
-            Self::Value {
-                table,
-                column,
-                source,
-            } => write!(f, "cannot write {column} of {table}: {source}"),
-        }
-    }
-}
-
-impl std::error::Error for TableFailure {
-    fn source(&self) -> Option<&(dyn std::error::Error + 'static)> {
-        match self {
-            Self::Store { source, .. } => Some(source.as_ref()),
-            Self::StoredKey { source, .. } | Self::Key { source, .. } => Some(source),
-            Self::StoredValue { source, .. } | Self::Value { source, .. } => Some(source),
-            Self::Absent { .. } => None,
-        }
-    }
 }
 
 /// `keyspace.table`

@@ -16,7 +16,7 @@ fn field_type(ty: &CqlType, place: usize) -> Option<&CqlType> {
 fn too_many(ty: &CqlType) -> ValueError {
     ValueError::Invalid {
         ty: ty.kind_name(),
-        what: "it has fewer fields",
+        what: "the type has fewer fields",
     }
 }
 
@@ -104,7 +104,7 @@ impl<'a> FieldReader<'a> {
         self.optional(name)?.ok_or_else(|| ValueError::Text {
             ty: self.ty.kind_name(),
             text: name.to_owned(),
-            what: "this field is absent, but must have a value".into(),
+            what: "required field is missing".into(),
         })
     }
 

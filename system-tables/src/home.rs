@@ -9,7 +9,7 @@ pub enum HomeKind {
     Local,
     /// On each shard of each node; the shard writes it.
     ShardLocal,
-    /// On each node, with content that all agree on; only committed commands of group 0 write it.
+    /// On each node, with the same content everywhere; only committed commands of group 0 write it.
     Group0,
     /// In a replicated keyspace; a coordinator writes it.
     Distributed,

@@ -95,7 +95,7 @@ impl KeyReader<'_> {
     pub fn column<T: FromCql>(&mut self) -> Result<T, TableError> {
         let (Some(column), Some(bytes)) = (self.columns.next(), self.values.next()) else {
             let source = KeyError::Malformed {
-                what: "it has too few columns",
+                what: "too few key columns",
             };
             return Err(TableError::from(TableFailure::StoredKey {
                 table: full_name(self.table),

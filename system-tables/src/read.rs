@@ -15,7 +15,7 @@ use crate::keys::{
 };
 use crate::table::Table;
 
-/// Something that holds system tables: the local store, or an immutable view published by it.
+/// Something that holds system tables: the system table store, or an immutable view published by it.
 ///
 /// # Contract
 /// * A partition comes out merged from all its sources and normal ([`PartitionUpdate`]): rows ascend without

@@ -56,7 +56,7 @@ pub fn unknown_value(name: &'static str, stored: &dyn std::fmt::Display) -> Valu
     ValueError::Text {
         ty: name,
         text: stored.to_string(),
-        what: "it has no such value".into(),
+        what: "unknown enum value".into(),
     }
 }
 
@@ -149,7 +149,7 @@ impl FromCql for String {
         validate(ty, bytes)?;
         let invalid = ValueError::Invalid {
             ty: ty.kind_name(),
-            what: "it is not UTF-8",
+            what: "invalid UTF-8",
         };
         std::str::from_utf8(bytes)
             .map(str::to_owned)

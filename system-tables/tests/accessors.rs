@@ -495,13 +495,13 @@ fn errors_name_table_key_and_column() {
     let error = tablets::read(&store, &key()).unwrap_err();
     assert_eq!(
         error.to_string(),
-        "system.tablets, key (00000000-0000-0000-0000-000000000007): keyspace_name has no value, but must have one; \
+        "system.tablets, key (00000000-0000-0000-0000-000000000007): required column keyspace_name has no value; \
          write the row again"
     );
     let row = tablets::rows(&store, &key(), ..).next().unwrap();
     assert_eq!(
         row.unwrap_err().to_string(),
-        "system.tablets, key (00000000-0000-0000-0000-000000000007, 3): replicas has no value, but must have one; \
+        "system.tablets, key (00000000-0000-0000-0000-000000000007, 3): required column replicas has no value; \
          write the row again"
     );
 
@@ -544,8 +544,8 @@ fn errors_name_table_key_and_column() {
         .unwrap_err();
     assert_eq!(
         error.to_string(),
-        "system.tablets, key (00000000-0000-0000-0000-000000000009, 3): the value of stage cannot be read: \
-         Unable to make TabletStage from 'warp': it has no such value"
+        "system.tablets, key (00000000-0000-0000-0000-000000000009, 3): cannot decode the value of stage: \
+         Unable to make TabletStage from 'warp': unknown enum value"
     );
 }
 
@@ -645,10 +645,10 @@ fn all_tables_make_schema_objects() {
         ));
     }
     assert_eq!(
-        catalog::find_by_name("system", "local").unwrap().home(),
+        find_by_name("system", "local").unwrap().home(),
         HomeKind::Local
     );
-    assert!(catalog::find_by_name("system", "peer_events").is_none());
+    assert!(find_by_name("system", "peer_events").is_none());
     assert_eq!(
         large_rows::TABLE.schema().options.default_time_to_live,
         30 * 86_400
@@ -770,4 +770,10 @@ fn partitions_are_scanned_in_the_order_of_tokens() {
         .collect();
     assert!(tokens.is_sorted());
     assert_eq!(tokens.len(), 50);
+}
+
+fn find_by_name(keyspace: &str, name: &str) -> Option<&'static dyn AnyTable> {
+    let mut tables = catalog::tables().iter().copied();
+    tables
+        .find(|table| table.declaration().keyspace == keyspace && table.declaration().name == name)
 }

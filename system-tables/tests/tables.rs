@@ -7,6 +7,15 @@ use goldenfile::Mint;
 use schema_dsl::diagnostic::render;
 use schema_dsl::{Sources, codegen, compile, doc, fmt, parse};
 
+const INTRODUCTION: &str = "\
+# System tables
+
+Generated from `system-tables/tables/*.tables`; do not edit.
+
+A table's *home* says where it is stored: `group0` on every node, replicated by Raft; `local` on one node; `shard_local` on the shards of one node; `virtual` nowhere, because its rows are generated on each read.
+Tables and columns marked *unused* exist for compatibility with drivers and tools, or are reserved for future features.
+";
+
 fn path(below: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join(below)
 }
@@ -43,7 +52,7 @@ fn names_are_quoted_as_everywhere() {
 #[test]
 fn the_page_of_tables_is_current() {
     let (sources, _) = Sources::load(&[path("tables")]);
-    let page = doc::markdown(&compile(&sources).0).replacen("# Tables", "# System tables", 1);
+    let page = doc::markdown(&compile(&sources).0).replacen("# Tables\n", INTRODUCTION, 1);
     let mut docs = Mint::new(path("../docs"));
     let mut current = docs.new_goldenfile("reference/system-tables.md").unwrap();
     current.write_all(page.as_bytes()).unwrap();
