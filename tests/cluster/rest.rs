@@ -106,7 +106,8 @@ async fn protected_endpoints_need_a_superuser_or_the_token_and_are_audited() {
         503
     );
     assert_eq!(node.api("POST", &message).await.unwrap().0, 200);
-    let healthy = r#"{"status":"ok","ready":true,"troubles":[],"message":"ok","code":200}"#;
+    let healthy =
+        r#"{"status":"ok","ready":true,"problems":[],"troubles":[],"message":"ok","code":200}"#;
     node.until_api_says("/health", healthy).await;
     assert!(
         node.metrics()

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cql_protocol::ErrorCode;
 use cql_types::{PartitionKey, ShardId};
-use node_api::{OperatorError, TabletMove};
+use node_api::{AdminError, TabletMove};
 use node_env::Rng;
 
 use crate::actor::{Actor, Result};
@@ -23,7 +23,7 @@ impl Actor {
         match moved {
             Ok(Ok(())) => self.world.borrow_mut().told.moves += 1,
             // Another client was quicker.
-            Ok(Err(OperatorError::Refused { .. } | OperatorError::UnknownTable { .. })) => {}
+            Ok(Err(AdminError::Rejected { .. } | AdminError::UnknownTable { .. })) => {}
             Ok(Err(error)) => {
                 let code = Some(ErrorCode::ServerError);
                 return Err(self.unanswered(&text, &error.to_string(), code));

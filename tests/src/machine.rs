@@ -20,7 +20,7 @@ use backend_memory::{MemoryDisk, MemoryFactory};
 use cql_protocol::Version;
 use cql_types::{ShardId, Token};
 use messina::boot::{BootError, Control, Identity, NodeOptions, NodeShared, Shard, Wire, boot};
-use node_api::{OperatorError, TabletMove};
+use node_api::{AdminError, TabletMove};
 use node_config::{Authenticator, Authorizer, Config, Host, Secret, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::files::{Crash, Fault, SyncFault};
@@ -344,7 +344,7 @@ impl Node {
     ///
     /// # Cancel safety
     /// The tablet may move all the same.
-    pub async fn move_tablet(&self, token: Token, from: u32, to: u32) -> Result<(), OperatorError> {
+    pub async fn move_tablet(&self, token: Token, from: u32, to: u32) -> Result<(), AdminError> {
         let host = self.shared.published.load().local.host_id;
         let wanted = TabletMove {
             keyspace: "k".to_owned(),

@@ -8,8 +8,8 @@ use axum::http::{HeaderValue, StatusCode};
 use axum::response::{IntoResponse, Response};
 use serde::Serialize;
 
-use crate::guard::Refusal;
-use crate::operator::OperatorError;
+use crate::admin::AdminError;
+use crate::guard::AuthError;
 
 /// A request that was not answered as asked.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -22,7 +22,7 @@ impl ApiError {
     pub(crate) fn starting() -> Self {
         Self::new(
             StatusCode::SERVICE_UNAVAILABLE,
-            "the node is starting, or waits for its cluster; its log says which".to_owned(),
+            "the node is starting or waiting for its cluster; see its log".to_owned(),
         )
     }
 
@@ -50,7 +50,7 @@ impl ApiError {
     pub(crate) fn too_large(bytes_max: usize) -> Self {
         Self::new(
             StatusCode::PAYLOAD_TOO_LARGE,
-            format!("the body of a request has at most {bytes_max} bytes"),
+            format!("the request body exceeds the limit of {bytes_max} bytes"),
         )
     }
 
@@ -58,17 +58,17 @@ impl ApiError {
     pub(crate) fn busy(concurrent: usize) -> Self {
         Self::new(
             StatusCode::SERVICE_UNAVAILABLE,
-            format!("{concurrent} requests are being worked on; try again when one has ended"),
+            format!("too many requests: {concurrent} are in progress; retry later"),
         )
     }
 
     /// 504: not done in time.
-    pub(crate) fn timeout(patience: Duration) -> Self {
+    pub(crate) fn timeout(timeout: Duration) -> Self {
         Self::new(
             StatusCode::GATEWAY_TIMEOUT,
             format!(
-                "not done after {} s; what was begun goes on",
-                patience.as_secs()
+                "timed out after {} s; the operation continues in the background",
+                timeout.as_secs()
             ),
         )
     }
@@ -85,26 +85,26 @@ impl ApiError {
     }
 }
 
-impl From<OperatorError> for ApiError {
-    fn from(error: OperatorError) -> Self {
+impl From<AdminError> for ApiError {
+    fn from(error: AdminError) -> Self {
         let status = match &error {
-            OperatorError::Starting | OperatorError::Stopping => StatusCode::SERVICE_UNAVAILABLE,
-            OperatorError::UnknownKeyspace(_)
-            | OperatorError::UnknownTable { .. }
-            | OperatorError::Refused { .. } => StatusCode::BAD_REQUEST,
-            OperatorError::Late { .. } => StatusCode::GATEWAY_TIMEOUT,
-            OperatorError::Failed { .. } => StatusCode::INTERNAL_SERVER_ERROR,
+            AdminError::Starting | AdminError::Stopping => StatusCode::SERVICE_UNAVAILABLE,
+            AdminError::UnknownKeyspace(_)
+            | AdminError::UnknownTable { .. }
+            | AdminError::Rejected { .. } => StatusCode::BAD_REQUEST,
+            AdminError::Timeout { .. } => StatusCode::GATEWAY_TIMEOUT,
+            AdminError::Failed { .. } => StatusCode::INTERNAL_SERVER_ERROR,
         };
         Self::new(status, error.to_string())
     }
 }
 
-impl From<Refusal> for ApiError {
-    fn from(refusal: Refusal) -> Self {
-        match refusal {
-            Refusal::Unauthenticated(why) => Self::new(StatusCode::UNAUTHORIZED, why),
-            Refusal::Forbidden(why) => Self::forbidden(why),
-            Refusal::Unavailable(why) => Self::new(StatusCode::SERVICE_UNAVAILABLE, why),
+impl From<AuthError> for ApiError {
+    fn from(error: AuthError) -> Self {
+        match error {
+            AuthError::Unauthenticated(why) => Self::new(StatusCode::UNAUTHORIZED, why),
+            AuthError::Forbidden(why) => Self::forbidden(why),
+            AuthError::Unavailable(why) => Self::new(StatusCode::SERVICE_UNAVAILABLE, why),
         }
     }
 }

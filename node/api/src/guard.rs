@@ -19,7 +19,7 @@ pub trait Guard: Send + Sync + 'static {
     ///
     /// # Errors
     /// They are missing, wrong, not those of a superuser, or cannot be checked now.
-    fn authorize(&self, credentials: Option<Credentials>) -> BoxFuture<'_, Result<(), Refusal>>;
+    fn authorize(&self, credentials: Option<Credentials>) -> BoxFuture<'_, Result<(), AuthError>>;
 
     /// Records a request under the audit options of this moment; false if the audit is off.
     ///
@@ -43,7 +43,7 @@ pub enum Credentials {
 
 /// Why a request is not let through.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refusal {
+pub enum AuthError {
     /// 401: no valid credentials.
     Unauthenticated(String),
     /// 403: those of a role that is no superuser.

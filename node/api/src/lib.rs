@@ -1,39 +1,40 @@
 //! REST, metrics and the status page.
 //!
 //! ```text
-//!  operators ── HTTP ──► serve ──► router ────────► table of endpoints ──► Operator, LogLevels, Injections
-//!  Prometheus ─ HTTP ──► serve ──► metrics_router ► metrics of NodeStatus ► Operator
+//!  operators ── HTTP ──► serve ──► router ────────► table of endpoints ──► AdminApi, LogLevels, Injections
+//!  Prometheus ─ HTTP ──► serve ──► metrics_router ► metrics of NodeStatus ► AdminApi
 //! ```
 //!
-//! The node is behind [`Operator`], which the server implements; this crate knows no other part of it. One
+//! The node is behind [`AdminApi`], which the server implements; this crate knows no other part of it. One
 //! [`NodeStatus`] feeds the status page, its JSON and the metrics, so they never disagree. Both routers are plain
 //! values that can be called in memory. They hold nothing but permits: every answer is built from scratch.
 //!
 //! Everything has a bound: connections, requests at a time, the size of heads and bodies, the time for an answer. A
 //! request with an `Origin` header changes nothing, so a web page cannot use its reader's browser to administrate a
-//! node. On a node with an authenticator, a [`Guard`] authorizes and audits every endpoint that is not declared harmless.
+//! node. On a node with an authenticator, a [`Guard`] authorizes and audits every endpoint that is not declared unprotected.
 //!
 //! Invariant: futures here are `Send`, because axum wants it, but run on the control thread; they never wait for user data
 //! longer than [`Limits`] says.
 
+mod admin;
+mod aliases;
 mod error;
 pub mod fuzz;
 mod guard;
 mod metrics;
 pub mod nodetool;
-mod operator;
 mod probes;
 mod rest;
 mod serve;
 mod status;
 
-pub use guard::{AuditEntry, Credentials, Guard, Refusal, TOKEN_DIGITS};
-pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text};
-pub use operator::{
-    AgreedLogTask, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel, LogLevels,
-    Loggers, Operator, OperatorError, OptionKind, OptionRow, Placement, Tablet, TabletMove, Target,
+pub use admin::{
+    AdminApi, AdminError, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel,
+    LogLevels, Loggers, OptionKind, OptionRow, Placement, RaftAdminOp, Tablet, TabletMove, Target,
     UnknownLogger,
 };
+pub use guard::{AuditEntry, AuthError, Credentials, Guard, TOKEN_DIGITS};
+pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text};
 pub use rest::{Limits, Services, endpoints_markdown, router};
 pub use serve::serve;
 pub use status::{Health, LevelStatus, Mode, NodeStatus, ShardStatus};

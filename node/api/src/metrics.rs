@@ -6,8 +6,9 @@
 //! There they keep their name and have the type `unknown`; they count up all the same, and `rate()` works on them.
 
 mod format;
+mod markdown;
 
-use std::fmt::{self, Write as _};
+use std::fmt;
 use std::sync::Arc;
 
 use axum::Router;
@@ -24,63 +25,65 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::registry::Registry;
 use tokio::sync::{Semaphore, SemaphorePermit, SetOnce};
 
+use crate::admin::AdminApi;
+use crate::aliases::with_aliases;
 use crate::error::ApiError;
-use crate::operator::Operator;
 use crate::probes::Probe;
 use crate::rest::{HTML_HEADERS, Limits};
-use crate::status::{NodeStatus, is_for_dashboards};
+use crate::status::NodeStatus;
 
 pub use format::MetricsFormat;
+pub use markdown::metrics_markdown;
 
 const INDEX: &str =
     "<!doctype html>\n<title>Messina metrics</title><p><a href=\"/metrics\">/metrics</a></p>\n";
 
-struct Shared {
-    operator: Arc<SetOnce<Arc<dyn Operator>>>,
+struct MetricsState {
+    admin: Arc<SetOnce<Arc<dyn AdminApi>>>,
     limits: Limits,
-    places: Semaphore,
+    permits: Semaphore,
 }
 
 /// The metrics of a node at `/metrics`, with `/health` and `/ready`, to be served or called in memory. The operator is set
 /// when the node has started.
-pub fn metrics_router(operator: Arc<SetOnce<Arc<dyn Operator>>>, limits: Limits) -> Router {
-    let shared = Arc::new(Shared {
-        operator,
+pub fn metrics_router(admin: Arc<SetOnce<Arc<dyn AdminApi>>>, limits: Limits) -> Router {
+    let state = Arc::new(MetricsState {
+        admin,
         limits,
-        places: Semaphore::new(limits.concurrent),
+        permits: Semaphore::new(limits.concurrent),
     });
     Router::new()
         .route("/", get(async || (HTML_HEADERS, INDEX)))
         .route("/metrics", get(scrape))
-        .route("/health", get(|shared| probe(shared, Probe::Health)))
-        .route("/ready", get(|shared| probe(shared, Probe::Ready)))
+        .route("/health", get(|state| probe(state, Probe::Health)))
+        .route("/ready", get(|state| probe(state, Probe::Ready)))
         .fallback(async || ApiError::not_found("metrics are at /metrics"))
-        .with_state(shared)
+        .with_state(state)
 }
 
-impl Shared {
-    fn place(&self) -> Result<SemaphorePermit<'_>, ApiError> {
-        let place = self.places.try_acquire();
-        place.map_err(|_| ApiError::busy(self.limits.concurrent))
+impl MetricsState {
+    fn permit(&self) -> Result<SemaphorePermit<'_>, ApiError> {
+        let permit = self.permits.try_acquire();
+        permit.map_err(|_| ApiError::busy(self.limits.concurrent))
     }
 }
 
-async fn probe(State(shared): State<Arc<Shared>>, probe: Probe) -> Result<Response, ApiError> {
-    let _place = shared.place()?;
-    Ok(probe.answer(shared.operator.get().cloned()).await)
+async fn probe(State(state): State<Arc<MetricsState>>, probe: Probe) -> Result<Response, ApiError> {
+    let _permit = state.permit()?;
+    Ok(probe.respond(state.admin.get().cloned()).await)
 }
 
 async fn scrape(
-    State(shared): State<Arc<Shared>>,
+    State(state): State<Arc<MetricsState>>,
     headers: HeaderMap,
 ) -> Result<Response, ApiError> {
-    let _place = shared.place()?;
-    let status = match shared.operator.get() {
+    let _permit = state.permit()?;
+    let status = match state.admin.get() {
         None => NodeStatus::starting(),
-        Some(operator) => Deadline::after(shared.limits.answer)
-            .run(operator.status())
+        Some(admin) => Deadline::after(state.limits.request_timeout)
+            .run(admin.status())
             .await
-            .map_err(|_| ApiError::timeout(shared.limits.answer))?,
+            .map_err(|_| ApiError::timeout(state.limits.request_timeout))?,
     };
     let accept = headers.get_all(ACCEPT).into_iter();
     let format = MetricsFormat::negotiate(accept.filter_map(|header| header.to_str().ok()));
@@ -88,11 +91,16 @@ async fn scrape(
     Ok((headers, metrics_text(status, format)).into_response())
 }
 
-/// The metrics of a status as text.
+/// The metrics of a status as text; renamed ones under both names.
 #[must_use]
-pub fn metrics_text(status: NodeStatus, format: MetricsFormat) -> String {
+pub fn metrics_text(mut status: NodeStatus, format: MetricsFormat) -> String {
+    let of_shards = status.shards.iter_mut().map(|shard| &mut shard.metrics);
+    let of_levels = status.levels.iter_mut().map(|level| &mut level.metrics);
+    for metrics in of_shards.chain(of_levels).chain([&mut status.metrics]) {
+        *metrics = with_aliases(metrics);
+    }
     let mut registry = Registry::default();
-    registry.register_collector(Box::new(Collected { status, format }));
+    registry.register_collector(Box::new(StatusCollector { status, format }));
     let mut page = String::new();
     // Writing to a string cannot fail.
     let _ = match format {
@@ -103,49 +111,13 @@ pub fn metrics_text(status: NodeStatus, format: MetricsFormat) -> String {
     page
 }
 
-/// The metrics of a status as a table in Markdown, those with names of the ecosystem first.
-#[must_use]
-pub fn metrics_markdown(status: &NodeStatus) -> String {
-    let of_shards = status.shards.iter().take(1);
-    let of_shards = of_shards.flat_map(|shard| &shard.metrics);
-    let of_shards = of_shards.map(|metric| ("shard", metric));
-    let of_node = status.metrics.iter().map(|metric| ("node", metric));
-    let of_levels = status
-        .levels
-        .iter()
-        .take(1)
-        .flat_map(|level| &level.metrics)
-        .map(|metric| ("service level", metric));
-    let mut rows: Vec<_> = of_shards.chain(of_node).chain(of_levels).collect();
-    rows.sort_by_key(|(_, metric)| !is_for_dashboards(metric));
-    let mut text = String::from("| metric | per | moves | what it is |\n|---|---|---|---|\n");
-    for (
-        per,
-        Metric {
-            name,
-            help,
-            reading,
-        },
-    ) in rows
-    {
-        let moves = match reading {
-            Reading::Counter(_) => "up",
-            Reading::Gauge(_) => "both ways",
-            Reading::Histogram(_) => "up, in buckets",
-        };
-        // Writing to a string cannot fail.
-        let _ = writeln!(text, "| `{name}` | {per} | {moves} | {help} |");
-    }
-    text
-}
-
 #[derive(Debug)]
-struct Collected {
+struct StatusCollector {
     status: NodeStatus,
     format: MetricsFormat,
 }
 
-impl Collector for Collected {
+impl Collector for StatusCollector {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> fmt::Result {
         for metrics in self.status.of_shards() {
             let Some((_, metric)) = metrics.first() else {

@@ -7,9 +7,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
 use axum::http::Method;
+use clap::error::ErrorKind;
 use clap::{Arg, ArgMatches, Command, value_parser};
 
-use crate::rest::gossip::{EndpointState, FACTS, Pair};
+use crate::rest::gossip::{APPLICATION_STATES, EndpointState, Pair};
 use crate::rest::ring::TokenRange;
 use client::{Client, Message, escaped};
 
@@ -25,7 +26,7 @@ fn command() -> Command {
     };
     Command::new("nodetool")
         .bin_name("messina nodetool")
-        .about("Shows a node and its cluster")
+        .about("Inspects a running node and its cluster through the REST API")
         .subcommand_required(true)
         // As with other tools of this name, `-h` is the host.
         .disable_help_flag(true)
@@ -42,7 +43,7 @@ fn command() -> Command {
                 .long("host")
                 .default_value("127.0.0.1")
                 .global(true)
-                .help("The node's REST address"),
+                .help("Address of the node's REST API"),
         )
         .arg(
             Arg::new("port")
@@ -51,45 +52,45 @@ fn command() -> Command {
                 .default_value("10000")
                 .value_parser(value_parser!(u16))
                 .global(true)
-                .help("Its REST port"),
+                .help("Port of the node's REST API"),
         )
         .args(login::arguments())
         .subcommands([
             Command::new("status")
-                .about("All nodes; with a table, their share of it")
+                .about("Print the status of all nodes; with a table, also their ownership of it")
                 .args([Arg::new("keyspace").requires("table"), Arg::new("table")]),
             Command::new("gettraceprobability")
-                .about("The share of requests that this node traces"),
+                .about("Print the fraction of requests that this node traces"),
             Command::new("settraceprobability")
-                .about("Traces a share of its requests")
+                .about("Set the fraction of requests that this node traces")
                 .arg(Arg::new("probability").required(true).help("From 0 to 1")),
             Command::new("invalidatepermissionscache")
                 .visible_aliases(["invalidaterolescache", "invalidatecredentialscache"])
-                .about("Waits until this node has the newest roles, permissions and service levels")
+                .about("Wait until this node has applied all changes to roles, permissions and service levels")
                 .arg(
                     Arg::new("roles")
                         .num_args(0..)
-                        .help("All are renewed in any case"),
+                        .help("Accepted for compatibility; all roles are refreshed"),
                 ),
-            Command::new("clientstats").about("Connections by service level and role"),
-            Command::new("health").about("Its troubles; fails unless it can do all of its work"),
-            Command::new("ready").about("Its troubles; fails unless clients should be sent to it"),
-            Command::new("info").about("This node"),
-            Command::new("gossipinfo").about("What this node knows of each"),
-            Command::new("describecluster").about("Name, leader and schema versions"),
+            Command::new("clientstats").about("Print client connection counts by service level and role"),
+            Command::new("health").about("Print the node's problems; exit with 1 unless it is fully operational"),
+            Command::new("ready").about("Print the node's problems; exit with 1 unless it is ready for clients"),
+            Command::new("info").about("Print information about this node"),
+            Command::new("gossipinfo").about("Print this node's view of every node"),
+            Command::new("describecluster").about("Print the cluster name, Raft leader and schema versions"),
             of_table(
                 "ring",
-                "Each replica of a table's tablets, with their last tokens",
+                "Print each replica of a table's tablets, with the tablet's last token",
             ),
             of_table(
                 "describering",
-                "Tokens and replicas of each tablet of a table",
+                "Print the token range and replicas of each tablet of a table",
             ),
-            of_table("getendpoints", "The replicas of a partition").arg(
+            of_table("getendpoints", "Print the replicas of a partition").arg(
                 Arg::new("key")
                     .required(true)
                     .allow_hyphen_values(true)
-                    .help("With colons between its columns"),
+                    .help("Partition key; separate the columns of a composite key with colons"),
             ),
         ])
 }
@@ -107,6 +108,11 @@ pub async fn run(
 ) -> Result<String, String> {
     let matches = match command().try_get_matches_from(login::with_long_flags(arguments)) {
         Ok(matches) => matches,
+        Err(error) if error.kind() == ErrorKind::InvalidSubcommand => {
+            return Err(format!(
+                "{error}Operations that are not supported yet are listed in docs/guide/limits.md (GET /limits)."
+            ));
+        }
         Err(error) if error.use_stderr() => return Err(error.to_string()),
         Err(help) => return Ok(help.to_string()),
     };
@@ -135,7 +141,7 @@ pub async fn run(
         )],
         "settraceprobability" => {
             let probability = escaped(text(given, "probability"));
-            node.ask(
+            node.request(
                 Method::POST,
                 &format!("{TRACE_PROBABILITY}?probability={probability}"),
             )
@@ -143,7 +149,8 @@ pub async fn run(
             Vec::new()
         }
         "invalidatepermissionscache" => {
-            node.ask(Method::POST, "/authorization_cache/reset").await?;
+            node.request(Method::POST, "/authorization_cache/reset")
+                .await?;
             Vec::new()
         }
         "clientstats" => client_stats(&node.get("/service_levels/count_connections").await?),
@@ -159,7 +166,7 @@ pub async fn run(
             ))
             .await?
         }
-        other => unreachable!("`{other}` is no command"),
+        other => unreachable!("unknown command `{other}`"),
     };
     Ok(lines.join("\n"))
 }
@@ -184,21 +191,27 @@ fn status(nodes: &[EndpointState], shares: &[Pair<f64>]) -> Vec<String> {
         format!("{state}  {address:15}  {load:11}  {owns:6}  {id:36}  {rack}")
     };
     let mut lines = Vec::new();
-    for center in BTreeSet::from_iter(nodes.iter().map(|node| node.fact("DC"))) {
+    for data_center in BTreeSet::from_iter(nodes.iter().map(|node| node.state_value("DC"))) {
         lines.push(format!(
-            "Datacenter: {center}\nStatus=Up/Down\n|/ State=Normal/Joining"
+            "Datacenter: {data_center}\nStatus=Up/Down\n|/ State=Normal/Joining"
         ));
         lines.push(row(["--", "Address", "Load", "Owns", "Host ID", "Rack"]));
-        for node in nodes.iter().filter(|node| node.fact("DC") == center) {
+        for node in nodes
+            .iter()
+            .filter(|node| node.state_value("DC") == data_center)
+        {
             let state = [
                 if node.is_alive { "U" } else { "D" },
-                if node.fact("STATUS") == "NORMAL" {
+                if node.state_value("STATUS") == "NORMAL" {
                     "N"
                 } else {
                     "J"
                 },
             ];
-            let load = node.fact("LOAD").parse().map_or("?".to_owned(), size);
+            let load = node
+                .state_value("LOAD")
+                .parse()
+                .map_or("?".to_owned(), size);
             let share = shares.iter().find(|share| share.key == node.addrs);
             let owns = share.map_or("?".to_owned(), |share| {
                 format!("{:.1}%", share.value * 100.0)
@@ -208,15 +221,13 @@ fn status(nodes: &[EndpointState], shares: &[Pair<f64>]) -> Vec<String> {
                 &node.addrs,
                 &load,
                 &owns,
-                node.fact("HOST_ID"),
-                node.fact("RACK"),
+                node.state_value("HOST_ID"),
+                node.state_value("RACK"),
             ]));
         }
     }
     if shares.is_empty() {
-        lines.push(
-            "Each table has its own tablets: name a keyspace and a table to see Owns.".to_owned(),
-        );
+        lines.push("Ownership is per table; specify a keyspace and a table to see it.".to_owned());
     }
     lines
 }
@@ -244,7 +255,7 @@ fn size(bytes: u64) -> String {
 }
 
 async fn info(node: &Client<'_>) -> Result<Vec<String>, String> {
-    let facts = [
+    let fields = [
         ("ID", node.get("/storage_service/hostid/local").await?),
         ("Mode", node.get("/storage_service/operation_mode").await?),
         (
@@ -261,14 +272,14 @@ async fn info(node: &Client<'_>) -> Result<Vec<String>, String> {
         ("Data Center", node.get("/snitch/datacenter").await?),
         ("Rack", node.get("/snitch/rack").await?),
     ];
-    Ok(facts
+    Ok(fields
         .map(|(name, value)| format!("{name:23}: {value}"))
         .into())
 }
 
 fn gossip_info(node: &EndpointState) -> impl Iterator<Item = String> {
-    let facts = FACTS.map(|(_, name)| format!("  {name}:{}", node.fact(name)));
-    [format!("/{}", node.addrs)].into_iter().chain(facts)
+    let fields = APPLICATION_STATES.map(|(_, name)| format!("  {name}:{}", node.state_value(name)));
+    [format!("/{}", node.addrs)].into_iter().chain(fields)
 }
 
 async fn describe_cluster(node: &Client<'_>) -> Result<Vec<String>, String> {
@@ -292,8 +303,8 @@ async fn describe_cluster(node: &Client<'_>) -> Result<Vec<String>, String> {
 }
 
 fn ring(ranges: Vec<TokenRange>) -> Vec<String> {
-    let row = |[address, center, rack, token]: [&str; 4]| {
-        format!("{address:15}  {center:12}  {rack:8}  {token}")
+    let row = |[address, data_center, rack, token]: [&str; 4]| {
+        format!("{address:15}  {data_center:12}  {rack:8}  {token}")
     };
     let mut lines = vec![row(["Address", "Datacenter", "Rack", "Token"])];
     for range in ranges {

@@ -10,8 +10,8 @@ use axum::response::{IntoResponse, Response};
 use node_env::Deadline;
 use serde::Serialize;
 
-use crate::operator::Operator;
-use crate::status::{Health, NodeStatus};
+use crate::admin::AdminApi;
+use crate::status::{Health, NodeStatus, under_both_names};
 
 /// A node whose shards do not answer within this time is neither healthy nor ready.
 const TIMEOUT: Duration = Duration::from_secs(5);
@@ -30,24 +30,25 @@ pub(crate) enum Probe {
 struct Body {
     status: &'static str,
     ready: bool,
-    troubles: Vec<String>,
+    #[serde(flatten, serialize_with = "under_both_names")]
+    problems: Vec<String>,
     message: String,
     code: u16,
 }
 
 impl Probe {
     /// Asks a node; `None` while it starts.
-    pub(crate) async fn answer(self, operator: Option<Arc<dyn Operator>>) -> Response {
-        let status = match operator {
+    pub(crate) async fn respond(self, admin: Option<Arc<dyn AdminApi>>) -> Response {
+        let status = match admin {
             None => NodeStatus::starting(),
-            Some(operator) => Deadline::after(TIMEOUT)
-                .run(operator.status())
+            Some(admin) => Deadline::after(TIMEOUT)
+                .run(admin.status())
                 .await
                 .unwrap_or_else(|_| NodeStatus {
-                    mode: operator.mode(),
+                    mode: admin.mode(),
                     is_impaired: true,
-                    troubles: vec![format!(
-                        "A shard has not answered for {} s",
+                    problems: vec![format!(
+                        "A shard has not responded for {} s",
                         TIMEOUT.as_secs()
                     )],
                     ..NodeStatus::starting()
@@ -63,12 +64,12 @@ impl Probe {
         } else {
             StatusCode::SERVICE_UNAVAILABLE
         };
-        let troubles = status.troubles.iter().map(String::as_str);
+        let problems = status.problems.iter().map(String::as_str);
         let body = Body {
-            status: health.word(),
+            status: health.as_str(),
             ready: status.ready,
-            message: Vec::from_iter([health.word()].into_iter().chain(troubles)).join("\n"),
-            troubles: status.troubles,
+            message: Vec::from_iter([health.as_str()].into_iter().chain(problems)).join("\n"),
+            problems: status.problems,
             code: code.as_u16(),
         };
         (code, [(CACHE_CONTROL, "no-store")], Json(body)).into_response()

@@ -22,13 +22,13 @@ use tokio_util::sync::CancellationToken;
 const CONNECTIONS_MAX: usize = 256;
 
 /// How long a client may take to send the head of a request; also how long a connection may idle.
-const HEAD_PATIENCE: Duration = Duration::from_secs(60);
+const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Bytes of a request's head, and of what is buffered of an answer.
 const BUFFER_BYTES: usize = 64 << 10;
 
 /// How long requests may take that run when the node stops.
-const FAREWELL: Duration = Duration::from_secs(5);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long to wait when the operating system has no more sockets to give.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -41,13 +41,13 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Dropping it drops all connections.
 pub async fn serve(name: &str, listener: TcpListener, router: Router, stop: CancellationToken) {
     let connections = TaskGroup::new(name);
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
+    let permits = Arc::new(Semaphore::new(CONNECTIONS_MAX));
     loop {
         let next = async {
-            let place = Arc::clone(&places).acquire_owned().await;
-            (place, listener.accept().await)
+            let permit = Arc::clone(&permits).acquire_owned().await;
+            (permit, listener.accept().await)
         };
-        let (place, accepted) = tokio::select! {
+        let (permit, accepted) = tokio::select! {
             biased;
             () = stop.cancelled() => break,
             next = next => next,
@@ -55,7 +55,7 @@ pub async fn serve(name: &str, listener: TcpListener, router: Router, stop: Canc
         let (stream, peer) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::debug!(%name, %error, "a connection was not accepted");
+                tracing::debug!(%name, %error, "failed to accept HTTP connection");
                 tokio::time::sleep(ACCEPT_PAUSE).await;
                 continue;
             }
@@ -63,14 +63,14 @@ pub async fn serve(name: &str, listener: TcpListener, router: Router, stop: Canc
         let (router, stopping) = (router.clone(), connections.stop_token());
         let task = async move {
             connection(stream, peer, router, stopping).await;
-            drop(place);
+            drop(permit);
         };
         if connections.spawn(format!("HTTP {peer}"), task).is_err() {
             break;
         }
     }
     drop(listener);
-    connections.close(Deadline::after(FAREWELL)).await;
+    connections.close(Deadline::after(SHUTDOWN_TIMEOUT)).await;
 }
 
 /// Answers the requests of one connection until the client or the node has enough.
@@ -88,19 +88,19 @@ where
     });
     let mut http = http1::Builder::new();
     http.timer(TokioTimer::new())
-        .header_read_timeout(HEAD_PATIENCE)
+        .header_read_timeout(HEADER_TIMEOUT)
         .max_buf_size(BUFFER_BYTES);
-    let mut conversation = std::pin::pin!(http.serve_connection(TokioIo::new(stream), service));
+    let mut serving = std::pin::pin!(http.serve_connection(TokioIo::new(stream), service));
     let ended = tokio::select! {
         biased;
         () = stop.cancelled() => {
-            conversation.as_mut().graceful_shutdown();
-            conversation.await
+            serving.as_mut().graceful_shutdown();
+            serving.await
         }
-        ended = conversation.as_mut() => ended,
+        ended = serving.as_mut() => ended,
     };
     if let Err(error) = ended {
-        tracing::debug!(%error, "an HTTP connection has ended early");
+        tracing::debug!(%error, "HTTP connection closed with an error");
     }
 }
 
@@ -124,7 +124,7 @@ mod tests {
     }
 
     /// What a client hears that sends `sent` and waits, and when the connection ends.
-    fn hear(sent: &[u8], router: Router, stop_after: Duration) -> (String, Duration) {
+    fn read_response(sent: &[u8], router: Router, stop_after: Duration) -> (String, Duration) {
         run(async {
             let (mut client, server) = duplex(1_024);
             let (start, stop) = (Instant::now(), CancellationToken::new());
@@ -133,21 +133,21 @@ mod tests {
                 stop.cancel();
                 std::future::pending::<()>().await;
             };
-            let hears = async {
+            let reads = async {
                 client.write_all(sent).await.unwrap();
-                let mut heard = String::new();
-                client.read_to_string(&mut heard).await.unwrap();
-                heard
+                let mut received = String::new();
+                client.read_to_string(&mut received).await.unwrap();
+                received
             };
             let peer = ([127, 0, 0, 1], 1).into();
             let talks =
-                async { tokio::join!(connection(server, peer, router, stop.clone()), hears).1 };
-            let heard = tokio::select! {
+                async { tokio::join!(connection(server, peer, router, stop.clone()), reads).1 };
+            let received = tokio::select! {
                 biased;
                 () = stops => unreachable!("it waits for ever"),
-                heard = talks => heard,
+                received = talks => received,
             };
-            (heard, start.elapsed())
+            (received, start.elapsed())
         })
     }
 
@@ -155,20 +155,20 @@ mod tests {
     fn a_client_that_sends_nothing_is_let_go() {
         let never = Duration::from_secs(1_000);
         for sent in [b"".as_slice(), b"GET / HTTP/1.1\r\nHost:", REQUEST] {
-            let (heard, ended) = hear(sent, slow(Duration::ZERO), never);
-            assert_eq!(heard.ends_with("done"), sent == REQUEST, "{heard}");
-            assert_eq!(ended.as_secs(), HEAD_PATIENCE.as_secs(), "{sent:?}");
+            let (received, ended) = read_response(sent, slow(Duration::ZERO), never);
+            assert_eq!(received.ends_with("done"), sent == REQUEST, "{received}");
+            assert_eq!(ended.as_secs(), HEADER_TIMEOUT.as_secs(), "{sent:?}");
         }
     }
 
     #[test]
     fn a_request_that_runs_is_answered_when_the_node_stops() {
-        let (heard, ended) = hear(
+        let (received, ended) = read_response(
             REQUEST,
             slow(Duration::from_secs(3)),
             Duration::from_secs(1),
         );
-        assert!(heard.ends_with("done"), "{heard}");
+        assert!(received.ends_with("done"), "{received}");
         assert_eq!(ended.as_secs(), 3);
     }
 }

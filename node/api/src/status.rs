@@ -7,18 +7,21 @@ use node_env::{Metric, metrics};
 use serde::ser::SerializeStruct;
 use serde::{Serialize, Serializer};
 
+use crate::aliases::with_aliases;
+
 /// The whole node.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 pub struct NodeStatus {
     /// Its state as a member of its cluster.
     pub mode: Mode,
-    /// Whether one of its troubles keeps it from a part of its work: it refuses writes, or changes of schema and roles.
+    /// Whether one of its problems keeps it from a part of its work: it refuses writes, or changes of schema and roles.
     #[serde(skip)]
     pub is_impaired: bool,
     /// Whether clients should be sent to it.
     pub ready: bool,
     /// Problems that need an operator's attention, each in a sentence without a full stop.
-    pub troubles: Vec<String>,
+    #[serde(flatten, serialize_with = "under_both_names")]
+    pub problems: Vec<String>,
     /// Metrics of the node as a whole.
     #[serde(serialize_with = "by_name")]
     pub metrics: Vec<Metric>,
@@ -54,7 +57,7 @@ pub struct ShardStatus {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Mode {
-    /// It boots: reads its logs, or waits for the agreed log.
+    /// It boots: reads its logs, or waits for the Raft log.
     Starting,
     /// It serves.
     Normal,
@@ -67,7 +70,7 @@ pub enum Mode {
 impl Mode {
     /// The word that tools know.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Starting => "STARTING",
             Self::Normal => "NORMAL",
@@ -96,11 +99,11 @@ impl Mode {
             Self::Draining | Self::Drained => 2,
         };
         metrics! {
-            /// 1 if `/ready` answers 200.
+            /// 1 if the node is ready for clients (`/ready` returns 200).
             Gauge "messina_ready" = is_ready,
-            /// 1 starting, 3 normal, 6 draining, 7 drained.
+            /// Operation mode: 1 starting, 3 normal, 6 draining, 7 drained.
             Gauge "scylla_node_operation_mode" = self.number(),
-            /// 0 starting, 1 normal, 2 stopped.
+            /// State of Raft group 0: 0 starting, 1 normal, 2 stopped.
             Gauge "scylla_raft_group0_status" = group0,
         }
     }
@@ -109,7 +112,7 @@ impl Mode {
 /// How a node is doing, in one word.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Health {
-    /// It serves, and has no trouble.
+    /// It serves, and has no problem.
     Ok,
     /// It does all of its work, but something needs attention.
     Degraded,
@@ -124,7 +127,7 @@ pub enum Health {
 impl Health {
     /// As `/health` and the status page say it.
     #[must_use]
-    pub fn word(self) -> &'static str {
+    pub fn as_str(self) -> &'static str {
         match self {
             Self::Ok => "ok",
             Self::Degraded => "degraded",
@@ -142,14 +145,14 @@ impl NodeStatus {
             mode: Mode::Starting,
             is_impaired: false,
             ready: false,
-            troubles: Vec::new(),
+            problems: Vec::new(),
             metrics: Mode::Starting.metrics(false),
             shards: Vec::new(),
             levels: Vec::new(),
         }
     }
 
-    /// Its mode and troubles in one word.
+    /// Its mode and problems in one word.
     #[must_use]
     pub fn health(&self) -> Health {
         match self.mode {
@@ -158,7 +161,7 @@ impl NodeStatus {
             Mode::Normal if self.is_impaired => Health::Unhealthy,
             // It has not heard of enough other nodes since its start, and does not count them as down yet.
             Mode::Normal if !self.ready => Health::Starting,
-            Mode::Normal if self.troubles.is_empty() => Health::Ok,
+            Mode::Normal if self.problems.is_empty() => Health::Ok,
             Mode::Normal => Health::Degraded,
         }
     }
@@ -176,14 +179,22 @@ impl NodeStatus {
 }
 
 /// Whether a metric repeats others of ours under a name of the ecosystem.
-pub(crate) fn is_for_dashboards(metric: &Metric) -> bool {
+pub(crate) fn has_scylla_name(metric: &Metric) -> bool {
     metric.name.starts_with("scylla_")
+}
+
+/// The JSON field `problems`, and the same list under the name that released versions gave it.
+pub(crate) fn under_both_names<S: Serializer>(
+    problems: &[String],
+    serializer: S,
+) -> Result<S::Ok, S::Error> {
+    serializer.collect_map([("problems", problems), ("troubles", problems)])
 }
 
 /// Names and readings as a JSON object.
 fn by_name<S: Serializer>(metrics: &[Metric], serializer: S) -> Result<S::Ok, S::Error> {
     serializer.collect_map(
-        metrics
+        with_aliases(metrics)
             .iter()
             .map(|metric| (metric.name, Json(&metric.reading))),
     )

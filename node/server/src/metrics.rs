@@ -70,7 +70,7 @@ pub(crate) async fn node_status(
     let state = node.published.load();
     let engine = node.storage.engine().health();
     let mut needs_restart = matches!(engine, Health::Failed { .. }) || local.failure.is_some();
-    let mut troubles = Vec::from_iter(engine_trouble(engine));
+    let mut problems = Vec::from_iter(engine_trouble(engine));
     let mut shards = Vec::with_capacity(node.requests.len());
     for (handle, requests) in node.requests.iter().zip(&node.counters) {
         let Some(store) = handle.sizes().await else {
@@ -78,11 +78,11 @@ pub(crate) async fn node_status(
         };
         let shard = store.shard;
         if let Some(refusal) = store.status.refusal {
-            troubles.push(format!("Shard {shard} refuses writes: {refusal}"));
+            problems.push(format!("Shard {shard} refuses writes: {refusal}"));
         }
         if let Some(failure) = store.status.failure {
             needs_restart = true;
-            troubles.push(format!(
+            problems.push(format!(
                 "Shard {shard} takes no writes until a restart: {failure}"
             ));
         }
@@ -97,26 +97,26 @@ pub(crate) async fn node_status(
         });
     }
     if let Some(failure) = &local.failure {
-        troubles.push(format!(
+        problems.push(format!(
             "The node's own tables take no writes until a restart: {failure}"
         ));
     }
     if let Some(refusal) = &local.refusal {
-        troubles.push(format!("The node's own tables refuse writes: {refusal}"));
+        problems.push(format!("The node's own tables refuse writes: {refusal}"));
     }
     let free = free_bytes(&node.env, directory).await;
     if let Some(free @ ..FREE_BYTES_MIN) = free {
-        troubles.push(format!(
+        problems.push(format!(
             "The disk of the data directory is full: {free} bytes are free"
         ));
     }
     let is_outvoted = node.env.clock.is_outvoted();
     // The troubles so far keep the node from writing.
-    let is_impaired = !troubles.is_empty() || cluster.is_impaired() || is_outvoted;
+    let is_impaired = !problems.is_empty() || cluster.is_impaired() || is_outvoted;
     // With a full disk it still reads, and coordinates writes to other replicas.
     let ready = mode == Mode::Normal && !needs_restart && !cluster.is_isolated() && !is_outvoted;
-    troubles.extend(cluster.troubles());
-    let clocks = clock_metrics(node, &mut troubles);
+    problems.extend(cluster.troubles());
+    let clocks = clock_metrics(node, &mut problems);
     let now = metrics! {
         /// Seconds since the process started.
         Gauge "messina_uptime_seconds" = uptime.as_secs_f64(),
@@ -145,7 +145,7 @@ pub(crate) async fn node_status(
         mode,
         is_impaired,
         ready,
-        troubles,
+        problems,
         metrics: parts.concat(),
         shards,
         levels: levels(node, &state),
@@ -153,16 +153,16 @@ pub(crate) async fn node_status(
 }
 
 /// The metrics of the clock; adds what is wrong with it to the troubles.
-fn clock_metrics(node: &NodeShared, troubles: &mut Vec<String>) -> Vec<Metric> {
+fn clock_metrics(node: &NodeShared, problems: &mut Vec<String>) -> Vec<Metric> {
     let jump = node.env.clock.jump() / 1_000_000;
     if jump != 0 {
-        troubles.push(format!(
+        problems.push(format!(
             "The wall clock has jumped by {jump} s, and the node does not follow it yet: correct it, or confirm it with \
              POST /messina/clock"
         ));
     }
     let skews = ClockSkews::clone(&node.clock_skews.load()).unwrap_or_default();
-    troubles.extend(clock_troubles(&node.env.clock, &skews));
+    problems.extend(clock_troubles(&node.env.clock, &skews));
     let skew = skews.values().map(|skew| skew.unsigned_abs()).max();
     metrics! {
         /// By how much the wall clock has jumped, either way; 0 while the node follows it.
@@ -347,7 +347,7 @@ mod tests {
     #[test]
     fn the_page_on_operations_lists_all_endpoints_and_metrics() {
         let status = run(first_status());
-        assert_eq!(status.troubles, [""; 0]);
+        assert_eq!(status.problems, [""; 0]);
         let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
         let page = std::fs::read_to_string(docs.join("operations/running.md")).unwrap();
         let page = with_table(&page, "endpoints", &endpoints_markdown());
@@ -363,9 +363,9 @@ mod tests {
             machine.files.set_quota(Some(machine.files.used()))
         }));
         assert!(
-            status.troubles.concat().contains("is full"),
+            status.problems.concat().contains("is full"),
             "{:?}",
-            status.troubles
+            status.problems
         );
         assert!(status.is_impaired && status.ready);
     }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use cql_schema::{KeyspaceKind, Replication, Table};
 use cql_types::{HostId, PartitionKey, Partitioner, Token, Uuid, WriteTime, parse_scalar};
 use node_api::{
-    AgreedLogTask, KeyspaceOwner, Liveness, Mode, NodeStatus, Operator, OperatorError, OptionKind,
-    OptionRow, Placement, TabletMove, Target,
+    AdminApi, AdminError, KeyspaceOwner, Liveness, Mode, NodeStatus, OptionKind, OptionRow,
+    Placement, RaftAdminOp, TabletMove, Target,
 };
 use node_cluster::ClusterState;
 use node_config::Source;
@@ -29,7 +29,7 @@ pub(crate) struct NodeOperator {
     pub(crate) health: HealthMonitor,
 }
 
-impl Operator for NodeOperator {
+impl AdminApi for NodeOperator {
     fn mode(&self) -> Mode {
         if self.node.env.fail_stop.is_ended() {
             Mode::Drained
@@ -56,7 +56,7 @@ impl Operator for NodeOperator {
         self.node.storage.engine().stats().disk_bytes
     }
 
-    fn identity(&self) -> Result<node_api::Identity, OperatorError> {
+    fn identity(&self) -> Result<node_api::Identity, AdminError> {
         let state = self.node.published.load();
         let config = self.node.config.load();
         let local = &state.local;
@@ -75,7 +75,7 @@ impl Operator for NodeOperator {
         })
     }
 
-    fn endpoints(&self) -> Result<Vec<node_api::Endpoint>, OperatorError> {
+    fn endpoints(&self) -> Result<Vec<node_api::Endpoint>, AdminError> {
         let state = self.node.published.load();
         let (local, down, reports) = (
             &state.local,
@@ -117,7 +117,7 @@ impl Operator for NodeOperator {
         Ok(std::iter::once(here).chain(others).collect())
     }
 
-    fn keyspaces(&self) -> Result<Vec<node_api::Keyspace>, OperatorError> {
+    fn keyspaces(&self) -> Result<Vec<node_api::Keyspace>, AdminError> {
         let state = self.node.published.load();
         Ok(state
             .schema
@@ -141,10 +141,10 @@ impl Operator for NodeOperator {
             .collect())
     }
 
-    fn tablets(&self, keyspace: &str, table: &str) -> Result<Vec<node_api::Tablet>, OperatorError> {
+    fn tablets(&self, keyspace: &str, table: &str) -> Result<Vec<node_api::Tablet>, AdminError> {
         let state = self.node.published.load();
         let map = state.tablets.get(find_table(&state, keyspace, table)?.id);
-        let map = map.ok_or_else(|| OperatorError::Refused {
+        let map = map.ok_or_else(|| AdminError::Rejected {
             why: format!("{keyspace}.{table} has no tablets: every node has all of it"),
         })?;
         let tablets = map.tablets().iter().map(|tablet| node_api::Tablet {
@@ -154,10 +154,10 @@ impl Operator for NodeOperator {
         Ok(tablets.collect())
     }
 
-    fn token(&self, keyspace: &str, table: &str, key: &str) -> Result<Token, OperatorError> {
+    fn token(&self, keyspace: &str, table: &str, key: &str) -> Result<Token, AdminError> {
         let state = self.node.published.load();
         let table = find_table(&state, keyspace, table)?;
-        let key = parse_key(table, key).map_err(|error| OperatorError::Refused {
+        let key = parse_key(table, key).map_err(|error| AdminError::Rejected {
             why: format!("`{key}` is no partition key of {}: {error}", table.name),
         })?;
         Ok(table.token(&key))
@@ -184,17 +184,17 @@ impl Operator for NodeOperator {
             .collect()
     }
 
-    fn set_option(&self, name: &str, value: &str) -> Result<(), OperatorError> {
+    fn set_option(&self, name: &str, value: &str) -> Result<(), AdminError> {
         let set = self.node.set_options([(name, value)], &Source::Rest);
-        set.map_err(|error| OperatorError::Refused {
+        set.map_err(|error| AdminError::Rejected {
             why: error.to_string(),
         })
     }
 
-    fn trust_clock(&self) -> Later<Result<(), OperatorError>> {
+    fn confirm_clock(&self) -> Later<Result<(), AdminError>> {
         let file = self.node.clock_file.clone();
         Box::pin(async move {
-            file.confirm().await.map_err(|why| OperatorError::Failed {
+            file.confirm().await.map_err(|why| AdminError::Failed {
                 why: format!(
                     "the node follows the wall clock, but a restart would forget that: {why}"
                 ),
@@ -214,14 +214,14 @@ impl Operator for NodeOperator {
         Box::pin(async move { node_status(&node, &local, &cluster, mode, uptime, directory).await })
     }
 
-    fn flush(&self, target: Target) -> Later<Result<(), OperatorError>> {
+    fn flush(&self, target: Target) -> Later<Result<(), AdminError>> {
         let shards = self.node.requests.clone();
         let known = self.known(&target);
         Box::pin(async move {
             known?;
             // A memtable holds all tables of its shard, so a flush of one is a flush of all.
             for shard in &shards {
-                shard.flush().await.map_err(|error| OperatorError::Failed {
+                shard.flush().await.map_err(|error| AdminError::Failed {
                     why: error.to_string(),
                 })?;
             }
@@ -229,21 +229,18 @@ impl Operator for NodeOperator {
         })
     }
 
-    fn compact(&self, target: Target) -> Later<Result<(), OperatorError>> {
+    fn compact(&self, target: Target) -> Later<Result<(), AdminError>> {
         let flush = self.flush(target);
         let storage = self.node.storage.clone();
         Box::pin(async move {
             flush.await?;
-            storage
-                .compact()
-                .await
-                .map_err(|error| OperatorError::Failed {
-                    why: error.to_string(),
-                })
+            storage.compact().await.map_err(|error| AdminError::Failed {
+                why: error.to_string(),
+            })
         })
     }
 
-    fn move_tablet(&self, wanted: TabletMove) -> Later<Result<(), OperatorError>> {
+    fn move_tablet(&self, wanted: TabletMove) -> Later<Result<(), AdminError>> {
         let node = self.node.clone();
         Box::pin(async move { move_tablet(&node, &wanted).await })
     }
@@ -271,17 +268,13 @@ impl Operator for NodeOperator {
         self.node.group0.leader()
     }
 
-    fn agreed_log(
-        &self,
-        task: AgreedLogTask,
-        timeout: Duration,
-    ) -> Later<Result<(), OperatorError>> {
+    fn raft_admin(&self, task: RaftAdminOp, timeout: Duration) -> Later<Result<(), AdminError>> {
         let group0 = self.node.group0.clone();
         Box::pin(async move {
             let done = match task {
-                AgreedLogTask::ReadBarrier => group0.read_barrier(timeout).await,
-                AgreedLogTask::Snapshot => group0.snapshot(timeout).await,
-                AgreedLogTask::StepDown => group0.step_down(timeout).await,
+                RaftAdminOp::ReadBarrier => group0.read_barrier(timeout).await,
+                RaftAdminOp::Snapshot => group0.snapshot(timeout).await,
+                RaftAdminOp::StepDown => group0.step_down(timeout).await,
             };
             done.map_err(not_agreed)
         })
@@ -292,9 +285,9 @@ fn find_table<'s>(
     state: &'s ClusterState,
     keyspace: &str,
     table: &str,
-) -> Result<&'s Table, OperatorError> {
+) -> Result<&'s Table, AdminError> {
     let found = state.schema.table(keyspace, table).map(|table| &**table);
-    found.ok_or_else(|| OperatorError::UnknownTable {
+    found.ok_or_else(|| AdminError::UnknownTable {
         keyspace: keyspace.to_owned(),
         table: table.to_owned(),
     })
@@ -318,13 +311,13 @@ fn parse_key(table: &Table, text: &str) -> Result<PartitionKey, Box<dyn std::err
 
 impl NodeOperator {
     /// Refuses a keyspace or table that is not there.
-    fn known(&self, target: &Target) -> Result<(), OperatorError> {
+    fn known(&self, target: &Target) -> Result<(), AdminError> {
         let state = self.node.published.load();
         let keyspace = |name: &String| {
             state
                 .schema
                 .keyspace(name)
-                .ok_or_else(|| OperatorError::UnknownKeyspace(name.clone()))
+                .ok_or_else(|| AdminError::UnknownKeyspace(name.clone()))
         };
         match target {
             Target::Node => Ok(()),
@@ -339,7 +332,7 @@ impl NodeOperator {
                     .find(|table| !keyspace.tables.contains_key(table.as_str()))
                 {
                     None => Ok(()),
-                    Some(table) => Err(OperatorError::UnknownTable {
+                    Some(table) => Err(AdminError::UnknownTable {
                         keyspace: name.clone(),
                         table: table.clone(),
                     }),

@@ -36,7 +36,7 @@ pub(crate) fn serve_operators(
         }
     }
     let start = move || {
-        let operator = Arc::clone(&services.operator);
+        let operator = Arc::clone(&services.admin);
         let asked = router(services, Limits::default());
         let work = async move {
             let (scraping, stop) = (registered("metrics", metrics), closing.clone());

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
-use node_api::{AuditEntry, Credentials, Guard, Refusal};
+use node_api::{AuditEntry, AuthError, Credentials, Guard};
 use node_auth::password;
 use node_config::Config;
 use node_coordinator::{AuditRecord, Coordinator};
@@ -86,7 +86,7 @@ impl RestGuard {
         )
     }
 
-    async fn check(&self, credentials: Option<Credentials>) -> Result<(), Refusal> {
+    async fn check(&self, credentials: Option<Credentials>) -> Result<(), AuthError> {
         let token =
             format!("the token in {TOKEN_FILE} of the data directory, as `Authorization: Bearer`");
         // Roles have passwords under any authenticator, the first superuser even a well-known one.
@@ -104,14 +104,14 @@ impl RestGuard {
             ),
             Some(Credentials::Password { role, password }) => {
                 let Some(node) = self.node.get() else {
-                    return Err(Refusal::Unavailable(format!(
+                    return Err(AuthError::Unavailable(format!(
                         "the node is starting and checks no passwords yet; send {token}"
                     )));
                 };
                 return self.check_password(node, role, password).await;
             }
         };
-        Err(Refusal::Unauthenticated(why))
+        Err(AuthError::Unauthenticated(why))
     }
 
     async fn check_password(
@@ -119,11 +119,13 @@ impl RestGuard {
         node: &NodeShared,
         role: String,
         password: Vec<u8>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), AuthError> {
         let incorrect =
-            || Refusal::Unauthenticated("username and/or password are incorrect".to_owned());
+            || AuthError::Unauthenticated("username and/or password are incorrect".to_owned());
         let busy = || {
-            Refusal::Unavailable("too many logins at once; try again, or send the token".to_owned())
+            AuthError::Unavailable(
+                "too many logins at once; try again, or send the token".to_owned(),
+            )
         };
         // The bounds of a login by CQL: the time of a hash grows with the password.
         if password::plain(&[b"\0", role.as_bytes(), b"\0", &password].concat()).is_err() {
@@ -148,7 +150,7 @@ impl RestGuard {
             return Err(incorrect());
         }
         if !state.access.is_superuser(&role) {
-            return Err(Refusal::Forbidden(format!(
+            return Err(AuthError::Forbidden(format!(
                 "only superusers can call this endpoint, and {role:?} is none"
             )));
         }
@@ -196,16 +198,18 @@ impl RestGuard {
 }
 
 impl Guard for RestGuard {
-    fn authorize(&self, credentials: Option<Credentials>) -> BoxFuture<'_, Result<(), Refusal>> {
+    fn authorize(&self, credentials: Option<Credentials>) -> BoxFuture<'_, Result<(), AuthError>> {
         let is_login = credentials.is_some();
-        let counted = move |verdict: &Result<(), Refusal>| {
+        let counted = move |verdict: &Result<(), AuthError>| {
             let Some(counters) = self.node.get().map(|node| &node.clients.counters) else {
                 return;
             };
             match verdict {
-                Err(Refusal::Unauthenticated(_)) if is_login => counters.failed_logins.add(1),
-                Err(Refusal::Unauthenticated(_) | Refusal::Forbidden(_)) => counters.denied.add(1),
-                Ok(()) | Err(Refusal::Unavailable(_)) => {}
+                Err(AuthError::Unauthenticated(_)) if is_login => counters.failed_logins.add(1),
+                Err(AuthError::Unauthenticated(_) | AuthError::Forbidden(_)) => {
+                    counters.denied.add(1)
+                }
+                Ok(()) | Err(AuthError::Unavailable(_)) => {}
             }
         };
         self.check(credentials).inspect(counted).boxed()

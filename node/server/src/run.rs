@@ -10,7 +10,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backend::Factory;
-use node_api::{Guard, Operator, Services};
+use node_api::{AdminApi, Guard, Services};
 use node_config::{ClientEncryption, Config, Source};
 use node_env::{Deadline, Env, InjectionPoint, LoopHandle, Published, TaskGroup};
 use node_rpc::{Listener, TcpNetwork};
@@ -148,7 +148,7 @@ async fn start(
     let (closing, started) = (CancellationToken::new(), Arc::default());
     let (guard, mut audit) = RestGuard::new(&config).unzip();
     let services = Services {
-        operator: Arc::clone(&started),
+        admin: Arc::clone(&started),
         log_levels: Arc::<NodeLogLevels>::clone(&log_levels),
         injections: Some(env.injections.clone()),
         guard: guard.clone().map(|guard| guard as Arc<dyn Guard>),
@@ -210,7 +210,7 @@ fn operator(
     node: &NodeShared,
     local: &ShardStore,
     tasks: &TaskGroup,
-) -> Result<Arc<dyn Operator>, BootError> {
+) -> Result<Arc<dyn AdminApi>, BootError> {
     let local_status = Published::new(LocalStatus::from(local));
     let reporting = report(local.clone(), local_status.clone());
     spawn_until_stopped(tasks, "status of the local store", reporting)?;

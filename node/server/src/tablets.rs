@@ -6,7 +6,7 @@
 //!
 //! A caller that moves many tablets waits for flushes, before a move, so that clients need not wait for them during it.
 
-use node_api::{OperatorError, TabletMove};
+use node_api::{AdminError, TabletMove};
 use node_cluster::TabletReplica;
 use node_env::Deadline;
 use node_group0::Group0Error;
@@ -16,15 +16,15 @@ use crate::boot::NodeShared;
 /// Gives a tablet to another shard, and waits until that serves it.
 ///
 /// # Errors
-/// [`OperatorError::Refused`]: nothing has changed, and nothing will. [`OperatorError::Late`]: the tablet is on its way.
+/// [`AdminError::Rejected`]: nothing has changed, and nothing will. [`AdminError::Timeout`]: the tablet is on its way.
 ///
 /// # Cancel safety
 /// The tablet may move all the same.
-pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), OperatorError> {
+pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), AdminError> {
     let state = node.published.load();
     let table = state.schema.table(&wanted.keyspace, &wanted.table);
     let table = table.map(|table| table.id);
-    let table = table.ok_or_else(|| OperatorError::UnknownTable {
+    let table = table.ok_or_else(|| AdminError::UnknownTable {
         keyspace: wanted.keyspace.clone(),
         table: wanted.table.clone(),
     })?;
@@ -37,7 +37,7 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), O
         && let Some(shard) = node.requests.get(from.shard.index())
         && !in_time(node, shard.departure(table, wanted.token)).await?
     {
-        return Err(OperatorError::Refused {
+        return Err(AdminError::Rejected {
             why: format!(
                 "shard {} has not taken over the tablet yet, or many flushes to do before; try again later",
                 from.shard
@@ -58,7 +58,7 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), O
     if in_time(node, shard.arrival(table, wanted.token)).await? {
         return Ok(());
     }
-    Err(OperatorError::Late {
+    Err(AdminError::Timeout {
         why: format!(
             "shard {} owns the tablet and does not serve it yet: others have not made durable what they wrote to it; \
              it may still happen",
@@ -71,20 +71,20 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), O
 async fn in_time(
     node: &NodeShared,
     answer: impl Future<Output = Option<()>>,
-) -> Result<bool, OperatorError> {
+) -> Result<bool, AdminError> {
     let deadline = Deadline::after(node.group0.timeouts().load().change);
     match deadline.run(answer).await {
         Ok(Some(())) => Ok(true),
-        Ok(None) => Err(OperatorError::Stopping),
+        Ok(None) => Err(AdminError::Stopping),
         Err(_) => Ok(false),
     }
 }
 
-pub(crate) fn not_agreed(error: Group0Error) -> OperatorError {
+pub(crate) fn not_agreed(error: Group0Error) -> AdminError {
     let why = error.to_string();
     match error {
-        Group0Error::InvalidMove(_) => OperatorError::Refused { why },
-        Group0Error::Stopping => OperatorError::Stopping,
+        Group0Error::InvalidMove(_) => AdminError::Rejected { why },
+        Group0Error::Stopping => AdminError::Stopping,
         Group0Error::Schema(_)
         | Group0Error::Unauthorized(_)
         | Group0Error::TooLarge { .. }
@@ -92,6 +92,6 @@ pub(crate) fn not_agreed(error: Group0Error) -> OperatorError {
         | Group0Error::QueueTimeout { .. }
         | Group0Error::Timeout { .. }
         | Group0Error::Internal(_)
-        | Group0Error::OutcomeUnknown(_) => OperatorError::Failed { why },
+        | Group0Error::OutcomeUnknown(_) => AdminError::Failed { why },
     }
 }

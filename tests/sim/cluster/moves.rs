@@ -1,7 +1,7 @@
 //! An operator moves tablets in a cluster: between the shards of a node, and nowhere else.
 
 use cql_types::{Consistency, HostId, ShardId};
-use node_api::{OperatorError, TabletMove};
+use node_api::{AdminError, TabletMove};
 use node_cluster::Tablet;
 
 use super::{Member, cluster};
@@ -18,7 +18,7 @@ fn tablets(member: &Member) -> Vec<Tablet> {
 }
 
 /// Asks a node to move the replica that `from` has of the first tablet to the next shard of `to`.
-async fn move_first(at: &Member, from: &Member, to: &Member) -> Result<(), OperatorError> {
+async fn move_first(at: &Member, from: &Member, to: &Member) -> Result<(), AdminError> {
     let tablet = tablets(at).remove(0);
     let shard = tablet.shard_on(host(from), u32::MAX).unwrap();
     let shards = to.node.shared.published.load().local.shards;
@@ -45,7 +45,7 @@ fn a_move_that_involves_another_node_is_refused() {
         ] {
             let moved = move_first(&members[0], &members[from], &members[to]).await;
             assert!(
-                matches!(&moved, Err(OperatorError::Refused { why }) if why.contains(said)),
+                matches!(&moved, Err(AdminError::Rejected { why }) if why.contains(said)),
                 "{moved:?}"
             );
         }

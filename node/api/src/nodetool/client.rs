@@ -17,9 +17,9 @@ use tokio::time::timeout;
 use crate::guard::Credentials;
 
 /// The node answers all these questions from its memory.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
-const ANSWER_BYTES_MAX: usize = 256 << 20;
+const RESPONSE_BYTES_MAX: usize = 256 << 20;
 
 /// The way to one node.
 pub(super) struct Client<'h> {
@@ -37,30 +37,30 @@ pub(super) struct Message {
 impl Client<'_> {
     /// The answer at a path, or what to tell the operator.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
-        let body = self.ask(Method::GET, path).await?;
+        let body = self.request(Method::GET, path).await?;
         Ok(Json::from_bytes(&body)
-            .map_err(|error| format!("this is not the answer of a node: {error}"))?
+            .map_err(|error| format!("unexpected response; is this a Messina REST port? {error}"))?
             .0)
     }
 
     /// The same for any method and answer.
-    pub(super) async fn ask(&self, method: Method, path: &str) -> Result<Bytes, String> {
+    pub(super) async fn request(&self, method: Method, path: &str) -> Result<Bytes, String> {
         let Self { host, port, .. } = self;
         let no_node = |why: &dyn Error| {
             format!(
-                "no node answers at {host}:{port}: {why}; name its REST address with --host and --port"
+                "no response from {host}:{port}: {why}; set the REST address with --host and --port"
             )
         };
-        let answer = timeout(PATIENCE, self.exchange(method, path))
+        let response = timeout(TIMEOUT, self.exchange(method, path))
             .await
-            .map_err(|late| no_node(&late))?;
-        let (status, body) = answer.map_err(|error| no_node(&*error))?;
+            .map_err(|elapsed| no_node(&elapsed))?;
+        let (status, body) = response.map_err(|error| no_node(&*error))?;
         if !status.is_success() {
             let Json(Message { message }) =
                 Json::from_bytes(&body).map_err(|error| no_node(&error))?;
             if status == StatusCode::UNAUTHORIZED && self.credentials.is_none() {
                 return Err(format!(
-                    "{message}\ngive -u with -pw or -pwf, or --token-file"
+                    "{message}\nuse -u with -pw or -pwf, or --token-file"
                 ));
             }
             return Err(message);
@@ -86,15 +86,15 @@ impl Client<'_> {
                 .insert(AUTHORIZATION, credentials.header().try_into()?);
         }
         let (mut sender, connection) = handshake(TokioIo::new(stream)).await?;
-        let answer = async move {
+        let response = async move {
             let (head, body) = sender.send_request(request).await?.into_parts();
             Ok((
                 head.status,
-                to_bytes(Body::new(body), ANSWER_BYTES_MAX).await?,
+                to_bytes(Body::new(body), RESPONSE_BYTES_MAX).await?,
             ))
         };
         // A connection that fails makes the answer fail.
-        tokio::join!(answer, connection).0
+        tokio::join!(response, connection).0
     }
 }
 

@@ -17,13 +17,14 @@ pub(super) fn arguments() -> [Arg; 4] {
     [
         option("username")
             .short('u')
-            .help("A superuser, for protected commands on a node with an authenticator"),
+            .help("Superuser name, for protected commands on a node with authentication"),
         option("password")
             .allow_hyphen_values(true)
-            .help("Its password; also -pw"),
-        file("password-file")
-            .help("A file with lines of a name, a blank and a password; also -pwf"),
-        file("token-file").help("Instead of a superuser: rest.token in the node's data directory"),
+            .help("Password of the superuser; also -pw"),
+        file("password-file").help("File with one `name password` pair per line; also -pwf"),
+        file("token-file").help(
+            "Authenticate with rest.token from the node's data directory instead of a superuser",
+        ),
     ]
 }
 
@@ -64,7 +65,7 @@ pub(super) fn credentials(
             // A file that was named by mistake must not be sent anywhere.
             if token.len() != TOKEN_DIGITS || !token.bytes().all(|byte| byte.is_ascii_hexdigit()) {
                 return Err(format!(
-                    "{} holds no token; name rest.token in the node's data directory",
+                    "{} does not contain a token; use rest.token from the node's data directory",
                     path.display()
                 ));
             }
@@ -74,16 +75,19 @@ pub(super) fn credentials(
         (Some(role), None, Some(path), None) => {
             let password = password_of(role, &read(path)?).ok_or_else(|| {
                 format!(
-                    "{} has no line with `{role}`, a blank and a password",
+                    "{} has no line of the form `{role} <password>`",
                     path.display()
                 )
             })?;
             (role, password)
         }
-        _ => return Err("give -u with either -pw or -pwf, or --token-file alone".to_owned()),
+        _ => return Err("use -u with either -pw or -pwf, or --token-file alone".to_owned()),
     };
     if role.contains(':') {
-        return Err("HTTP Basic cannot carry a name with a colon; use --token-file".to_owned());
+        return Err(
+            "HTTP Basic authentication does not allow a colon in the name; use --token-file"
+                .to_owned(),
+        );
     }
     Ok(Some(Credentials::Password {
         role: role.clone(),

@@ -6,40 +6,41 @@ use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
 use super::arguments::Arguments;
-use super::endpoint::{Answered, Endpoint, Run, json};
+use super::endpoint::{Endpoint, Handler, HandlerResult, json};
 use super::raft::{TIMEOUT, run};
 use super::services::Services;
-use crate::operator::AgreedLogTask;
+use crate::admin::RaftAdminOp;
 
-const CATCH_UP: Run =
-    Run::Work(|services, arguments| run(services, arguments, AgreedLogTask::ReadBarrier));
+const CATCH_UP: Handler =
+    Handler::LongRunning(|services, arguments| run(services, arguments, RaftAdminOp::ReadBarrier));
 
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::post(
         "/authorization_cache/reset",
-        "waits until this node has all changes of roles and permissions that were agreed on before",
+        "waits until this node has applied all committed changes to roles and permissions",
         CATCH_UP,
     )
-    .harmless()
+    .unprotected()
     .with(&[TIMEOUT]),
     Endpoint::post(
         "/service_levels/switch_tenants",
-        "the same for service levels; a connection has its new level with its next request",
+        "waits until this node has applied all committed changes to service levels; connections switch \
+         level with their next request",
         CATCH_UP,
     )
-    .harmless()
+    .unprotected()
     .with(&[TIMEOUT]),
     Endpoint::get(
         "/service_levels/count_connections",
-        "the connections of this node, by service level and role",
-        Run::Work(count_connections),
+        "client connection counts of this node, by service level and role",
+        Handler::LongRunning(count_connections),
     )
-    .harmless(),
+    .unprotected(),
 ];
 
-fn count_connections(services: &Services, _: &Arguments) -> BoxFuture<'static, Answered> {
+fn count_connections(services: &Services, _: &Arguments) -> BoxFuture<'static, HandlerResult> {
     services
-        .operator()
+        .admin()
         .status()
         .map(|status| {
             json(BTreeMap::from_iter(status.levels.into_iter().map(

@@ -8,7 +8,7 @@ use axum::extract::{FromRequestParts, Query, RawPathParams};
 use axum::http::request::Parts;
 use cql_suggest::did_you_mean;
 
-use super::endpoint::{Endpoint, Need};
+use super::endpoint::{Endpoint, Presence};
 use crate::error::ApiError;
 
 /// Parameters by name; those of the path and of the query string.
@@ -39,9 +39,11 @@ impl Arguments {
             arguments.put(&name, &value)?;
         }
         for parameter in endpoint.parameters {
-            if parameter.need == Need::Required && arguments.optional(parameter.name).is_none() {
+            if parameter.presence == Presence::Required
+                && arguments.optional(parameter.name).is_none()
+            {
                 return Err(ApiError::bad(format!(
-                    "the parameter `{}` is missing: {}",
+                    "missing parameter `{}`: {}",
                     parameter.name, parameter.summary
                 )));
             }
@@ -63,7 +65,7 @@ impl Arguments {
     /// 400 if it is missing after all.
     pub(crate) fn required(&self, name: &str) -> Result<&str, ApiError> {
         self.optional(name)
-            .ok_or_else(|| ApiError::bad(format!("`{name}` is missing")))
+            .ok_or_else(|| ApiError::bad(format!("missing parameter `{name}`")))
     }
 
     /// One that is something else than text; absent means its default.
@@ -92,15 +94,13 @@ impl Arguments {
     {
         let text = self.required(name)?;
         text.parse()
-            .map_err(|error| ApiError::bad(format!("`{name}` cannot be `{text}`: {error}")))
+            .map_err(|error| ApiError::bad(format!("invalid value `{text}` for `{name}`: {error}")))
     }
 
     fn put(&mut self, name: &str, value: &str) -> Result<(), ApiError> {
         match self.values.insert(name.to_owned(), value.to_owned()) {
             None => Ok(()),
-            Some(_) => Err(ApiError::bad(format!(
-                "the parameter `{name}` is given twice"
-            ))),
+            Some(_) => Err(ApiError::bad(format!("duplicate parameter `{name}`"))),
         }
     }
 }
@@ -111,13 +111,13 @@ fn unknown(endpoint: &Endpoint, name: &str) -> ApiError {
         .iter()
         .map(|parameter| parameter.name)
         .collect();
-    let cure = match did_you_mean(name, names.iter().copied()) {
+    let hint = match did_you_mean(name, names.iter().copied()) {
         Some(near) => format!("did you mean `{near}`?"),
         None if names.is_empty() => "it takes none".to_owned(),
         None => format!("it takes {}", names.join(", ")),
     };
     ApiError::bad(format!(
-        "{} has no parameter `{name}`; {cure}",
+        "{} has no parameter `{name}`; {hint}",
         endpoint.path
     ))
 }

@@ -4,30 +4,33 @@ use cql_suggest::did_you_mean;
 use serde::Serialize;
 
 use super::arguments::Arguments;
-use super::endpoint::{Answered, Endpoint, Parameter, Run, done, json};
+use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, done, json};
 use super::services::Services;
+use crate::admin::{OptionKind, OptionRow};
 use crate::error::ApiError;
-use crate::operator::{OptionKind, OptionRow};
 
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/v2/config",
-        "every option: name, value, where it came from, what it means",
-        Run::Now(options),
+        "all options, with value, source and description",
+        Handler::Sync(options),
     )
-    .harmless(),
+    .unprotected(),
     Endpoint::get(
         "/v2/config/{id}",
-        "the value of an option; `null` if it was not set",
-        Run::Now(option),
+        "the value of an option; `null` if it is unset",
+        Handler::Sync(option),
     )
-    .harmless(),
+    .unprotected(),
     Endpoint::post(
         "/v2/config/{id}",
-        "changes a live option, until the options are read again or the node stops",
-        Run::Now(set),
+        "sets a live option until the next reload or restart",
+        Handler::Sync(set),
     )
-    .with(&[Parameter::required("value", "as in the options file")]),
+    .with(&[Parameter::required(
+        "value",
+        "the new value, written as in the options file",
+    )]),
 ];
 
 /// The value of an option as JSON.
@@ -61,8 +64,8 @@ fn value(row: &OptionRow) -> Value {
     parsed.unwrap_or_else(|| Value::Text(row.value.clone()))
 }
 
-fn options(services: &Services, _: &Arguments) -> Answered {
-    let rows = services.operator().options().into_iter();
+fn options(services: &Services, _: &Arguments) -> HandlerResult {
+    let rows = services.admin().options().into_iter();
     let listed = rows.map(|row| Listed {
         value: value(&row),
         name: row.name,
@@ -72,30 +75,30 @@ fn options(services: &Services, _: &Arguments) -> Answered {
     json(listed.collect::<Vec<_>>())
 }
 
-fn option(services: &Services, arguments: &Arguments) -> Answered {
+fn option(services: &Services, arguments: &Arguments) -> HandlerResult {
     json(value(&find(services, arguments)?))
 }
 
-fn set(services: &Services, arguments: &Arguments) -> Answered {
+fn set(services: &Services, arguments: &Arguments) -> HandlerResult {
     let name = find(services, arguments)?.name;
     services
-        .operator()
+        .admin()
         .set_option(&name, arguments.required("value")?)?;
     done()
 }
 
 fn find(services: &Services, arguments: &Arguments) -> Result<OptionRow, ApiError> {
     let id = arguments.required("id")?;
-    let mut rows = services.operator().options();
+    let mut rows = services.admin().options();
     if let Some(found) = rows.iter().position(|row| row.name == id) {
         return Ok(rows.swap_remove(found));
     }
     let near = did_you_mean(id, rows.iter().map(|row| row.name.as_str()));
-    let cure = near.map_or_else(
+    let hint = near.map_or_else(
         || "GET /v2/config lists them".to_owned(),
         |near| format!("did you mean `{near}`?"),
     );
     Err(ApiError::not_found(format!(
-        "there is no option `{id}`; {cure}"
+        "unknown option `{id}`; {hint}"
     )))
 }

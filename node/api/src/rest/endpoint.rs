@@ -19,11 +19,11 @@ pub(crate) struct Endpoint {
     pub(crate) parameters: &'static [Parameter],
     /// For readers of the list: the answer, or the effect.
     pub(crate) summary: &'static str,
-    pub(crate) run: Run,
-    /// Whether it needs a superuser on a node with an authenticator. True unless it is declared [`Endpoint::harmless`].
+    pub(crate) handler: Handler,
+    /// Whether it needs a superuser on a node with an authenticator. True unless it is declared [`Endpoint::unprotected`].
     pub(crate) is_protected: bool,
     /// Whether it is served while the node starts.
-    pub(crate) is_early: bool,
+    pub(crate) is_served_at_startup: bool,
 }
 
 /// The methods that endpoints have.
@@ -37,35 +37,35 @@ pub(crate) enum Method {
 /// A parameter of the query string.
 pub(crate) struct Parameter {
     pub(crate) name: &'static str,
-    pub(crate) need: Need,
+    pub(crate) presence: Presence,
     pub(crate) summary: &'static str,
 }
 
 /// Whether a parameter must be given.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Need {
+pub(crate) enum Presence {
     Required,
     Optional,
 }
 
-/// How an endpoint answers.
+/// The function behind an endpoint.
 #[derive(Clone, Copy)]
-pub(crate) enum Run {
-    /// At once.
-    Now(fn(&Services, &Arguments) -> Answered),
-    /// When others have answered, which takes moments.
-    Soon(fn(&Services, &Arguments) -> BoxFuture<'static, Answered>),
-    /// When work is done, which may take minutes.
-    Work(fn(&Services, &Arguments) -> BoxFuture<'static, Answered>),
-    /// At once, from the body of the request.
-    Body(fn(&Services, &Arguments, &Bytes) -> Answered),
+pub(crate) enum Handler {
+    /// Returns immediately.
+    Sync(fn(&Services, &Arguments) -> HandlerResult),
+    /// Waits briefly for other threads.
+    Async(fn(&Services, &Arguments) -> BoxFuture<'static, HandlerResult>),
+    /// Waits for an operation that may take minutes.
+    LongRunning(fn(&Services, &Arguments) -> BoxFuture<'static, HandlerResult>),
+    /// Returns immediately, and needs the request body.
+    WithBody(fn(&Services, &Arguments, &Bytes) -> HandlerResult),
 }
 
-/// An answer, or an error with its status.
-pub(crate) type Answered = Result<Response, ApiError>;
+/// A response, or an error with its status.
+pub(crate) type HandlerResult = Result<Response, ApiError>;
 
 impl Method {
-    pub(crate) fn word(self) -> &'static str {
+    pub(crate) fn as_str(self) -> &'static str {
         match self {
             Self::Get => "GET",
             Self::Post => "POST",
@@ -78,7 +78,7 @@ impl Parameter {
     pub(crate) const fn required(name: &'static str, summary: &'static str) -> Self {
         Self {
             name,
-            need: Need::Required,
+            presence: Presence::Required,
             summary,
         }
     }
@@ -86,23 +86,27 @@ impl Parameter {
     pub(crate) const fn optional(name: &'static str, summary: &'static str) -> Self {
         Self {
             name,
-            need: Need::Optional,
+            presence: Presence::Optional,
             summary,
         }
     }
 }
 
 impl Endpoint {
-    pub(crate) const fn get(path: &'static str, summary: &'static str, run: Run) -> Self {
-        Self::new(Method::Get, path, summary, run)
+    pub(crate) const fn get(path: &'static str, summary: &'static str, handler: Handler) -> Self {
+        Self::new(Method::Get, path, summary, handler)
     }
 
-    pub(crate) const fn post(path: &'static str, summary: &'static str, run: Run) -> Self {
-        Self::new(Method::Post, path, summary, run)
+    pub(crate) const fn post(path: &'static str, summary: &'static str, handler: Handler) -> Self {
+        Self::new(Method::Post, path, summary, handler)
     }
 
-    pub(crate) const fn delete(path: &'static str, summary: &'static str, run: Run) -> Self {
-        Self::new(Method::Delete, path, summary, run)
+    pub(crate) const fn delete(
+        path: &'static str,
+        summary: &'static str,
+        handler: Handler,
+    ) -> Self {
+        Self::new(Method::Delete, path, summary, handler)
     }
 
     pub(crate) const fn with(mut self, parameters: &'static [Parameter]) -> Self {
@@ -111,44 +115,49 @@ impl Endpoint {
     }
 
     /// Opens it to everybody: it cannot defeat logins or the audit, show user data or secrets, lose data or stop the node.
-    pub(crate) const fn harmless(mut self) -> Self {
+    pub(crate) const fn unprotected(mut self) -> Self {
         self.is_protected = false;
         self
     }
 
-    /// Serves it while the node starts; its handler must not need [`Services::operator`].
-    pub(crate) const fn early(mut self) -> Self {
-        self.is_early = true;
+    /// Serves it while the node starts; its handler must not need [`Services::admin`].
+    pub(crate) const fn at_startup(mut self) -> Self {
+        self.is_served_at_startup = true;
         self
     }
 
-    const fn new(method: Method, path: &'static str, summary: &'static str, run: Run) -> Self {
+    const fn new(
+        method: Method,
+        path: &'static str,
+        summary: &'static str,
+        handler: Handler,
+    ) -> Self {
         Self {
             method,
             path,
             parameters: &[],
             summary,
-            run,
+            handler,
             is_protected: true,
-            is_early: false,
+            is_served_at_startup: false,
         }
     }
 }
 
-/// An answer as JSON.
+/// A JSON response.
 #[expect(
     clippy::unnecessary_wraps,
     reason = "it ends handlers, which may fail before"
 )]
-pub(crate) fn json(value: impl Serialize) -> Answered {
+pub(crate) fn json(value: impl Serialize) -> HandlerResult {
     Ok(Json(value).into_response())
 }
 
-/// The answer of what has none: empty.
+/// An empty response.
 #[expect(
     clippy::unnecessary_wraps,
     reason = "it ends handlers, which may fail before"
 )]
-pub(crate) fn done() -> Answered {
+pub(crate) fn done() -> HandlerResult {
     Ok(().into_response())
 }

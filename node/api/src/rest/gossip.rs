@@ -5,84 +5,84 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::arguments::Arguments;
-use super::endpoint::{Answered, Endpoint as Line, Parameter, Run, json};
+use super::endpoint::{Endpoint as Route, Handler, HandlerResult, Parameter, json};
 use super::services::Services;
+use crate::admin::{Endpoint, Liveness};
 use crate::error::ApiError;
-use crate::operator::{Endpoint, Liveness};
 
-const HOST: Parameter = Parameter::optional("host", "the address of a node; this node if absent");
+const HOST: Parameter = Parameter::optional("host", "address of a node; default: this node");
 
-pub(super) const ENDPOINTS: &[Line] = &[
-    Line::get(
+pub(super) const ENDPOINTS: &[Route] = &[
+    Route::get(
         "/gossiper/endpoint/live",
-        "addresses of the nodes that answer",
-        Run::Now(|services, _| json(addresses(services, Liveness::Up)?)),
+        "addresses of the nodes that are up",
+        Handler::Sync(|services, _| json(addresses(services, Liveness::Up)?)),
     )
-    .harmless(),
-    Line::get(
+    .unprotected(),
+    Route::get(
         "/gossiper/endpoint/down",
-        "addresses of the nodes that do not answer",
-        Run::Now(|services, _| json(addresses(services, Liveness::Down)?)),
+        "addresses of the nodes that are down",
+        Handler::Sync(|services, _| json(addresses(services, Liveness::Down)?)),
     )
-    .harmless(),
-    Line::get(
+    .unprotected(),
+    Route::get(
         "/failure_detector/endpoints",
-        "every node: whether it answers, its state, load, schema version, place and id",
-        Run::Now(|services, _| {
+        "liveness, state, load, schema version, data center, rack and host ID of every node",
+        Handler::Sync(|services, _| {
             json(Vec::from_iter(
                 services
-                    .operator()
+                    .admin()
                     .endpoints()?
                     .into_iter()
                     .map(EndpointState::of),
             ))
         }),
     )
-    .harmless(),
-    Line::get(
+    .unprotected(),
+    Route::get(
         "/storage_proxy/schema_versions",
-        "the addresses of the nodes, by the version of their schema",
-        Run::Now(schema_versions),
+        "node addresses grouped by schema version",
+        Handler::Sync(schema_versions),
     )
-    .harmless(),
-    Line::get(
+    .unprotected(),
+    Route::get(
         "/failure_detector/simple_states",
         "address and `UP` or `DOWN` of every node",
-        Run::Now(simple_states),
+        Handler::Sync(simple_states),
     )
-    .harmless(),
-    Line::get(
+    .unprotected(),
+    Route::get(
         "/failure_detector/count/endpoint/up",
-        "how many nodes answer",
-        Run::Now(|services, _| json(addresses(services, Liveness::Up)?.len())),
+        "number of nodes that are up",
+        Handler::Sync(|services, _| json(addresses(services, Liveness::Up)?.len())),
     )
-    .harmless(),
-    Line::get(
+    .unprotected(),
+    Route::get(
         "/failure_detector/count/endpoint/down",
-        "how many nodes do not answer",
-        Run::Now(|services, _| json(addresses(services, Liveness::Down)?.len())),
+        "number of nodes that are down",
+        Handler::Sync(|services, _| json(addresses(services, Liveness::Down)?.len())),
     )
-    .harmless(),
-    Line::get(
+    .unprotected(),
+    Route::get(
         "/snitch/datacenter",
         "the data center of a node",
-        Run::Now(|services, arguments| json(endpoint(services, arguments)?.data_center)),
+        Handler::Sync(|services, arguments| json(endpoint(services, arguments)?.data_center)),
     )
-    .harmless()
+    .unprotected()
     .with(&[HOST]),
-    Line::get(
+    Route::get(
         "/snitch/rack",
         "the rack of a node",
-        Run::Now(|services, arguments| json(endpoint(services, arguments)?.rack)),
+        Handler::Sync(|services, arguments| json(endpoint(services, arguments)?.rack)),
     )
-    .harmless()
+    .unprotected()
     .with(&[HOST]),
-    Line::get(
+    Route::get(
         "/snitch/name",
-        "how places are known",
-        Run::Now(|services, _| json(services.operator().identity()?.snitch)),
+        "the name of the snitch",
+        Handler::Sync(|services, _| json(services.admin().identity()?.snitch)),
     )
-    .harmless(),
+    .unprotected(),
 ];
 
 /// An entry of a map, as tools read it.
@@ -93,7 +93,7 @@ pub(crate) struct Pair<T> {
 }
 
 /// The facts about a node, by the numbers and names that they have in Cassandra's gossip.
-pub(crate) const FACTS: [(u8, &str); 7] = [
+pub(crate) const APPLICATION_STATES: [(u8, &str); 7] = [
     (0, "STATUS"),
     (1, "LOAD"),
     (2, "SCHEMA"),
@@ -108,11 +108,11 @@ pub(crate) const FACTS: [(u8, &str); 7] = [
 pub(crate) struct EndpointState {
     pub(crate) addrs: String,
     pub(crate) is_alive: bool,
-    application_state: Vec<Fact>,
+    application_state: Vec<ApplicationState>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Fact {
+struct ApplicationState {
     application_state: u8,
     value: String,
 }
@@ -128,35 +128,35 @@ impl EndpointState {
             Some(node.rpc_address.to_string()),
             Some(node.host_id),
         ];
-        let facts = FACTS
-            .into_iter()
-            .zip(values)
-            .filter_map(|((number, _), value)| {
-                Some(Fact {
-                    application_state: number,
-                    value: value?,
-                })
-            });
+        let states =
+            APPLICATION_STATES
+                .into_iter()
+                .zip(values)
+                .filter_map(|((number, _), value)| {
+                    Some(ApplicationState {
+                        application_state: number,
+                        value: value?,
+                    })
+                });
         Self {
             addrs: node.address.to_string(),
             is_alive: node.liveness == Liveness::Up,
-            application_state: facts.collect(),
+            application_state: states.collect(),
         }
     }
 
-    /// One of [`FACTS`]; `?` if it is not known.
-    pub(crate) fn fact(&self, name: &str) -> &str {
-        let fact = self
-            .application_state
-            .iter()
-            .find(|fact| FACTS.contains(&(fact.application_state, name)));
-        fact.map_or("?", |fact| &fact.value)
+    /// One of [`APPLICATION_STATES`]; `?` if it is not known.
+    pub(crate) fn state_value(&self, name: &str) -> &str {
+        let state_value = self.application_state.iter().find(|state_value| {
+            APPLICATION_STATES.contains(&(state_value.application_state, name))
+        });
+        state_value.map_or("?", |state_value| &state_value.value)
     }
 }
 
-fn schema_versions(services: &Services, _: &Arguments) -> Answered {
+fn schema_versions(services: &Services, _: &Arguments) -> HandlerResult {
     let mut nodes: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    for node in services.operator().endpoints()? {
+    for node in services.admin().endpoints()? {
         let version = node
             .schema_version
             .unwrap_or_else(|| "UNREACHABLE".to_owned());
@@ -171,15 +171,15 @@ fn schema_versions(services: &Services, _: &Arguments) -> Answered {
 }
 
 fn addresses(services: &Services, liveness: Liveness) -> Result<Vec<String>, ApiError> {
-    let endpoints = services.operator().endpoints()?.into_iter();
+    let endpoints = services.admin().endpoints()?.into_iter();
     let wanted = endpoints.filter(|endpoint| endpoint.liveness == liveness);
     Ok(wanted
         .map(|endpoint| endpoint.address.to_string())
         .collect())
 }
 
-fn simple_states(services: &Services, _: &Arguments) -> Answered {
-    let endpoints = services.operator().endpoints()?.into_iter();
+fn simple_states(services: &Services, _: &Arguments) -> HandlerResult {
+    let endpoints = services.admin().endpoints()?.into_iter();
     let states = endpoints.map(|endpoint| Pair {
         key: endpoint.address.to_string(),
         value: match endpoint.liveness {
@@ -194,9 +194,9 @@ fn simple_states(services: &Services, _: &Arguments) -> Answered {
 fn endpoint(services: &Services, arguments: &Arguments) -> Result<Endpoint, ApiError> {
     let host = match arguments.optional("host") {
         Some(host) => host.to_owned(),
-        None => services.operator().identity()?.address.to_string(),
+        None => services.admin().identity()?.address.to_string(),
     };
-    let mut endpoints = services.operator().endpoints()?.into_iter();
+    let mut endpoints = services.admin().endpoints()?.into_iter();
     endpoints
         .find(|endpoint| endpoint.address.to_string() == host)
         .ok_or_else(|| ApiError::bad(format!("no node has the address `{host}`")))

@@ -3,30 +3,27 @@
 use futures_util::FutureExt as _;
 use futures_util::future::BoxFuture;
 
-use super::endpoint::{Answered, Endpoint, Run};
+use super::endpoint::{Endpoint, Handler, HandlerResult};
 use super::services::Services;
 use crate::probes::Probe;
 
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/health",
-        "200 if the node can do all of its work, else 503; with its troubles",
-        Run::Soon(|services, _| answer(services, Probe::Health)),
+        "200 if the node is fully operational, otherwise 503; lists its problems",
+        Handler::Async(|services, _| respond(services, Probe::Health)),
     )
-    .harmless()
-    .early(),
+    .unprotected()
+    .at_startup(),
     Endpoint::get(
         "/ready",
-        "200 if clients should be sent to the node, else 503; with its troubles",
-        Run::Soon(|services, _| answer(services, Probe::Ready)),
+        "200 if the node is ready for clients, otherwise 503; lists its problems",
+        Handler::Async(|services, _| respond(services, Probe::Ready)),
     )
-    .harmless()
-    .early(),
+    .unprotected()
+    .at_startup(),
 ];
 
-fn answer(services: &Services, probe: Probe) -> BoxFuture<'static, Answered> {
-    probe
-        .answer(services.operator.get().cloned())
-        .map(Ok)
-        .boxed()
+fn respond(services: &Services, probe: Probe) -> BoxFuture<'static, HandlerResult> {
+    probe.respond(services.admin.get().cloned()).map(Ok).boxed()
 }

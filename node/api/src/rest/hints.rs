@@ -10,41 +10,38 @@ use futures_util::future::{BoxFuture, ready};
 use node_env::Deadline;
 
 use super::arguments::Arguments;
-use super::endpoint::{Answered, Endpoint, Parameter, Run, json};
+use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, json};
 use super::services::Services;
 use crate::error::ApiError;
 
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::post(
         "/hinted_handoff/sync_point",
-        "an id for the hints of the writes that this node has answered so far",
-        Run::Work(create),
+        "creates a sync point that covers the hints of all writes acknowledged by this node so far; returns its ID",
+        Handler::LongRunning(create),
     )
-    .harmless()
+    .unprotected()
     .with(&[Parameter::optional(
         "target_hosts",
-        "addresses of the nodes that they are for, with commas; all if absent",
+        "comma-separated addresses of the target nodes; default: all",
     )]),
     Endpoint::get(
         "/hinted_handoff/sync_point",
-        "DONE if these hints are delivered or have expired, else IN_PROGRESS",
-        Run::Work(wait),
+        "`DONE` if the hints of a sync point have been delivered or have expired, otherwise `IN_PROGRESS`",
+        Handler::LongRunning(wait),
     )
-    .harmless()
+    .unprotected()
     .with(&[
-        Parameter::required("id", "the answer to the POST"),
+        Parameter::required("id", "the sync point ID"),
         Parameter::optional(
             "timeout",
-            "seconds to wait for DONE, -1 for as long as possible; 0 if absent",
+            "seconds to wait for `DONE`, or -1 for as long as possible; default: 0",
         ),
     ]),
 ];
 
-fn create(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Answered> {
-    let (targets, time) = (
-        targets(services, arguments),
-        services.operator().hint_time(),
-    );
+fn create(services: &Services, arguments: &Arguments) -> BoxFuture<'static, HandlerResult> {
+    let (targets, time) = (targets(services, arguments), services.admin().hint_time());
     async move {
         let targets = targets?;
         json(format!("{}{targets}", time.await))
@@ -54,7 +51,7 @@ fn create(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Answ
 
 /// The end of an id.
 fn targets(services: &Services, arguments: &Arguments) -> Result<String, ApiError> {
-    let nodes = services.operator().endpoints()?;
+    let nodes = services.admin().endpoints()?;
     let mut id = String::new();
     for target in arguments
         .optional("target_hosts")
@@ -74,21 +71,21 @@ fn targets(services: &Services, arguments: &Arguments) -> Result<String, ApiErro
     Ok(id)
 }
 
-fn wait(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Answered> {
-    let asked = arguments.required("id").and_then(|id| {
+fn wait(services: &Services, arguments: &Arguments) -> BoxFuture<'static, HandlerResult> {
+    let parsed = arguments.required("id").and_then(|id| {
         let point = parse(id).ok_or_else(|| {
-            ApiError::bad("this id is no sync point; a POST to this path makes one")
+            ApiError::bad("invalid sync point ID; POST to this path to create one")
         })?;
         Ok((point, arguments.parsed("timeout", 0_i32)?))
     });
-    let ((until, targets), seconds) = match asked {
-        Ok(asked) => asked,
+    let ((until, targets), seconds) = match parsed {
+        Ok(parsed) => parsed,
         Err(error) => return ready(Err(error)).boxed(),
     };
     let deadline = u64::try_from(seconds).map_or(Deadline::never(), |seconds| {
         Deadline::after(Duration::from_secs(seconds))
     });
-    let delivered = deadline.run(services.operator().hints_delivered(until, targets));
+    let delivered = deadline.run(services.admin().hints_delivered(until, targets));
     delivered
         .map(|in_time| {
             json(if in_time.is_ok() {
@@ -103,6 +100,6 @@ fn wait(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Answer
 fn parse(id: &str) -> Option<(WriteTime, Vec<HostId>)> {
     let mut words = id.split('_');
     let until = WriteTime(words.next()?.parse().ok()?);
-    let targets = words.map(|word| word.parse().ok().map(HostId));
+    let targets = words.map(|as_str| as_str.parse().ok().map(HostId));
     Some((until, targets.collect::<Option<_>>()?))
 }

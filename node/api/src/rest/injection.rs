@@ -1,15 +1,15 @@
-//! `/v2/error_injection`: makes things go wrong, for tests and exercises.
+//! `/v2/error_injection`: fault injection, for testing.
 
 use std::collections::BTreeMap;
 
 use axum::Json;
 use axum::body::Bytes;
 use node_env::Injections;
-use node_env::injection::{Action, Parameters, PointState, UnknownPoint, read_settings};
+use node_env::injection::{Action, Parameters, PointState, UnknownPoint, names, read_settings};
 use serde::Serialize;
 
 use super::arguments::Arguments;
-use super::endpoint::{Answered, Endpoint, Parameter, Run, done, json};
+use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, done, json};
 use super::gossip::Pair;
 use super::services::Services;
 use crate::error::ApiError;
@@ -17,62 +17,62 @@ use crate::error::ApiError;
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/v2/error_injection/points",
-        "every point: name, what happens there, what it is enabled for, how often it was passed",
-        Run::Now(points),
-    ).harmless(),
+        "all injection points, with description, enabled action and hit count",
+        Handler::Sync(points),
+    ).unprotected(),
     Endpoint::get(
         "/v2/error_injection/injection",
-        "names of the points that are enabled",
-        Run::Now(enabled),
-    ).harmless().early(),
+        "names of the enabled injection points",
+        Handler::Sync(enabled),
+    ).unprotected().at_startup(),
     Endpoint::get(
         "/v2/error_injection/injection/{name}",
-        "whether a point is enabled, its parameters, and what the code there has published",
-        Run::Now(one),
-    ).early(),
+        "whether an injection point is enabled, with its parameters and the values that it has published",
+        Handler::Sync(one),
+    ).at_startup(),
     Endpoint::post(
         "/v2/error_injection/injection/{name}",
-        "enables a point; the body may be a JSON object of parameters, all text",
-        Run::Body(enable),
-    ).early()
+        "enables an injection point; the optional body is a JSON object of string parameters",
+        Handler::WithBody(enable),
+    ).at_startup()
     .with(&[
-        Parameter::optional("one_shot", "true: it acts once, then it is disabled"),
-        Parameter::optional("skip", "with `one_shot`, how many passings go by before it acts"),
+        Parameter::optional("one_shot", "`true` to trigger once and then disable the point"),
+        Parameter::optional("skip", "with `one_shot`, the number of hits to skip first"),
         Parameter::optional(
             "action",
-            "`fail`, `panic`, `delay`, `await_message`, `await_own_message`, or `custom`, which leaves it to the code; `fail` \
-             if absent",
+            "`fail` (default), `panic`, `delay`, `await_message`, `await_own_message`, or `custom` for \
+             the point's own behaviour",
         ),
-        Parameter::optional("delay_ms", "with `delay`, for how long"),
+        Parameter::optional("delay_ms", "with `delay`, its duration in milliseconds"),
     ]),
     Endpoint::delete(
         "/v2/error_injection/injection/{name}",
-        "disables a point; whoever waits there goes on",
-        Run::Now(|services, arguments| known(services, arguments, Injections::disable)),
-    ).early(),
+        "disables an injection point and resumes its waiters",
+        Handler::Sync(|services, arguments| known(services, arguments, Injections::disable)),
+    ).at_startup(),
     Endpoint::delete(
         "/v2/error_injection/injection",
-        "disables all points",
-        Run::Now(|services, _| {
+        "disables all injection points",
+        Handler::Sync(|services, _| {
             injections(services)?.disable_all();
             done()
         }),
-    ).early(),
+    ).at_startup(),
     Endpoint::post(
         "/v2/error_injection/injection/{name}/message",
-        "lets those who wait at an enabled point go on; with `await_own_message`, one of them",
-        Run::Now(|services, arguments| known(services, arguments, Injections::message)),
-    ).early(),
+        "resumes the waiters of an enabled injection point; with `await_own_message`, only one",
+        Handler::Sync(|services, arguments| known(services, arguments, Injections::message)),
+    ).at_startup(),
     Endpoint::get(
         "/v2/error_injection/injection/{name}/enters",
-        "how often a point was passed since it was first enabled",
-        Run::Now(|services, arguments| json(state(services, arguments)?.hits)),
-    ).harmless().early(),
+        "hit count of an injection point since it was first enabled",
+        Handler::Sync(|services, arguments| json(state(services, arguments)?.hits)),
+    ).unprotected().at_startup(),
     Endpoint::post(
         "/v2/error_injection/disconnect/{ip}",
-        "closes all connections with the node at that address; requests under way fail, and later ones open new connections",
-        Run::Now(|services, arguments| {
-            services.operator().disconnect(arguments.required_as("ip")?);
+        "closes all connections to and from the node at that address; in-flight requests fail, and later ones reconnect",
+        Handler::Sync(|services, arguments| {
+            services.admin().disconnect(arguments.required_as("ip")?);
             done()
         }),
     ),
@@ -82,7 +82,7 @@ fn injections(services: &Services) -> Result<&Injections, ApiError> {
     services
         .injections
         .as_ref()
-        .ok_or_else(|| ApiError::not_found("this node does not take injected errors"))
+        .ok_or_else(|| ApiError::not_found("error injection is not available on this node"))
 }
 
 fn unknown(error: UnknownPoint) -> ApiError {
@@ -98,13 +98,13 @@ fn known(
     services: &Services,
     arguments: &Arguments,
     act: fn(&Injections, &str) -> Result<(), UnknownPoint>,
-) -> Answered {
+) -> HandlerResult {
     let acted = act(injections(services)?, arguments.required("name")?);
     acted.map_err(unknown)?;
     done()
 }
 
-fn points(services: &Services, _: &Arguments) -> Answered {
+fn points(services: &Services, _: &Arguments) -> HandlerResult {
     #[derive(Serialize)]
     struct Listed {
         name: &'static str,
@@ -113,22 +113,28 @@ fn points(services: &Services, _: &Arguments) -> Answered {
         enters: u64,
     }
     let states = injections(services)?.list().into_iter();
-    let listed = states.map(|state| Listed {
-        name: state.point.name,
-        doc: state.point.doc,
-        action: state.action.map(Action::word),
-        enters: state.hits,
+    let listed = states.flat_map(|state| {
+        names(state.point.name).map(move |name| Listed {
+            name,
+            doc: state.point.doc,
+            action: state.action.map(Action::word),
+            enters: state.hits,
+        })
     });
     json(listed.collect::<Vec<_>>())
 }
 
-fn enabled(services: &Services, _: &Arguments) -> Answered {
+fn enabled(services: &Services, _: &Arguments) -> HandlerResult {
     let states = injections(services)?.list().into_iter();
     let enabled = states.filter(|state| state.action.is_some());
-    json(enabled.map(|state| state.point.name).collect::<Vec<_>>())
+    json(
+        enabled
+            .flat_map(|state| names(state.point.name))
+            .collect::<Vec<_>>(),
+    )
 }
 
-fn one(services: &Services, arguments: &Arguments) -> Answered {
+fn one(services: &Services, arguments: &Arguments) -> HandlerResult {
     #[derive(Serialize)]
     struct State {
         enabled: bool,
@@ -143,11 +149,11 @@ fn one(services: &Services, arguments: &Arguments) -> Answered {
     }])
 }
 
-fn enable(services: &Services, arguments: &Arguments, body: &Bytes) -> Answered {
+fn enable(services: &Services, arguments: &Arguments, body: &Bytes) -> HandlerResult {
     let (action, times) =
         read_settings(|setting| arguments.optional(setting)).map_err(ApiError::bad)?;
     let (name, parameters) = (arguments.required("name")?, parameters(body)?);
-    if services.operator.initialized() {
+    if services.admin.initialized() {
         injections(services)?
             .enable(name, action, times, parameters)
             .map_err(unknown)?;
@@ -164,7 +170,7 @@ fn parameters(body: &Bytes) -> Result<Parameters, ApiError> {
     }
     let Json(parameters) = Json::<BTreeMap<String, String>>::from_bytes(body).map_err(|error| {
         ApiError::bad(format!(
-            "the body must be a JSON object from text to text: {}",
+            "the body must be a JSON object with string values: {}",
             error.body_text()
         ))
     })?;

@@ -1,25 +1,27 @@
-//! The whole table of endpoints, for programs and for readers.
-
-use std::fmt::Write;
+//! The whole table of endpoints, and its listing at `/api-doc`.
 
 use serde::Serialize;
 
-use super::endpoint::{Answered, Endpoint, Need, Run, json};
+use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
-    access, config, gossip, health, hints, injection, limits, page, raft, ring, storage_service,
-    system, traces,
+    access, config, docs, gossip, health, hints, injection, raft, ring, status_page,
+    storage_service, system, traces,
 };
 
 /// The listing itself.
-const ENDPOINTS: &[Endpoint] =
-    &[Endpoint::get("/api-doc", "this list", Run::Now(|_, _| listing())).harmless()];
+const ENDPOINTS: &[Endpoint] = &[Endpoint::get(
+    "/api-doc",
+    "all endpoints, as JSON",
+    Handler::Sync(|_, _| listing()),
+)
+.unprotected()];
 
 /// Every endpoint, area by area.
 pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
     [
-        page::ENDPOINTS,
+        status_page::ENDPOINTS,
         health::ENDPOINTS,
-        limits::ENDPOINTS,
+        docs::ENDPOINTS,
         ENDPOINTS,
         storage_service::ENDPOINTS,
         ring::ENDPOINTS,
@@ -52,21 +54,21 @@ struct ListedParameter {
     summary: &'static str,
 }
 
-fn listing() -> Answered {
+fn listing() -> HandlerResult {
     let parameters = |endpoint: &Endpoint| {
         endpoint
             .parameters
             .iter()
             .map(|parameter| ListedParameter {
                 name: parameter.name,
-                required: parameter.need == Need::Required,
+                required: parameter.presence == Presence::Required,
                 summary: parameter.summary,
             })
             .collect()
     };
     let listed: Vec<Listed> = all()
         .map(|endpoint| Listed {
-            method: endpoint.method.word(),
+            method: endpoint.method.as_str(),
             path: endpoint.path,
             summary: endpoint.summary,
             parameters: parameters(endpoint),
@@ -74,33 +76,4 @@ fn listing() -> Answered {
         })
         .collect();
     json(listed)
-}
-
-/// The table as Markdown, for the page in `docs/`.
-#[must_use]
-pub fn endpoints_markdown() -> String {
-    let mut text = String::from(
-        "| request | protected | parameters | what it gives or does |\n|---|---|---|---|\n",
-    );
-    for endpoint in all() {
-        let parameters: Vec<String> = endpoint
-            .parameters
-            .iter()
-            .map(|parameter| match parameter.need {
-                Need::Required => format!("`{}` (required): {}", parameter.name, parameter.summary),
-                Need::Optional => format!("`{}`: {}", parameter.name, parameter.summary),
-            })
-            .collect();
-        // Writing to a string cannot fail.
-        let _ = writeln!(
-            text,
-            "| `{} {}` | {} | {} | {} |",
-            endpoint.method.word(),
-            endpoint.path,
-            if endpoint.is_protected { "yes" } else { "" },
-            parameters.join("; "),
-            endpoint.summary
-        );
-    }
-    text
 }

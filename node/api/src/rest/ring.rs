@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 
 use super::arguments::Arguments;
-use super::endpoint::{Answered, Endpoint, Parameter, Run, json};
+use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, json};
 use super::gossip::Pair;
 use super::services::Services;
 use crate::error::ApiError;
@@ -15,27 +15,30 @@ const TABLE: Parameter = Parameter::required("cf", "the table");
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/storage_service/describe_ring/{keyspace}",
-        "tokens and replicas of each tablet of a table",
-        Run::Now(|services, arguments| json(ranges(services, arguments, "table")?)),
+        "token range and replicas of each tablet of a table",
+        Handler::Sync(|services, arguments| json(ranges(services, arguments, "table")?)),
     )
-    .harmless()
+    .unprotected()
     .with(&[Parameter::required("table", "the table")]),
     Endpoint::get(
         "/storage_service/ownership/{keyspace}",
-        "the share of a table's tokens that each node keeps, from 0 to 1",
-        Run::Now(ownership),
+        "the fraction of a table's token range that each node owns, from 0 to 1",
+        Handler::Sync(ownership),
     )
-    .harmless()
+    .unprotected()
     .with(&[TABLE]),
     Endpoint::get(
         "/storage_service/natural_endpoints/{keyspace}",
         "addresses of the replicas of a partition",
-        Run::Now(natural_endpoints),
+        Handler::Sync(natural_endpoints),
     )
-    .harmless()
+    .unprotected()
     .with(&[
         TABLE,
-        Parameter::required("key", "the partition key, with colons between its columns"),
+        Parameter::required(
+            "key",
+            "the partition key; separate the columns of a composite key with colons",
+        ),
     ]),
 ];
 
@@ -64,11 +67,11 @@ fn ranges(
     arguments: &Arguments,
     parameter: &str,
 ) -> Result<Vec<TokenRange>, ApiError> {
-    let tablets = services.operator().tablets(
+    let tablets = services.admin().tablets(
         arguments.required("keyspace")?,
         arguments.required(parameter)?,
     )?;
-    let nodes = services.operator().endpoints()?;
+    let nodes = services.admin().endpoints()?;
     let nodes: BTreeMap<_, _> = nodes.iter().map(|node| (&node.host_id, node)).collect();
     let mut before = i64::MIN;
     let ranges = tablets.iter().map(|tablet| {
@@ -98,8 +101,8 @@ fn ranges(
     Ok(ranges.collect())
 }
 
-fn ownership(services: &Services, arguments: &Arguments) -> Answered {
-    let nodes = services.operator().endpoints()?.into_iter();
+fn ownership(services: &Services, arguments: &Arguments) -> HandlerResult {
+    let nodes = services.admin().endpoints()?.into_iter();
     let mut tokens: BTreeMap<String, u64> =
         nodes.map(|node| (node.address.to_string(), 0)).collect();
     for range in ranges(services, arguments, "cf")? {
@@ -116,9 +119,9 @@ fn ownership(services: &Services, arguments: &Arguments) -> Answered {
     })))
 }
 
-fn natural_endpoints(services: &Services, arguments: &Arguments) -> Answered {
+fn natural_endpoints(services: &Services, arguments: &Arguments) -> HandlerResult {
     let [keyspace, table, key] = ["keyspace", "cf", "key"].map(|name| arguments.required(name));
-    let token = services.operator().token(keyspace?, table?, key?)?;
+    let token = services.admin().token(keyspace?, table?, key?)?;
     let range = ranges(services, arguments, "cf")?
         .into_iter()
         .find(|range| token.0 <= range.tokens.1);

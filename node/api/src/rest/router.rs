@@ -13,23 +13,23 @@ use node_env::Deadline;
 use tokio::sync::Semaphore;
 
 use super::arguments::Arguments;
-use super::endpoint::{Answered, Endpoint, Method, Run};
-use super::protection::{Admitted, OPERATION_BYTES_MAX, check_origin, operation, shown};
+use super::auth::{AuditedRequest, OPERATION_BYTES_MAX, check_origin, operation, redacted};
+use super::endpoint::{Endpoint, Handler, HandlerResult, Method};
 use super::services::Services;
-use super::{listing, unknown};
+use super::{listing, not_found};
 use crate::error::ApiError;
 
-/// How much requests may take.
+/// Timeouts and size limits of requests.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// How long an answer may take that only asks.
-    pub answer: Duration,
-    /// How long a request waits for work such as a flush; what was begun goes on.
-    pub work: Duration,
-    /// Requests at a time that only ask.
+    /// Timeout of an ordinary request.
+    pub request_timeout: Duration,
+    /// Timeout of a long operation such as a flush, which then continues in the background.
+    pub operation_timeout: Duration,
+    /// Maximum number of concurrent ordinary requests.
     pub concurrent: usize,
-    /// Requests at a time that wait for work.
-    pub working: usize,
+    /// Maximum number of concurrent long operations.
+    pub concurrent_operations: usize,
     /// Bytes of a request's body.
     pub body_bytes: usize,
 }
@@ -37,31 +37,31 @@ pub struct Limits {
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            answer: Duration::from_secs(10),
-            work: Duration::from_secs(3_600),
+            request_timeout: Duration::from_secs(10),
+            operation_timeout: Duration::from_secs(3_600),
             concurrent: 64,
-            working: 8,
+            concurrent_operations: 8,
             body_bytes: 64 << 10,
         }
     }
 }
 
-/// Services, limits and free places of all requests.
-struct Shared {
+/// Services, limits and permits of all requests.
+struct RouterState {
     services: Services,
     limits: Limits,
-    places: Semaphore,
-    working_places: Semaphore,
+    permits: Semaphore,
+    operation_permits: Semaphore,
 }
 
 /// The REST interface of a node, to be served or called in memory.
 pub fn router(services: Services, limits: Limits) -> Router {
     let metrics = services.metrics;
-    let shared = Arc::new(Shared {
+    let state = Arc::new(RouterState {
         services,
         limits,
-        places: Semaphore::new(limits.concurrent),
-        working_places: Semaphore::new(limits.working),
+        permits: Semaphore::new(limits.concurrent),
+        operation_permits: Semaphore::new(limits.concurrent_operations),
     });
     let mut router = Router::new();
     for endpoint in listing::all() {
@@ -72,14 +72,14 @@ pub fn router(services: Services, limits: Limits) -> Router {
         }
     }
     router
-        .fallback(async move |request: Request| unknown::path(request.uri().path(), metrics))
+        .fallback(async move |request: Request| not_found::path(request.uri().path(), metrics))
         .method_not_allowed_fallback(async |request: Request| {
-            unknown::method(request.method().as_str(), request.uri().path())
+            not_found::method(request.method().as_str(), request.uri().path())
         })
-        .with_state(shared)
+        .with_state(state)
 }
 
-fn route(endpoint: &'static Endpoint) -> MethodRouter<Arc<Shared>> {
+fn route(endpoint: &'static Endpoint) -> MethodRouter<Arc<RouterState>> {
     let filter = match endpoint.method {
         Method::Get => MethodFilter::GET,
         Method::Post => MethodFilter::POST,
@@ -87,66 +87,82 @@ fn route(endpoint: &'static Endpoint) -> MethodRouter<Arc<Shared>> {
     };
     on(
         filter,
-        async move |State(shared): State<Arc<Shared>>, request: Request| {
-            shared.answer(endpoint, request).await.into_response()
+        async move |State(state): State<Arc<RouterState>>, request: Request| {
+            state.handle(endpoint, request).await.into_response()
         },
     )
 }
 
-impl Shared {
-    async fn answer(&self, endpoint: &'static Endpoint, request: Request) -> Answered {
-        if !endpoint.is_early && !self.services.operator.initialized() {
+impl RouterState {
+    async fn handle(&self, endpoint: &'static Endpoint, request: Request) -> HandlerResult {
+        if !endpoint.is_served_at_startup && !self.services.admin.initialized() {
             return Err(ApiError::starting());
         }
         let (parts, body) = request.into_parts();
         let guard = self.services.guard.as_deref();
         let Some(guard) = guard.filter(|_| endpoint.is_protected) else {
             check_origin(endpoint, &parts)?;
-            return self.run_in_time(endpoint, parts, body).await;
+            return self.run_with_timeout(endpoint, parts, body).await;
         };
-        // Before a place is taken, so that wrong passwords keep out neither probes nor the token.
-        let deadline = Deadline::after(self.limits.answer);
-        let admitted = Admitted::check(guard, endpoint, &parts, deadline).await?;
-        let answered = self.run_in_time(endpoint, parts, body).await;
-        admitted.finish(answered.is_err()).await;
-        answered
+        // Before a permit is taken, so that wrong passwords keep out neither probes nor the token.
+        let deadline = Deadline::after(self.limits.request_timeout);
+        let admitted = AuditedRequest::check(guard, endpoint, &parts, deadline).await?;
+        let result = self.run_with_timeout(endpoint, parts, body).await;
+        admitted.finish(result.is_err()).await;
+        result
     }
 
-    async fn run_in_time(&self, endpoint: &'static Endpoint, parts: Parts, body: Body) -> Answered {
+    async fn run_with_timeout(
+        &self,
+        endpoint: &'static Endpoint,
+        parts: Parts,
+        body: Body,
+    ) -> HandlerResult {
         let limits = &self.limits;
-        let (patience, places, concurrent) = match endpoint.run {
-            Run::Now(_) | Run::Soon(_) | Run::Body(_) => {
-                (limits.answer, &self.places, limits.concurrent)
+        let (timeout, permits, concurrent) = match endpoint.handler {
+            Handler::Sync(_) | Handler::Async(_) | Handler::WithBody(_) => {
+                (limits.request_timeout, &self.permits, limits.concurrent)
             }
-            Run::Work(_) => (limits.work, &self.working_places, limits.working),
+            Handler::LongRunning(_) => (
+                limits.operation_timeout,
+                &self.operation_permits,
+                limits.concurrent_operations,
+            ),
         };
-        let Ok(_place) = places.try_acquire() else {
+        let Ok(_permit) = permits.try_acquire() else {
             return Err(ApiError::busy(concurrent));
         };
-        let answered = Deadline::after(patience)
+        let result = Deadline::after(timeout)
             .run(self.run(endpoint, parts, body))
             .await
-            .unwrap_or_else(|_| Err(ApiError::timeout(patience)));
-        if let Err(error) = &answered {
+            .unwrap_or_else(|_| Err(ApiError::timeout(timeout)));
+        if let Err(error) = &result {
             tracing::debug!(
-                method = endpoint.method.word(),
+                method = endpoint.method.as_str(),
                 path = endpoint.path,
-                why = shown(error.message(), OPERATION_BYTES_MAX),
+                why = redacted(error.message(), OPERATION_BYTES_MAX),
                 "REST request failed"
             );
         }
-        answered
+        result
     }
 
-    async fn run(&self, endpoint: &'static Endpoint, mut parts: Parts, body: Body) -> Answered {
+    async fn run(
+        &self,
+        endpoint: &'static Endpoint,
+        mut parts: Parts,
+        body: Body,
+    ) -> HandlerResult {
         if endpoint.method != Method::Get {
             tracing::info!(request = operation(endpoint, &parts.uri), "REST request");
         }
         let arguments = Arguments::of(endpoint, &mut parts).await?;
-        match endpoint.run {
-            Run::Now(run) => run(&self.services, &arguments),
-            Run::Soon(run) | Run::Work(run) => run(&self.services, &arguments).await,
-            Run::Body(run) => run(&self.services, &arguments, &self.read(body).await?),
+        match endpoint.handler {
+            Handler::Sync(run) => run(&self.services, &arguments),
+            Handler::Async(run) | Handler::LongRunning(run) => {
+                run(&self.services, &arguments).await
+            }
+            Handler::WithBody(run) => run(&self.services, &arguments, &self.read(body).await?),
         }
     }
 

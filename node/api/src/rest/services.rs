@@ -6,15 +6,15 @@ use std::sync::Arc;
 use node_env::Injections;
 use tokio::sync::SetOnce;
 
+use crate::admin::{AdminApi, LogLevels};
 use crate::guard::Guard;
-use crate::operator::{LogLevels, Operator};
 use crate::status::Mode;
 
 /// The node, as endpoints reach it.
 #[derive(Clone)]
 pub struct Services {
-    /// The node's administration interface, once it has started. Until then only early endpoints are served.
-    pub operator: Arc<SetOnce<Arc<dyn Operator>>>,
+    /// The node's administration interface, once it has started. Until then only the endpoints marked for startup are served.
+    pub admin: Arc<SetOnce<Arc<dyn AdminApi>>>,
     /// The levels of the node's loggers.
     pub log_levels: Arc<dyn LogLevels>,
     /// Where things can be made to go wrong; `None` where nobody may.
@@ -27,15 +27,13 @@ pub struct Services {
 
 impl Services {
     pub(crate) fn mode(&self) -> Mode {
-        self.operator
-            .get()
-            .map_or(Mode::Starting, |node| node.mode())
+        self.admin.get().map_or(Mode::Starting, |node| node.mode())
     }
 
-    pub(crate) fn operator(&self) -> &Arc<dyn Operator> {
-        let Some(operator) = self.operator.get() else {
-            unreachable!("an endpoint runs before it is served")
+    pub(crate) fn admin(&self) -> &Arc<dyn AdminApi> {
+        let Some(admin) = self.admin.get() else {
+            unreachable!("an endpoint that needs a started node ran during startup")
         };
-        operator
+        admin
     }
 }

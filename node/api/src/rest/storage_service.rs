@@ -8,158 +8,156 @@ use futures_util::future::{BoxFuture, ready};
 use serde::Serialize;
 
 use super::arguments::Arguments;
-use super::endpoint::{Answered, Endpoint, Parameter, Run, done, json};
+use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, done, json};
 use super::gossip::Pair;
 use super::services::Services;
+use crate::admin::{AdminError, Identity, Keyspace, KeyspaceOwner, Placement, TabletMove, Target};
 use crate::error::ApiError;
-use crate::operator::{
-    Identity, Keyspace, KeyspaceOwner, OperatorError, Placement, TabletMove, Target,
-};
 use crate::status::Mode;
 
-const TABLES: Parameter = Parameter::optional("cf", "tables, separated by commas; all if absent");
+const TABLES: Parameter = Parameter::optional("cf", "comma-separated tables; default: all");
 
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/storage_service/release_version",
-        "the version of Cassandra's dialect that drivers are told",
-        Run::Now(|services, _| identity(services, |node| node.release_version)),
-    ).harmless(),
+        "the Cassandra version reported to drivers",
+        Handler::Sync(|services, _| identity(services, |node| node.release_version)),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/scylla_release_version",
-        "the version of this program",
-        Run::Now(|services, _| identity(services, |node| node.program_version)),
-    ).harmless(),
+        "the Messina version",
+        Handler::Sync(|services, _| identity(services, |node| node.program_version)),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/schema_version",
-        "the version of the schema, a UUID",
-        Run::Now(|services, _| identity(services, |node| node.schema_version)),
-    ).harmless(),
+        "the schema version, a UUID",
+        Handler::Sync(|services, _| identity(services, |node| node.schema_version)),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/cluster_name",
-        "the cluster's name",
-        Run::Now(|services, _| identity(services, |node| node.cluster_name)),
-    ).harmless(),
+        "the cluster name",
+        Handler::Sync(|services, _| identity(services, |node| node.cluster_name)),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/partitioner_name",
-        "how keys become tokens",
-        Run::Now(|services, _| identity(services, |node| node.partitioner)),
-    ).harmless(),
+        "the name of the partitioner",
+        Handler::Sync(|services, _| identity(services, |node| node.partitioner)),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/hostid/local",
-        "this node's id",
-        Run::Now(|services, _| identity(services, |node| node.host_id)),
-    ).harmless(),
+        "this node's host ID",
+        Handler::Sync(|services, _| identity(services, |node| node.host_id)),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/host_id",
-        "address and id of every node",
-        Run::Now(host_ids),
-    ).harmless(),
+        "address and host ID of every node",
+        Handler::Sync(host_ids),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/tokens",
-        "this node's tokens, as text",
-        Run::Now(|services, _| identity(services, |node| tokens(&node))),
-    ).harmless(),
+        "this node's tokens, as strings",
+        Handler::Sync(|services, _| identity(services, |node| tokens(&node))),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/tokens/{endpoint}",
-        "the tokens of the node with that address",
-        Run::Now(tokens_of),
-    ).harmless(),
+        "the tokens of the node at that address, which must be this node's",
+        Handler::Sync(tokens_of),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/operation_mode",
         "`STARTING`, `NORMAL`, `DRAINING` or `DRAINED`",
-        Run::Now(|services, _| json(services.mode().word())),
-    ).harmless().early(),
+        Handler::Sync(|services, _| json(services.mode().as_str())),
+    ).unprotected().at_startup(),
     Endpoint::get(
         "/storage_service/is_initialized",
-        "whether the node has booted",
-        Run::Now(|services, _| json(services.mode() != Mode::Starting)),
-    ).harmless().early(),
+        "whether startup has finished",
+        Handler::Sync(|services, _| json(services.mode() != Mode::Starting)),
+    ).unprotected().at_startup(),
     Endpoint::get(
         "/storage_service/is_starting",
-        "whether the node boots",
-        Run::Now(|services, _| json(services.mode() == Mode::Starting)),
-    ).harmless().early(),
+        "whether the node is starting",
+        Handler::Sync(|services, _| json(services.mode() == Mode::Starting)),
+    ).unprotected().at_startup(),
     Endpoint::get(
         "/storage_service/native_transport",
-        "whether the node listens for drivers",
-        Run::Now(|services, _| json(services.operator().native_transport())),
-    ).harmless(),
+        "whether the node accepts CQL connections",
+        Handler::Sync(|services, _| json(services.admin().native_transport())),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/load",
-        "bytes of the engine's files",
-        Run::Now(|services, _| json(services.operator().disk_bytes())),
-    ).harmless(),
+        "size of the data on disk, in bytes",
+        Handler::Sync(|services, _| json(services.admin().disk_bytes())),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/metrics/load",
-        "the same",
-        Run::Now(|services, _| json(services.operator().disk_bytes())),
-    ).harmless(),
+        "size of the data on disk, in bytes",
+        Handler::Sync(|services, _| json(services.admin().disk_bytes())),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/load_map",
-        "address and bytes of the engine's files of every node that is heard",
-        Run::Now(load_map),
-    ).harmless(),
+        "address and data size on disk of every reachable node",
+        Handler::Sync(load_map),
+    ).unprotected(),
     Endpoint::get(
         "/storage_service/keyspaces",
-        "names of keyspaces",
-        Run::Now(keyspaces),
-    ).harmless()
+        "keyspace names",
+        Handler::Sync(keyspaces),
+    ).unprotected()
     .with(&[
         Parameter::optional("type", "`all`, `user` or `non_local_strategy`"),
         Parameter::optional("replication", "`all`, `vnodes` or `tablets`"),
     ]),
     Endpoint::post(
         "/storage_service/flush",
-        "brings the memtables of all tables into the engine",
-        Run::Work(|services, _| work(services, Work::Flush, Ok(Target::Node))),
-    ).harmless(),
+        "flushes the memtables of all tables",
+        Handler::LongRunning(|services, _| work(services, Operation::Flush, Ok(Target::Node))),
+    ).unprotected(),
     Endpoint::post(
         "/storage_service/keyspace_flush/{keyspace}",
-        "brings the memtables of a keyspace into the engine",
-        Run::Work(|services, arguments| work(services, Work::Flush, target(services, arguments))),
-    ).harmless()
+        "flushes the memtables of a keyspace",
+        Handler::LongRunning(|services, arguments| work(services, Operation::Flush, target(services, arguments))),
+    ).unprotected()
     .with(&[TABLES]),
     Endpoint::post(
         "/storage_service/compact",
-        "flushes, then merges all data on disk",
-        Run::Work(|services, _| work(services, Work::Compact, Ok(Target::Node))),
-    ).harmless(),
+        "flushes all tables, then runs a major compaction",
+        Handler::LongRunning(|services, _| work(services, Operation::Compact, Ok(Target::Node))),
+    ).unprotected(),
     Endpoint::post(
         "/storage_service/keyspace_compaction/{keyspace}",
-        "flushes a keyspace, then merges its data on disk",
-        Run::Work(|services, arguments| work(services, Work::Compact, target(services, arguments))),
-    ).harmless()
+        "flushes a keyspace, then runs a major compaction",
+        Handler::LongRunning(|services, arguments| work(services, Operation::Compact, target(services, arguments))),
+    ).unprotected()
     .with(&[TABLES]),
     Endpoint::post(
         "/storage_service/tablets/move",
-        "gives a tablet to another shard of the node, and answers when that serves it",
-        Run::Work(|services, arguments| match tablet_move(services, arguments) {
-            Ok(wanted) => services.operator().move_tablet(wanted).map(finished).boxed(),
+        "moves a tablet to another shard of the same node; returns when that shard serves it",
+        Handler::LongRunning(|services, arguments| match tablet_move(services, arguments) {
+            Ok(wanted) => services.admin().move_tablet(wanted).map(finished).boxed(),
             Err(error) => ready(Err(error)).boxed(),
         }),
     )
     .with(&[
         Parameter::required("ks", "the keyspace"),
         Parameter::required("table", "the table"),
-        Parameter::required("token", "a token that the tablet owns"),
-        Parameter::required("src_host", "the id of the node that has it"),
-        Parameter::required("src_shard", "the shard that has it"),
-        Parameter::required("dst_host", "the id of the node that gets it"),
-        Parameter::required("dst_shard", "the shard that gets it"),
+        Parameter::required("token", "any token of the tablet"),
+        Parameter::required("src_host", "host ID of the source node"),
+        Parameter::required("src_shard", "the source shard"),
+        Parameter::required("dst_host", "host ID of the destination node"),
+        Parameter::required("dst_shard", "the destination shard"),
         Parameter::optional(
             "force",
-            "`true` or `false`: whether data center and rack may change, which they cannot while tablets stay on their node",
+            "`true` or `false`; no effect, because a move within a node cannot change data center or rack",
         ),
     ]),
 ];
 
-fn identity<T: Serialize>(services: &Services, part: fn(Identity) -> T) -> Answered {
-    json(part(services.operator().identity()?))
+fn identity<T: Serialize>(services: &Services, part: fn(Identity) -> T) -> HandlerResult {
+    json(part(services.admin().identity()?))
 }
 
-fn host_ids(services: &Services, _: &Arguments) -> Answered {
-    let endpoints = services.operator().endpoints()?;
+fn host_ids(services: &Services, _: &Arguments) -> HandlerResult {
+    let endpoints = services.admin().endpoints()?;
     let pairs = endpoints.into_iter().map(|endpoint| Pair {
         key: endpoint.address.to_string(),
         value: endpoint.host_id,
@@ -171,20 +169,20 @@ fn tokens(node: &Identity) -> Vec<String> {
     node.tokens.iter().map(i64::to_string).collect()
 }
 
-fn tokens_of(services: &Services, arguments: &Arguments) -> Answered {
-    let asked = arguments.required("endpoint")?;
-    let node = services.operator().identity()?;
-    if node.address.to_string() != asked {
+fn tokens_of(services: &Services, arguments: &Arguments) -> HandlerResult {
+    let address = arguments.required("endpoint")?;
+    let node = services.admin().identity()?;
+    if node.address.to_string() != address {
         return Err(ApiError::bad(format!(
-            "the tokens of `{asked}` are not known here; this node is {}",
+            "only the tokens of this node ({}) are available, not those of `{address}`",
             node.address
         )));
     }
     json(tokens(&node))
 }
 
-fn load_map(services: &Services, _: &Arguments) -> Answered {
-    let nodes = services.operator().endpoints()?.into_iter();
+fn load_map(services: &Services, _: &Arguments) -> HandlerResult {
+    let nodes = services.admin().endpoints()?.into_iter();
     let loads = nodes.filter_map(|node| {
         Some(Pair {
             key: node.address.to_string(),
@@ -194,14 +192,14 @@ fn load_map(services: &Services, _: &Arguments) -> Answered {
     json(loads.collect::<Vec<_>>())
 }
 
-fn keyspaces(services: &Services, arguments: &Arguments) -> Answered {
+fn keyspaces(services: &Services, arguments: &Arguments) -> HandlerResult {
     let kept: fn(&Keyspace) -> bool = match arguments.optional("type").unwrap_or("all") {
         "all" => |_| true,
         "user" => |keyspace| keyspace.owner == KeyspaceOwner::User,
         "non_local_strategy" => |keyspace| keyspace.placement != Placement::Local,
         other => {
             return Err(ApiError::bad(format!(
-                "`type` cannot be `{other}`; write all, user or non_local_strategy"
+                "invalid value `{other}` for `type`; expected all, user or non_local_strategy"
             )));
         }
     };
@@ -211,41 +209,41 @@ fn keyspaces(services: &Services, arguments: &Arguments) -> Answered {
         "tablets" => |keyspace| keyspace.placement == Placement::Tablets,
         other => {
             return Err(ApiError::bad(format!(
-                "`replication` cannot be `{other}`; write all, vnodes or tablets"
+                "invalid value `{other}` for `replication`; expected all, vnodes or tablets"
             )));
         }
     };
-    let keyspaces = services.operator().keyspaces()?.into_iter();
+    let keyspaces = services.admin().keyspaces()?.into_iter();
     let names = keyspaces.filter(|keyspace| kept(keyspace) && placed(keyspace));
     json(names.map(|keyspace| keyspace.name).collect::<Vec<_>>())
 }
 
 /// Work that may take minutes.
 #[derive(Clone, Copy, Debug)]
-enum Work {
+enum Operation {
     Flush,
     Compact,
 }
 
 fn work(
     services: &Services,
-    work: Work,
+    work: Operation,
     target: Result<Target, ApiError>,
-) -> BoxFuture<'static, Answered> {
+) -> BoxFuture<'static, HandlerResult> {
     let target = match target {
         Ok(target) => target,
         Err(error) => return ready(Err(error)).boxed(),
     };
-    tracing::info!(?work, %target, "an operator asks for work");
+    tracing::info!(operation = ?work, %target, "maintenance operation requested");
     let working = match work {
-        Work::Flush => services.operator().flush(target),
-        Work::Compact => services.operator().compact(target),
+        Operation::Flush => services.admin().flush(target),
+        Operation::Compact => services.admin().compact(target),
     };
     working.map(finished).boxed()
 }
 
 /// The answer to work that has nothing to say.
-pub(super) fn finished(result: Result<(), OperatorError>) -> Result<Response, ApiError> {
+pub(super) fn finished(result: Result<(), AdminError>) -> Result<Response, ApiError> {
     result?;
     done()
 }
@@ -290,14 +288,14 @@ fn target(services: &Services, arguments: &Arguments) -> Result<Target, ApiError
 
 /// A keyspace that exists.
 fn keyspace(services: &Services, name: &str) -> Result<Keyspace, ApiError> {
-    let mut keyspaces = services.operator().keyspaces()?;
+    let mut keyspaces = services.admin().keyspaces()?;
     if let Some(found) = keyspaces.iter().position(|keyspace| keyspace.name == name) {
         return Ok(keyspaces.swap_remove(found));
     }
     let names = keyspaces.iter().map(|keyspace| keyspace.name.as_str());
     Err(ApiError::bad(format!(
-        "there is no keyspace `{name}`{}",
-        question(did_you_mean(name, names))
+        "keyspace `{name}` does not exist{}",
+        suggestion(did_you_mean(name, names))
     )))
 }
 
@@ -308,12 +306,12 @@ fn table(keyspace: &Keyspace, name: &str) -> Result<String, ApiError> {
         return Ok(name.to_owned());
     }
     Err(ApiError::bad(format!(
-        "there is no table `{name}` in keyspace `{}`{}",
+        "table `{name}` does not exist in keyspace `{}`{}",
         keyspace.name,
-        question(did_you_mean(name, tables))
+        suggestion(did_you_mean(name, tables))
     )))
 }
 
-fn question(near: Option<&str>) -> String {
+fn suggestion(near: Option<&str>) -> String {
     near.map_or_else(String::new, |near| format!("; did you mean `{near}`?"))
 }

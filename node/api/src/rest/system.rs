@@ -4,51 +4,51 @@ use cql_suggest::did_you_mean;
 use futures_util::FutureExt as _;
 
 use super::arguments::Arguments;
-use super::endpoint::{Answered, Endpoint, Parameter, Run, done, json};
+use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, done, json};
 use super::services::Services;
 use super::storage_service::finished;
+use crate::admin::{LogLevel, Loggers};
 use crate::error::ApiError;
-use crate::operator::{LogLevel, Loggers};
 
 const LEVEL: Parameter = Parameter::required("level", "error, warn, info, debug or trace");
 
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::post(
         "/messina/clock",
-        "says that the wall clock is right after a jump: expiry, purges and write times follow it at once",
-        Run::Soon(|services, _| services.operator().trust_clock().map(finished).boxed()),
+        "confirms the wall clock after a jump: TTL expiry, tombstone purging and write timestamps follow it immediately",
+        Handler::Async(|services, _| services.admin().confirm_clock().map(finished).boxed()),
     ),
     Endpoint::get(
         "/system/uptime_ms",
         "milliseconds since the process started",
-        Run::Now(|services, _| json(milliseconds(services))),
+        Handler::Sync(|services, _| json(milliseconds(services))),
     )
-    .harmless(),
+    .unprotected(),
     Endpoint::get(
         "/system/logger",
-        "names of loggers",
-        Run::Now(|services, _| json(names(services))),
+        "logger names",
+        Handler::Sync(|services, _| json(names(services))),
     )
-    .harmless()
-    .early(),
+    .unprotected()
+    .at_startup(),
     Endpoint::post(
         "/system/logger",
-        "changes the level of all loggers",
-        Run::Now(|services, arguments| set(services, arguments, Loggers::All)),
+        "sets the level of all loggers",
+        Handler::Sync(|services, arguments| set(services, arguments, Loggers::All)),
     )
-    .early()
+    .at_startup()
     .with(&[LEVEL]),
     Endpoint::get(
         "/system/logger/{name}",
         "the level of a logger",
-        Run::Now(level),
+        Handler::Sync(level),
     )
-    .harmless()
-    .early(),
+    .unprotected()
+    .at_startup(),
     Endpoint::post(
         "/system/logger/{name}",
-        "changes the level of a logger, until the node stops",
-        Run::Now(|services, arguments| {
+        "sets the level of a logger until the next restart",
+        Handler::Sync(|services, arguments| {
             set(
                 services,
                 arguments,
@@ -56,20 +56,20 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
             )
         }),
     )
-    .early()
+    .at_startup()
     .with(&[LEVEL]),
 ];
 
 /// Since the node has started; it does not run for 584 million years.
 fn milliseconds(services: &Services) -> u64 {
-    u64::try_from(services.operator().uptime().as_millis()).unwrap_or(u64::MAX)
+    u64::try_from(services.admin().uptime().as_millis()).unwrap_or(u64::MAX)
 }
 
 fn names(services: &Services) -> Vec<String> {
     services.log_levels.levels().into_keys().collect()
 }
 
-fn level(services: &Services, arguments: &Arguments) -> Answered {
+fn level(services: &Services, arguments: &Arguments) -> HandlerResult {
     let name = arguments.required("name")?;
     match services.log_levels.levels().get(name) {
         Some(level) => json(level),
@@ -77,7 +77,7 @@ fn level(services: &Services, arguments: &Arguments) -> Answered {
     }
 }
 
-fn set(services: &Services, arguments: &Arguments, which: Loggers<'_>) -> Answered {
+fn set(services: &Services, arguments: &Arguments, which: Loggers<'_>) -> HandlerResult {
     let level: LogLevel = arguments
         .required("level")?
         .parse()
@@ -92,9 +92,9 @@ fn set(services: &Services, arguments: &Arguments, which: Loggers<'_>) -> Answer
 fn unknown(services: &Services, name: &str) -> ApiError {
     let names = names(services);
     let near = did_you_mean(name, names.iter().map(String::as_str));
-    let cure = near.map_or_else(
+    let hint = near.map_or_else(
         || "GET /system/logger lists them".to_owned(),
         |near| format!("did you mean `{near}`?"),
     );
-    ApiError::bad(format!("there is no logger `{name}`; {cure}"))
+    ApiError::bad(format!("unknown logger `{name}`; {hint}"))
 }

@@ -6,7 +6,7 @@ use node_env::Sampling;
 use serde::Serialize;
 
 use super::arguments::Arguments;
-use super::endpoint::{Answered, Endpoint, Parameter, Run, json};
+use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, json};
 use super::services::Services;
 use super::storage_service::finished;
 use crate::error::ApiError;
@@ -14,32 +14,32 @@ use crate::error::ApiError;
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/storage_service/trace_probability",
-        "the share of requests that this node traces",
-        Run::Now(|services, _| json(services.operator().sampling().load().probability)),
+        "the fraction of requests that this node traces",
+        Handler::Sync(|services, _| json(services.admin().sampling().load().probability)),
     )
-    .harmless(),
+    .unprotected(),
     Endpoint::post(
         "/storage_service/trace_probability",
-        "traces a share of the requests, until the node stops",
-        Run::Now(set_probability),
+        "sets the fraction of requests to trace, until the next restart",
+        Handler::Sync(set_probability),
     )
     .with(&[Parameter::required("probability", "from 0 to 1")]),
     Endpoint::get(
         "/storage_service/slow_query",
-        "the settings of the log of slow queries",
-        Run::Now(slow_queries),
+        "the slow query log settings",
+        Handler::Sync(slow_queries),
     )
-    .harmless(),
+    .unprotected(),
     Endpoint::post(
         "/storage_service/slow_query",
-        "changes them, until the node stops; those that are absent stay",
-        Run::Now(set_slow_queries),
+        "changes the slow query log settings until the next restart; omitted parameters are unchanged",
+        Handler::Sync(set_slow_queries),
     )
     .with(&[
         Parameter::optional("enable", "true or false"),
-        Parameter::optional("threshold", "microseconds from which on a request is slow"),
-        Parameter::optional("ttl", "seconds for which it is kept"),
-        Parameter::optional("fast", "true leaves its steps and tables out"),
+        Parameter::optional("threshold", "minimum latency of a slow query, in microseconds"),
+        Parameter::optional("ttl", "TTL of the log entries, in seconds"),
+        Parameter::optional("fast", "`true` omits trace events and table names"),
     ]),
 ];
 
@@ -51,14 +51,14 @@ struct SlowQueries {
     fast: bool,
 }
 
-fn set_probability(services: &Services, arguments: &Arguments) -> Answered {
+fn set_probability(services: &Services, arguments: &Arguments) -> HandlerResult {
     let probability = arguments.required_as("probability")?;
     if !(0.0..=1.0).contains(&probability) {
         return Err(ApiError::bad(format!(
-            "a probability is from 0 to 1, unlike {probability}"
+            "the probability must be from 0 to 1, not {probability}"
         )));
     }
-    let sampling = services.operator().sampling();
+    let sampling = services.admin().sampling();
     sampling.publish(Sampling {
         probability,
         ..*sampling.load()
@@ -66,8 +66,8 @@ fn set_probability(services: &Services, arguments: &Arguments) -> Answered {
     finished(Ok(()))
 }
 
-fn slow_queries(services: &Services, _: &Arguments) -> Answered {
-    let now = services.operator().sampling().load();
+fn slow_queries(services: &Services, _: &Arguments) -> HandlerResult {
+    let now = services.admin().sampling().load();
     json(SlowQueries {
         enable: now.logs_slow,
         ttl: now.ttl,
@@ -76,9 +76,9 @@ fn slow_queries(services: &Services, _: &Arguments) -> Answered {
     })
 }
 
-fn set_slow_queries(services: &Services, arguments: &Arguments) -> Answered {
+fn set_slow_queries(services: &Services, arguments: &Arguments) -> HandlerResult {
     const TTL_MAX: u32 = 365 * 86_400;
-    let sampling = services.operator().sampling();
+    let sampling = services.admin().sampling();
     let old = *sampling.load();
     let threshold = match arguments.optional("threshold") {
         Some(_) => Duration::from_micros(arguments.required_as("threshold")?),
@@ -87,7 +87,7 @@ fn set_slow_queries(services: &Services, arguments: &Arguments) -> Answered {
     let ttl = arguments.parsed("ttl", old.ttl)?;
     if !(1..=TTL_MAX).contains(&ttl) {
         return Err(ApiError::bad(format!(
-            "the ttl is from 1 to {TTL_MAX} seconds"
+            "the ttl must be from 1 to {TTL_MAX} seconds"
         )));
     }
     sampling.publish(Sampling {

@@ -10,43 +10,43 @@ use node_env::simulation::run;
 use rstest::rstest;
 use tokio::time::Instant;
 
-use crate::fake::{FakeNode, Mood, services};
-use crate::scripts::{ask, request};
+use crate::fake::{Behavior, FakeNode, services};
+use crate::scripts::{request, send};
 
 const LIMITS: Limits = Limits {
-    answer: Duration::from_secs(10),
-    work: Duration::from_secs(600),
+    request_timeout: Duration::from_secs(10),
+    operation_timeout: Duration::from_secs(600),
     concurrent: 2,
-    working: 1,
+    concurrent_operations: 1,
     body_bytes: 64 << 10,
 };
 
-fn rest(mood: Mood) -> Router {
-    router(services(FakeNode::new(mood)), LIMITS)
+fn rest(behavior: Behavior) -> Router {
+    router(services(FakeNode::new(behavior)), LIMITS)
 }
 
-fn metrics(mood: Mood) -> Router {
-    metrics_router(services(FakeNode::new(mood)).operator, LIMITS)
+fn metrics(behavior: Behavior) -> Router {
+    metrics_router(services(FakeNode::new(behavior)).admin, LIMITS)
 }
 
 #[rstest]
-#[case::asking(rest(Mood::Hangs), "GET", "/messina/status", LIMITS.answer)]
-#[case::page(rest(Mood::Hangs), "GET", "/", LIMITS.answer)]
-#[case::work(rest(Mood::Hangs), "POST", "/storage_service/flush", LIMITS.work)]
-#[case::scrape(metrics(Mood::Hangs), "GET", "/metrics", LIMITS.answer)]
+#[case::asking(rest(Behavior::Hangs), "GET", "/messina/status", LIMITS.request_timeout)]
+#[case::page(rest(Behavior::Hangs), "GET", "/", LIMITS.request_timeout)]
+#[case::work(rest(Behavior::Hangs), "POST", "/storage_service/flush", LIMITS.operation_timeout)]
+#[case::scrape(metrics(Behavior::Hangs), "GET", "/metrics", LIMITS.request_timeout)]
 fn a_request_ends_in_time(
     #[case] router: Router,
     #[case] method: &str,
     #[case] path: &str,
-    #[case] patience: Duration,
+    #[case] timeout: Duration,
 ) {
     run(async {
         let start = Instant::now();
-        let answer = ask(&router, request(method, path, Body::empty())).await;
-        assert_eq!(start.elapsed(), patience);
+        let answer = send(&router, request(method, path, Body::empty())).await;
+        assert_eq!(start.elapsed(), timeout);
         let message = format!(
-            "not done after {} s; what was begun goes on",
-            patience.as_secs()
+            "timed out after {} s; the operation continues in the background",
+            timeout.as_secs()
         );
         assert_eq!(
             answer,
@@ -59,10 +59,10 @@ fn a_request_ends_in_time(
 #[test]
 fn places_are_bounded() {
     run(async {
-        let router = rest(Mood::Hangs);
-        let get = |path: &str| ask(&router, request("GET", path, Body::empty()));
+        let router = rest(Behavior::Hangs);
+        let get = |path: &str| send(&router, request("GET", path, Body::empty()));
         let post = || {
-            ask(
+            send(
                 &router,
                 request("POST", "/storage_service/flush", Body::empty()),
             )
@@ -91,8 +91,8 @@ fn places_are_bounded() {
 fn bodies_are_bounded(#[case] bytes: usize, #[case] status: &str) {
     run(async {
         let path = "/v2/error_injection/injection/log_before_sync";
-        let answer = ask(
-            &rest(Mood::Serves),
+        let answer = send(
+            &rest(Behavior::Serves),
             request("POST", path, vec![b' '; bytes]),
         )
         .await;
@@ -108,7 +108,7 @@ fn pages_of_the_web_change_nothing(#[case] method: &str, #[case] path: &str, #[c
         let mut request = request(method, path, Body::empty());
         let origin = HeaderValue::from_static("http://example.com");
         request.headers_mut().insert("Origin", origin);
-        let answer = ask(&rest(Mood::Serves), request).await;
+        let answer = send(&rest(Behavior::Serves), request).await;
         assert_eq!(&answer[..3], status);
     });
 }
@@ -116,14 +116,14 @@ fn pages_of_the_web_change_nothing(#[case] method: &str, #[case] path: &str, #[c
 #[test]
 fn a_node_can_refuse_injected_errors() {
     run(async {
-        let mut services = services(FakeNode::new(Mood::Serves));
+        let mut services = services(FakeNode::new(Behavior::Serves));
         services.injections = None;
         let router = router(services, LIMITS);
         let path = "/v2/error_injection/injection";
-        let answer = ask(&router, request("GET", path, Body::empty())).await;
+        let answer = send(&router, request("GET", path, Body::empty())).await;
         assert_eq!(
             answer,
-            "404 {\"message\":\"this node does not take injected errors\",\"code\":404}"
+            "404 {\"message\":\"error injection is not available on this node\",\"code\":404}"
         );
     });
 }
@@ -131,15 +131,15 @@ fn a_node_can_refuse_injected_errors() {
 #[test]
 fn points_can_be_set_before_the_node_has_started() {
     run(async {
-        let mut starting = services(FakeNode::new(Mood::Hangs));
-        starting.operator = Default::default();
+        let mut starting = services(FakeNode::new(Behavior::Hangs));
+        starting.admin = Default::default();
         let router = router(starting, LIMITS);
         for (method, path, status) in [
             ("POST", "/v2/error_injection/injection/not_known_yet", "200"),
             ("GET", "/system/logger", "200"),
             ("GET", "/", "503"),
         ] {
-            let answer = ask(&router, request(method, path, Body::empty())).await;
+            let answer = send(&router, request(method, path, Body::empty())).await;
             assert!(answer.starts_with(status), "{path}: {answer}");
         }
     });
@@ -148,8 +148,8 @@ fn points_can_be_set_before_the_node_has_started() {
 #[test]
 fn a_node_that_starts_says_so() {
     run(async {
-        let mut starting = services(FakeNode::new(Mood::Hangs));
-        starting.operator = Default::default();
+        let mut starting = services(FakeNode::new(Behavior::Hangs));
+        starting.admin = Default::default();
         let metrics = metrics_router(Default::default(), LIMITS);
         let rest = router(starting, LIMITS);
         let not_yet = r#"503 {"status":"starting","ready":false"#;
@@ -163,7 +163,7 @@ fn a_node_that_starts_says_so() {
             (&metrics, "/ready", not_yet),
             (&metrics, "/metrics", "\nscylla_node_operation_mode 1\n"),
         ] {
-            let answer = ask(router, request("GET", path, Body::empty())).await;
+            let answer = send(router, request("GET", path, Body::empty())).await;
             assert!(answer.contains(expected), "{path}: {answer}");
         }
     });

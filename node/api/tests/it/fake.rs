@@ -9,8 +9,8 @@ use cql_types::{HostId, Token, WriteTime};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, pending, ready};
 use node_api::{
-    AgreedLogTask, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel, LogLevels,
-    Loggers, Mode, NodeStatus, Operator, OperatorError, OptionKind, OptionRow, Placement, Services,
+    AdminApi, AdminError, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel,
+    LogLevels, Loggers, Mode, NodeStatus, OptionKind, OptionRow, Placement, RaftAdminOp, Services,
     ShardStatus, Tablet, TabletMove, Target, UnknownLogger,
 };
 use node_env::injection::InjectionPoint;
@@ -19,7 +19,7 @@ use node_env::{Injections, Published, Sampling, metrics};
 
 /// How the fake node behaves.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Mood {
+pub(crate) enum Behavior {
     /// It answers.
     Serves,
     /// It boots.
@@ -32,46 +32,46 @@ pub(crate) enum Mood {
 
 /// A node made of constants.
 pub(crate) struct FakeNode {
-    pub(crate) mood: Mood,
+    pub(crate) behavior: Behavior,
     sampling: Published<Sampling>,
     /// Work that it was asked for, in order.
-    pub(crate) asked: Mutex<Vec<String>>,
+    pub(crate) operations: Mutex<Vec<String>>,
 }
 
 impl FakeNode {
-    pub(crate) fn new(mood: Mood) -> Arc<Self> {
-        let asked = Mutex::default();
+    pub(crate) fn new(behavior: Behavior) -> Arc<Self> {
+        let operations = Mutex::default();
         Arc::new(Self {
-            mood,
-            asked,
+            behavior,
+            operations,
             sampling: Published::new(Sampling::default()),
         })
     }
 
-    fn known<T>(&self, value: T) -> Result<T, OperatorError> {
-        match self.mood {
-            Mood::Boots => Err(OperatorError::Starting),
-            Mood::Serves | Mood::Hangs | Mood::Fails => Ok(value),
+    fn known<T>(&self, value: T) -> Result<T, AdminError> {
+        match self.behavior {
+            Behavior::Boots => Err(AdminError::Starting),
+            Behavior::Serves | Behavior::Hangs | Behavior::Fails => Ok(value),
         }
     }
 
-    fn work(&self, asked: String) -> BoxFuture<'static, Result<(), OperatorError>> {
-        self.asked.lock().unwrap().push(asked);
+    fn work(&self, operations: String) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.operations.lock().unwrap().push(operations);
         let why = "no space left on the device; free some".to_owned();
-        match self.mood {
-            Mood::Serves => ready(Ok(())).boxed(),
-            Mood::Boots => ready(Err(OperatorError::Starting)).boxed(),
-            Mood::Hangs => pending().boxed(),
-            Mood::Fails => ready(Err(OperatorError::Failed { why })).boxed(),
+        match self.behavior {
+            Behavior::Serves => ready(Ok(())).boxed(),
+            Behavior::Boots => ready(Err(AdminError::Starting)).boxed(),
+            Behavior::Hangs => pending().boxed(),
+            Behavior::Fails => ready(Err(AdminError::Failed { why })).boxed(),
         }
     }
 }
 
-impl Operator for FakeNode {
+impl AdminApi for FakeNode {
     fn mode(&self) -> Mode {
-        match self.mood {
-            Mood::Boots => Mode::Starting,
-            Mood::Serves | Mood::Hangs | Mood::Fails => Mode::Normal,
+        match self.behavior {
+            Behavior::Boots => Mode::Starting,
+            Behavior::Serves | Behavior::Hangs | Behavior::Fails => Mode::Normal,
         }
     }
 
@@ -80,14 +80,14 @@ impl Operator for FakeNode {
     }
 
     fn native_transport(&self) -> bool {
-        self.mood != Mood::Boots
+        self.behavior != Behavior::Boots
     }
 
     fn disk_bytes(&self) -> u64 {
         5 << 30
     }
 
-    fn identity(&self) -> Result<Identity, OperatorError> {
+    fn identity(&self) -> Result<Identity, AdminError> {
         let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
         self.known(Identity {
             host_id: "11111111-2222-4333-8444-555555555555".to_owned(),
@@ -104,7 +104,7 @@ impl Operator for FakeNode {
         })
     }
 
-    fn endpoints(&self) -> Result<Vec<Endpoint>, OperatorError> {
+    fn endpoints(&self) -> Result<Vec<Endpoint>, AdminError> {
         let endpoint = |last, liveness, host_id: &str| Endpoint {
             address: IpAddr::V4(Ipv4Addr::new(127, 0, 0, last)),
             host_id: host_id.to_owned(),
@@ -126,7 +126,7 @@ impl Operator for FakeNode {
         ])
     }
 
-    fn keyspaces(&self) -> Result<Vec<Keyspace>, OperatorError> {
+    fn keyspaces(&self) -> Result<Vec<Keyspace>, AdminError> {
         let keyspace = |name: &str, owner, placement, tables: &[&str]| Keyspace {
             name: name.to_owned(),
             owner,
@@ -142,9 +142,9 @@ impl Operator for FakeNode {
     }
 
     /// The first node has all tokens, the second the positive ones.
-    fn tablets(&self, keyspace: &str, _: &str) -> Result<Vec<Tablet>, OperatorError> {
+    fn tablets(&self, keyspace: &str, _: &str) -> Result<Vec<Tablet>, AdminError> {
         if keyspace != "shop" {
-            return Err(OperatorError::UnknownKeyspace(keyspace.to_owned()));
+            return Err(AdminError::UnknownKeyspace(keyspace.to_owned()));
         }
         let nodes = self.endpoints()?;
         let hosts = nodes
@@ -157,8 +157,8 @@ impl Operator for FakeNode {
         Ok(vec![tablet(Token(0), 1), tablet(Token::MAX, 2)])
     }
 
-    fn token(&self, _: &str, _: &str, key: &str) -> Result<Token, OperatorError> {
-        key.parse().map(Token).map_err(|_| OperatorError::Refused {
+    fn token(&self, _: &str, _: &str, key: &str) -> Result<Token, AdminError> {
+        key.parse().map(Token).map_err(|_| AdminError::Rejected {
             why: format!("`{key}` is no number"),
         })
     }
@@ -197,25 +197,28 @@ impl Operator for FakeNode {
         ]
     }
 
-    fn set_option(&self, name: &str, value: &str) -> Result<(), OperatorError> {
+    fn set_option(&self, name: &str, value: &str) -> Result<(), AdminError> {
         match name {
-            "smp" => Err(OperatorError::Refused {
-                why: "it counts only at the start of a node".to_owned(),
+            "smp" => Err(AdminError::Rejected {
+                why: "cannot be changed on a running node".to_owned(),
             }),
             _ => {
-                self.asked.lock().unwrap().push(format!("{name}={value}"));
+                self.operations
+                    .lock()
+                    .unwrap()
+                    .push(format!("{name}={value}"));
                 Ok(())
             }
         }
     }
 
     fn disconnect(&self, address: IpAddr) {
-        let asked = format!("disconnect {address}");
-        self.asked.lock().unwrap().push(asked);
+        let operations = format!("disconnect {address}");
+        self.operations.lock().unwrap().push(operations);
     }
 
-    fn trust_clock(&self) -> BoxFuture<'static, Result<(), OperatorError>> {
-        self.asked
+    fn confirm_clock(&self) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.operations
             .lock()
             .unwrap()
             .push("trust the clock".to_owned());
@@ -223,10 +226,10 @@ impl Operator for FakeNode {
     }
 
     fn status(&self) -> BoxFuture<'static, NodeStatus> {
-        match self.mood {
-            Mood::Hangs => pending().boxed(),
-            Mood::Fails => ready(broken_status()).boxed(),
-            Mood::Serves | Mood::Boots => {
+        match self.behavior {
+            Behavior::Hangs => pending().boxed(),
+            Behavior::Fails => ready(broken_status()).boxed(),
+            Behavior::Serves | Behavior::Boots => {
                 let mode = self.mode();
                 ready(NodeStatus {
                     mode,
@@ -238,15 +241,15 @@ impl Operator for FakeNode {
         }
     }
 
-    fn flush(&self, target: Target) -> BoxFuture<'static, Result<(), OperatorError>> {
+    fn flush(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>> {
         self.work(format!("flush {target}"))
     }
 
-    fn compact(&self, target: Target) -> BoxFuture<'static, Result<(), OperatorError>> {
+    fn compact(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>> {
         self.work(format!("compact {target}"))
     }
 
-    fn move_tablet(&self, wanted: TabletMove) -> BoxFuture<'static, Result<(), OperatorError>> {
+    fn move_tablet(&self, wanted: TabletMove) -> BoxFuture<'static, Result<(), AdminError>> {
         self.work(wanted.to_string())
     }
 
@@ -258,11 +261,11 @@ impl Operator for FakeNode {
         HostId::default()
     }
 
-    fn agreed_log(
+    fn raft_admin(
         &self,
-        task: AgreedLogTask,
+        task: RaftAdminOp,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<(), OperatorError>> {
+    ) -> BoxFuture<'static, Result<(), AdminError>> {
         self.work(format!("{task:?} within {timeout:?}"))
     }
 
@@ -305,15 +308,15 @@ pub(crate) fn status() -> NodeStatus {
         mode: Mode::Normal,
         is_impaired: false,
         ready: true,
-        troubles: Vec::new(),
+        problems: Vec::new(),
         metrics,
         shards: vec![shard(0), shard(1)],
     }
 }
 
-/// The same with two troubles.
+/// The same with two problems.
 fn broken_status() -> NodeStatus {
-    let troubles = [
+    let problems = [
         "The engine cannot write: no space left on the device",
         "Shard 1 takes no writes until a restart: sync: I/O error",
     ];
@@ -325,7 +328,7 @@ fn broken_status() -> NodeStatus {
         }],
         is_impaired: true,
         ready: false,
-        troubles: troubles.map(str::to_owned).to_vec(),
+        problems: problems.map(str::to_owned).to_vec(),
         ..status()
     }
 }
@@ -400,7 +403,7 @@ pub(crate) fn services(node: Arc<FakeNode>) -> Services {
         InjectionPoint::new("log_before_sync", "before frames of the log are synced"),
     ]);
     Services {
-        operator: Arc::new(tokio::sync::SetOnce::from(node as Arc<dyn Operator>)),
+        admin: Arc::new(tokio::sync::SetOnce::from(node as Arc<dyn AdminApi>)),
         log_levels: FakeLoggers::new(),
         injections: Some(injections),
         guard: None,

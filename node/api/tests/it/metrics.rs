@@ -8,8 +8,8 @@ use node_api::{Limits, MetricsFormat, NodeStatus, metrics_router, metrics_text};
 use node_env::simulation::run;
 use tower::ServiceExt;
 
-use crate::fake::{FakeNode, Mood, services, status};
-use crate::scripts::{ask, check, request};
+use crate::fake::{Behavior, FakeNode, services, status};
+use crate::scripts::{check, request, send};
 
 /// Samples by name and labels, after checking what the format wants.
 fn parse(text: &str) -> BTreeMap<String, f64> {
@@ -82,7 +82,7 @@ fn what_is_unknown_is_absent() {
 fn metrics_are_served_with_their_type() {
     run(async {
         let router = metrics_router(
-            services(FakeNode::new(Mood::Boots)).operator,
+            services(FakeNode::new(Behavior::Boots)).admin,
             Limits::default(),
         );
         let scrape = |accept: &str| {
@@ -102,14 +102,14 @@ fn metrics_are_served_with_their_type() {
             let page = router.clone().oneshot(scrape(accept)).await.unwrap();
             assert_eq!(page.headers()["content-type"], kind);
         }
-        let index = ask(&router, request("GET", "/", Body::empty())).await;
+        let index = send(&router, request("GET", "/", Body::empty())).await;
         assert!(index.starts_with("200 <!doctype html>"));
-        let elsewhere = ask(&router, request("GET", "/metric", Body::empty())).await;
+        let elsewhere = send(&router, request("GET", "/metric", Body::empty())).await;
         assert_eq!(
             elsewhere,
             "404 {\"message\":\"metrics are at /metrics\",\"code\":404}"
         );
-        let text = ask(&router, scrape("application/openmetrics-text")).await;
+        let text = send(&router, scrape("application/openmetrics-text")).await;
         let text = format!("{}\n", text.strip_prefix("200 ").unwrap());
         assert_eq!(parse(&text)["messina_uptime_seconds"], 90_061.007);
     });

@@ -8,7 +8,7 @@ use axum::body::{Body, to_bytes};
 use axum::http::Request;
 use futures_util::FutureExt as _;
 use futures_util::future::{BoxFuture, ready};
-use node_api::{AuditEntry, Credentials, Guard, Limits, Refusal, nodetool, router, serve};
+use node_api::{AuditEntry, AuthError, Credentials, Guard, Limits, nodetool, router, serve};
 use node_env::simulation::run;
 use node_env::spawn::local_runtime;
 use serde::Deserialize;
@@ -16,8 +16,8 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
-use crate::fake::{FakeNode, Mood, services};
-use crate::scripts::{ask, request};
+use crate::fake::{Behavior, FakeNode, services};
+use crate::scripts::{request, send};
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
@@ -45,7 +45,7 @@ struct FakeGuard {
 }
 
 impl Guard for FakeGuard {
-    fn authorize(&self, credentials: Option<Credentials>) -> BoxFuture<'_, Result<(), Refusal>> {
+    fn authorize(&self, credentials: Option<Credentials>) -> BoxFuture<'_, Result<(), AuthError>> {
         let verdict = match credentials {
             Some(Credentials::Token(token)) if token == TOKEN => Ok(()),
             Some(Credentials::Password { role, password })
@@ -53,7 +53,7 @@ impl Guard for FakeGuard {
             {
                 Ok(())
             }
-            _ => Err(Refusal::Unauthenticated("who?".to_owned())),
+            _ => Err(AuthError::Unauthenticated("who?".to_owned())),
         };
         ready(verdict).boxed()
     }
@@ -61,7 +61,7 @@ impl Guard for FakeGuard {
     fn audit(&self, entry: AuditEntry) -> BoxFuture<'_, bool> {
         let user = entry.username.as_deref().unwrap_or("nobody");
         let line = format!("{user} {} {}", entry.operation, entry.is_error);
-        self.node.asked.lock().unwrap().push(line);
+        self.node.operations.lock().unwrap().push(line);
         *self.last.lock().unwrap() = Some(entry);
         ready(true).boxed()
     }
@@ -69,12 +69,12 @@ impl Guard for FakeGuard {
 
 impl FakeGuard {
     fn take(&self) -> Vec<String> {
-        std::mem::take(&mut self.node.asked.lock().unwrap())
+        std::mem::take(&mut self.node.operations.lock().unwrap())
     }
 }
 
 fn guarded(has_started: bool) -> (Router, Arc<FakeGuard>) {
-    let node = FakeNode::new(Mood::Serves);
+    let node = FakeNode::new(Behavior::Serves);
     let mut services = services(Arc::clone(&node));
     let guard = Arc::new(FakeGuard {
         node,
@@ -82,7 +82,7 @@ fn guarded(has_started: bool) -> (Router, Arc<FakeGuard>) {
     });
     services.guard = Some(Arc::<FakeGuard>::clone(&guard));
     if !has_started {
-        services.operator = Default::default();
+        services.admin = Default::default();
     }
     (router(services, Limits::default()), guard)
 }
@@ -133,7 +133,7 @@ fn every_endpoint_is_protected_or_known_to_be_harmless() {
                 .flat_map(|method| [(method, ""), (method, "/")])
             {
                 let path = format!("{path}{end}");
-                let answer = ask(&router, request(method, &path, Body::empty())).await;
+                let answer = send(&router, request(method, &path, Body::empty())).await;
                 assert_eq!(
                     answer.starts_with("401"),
                     protected,
@@ -144,13 +144,13 @@ fn every_endpoint_is_protected_or_known_to_be_harmless() {
                     .into_iter()
                     .filter(|line| line.starts_with("nobody"));
                 assert_eq!(records.count(), usize::from(protected), "{method} {path}");
-                let early = ask(&starting, request(method, &path, Body::empty())).await;
+                let early = send(&starting, request(method, &path, Body::empty())).await;
                 assert!(
                     !protected || early.starts_with("401") || early.starts_with("503"),
                     "{path}: {early}"
                 );
             }
-            let answer = ask(&router, with_token(&method, &path)).await;
+            let answer = send(&router, with_token(&method, &path)).await;
             assert!(!answer.starts_with("401"), "{method} {path}: {answer}");
             assert_eq!(
                 guard.take().concat().contains("<token>"),
@@ -158,7 +158,7 @@ fn every_endpoint_is_protected_or_known_to_be_harmless() {
                 "{method} {path}"
             );
             // No handler that is served early may need the node.
-            ask(&starting, with_token(&method, &path)).await;
+            send(&starting, with_token(&method, &path)).await;
         }
     });
 }
@@ -167,7 +167,7 @@ fn every_endpoint_is_protected_or_known_to_be_harmless() {
 fn a_request_is_recorded_before_its_effect_and_without_secrets() {
     run(async {
         let (router, guard) = guarded(true);
-        ask(&router, with_token("POST", "/v2/config/api_port?value=1")).await;
+        send(&router, with_token("POST", "/v2/config/api_port?value=1")).await;
         assert_eq!(
             guard.take(),
             [
@@ -189,7 +189,7 @@ fn a_request_is_recorded_before_its_effect_and_without_secrets() {
                 "/storage_service/tablets/move?token=***",
             ),
         ] {
-            ask(&router, with_token("POST", path)).await;
+            send(&router, with_token("POST", path)).await;
             assert_eq!(
                 guard.take(),
                 [false, true].map(|failed| format!("<token> POST {shown} {failed}"))
@@ -199,7 +199,7 @@ fn a_request_is_recorded_before_its_effect_and_without_secrets() {
         of_a_page
             .headers_mut()
             .insert("origin", "http://example.com".parse().unwrap());
-        assert!(ask(&router, of_a_page).await.starts_with("403"));
+        assert!(send(&router, of_a_page).await.starts_with("403"));
         assert_eq!(guard.take(), ["<token> POST /messina/clock true"]);
         let refused = router
             .oneshot(request("POST", "/messina/clock", Body::empty()))
@@ -233,8 +233,11 @@ fn nodetool_sends_a_password_or_the_token() {
                 ("-h 127.0.0.1", "--token-file"),
                 ("-u admin -pw wrong", "who?"),
                 ("-u admin", "either -pw or -pwf"),
-                ("-u ann -pwf passwords", "no line with `ann`"),
-                ("--token-file passwords", "holds no token"),
+                (
+                    "-u ann -pwf passwords",
+                    "no line of the form `ann <password>`",
+                ),
+                ("--token-file passwords", "does not contain a token"),
                 ("--token-file absent", "cannot read absent"),
             ] {
                 for line in [

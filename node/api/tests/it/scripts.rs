@@ -1,7 +1,7 @@
 //! Runs `testscripts/*.txt`: requests, and word for word what is answered.
 //!
 //! `> GET /path` or `> POST /path BODY` is a request. Its answer is status and body, then `~` lines with the work that the
-//! node was asked for. `> restart boots` and the like begin a new node in that mood.
+//! node was asked for. `> restart boots` and the like begin a new node with that behavior.
 
 use std::error::Error;
 use std::fmt::Write as _;
@@ -22,10 +22,10 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
-use crate::fake::{FakeNode, Mood, services};
+use crate::fake::{Behavior, FakeNode, services};
 
 /// Sends a request and gives the answer as text: status, then body.
-pub(crate) async fn ask(router: &Router, request: Request<Body>) -> String {
+pub(crate) async fn send(router: &Router, request: Request<Body>) -> String {
     let response = router.clone().oneshot(request).await.unwrap();
     let status = response.status().as_u16();
     let body = to_bytes(response.into_body(), 1 << 20).await.unwrap();
@@ -38,27 +38,27 @@ pub(crate) fn request(method: &str, path: &str, body: impl Into<Body>) -> Reques
     request.body(body.into()).unwrap()
 }
 
-struct Conversation {
+struct Session {
     node: Arc<FakeNode>,
     router: Router,
 }
 
-impl Conversation {
-    fn new(mood: Mood) -> Self {
-        let node = FakeNode::new(mood);
+impl Session {
+    fn new(behavior: Behavior) -> Self {
+        let node = FakeNode::new(behavior);
         let router = router(services(Arc::clone(&node)), Limits::default());
         Self { node, router }
     }
 
-    fn restart(&mut self, mood: &str) {
-        let mood = match mood {
-            "serves" => Mood::Serves,
-            "boots" => Mood::Boots,
-            "hangs" => Mood::Hangs,
-            "fails" => Mood::Fails,
+    fn restart(&mut self, behavior: &str) {
+        let behavior = match behavior {
+            "serves" => Behavior::Serves,
+            "boots" => Behavior::Boots,
+            "hangs" => Behavior::Hangs,
+            "fails" => Behavior::Fails,
             other => panic!("no mood `{other}`"),
         };
-        *self = Self::new(mood);
+        *self = Self::new(behavior);
     }
 
     async fn nodetool(&self, line: &str) -> String {
@@ -70,30 +70,30 @@ impl Conversation {
         }
     }
 
-    async fn say(&self, line: &str) -> String {
+    async fn execute(&self, line: &str) -> String {
         let mut words = line.splitn(3, ' ');
         let (method, path) = (words.next().unwrap(), words.next().unwrap());
         let body = words.next().unwrap_or_default().to_owned();
-        let mut answer = ask(&self.router, request(method, path, body)).await;
-        for work in self.node.asked.lock().unwrap().drain(..) {
+        let mut answer = send(&self.router, request(method, path, body)).await;
+        for work in self.node.operations.lock().unwrap().drain(..) {
             write!(answer, "\n~ {work}").unwrap();
         }
         answer
     }
 }
 
-impl Runner for Conversation {
+impl Runner for Session {
     type Command = Command;
 
     fn run(&mut self, command: &Command, _: &Context) -> Result<String, Box<dyn Error>> {
-        if let Some(mood) = command.name.strip_prefix("restart ") {
-            self.restart(mood);
+        if let Some(behavior) = command.name.strip_prefix("restart ") {
+            self.restart(behavior);
             return Ok(String::new());
         }
         if command.name.starts_with("nodetool") {
             return Ok(local_runtime()?.block_on(self.nodetool(&command.name)));
         }
-        Ok(run(self.say(&command.name)))
+        Ok(run(self.execute(&command.name)))
     }
 }
 
@@ -118,7 +118,7 @@ pub(crate) fn check(path: &Path, fresh: &str) {
 #[test]
 fn answers_are_as_written() {
     for path in scripts() {
-        goldenscript::run(&mut Conversation::new(Mood::Serves), path).unwrap();
+        goldenscript::run(&mut Session::new(Behavior::Serves), path).unwrap();
     }
 }
 
@@ -138,7 +138,7 @@ fn every_endpoint_is_in_a_script() {
         let requests: Vec<(&str, &str)> = lines
             .filter_map(|line| line.strip_prefix("> ")?.split_once(' '))
             .collect();
-        let router = Conversation::new(Mood::Serves).router;
+        let router = Session::new(Behavior::Serves).router;
         let listing = router.oneshot(request("GET", "/api-doc/", Body::empty()));
         let listing = to_bytes(listing.await.unwrap().into_body(), 1 << 20).await;
         let axum::Json(listing) = axum::Json::<Vec<Listed>>::from_bytes(&listing.unwrap()).unwrap();
@@ -157,16 +157,24 @@ fn every_endpoint_is_in_a_script() {
 }
 
 #[test]
-fn the_pages_of_what_is_missing_are_served() {
+fn the_pages_on_limits_and_errors_are_served() {
+    let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
     run(async {
-        let router = Conversation::new(Mood::Serves).router;
-        let answer = router.oneshot(request("GET", "/limits", Body::empty()));
-        let text = to_bytes(answer.await.unwrap().into_body(), 1 << 20).await;
-        let text = String::from_utf8(text.unwrap().to_vec()).unwrap();
-        assert!(
-            text.starts_with("# Limits") && text.contains("\n# Where answers differ"),
-            "{text}"
-        );
+        let router = Session::new(Behavior::Serves).router;
+        for (path, pages) in [
+            (
+                "/limits",
+                &["guide/limits.md", "guide/compatibility.md"][..],
+            ),
+            ("/errors", &["reference/errors.md"]),
+        ] {
+            let pages = pages
+                .iter()
+                .map(|page| std::fs::read_to_string(docs.join(page)).unwrap());
+            let expected = format!("200 {}", Vec::from_iter(pages).join("\n"));
+            let served = send(&router, request("GET", path, Body::empty())).await;
+            assert_eq!(served, expected.trim_end());
+        }
     });
 }
 

@@ -6,9 +6,9 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::{Builder, LocalOptions};
 use tokio_util::sync::CancellationToken;
 
-use crate::fake::{FakeNode, Mood, services};
+use crate::fake::{Behavior, FakeNode, services};
 
-async fn say(stream: &mut TcpStream, path: &str, connection: &str) {
+async fn execute(stream: &mut TcpStream, path: &str, connection: &str) {
     let head = format!("GET {path} HTTP/1.1\r\nHost: here\r\nConnection: {connection}\r\n\r\n");
     stream.write_all(head.as_bytes()).await.unwrap();
 }
@@ -28,10 +28,10 @@ fn connections_are_answered_and_ended() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let stop = CancellationToken::new();
-        let router = router(services(FakeNode::new(Mood::Serves)), Limits::default());
+        let router = router(services(FakeNode::new(Behavior::Serves)), Limits::default());
         let client = async {
             let mut kept = TcpStream::connect(address).await.unwrap();
-            say(&mut kept, "/storage_service/operation_mode", "keep-alive").await;
+            execute(&mut kept, "/storage_service/operation_mode", "keep-alive").await;
             let answer = hear(&mut kept).await;
             assert!(answer.starts_with("HTTP/1.1 200 OK\r\n"), "{answer}");
             assert!(
@@ -41,7 +41,7 @@ fn connections_are_answered_and_ended() {
             assert!(answer.ends_with("\r\n\r\n\"NORMAL\""), "{answer}");
 
             let mut closed = TcpStream::connect(address).await.unwrap();
-            say(&mut closed, "/nowhere", "close").await;
+            execute(&mut closed, "/nowhere", "close").await;
             let mut answer = String::new();
             closed.read_to_string(&mut answer).await.unwrap();
             assert!(answer.starts_with("HTTP/1.1 404 Not Found\r\n"), "{answer}");

@@ -10,7 +10,7 @@ use node_env::Deadline;
 
 use super::endpoint::{Endpoint, Method};
 use crate::error::ApiError;
-use crate::guard::{AuditEntry, Credentials, Guard, Refusal, TOKEN_DIGITS};
+use crate::guard::{AuditEntry, AuthError, Credentials, Guard, TOKEN_DIGITS};
 
 /// The user name that the audit has for whoever sends a token.
 const TOKEN_USER: &str = "<token>";
@@ -21,13 +21,13 @@ const VALUE_BYTES_MAX: usize = 1 << 10;
 const NAME_BYTES_MAX: usize = 256;
 
 /// A request that the guard has let through.
-pub(super) struct Admitted<'g> {
+pub(super) struct AuditedRequest<'g> {
     guard: &'g dyn Guard,
     entry: AuditEntry,
     is_recorded: bool,
 }
 
-impl<'g> Admitted<'g> {
+impl<'g> AuditedRequest<'g> {
     /// Checks a request, and records it before it has any effect: it may switch the audit off, or end the node.
     pub(super) async fn check(
         guard: &'g dyn Guard,
@@ -38,7 +38,7 @@ impl<'g> Admitted<'g> {
         let header = request.headers.get(AUTHORIZATION);
         let credentials = header.and_then(|header| Credentials::parse(header.as_bytes()));
         let username = credentials.as_ref().map(|credentials| match credentials {
-            Credentials::Password { role, .. } => shown(role, NAME_BYTES_MAX),
+            Credentials::Password { role, .. } => redacted(role, NAME_BYTES_MAX),
             Credentials::Token(_) => TOKEN_USER.to_owned(),
         });
         // A router that is called in memory has no peer.
@@ -49,9 +49,8 @@ impl<'g> Admitted<'g> {
                 .run(guard.authorize(credentials))
                 .await
                 .unwrap_or_else(|_| {
-                    Err(Refusal::Unavailable(
-                        "the password was not checked in time; try again, or send the token"
-                            .to_owned(),
+                    Err(AuthError::Unavailable(
+                        "password verification timed out; retry, or send the token".to_owned(),
                     ))
                 })
                 .map_err(ApiError::from),
@@ -65,7 +64,7 @@ impl<'g> Admitted<'g> {
         };
         if let Err(error) = &verdict {
             let (request, why) = (&entry.operation, error.message());
-            tracing::info!(client = %source, request, why, "a REST request was refused");
+            tracing::info!(client = %source, request, why, "rejected REST request");
         }
         let is_recorded = guard.audit(entry.clone()).await;
         verdict.map(|()| Self {
@@ -91,7 +90,7 @@ impl<'g> Admitted<'g> {
 pub(super) fn check_origin(endpoint: &Endpoint, request: &Parts) -> Result<(), ApiError> {
     if endpoint.method != Method::Get && request.headers.contains_key(ORIGIN) {
         return Err(ApiError::forbidden(
-            "requests of web pages change nothing here; send it without an `Origin` header",
+            "browser requests cannot change the node; send the request without an `Origin` header",
         ));
     }
     Ok(())
@@ -102,7 +101,7 @@ pub(super) fn operation(endpoint: &Endpoint, uri: &Uri) -> String {
     let path = uri.path();
     let names_secret = ["password", "encryption"]
         .iter()
-        .any(|word| path.contains(word));
+        .any(|as_str| path.contains(as_str));
     let mut query = form_urlencoded::Serializer::new(String::new());
     let given: Vec<_> =
         form_urlencoded::parse(uri.query().unwrap_or_default().as_bytes()).collect();
@@ -110,29 +109,29 @@ pub(super) fn operation(endpoint: &Endpoint, uri: &Uri) -> String {
     for parameter in endpoint.parameters {
         if let Some((name, value)) = given.iter().find(|(name, _)| name == parameter.name) {
             let value = if names_secret { "***" } else { value.trim() };
-            query.append_pair(name, &shown(value, VALUE_BYTES_MAX));
+            query.append_pair(name, &redacted(value, VALUE_BYTES_MAX));
         }
     }
     let query = query.finish();
     let mark = if query.is_empty() { "" } else { "?" };
-    let text = format!("{} {path}{mark}{query}", endpoint.method.word());
-    shown(&text, OPERATION_BYTES_MAX)
+    let text = format!("{} {path}{mark}{query}", endpoint.method.as_str());
+    redacted(&text, OPERATION_BYTES_MAX)
 }
 
 /// The beginning of a text, without anything that looks like a token.
-pub(super) fn shown(text: &str, bytes_max: usize) -> String {
-    let mut shown = String::new();
+pub(super) fn redacted(text: &str, bytes_max: usize) -> String {
+    let mut redacted = String::new();
     for part in text.split_inclusive(|letter: char| !letter.is_ascii_hexdigit()) {
         let rest = part.trim_start_matches(|letter: char| letter.is_ascii_hexdigit());
         if part.len() - rest.len() >= TOKEN_DIGITS {
-            shown.extend(["***", rest]);
+            redacted.extend(["***", rest]);
         } else {
-            shown.push_str(part);
+            redacted.push_str(part);
         }
     }
-    if shown.len() > bytes_max {
-        shown.truncate(shown.floor_char_boundary(bytes_max));
-        shown.push_str("...");
+    if redacted.len() > bytes_max {
+        redacted.truncate(redacted.floor_char_boundary(bytes_max));
+        redacted.push_str("...");
     }
-    shown
+    redacted
 }

@@ -14,56 +14,56 @@ const SUGGESTIONS_MAX: usize = 3;
 pub(crate) fn path(path: &str, metrics: Option<SocketAddr>) -> ApiError {
     if path.trim_end_matches('/') == "/metrics" {
         return ApiError::not_found(match metrics {
-            Some(address) => format!(
-                "metrics have a port of their own, prometheus_port: http://{address}/metrics"
-            ),
-            None => "metrics have a port of their own, and it is switched off: set prometheus_port"
+            Some(address) => {
+                format!("metrics are served on prometheus_port: http://{address}/metrics")
+            }
+            None => "metrics are served on a separate port, which is disabled; set prometheus_port"
                 .to_owned(),
         });
     }
     let near = near(path);
-    let cure = if near.is_empty() {
-        "see /api-doc/ for what there is".to_owned()
+    let hint = if near.is_empty() {
+        "/api-doc/ lists all endpoints".to_owned()
     } else {
         format!("did you mean {}?", near.join(", "))
     };
-    ApiError::not_found(format!("nothing is at {path}; {cure}"))
+    ApiError::not_found(format!("no endpoint at {path}; {hint}"))
 }
 
 /// 405, with the methods that there are.
 pub(crate) fn method(method: &str, path: &str) -> ApiError {
     let mut methods: Vec<&str> = listing::all()
         .filter(|endpoint| matches(endpoint.path, path))
-        .map(|endpoint| endpoint.method.word())
+        .map(|endpoint| endpoint.method.as_str())
         .collect();
     methods.dedup();
     ApiError::wrong_method(format!(
-        "{path} takes {}, not {method}",
+        "{path} supports {}, not {method}",
         methods.join(" and ")
     ))
 }
 
 /// Paths of the table that may have been meant: what was asked for, with its parts corrected one by one from the left.
 fn near(path: &str) -> Vec<&'static str> {
-    let mut asked: Vec<&str> = parts(path).collect();
-    let mut corrections = 0..asked.len();
+    let mut requested: Vec<&str> = parts(path).collect();
+    let mut corrections = 0..requested.len();
     loop {
         // How many parts from the left are right, at best.
         let right = listing::all()
-            .map(|endpoint| agreeing(endpoint.path, &asked))
+            .map(|endpoint| common_parts(endpoint.path, &requested))
             .max()
             .unwrap_or(0);
         let siblings = || {
             listing::all()
                 .map(|endpoint| endpoint.path)
-                .filter(|path| agreeing(path, &asked) == right)
+                .filter(|path| common_parts(path, &requested) == right)
         };
         let next_parts = siblings().filter_map(|path| parts(path).nth(right));
-        let meant = asked
+        let meant = requested
             .get(right)
             .and_then(|wrong| did_you_mean(wrong, next_parts));
         if let (Some(meant), Some(_)) = (meant, corrections.next()) {
-            if let Some(wrong) = asked.get_mut(right) {
+            if let Some(wrong) = requested.get_mut(right) {
                 *wrong = meant;
             }
             continue;
@@ -74,9 +74,9 @@ fn near(path: &str) -> Vec<&'static str> {
         found.dedup();
         if found
             .first()
-            .is_some_and(|path| parts(path).count() == asked.len() && right == asked.len())
+            .is_some_and(|path| parts(path).count() == requested.len() && right == requested.len())
         {
-            found.retain(|path| parts(path).count() == asked.len());
+            found.retain(|path| parts(path).count() == requested.len());
         }
         found.truncate(SUGGESTIONS_MAX);
         return found;
@@ -92,14 +92,14 @@ fn is_variable(part: &str) -> bool {
 }
 
 /// How many parts from the left a path of the table has in common with the one asked for.
-fn agreeing(path: &'static str, asked: &[&str]) -> usize {
+fn common_parts(path: &'static str, requested: &[&str]) -> usize {
     parts(path)
-        .zip(asked)
-        .take_while(|(part, asked)| is_variable(part) || part == *asked)
+        .zip(requested)
+        .take_while(|(part, requested)| is_variable(part) || part == *requested)
         .count()
 }
 
-fn matches(path: &'static str, asked: &str) -> bool {
-    let asked: Vec<&str> = parts(asked).collect();
-    parts(path).count() == asked.len() && agreeing(path, &asked) == asked.len()
+fn matches(path: &'static str, requested: &str) -> bool {
+    let requested: Vec<&str> = parts(requested).collect();
+    parts(path).count() == requested.len() && common_parts(path, &requested) == requested.len()
 }

@@ -1,7 +1,7 @@
 //! The node's interface for REST and metrics. The server implements it; tests have a fake.
 //!
-//! Short questions are answered at once from what the node publishes anyway.
-//! Those that need the shards return a future, which may be dropped when its asker's patience ends.
+//! Simple reads return immediately, from what the node publishes anyway.
+//! Those that need the shards return a future, which may be dropped when its request times out.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -16,8 +16,8 @@ use serde::Serialize;
 
 use crate::status::{Mode, NodeStatus};
 
-/// The node as its operators see it.
-pub trait Operator: Send + Sync + 'static {
+/// The administration interface of a node.
+pub trait AdminApi: Send + Sync + 'static {
     /// The node's current mode.
     fn mode(&self) -> Mode;
 
@@ -33,32 +33,32 @@ pub trait Operator: Send + Sync + 'static {
     /// Who this node is.
     ///
     /// # Errors
-    /// [`OperatorError::Starting`] until there is a cluster.
-    fn identity(&self) -> Result<Identity, OperatorError>;
+    /// [`AdminError::Starting`] until there is a cluster.
+    fn identity(&self) -> Result<Identity, AdminError>;
 
     /// All nodes that it knows, itself first.
     ///
     /// # Errors
-    /// [`OperatorError::Starting`] until there is a cluster.
-    fn endpoints(&self) -> Result<Vec<Endpoint>, OperatorError>;
+    /// [`AdminError::Starting`] until there is a cluster.
+    fn endpoints(&self) -> Result<Vec<Endpoint>, AdminError>;
 
     /// Keyspaces by name, the node's own included.
     ///
     /// # Errors
-    /// [`OperatorError::Starting`] until there is a cluster.
-    fn keyspaces(&self) -> Result<Vec<Keyspace>, OperatorError>;
+    /// [`AdminError::Starting`] until there is a cluster.
+    fn keyspaces(&self) -> Result<Vec<Keyspace>, AdminError>;
 
     /// The tablets of a table, ascending.
     ///
     /// # Errors
     /// An unknown table, or one that each node has for itself.
-    fn tablets(&self, keyspace: &str, table: &str) -> Result<Vec<Tablet>, OperatorError>;
+    fn tablets(&self, keyspace: &str, table: &str) -> Result<Vec<Tablet>, AdminError>;
 
     /// The token of a partition key, given as text with colons between its columns.
     ///
     /// # Errors
     /// An unknown table, or a text that is no key of it.
-    fn token(&self, keyspace: &str, table: &str, key: &str) -> Result<Token, OperatorError>;
+    fn token(&self, keyspace: &str, table: &str, key: &str) -> Result<Token, AdminError>;
 
     /// The options that it runs with, by name.
     fn options(&self) -> Vec<OptionRow>;
@@ -66,14 +66,14 @@ pub trait Operator: Send + Sync + 'static {
     /// Changes an option until the options are read again.
     ///
     /// # Errors
-    /// [`OperatorError::Refused`]: there is no such option, it counts only at a start, or it cannot have that value.
-    fn set_option(&self, name: &str, value: &str) -> Result<(), OperatorError>;
+    /// [`AdminError::Rejected`]: there is no such option, it counts only at a start, or it cannot have that value.
+    fn set_option(&self, name: &str, value: &str) -> Result<(), AdminError>;
 
     /// Which requests it traces by itself; what is published there counts at once.
     fn sampling(&self) -> &Published<Sampling>;
 
     /// The wall clock is right, though it has jumped; done when that lasts over a restart.
-    fn trust_clock(&self) -> BoxFuture<'static, Result<(), OperatorError>>;
+    fn confirm_clock(&self) -> BoxFuture<'static, Result<(), AdminError>>;
 
     /// Closes all connections with the node at that address. They are opened again when they are needed.
     fn disconnect(&self, address: IpAddr);
@@ -87,7 +87,7 @@ pub trait Operator: Send + Sync + 'static {
     ///
     /// # Errors
     /// An unknown table, a node that starts, or a flush that failed.
-    fn flush(&self, target: Target) -> BoxFuture<'static, Result<(), OperatorError>>;
+    fn flush(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>>;
 
     /// Flushes the target, then merges its data until every key is stored once.
     ///
@@ -95,29 +95,29 @@ pub trait Operator: Send + Sync + 'static {
     ///
     /// # Errors
     /// An unknown table, a node that starts, or a compaction that failed.
-    fn compact(&self, target: Target) -> BoxFuture<'static, Result<(), OperatorError>>;
+    fn compact(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>>;
 
     /// Gives a tablet to another shard, and waits until that serves it.
     ///
-    /// What was agreed happens if the future is dropped.
+    /// A committed move completes if the future is dropped.
     ///
     /// # Errors
-    /// [`OperatorError::Refused`]: the tablet is not where it is said to be, or cannot go where it should.
-    /// [`OperatorError::Late`]: it is agreed and on its way.
-    fn move_tablet(&self, wanted: TabletMove) -> BoxFuture<'static, Result<(), OperatorError>>;
+    /// [`AdminError::Rejected`]: the tablet is not where it is said to be, or cannot go where it should.
+    /// [`AdminError::Timeout`]: it is committed and in progress.
+    fn move_tablet(&self, wanted: TabletMove) -> BoxFuture<'static, Result<(), AdminError>>;
 
-    /// The node that leads the agreed log; nil while there is none.
+    /// The node that leads the Raft log; nil while there is none.
     fn leader(&self) -> HostId;
 
-    /// Has something done about the agreed log, and waits so long for it.
+    /// Runs an operation on the Raft log, and waits up to `timeout` for it.
     ///
     /// # Errors
     /// It was not done in time, or the node stops.
-    fn agreed_log(
+    fn raft_admin(
         &self,
-        task: AgreedLogTask,
+        task: RaftAdminOp,
         timeout: Duration,
-    ) -> BoxFuture<'static, Result<(), OperatorError>>;
+    ) -> BoxFuture<'static, Result<(), AdminError>>;
 
     /// A time behind the hints of all writes that this node has answered so far.
     fn hint_time(&self) -> BoxFuture<'static, WriteTime>;
@@ -126,14 +126,14 @@ pub trait Operator: Send + Sync + 'static {
     fn hints_delivered(&self, until: WriteTime, targets: Vec<HostId>) -> BoxFuture<'static, ()>;
 }
 
-/// An operator's request to the agreed log.
+/// An operator's request to the Raft log.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum AgreedLogTask {
-    /// This node has all that was agreed on before.
+pub enum RaftAdminOp {
+    /// Waits until this node has applied all committed entries.
     ReadBarrier,
-    /// Another node leads, if this one does.
+    /// Transfers leadership, if this node is the leader.
     StepDown,
-    /// This node keeps no entry that it has applied.
+    /// Compacts the log up to the applied index.
     Snapshot,
 }
 
@@ -152,7 +152,7 @@ pub struct TabletMove {
     pub to: (HostId, ShardId),
 }
 
-/// As the history of agreed changes has it.
+/// The description in `system.group0_history`.
 impl fmt::Display for TabletMove {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self {
@@ -211,7 +211,7 @@ pub struct Identity {
     pub schema_version: String,
     /// The partitioner's class name, as drivers know it.
     pub partitioner: String,
-    /// How places are known: the snitch's class name.
+    /// The snitch's class name.
     pub snitch: String,
     /// The address that other nodes know.
     pub address: IpAddr,
@@ -324,15 +324,19 @@ pub enum OptionKind {
 }
 
 /// Why the node did not do what an operator asked.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum OperatorError {
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AdminError {
     /// It boots and does not know yet.
+    #[error("the node is starting; try again in a moment")]
     Starting,
     /// It is shutting down.
+    #[error("the node is shutting down")]
     Stopping,
     /// The keyspace was dropped meanwhile, or never was.
+    #[error("keyspace `{0}` does not exist")]
     UnknownKeyspace(String),
     /// The table was dropped meanwhile, or never was.
+    #[error("table `{table}` does not exist in keyspace `{keyspace}`")]
     UnknownTable {
         /// The keyspace asked for.
         keyspace: String,
@@ -340,37 +344,24 @@ pub enum OperatorError {
         table: String,
     },
     /// It cannot be done.
-    Refused {
+    #[error("{why}")]
+    Rejected {
         /// Why, and what to do.
         why: String,
     },
     /// It is not done yet, and may still happen.
-    Late {
+    #[error("{why}")]
+    Timeout {
         /// What is missing.
         why: String,
     },
     /// It was tried and failed.
+    #[error("{why}")]
     Failed {
-        /// The failure and its cure.
+        /// The failure and its remedy.
         why: String,
     },
 }
-
-impl fmt::Display for OperatorError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Starting => f.write_str("the node is starting; try again in a moment"),
-            Self::Stopping => f.write_str("the node is shutting down"),
-            Self::UnknownKeyspace(keyspace) => write!(f, "there is no keyspace `{keyspace}`"),
-            Self::UnknownTable { keyspace, table } => {
-                write!(f, "there is no table `{table}` in keyspace `{keyspace}`")
-            }
-            Self::Refused { why } | Self::Late { why } | Self::Failed { why } => f.write_str(why),
-        }
-    }
-}
-
-impl std::error::Error for OperatorError {}
 
 /// The levels of the node's loggers, changed while it runs.
 pub trait LogLevels: Send + Sync + 'static {
@@ -394,19 +385,12 @@ pub enum Loggers<'a> {
 }
 
 /// There is no logger of that name.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("unknown logger `{name}`")]
 pub struct UnknownLogger {
     /// The name that nobody knows.
     pub name: String,
 }
-
-impl fmt::Display for UnknownLogger {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "there is no logger `{}`", self.name)
-    }
-}
-
-impl std::error::Error for UnknownLogger {}
 
 /// How much is logged.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -435,7 +419,7 @@ impl FromStr for LogLevel {
             "debug" => Ok(Self::Debug),
             "trace" => Ok(Self::Trace),
             other => Err(format!(
-                "`{other}` is not a level; write error, warn, info, debug or trace"
+                "invalid log level `{other}`; expected error, warn, info, debug or trace"
             )),
         }
     }

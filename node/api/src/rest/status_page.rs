@@ -13,19 +13,20 @@ use node_env::Metric;
 use node_env::metrics::{Histogram, Reading, Value};
 
 use super::arguments::Arguments;
-use super::endpoint::{Answered, Endpoint, Run, json};
+use super::endpoint::{Endpoint, Handler, HandlerResult, json};
 use super::services::Services;
-use crate::operator::{self, Identity, Keyspace, KeyspaceOwner, Liveness, OperatorError};
-use crate::status::{NodeStatus, is_for_dashboards};
+use crate::admin::{self, AdminError, Identity, Keyspace, KeyspaceOwner, Liveness};
+use crate::aliases::current_name;
+use crate::status::{NodeStatus, has_scylla_name};
 
 pub(super) const ENDPOINTS: &[Endpoint] = &[
-    Endpoint::get("/", "the status page", Run::Soon(status_page)).harmless(),
+    Endpoint::get("/", "the status page", Handler::Async(status_page)).unprotected(),
     Endpoint::get(
         "/messina/status",
-        "state, troubles and all metrics, as JSON",
-        Run::Soon(|services, _| services.operator().status().map(json).boxed()),
+        "mode, problems and all metrics, as JSON",
+        Handler::Async(|services, _| services.admin().status().map(json).boxed()),
     )
-    .harmless(),
+    .unprotected(),
 ];
 
 /// Headers of a page that runs nothing and loads nothing.
@@ -43,17 +44,17 @@ h1{font-size:1.5em}h2{font-size:1.15em;margin-top:1.6em}table{border-collapse:co
 td,th{padding:.15em 1em .15em 0;text-align:left;vertical-align:top}th{font-weight:600;color:#555}\
 td.n,th.n{text-align:right;font-variant-numeric:tabular-nums}.bad{color:#b00020;font-weight:600}";
 
-fn status_page(services: &Services, _: &Arguments) -> BoxFuture<'static, Answered> {
-    let identity = services.operator().identity();
-    let keyspaces = services.operator().keyspaces();
-    let nodes = services.operator().endpoints();
-    let uptime = services.operator().uptime();
-    let status = services.operator().status();
+fn status_page(services: &Services, _: &Arguments) -> BoxFuture<'static, HandlerResult> {
+    let identity = services.admin().identity();
+    let keyspaces = services.admin().keyspaces();
+    let nodes = services.admin().endpoints();
+    let uptime = services.admin().uptime();
+    let status = services.admin().status();
     async move {
         let status = status.await;
         let mut page = Page::new();
         page.node(&status, uptime, &identity);
-        page.troubles(&status.troubles);
+        page.problems(&status.problems);
         page.nodes(&nodes.unwrap_or_default());
         page.keyspaces(keyspaces);
         page.metrics(&status);
@@ -78,9 +79,9 @@ impl Page {
 
     fn finish(mut self) -> String {
         self.html.push_str(
-            "<p><a href=\"/messina/status\">All numbers as JSON</a>, \
-             <a href=\"/api-doc/\">all endpoints</a>, <a href=\"/v2/config\">all options</a>, \
-             <a href=\"/limits\">what is missing</a>.</p>\n</body></html>\n",
+            "<p><a href=\"/messina/status\">Status as JSON</a>, \
+             <a href=\"/api-doc/\">REST API</a>, <a href=\"/v2/config\">Options</a>, \
+             <a href=\"/limits\">Limits</a>.</p>\n</body></html>\n",
         );
         self.html
     }
@@ -89,49 +90,52 @@ impl Page {
         &mut self,
         status: &NodeStatus,
         uptime: Duration,
-        identity: &Result<Identity, OperatorError>,
+        identity: &Result<Identity, AdminError>,
     ) {
         match identity {
-            Ok(node) => self.heading("h1", format_args!("Cluster {}", node.cluster_name)),
+            Ok(node) => self.heading(
+                "h1",
+                format_args!("Node {} in cluster {}", node.address, node.cluster_name),
+            ),
             Err(_) => self.heading("h1", "Messina"),
         }
         self.html.push_str("<table>\n");
-        self.fact("State", status.mode.word());
-        self.fact("Health", status.health().word());
-        self.fact("Up for", duration(uptime));
+        self.row("State", status.mode.as_str());
+        self.row("Health", status.health().as_str());
+        self.row("Uptime", duration(uptime));
         match identity {
             Ok(node) => {
-                self.fact("Version", &node.program_version);
-                self.fact(
-                    "Drivers connect to",
+                self.row("Version", &node.program_version);
+                self.row(
+                    "CQL address",
                     format_args!("{}, port {}", node.native.0, node.native.1),
                 );
                 if let Some((address, port)) = node.metrics {
                     let address = SocketAddr::new(address, port);
-                    self.fact("Metrics", format_args!("http://{address}/metrics"));
+                    self.row("Metrics", format_args!("http://{address}/metrics"));
                 }
-                self.fact("Host id", &node.host_id);
-                self.fact("Schema version", &node.schema_version);
+                self.row("Host ID", &node.host_id);
+                self.row("Schema version", &node.schema_version);
             }
-            Err(error) => self.fact("Not known yet", error),
+            Err(error) => self.row("Details unavailable", error),
         }
         self.html.push_str("</table>\n");
     }
 
-    fn troubles(&mut self, troubles: &[String]) {
-        for trouble in troubles {
-            let trouble = escape(trouble);
-            self.put(format_args!("<p class=\"bad\">{trouble}</p>\n"));
+    fn problems(&mut self, problems: &[String]) {
+        for problem in problems {
+            let problem = escape(problem);
+            self.put(format_args!("<p class=\"bad\">{problem}</p>\n"));
         }
     }
 
-    fn nodes(&mut self, nodes: &[operator::Endpoint]) {
+    fn nodes(&mut self, nodes: &[admin::Endpoint]) {
         if nodes.is_empty() {
             return;
         }
         self.heading("h2", "Nodes");
         self.html.push_str(
-            "<table>\n<tr><th>Address</th><th>Status</th><th>Data center</th><th>Rack</th><th>Host id</th></tr>\n",
+            "<table>\n<tr><th>Address</th><th>Status</th><th>Data center</th><th>Rack</th><th>Host ID</th></tr>\n",
         );
         for node in nodes {
             let (class, status) = match node.liveness {
@@ -139,9 +143,10 @@ impl Page {
                 Liveness::Up if node.is_joining => ("", "JOINING"),
                 Liveness::Up => ("", "UP"),
             };
-            let [center, rack, id] = [&node.data_center, &node.rack, &node.host_id].map(escape);
+            let [data_center, rack, id] =
+                [&node.data_center, &node.rack, &node.host_id].map(escape);
             self.put(format_args!(
-                "<tr{class}><td>{}</td><td>{status}</td><td>{center}</td><td>{rack}</td><td>{id}</td></tr>\n",
+                "<tr{class}><td>{}</td><td>{status}</td><td>{data_center}</td><td>{rack}</td><td>{id}</td></tr>\n",
                 node.address
             ));
         }
@@ -150,7 +155,7 @@ impl Page {
 
     /// Every metric under its own name: a column for each shard, then the node.
     fn metrics(&mut self, status: &NodeStatus) {
-        self.heading("h2", "Shards");
+        self.heading("h2", "Shard metrics");
         self.html.push_str("<table>\n<tr><th></th>");
         for shard in &status.shards {
             self.put(format_args!("<th class=\"n\">{}</th>", shard.shard));
@@ -161,7 +166,7 @@ impl Page {
             self.metric(&metrics);
         }
         self.html.push_str("</table>\n");
-        self.heading("h2", "Node");
+        self.heading("h2", "Node metrics");
         self.html.push_str("<table>\n");
         for metric in &status.metrics {
             self.metric(&[metric]);
@@ -171,33 +176,36 @@ impl Page {
 
     /// A line with what a metric means and its readings; its name shows when the pointer rests there.
     fn metric(&mut self, readings: &[&Metric]) {
-        let Some(metric) = readings.first().filter(|one| !is_for_dashboards(one)) else {
+        let Some(metric) = readings.first().filter(|one| !has_scylla_name(one)) else {
             return;
         };
         let help = escape(metric.help);
         self.put(format_args!(
             "<tr title=\"{}\"><th>{help}</th>",
-            metric.name
+            current_name(metric.name)
         ));
         for metric in readings {
-            self.put(format_args!("<td class=\"n\">{}</td>", shown(metric)));
+            self.put(format_args!(
+                "<td class=\"n\">{}</td>",
+                format_reading(metric)
+            ));
         }
         self.html.push_str("</tr>\n");
     }
 
-    fn keyspaces(&mut self, keyspaces: Result<Vec<Keyspace>, OperatorError>) {
+    fn keyspaces(&mut self, keyspaces: Result<Vec<Keyspace>, AdminError>) {
         self.heading("h2", "Keyspaces");
         let keyspaces = keyspaces.unwrap_or_default().into_iter();
         let mut own = keyspaces
             .filter(|keyspace| keyspace.owner == KeyspaceOwner::User)
             .peekable();
         if own.peek().is_none() {
-            self.html.push_str("<p>None yet.</p>\n");
+            self.html.push_str("<p>No user keyspaces.</p>\n");
             return;
         }
         self.html.push_str("<table>\n");
         for keyspace in own {
-            self.fact(&keyspace.name, keyspace.tables.join(", "));
+            self.row(&keyspace.name, keyspace.tables.join(", "));
         }
         self.html.push_str("</table>\n");
     }
@@ -207,7 +215,7 @@ impl Page {
         self.put(format_args!("<{tag}>{text}</{tag}>\n"));
     }
 
-    fn fact(&mut self, name: &str, value: impl Display) {
+    fn row(&mut self, name: &str, value: impl Display) {
         let (name, value) = (escape(name), escape(value));
         self.put(format_args!("<tr><th>{name}</th><td>{value}</td></tr>\n"));
     }
@@ -219,7 +227,7 @@ impl Page {
 }
 
 /// A reading for readers, in the unit that the metric's name ends with.
-fn shown(metric: &Metric) -> String {
+fn format_reading(metric: &Metric) -> String {
     let unit = metric.name.strip_suffix("_total").unwrap_or(metric.name);
     match &metric.reading {
         Reading::Counter(value) | Reading::Gauge(value) => match value {
@@ -234,7 +242,7 @@ fn shown(metric: &Metric) -> String {
     }
 }
 
-/// Below what time half of all requests were answered, and 99 of 100.
+/// The p50 and p99 latencies, as the upper bounds of their buckets.
 fn quantiles(times: &Histogram) -> String {
     let total: u64 = times.buckets.iter().map(|(_, requests)| requests).sum();
     let below = |percent: u64| {
@@ -248,12 +256,12 @@ fn quantiles(times: &Histogram) -> String {
             Some((end, _)) if *end < 0.001 => format!("{:.0} µs", end * 1e6),
             Some((end, _)) if *end < 1.0 => format!("{:.1} ms", end * 1e3),
             Some((end, _)) if end.is_finite() => format!("{end:.0} s"),
-            _ => "any time".to_owned(),
+            _ => "∞".to_owned(),
         }
     };
     match total {
-        0 => "none yet".to_owned(),
-        _ => format!("half below {}, 99 % below {}", below(50), below(99)),
+        0 => "no samples".to_owned(),
+        _ => format!("p50 ≤ {}, p99 ≤ {}", below(50), below(99)),
     }
 }
 
@@ -307,11 +315,12 @@ mod tests {
 
     #[test]
     fn numbers_for_readers() {
-        let shown = [0, 1_023, 1_024, 1_536, 1 << 20, 5 << 40, u64::MAX].map(bytes);
+        let format_reading = [0, 1_023, 1_024, 1_536, 1 << 20, 5 << 40, u64::MAX].map(bytes);
         let expected = ["0 B", "1023 B", "1.0 KiB", "1.5 KiB", "1.0 MiB", "5.0 TiB"];
-        assert_eq!(shown[..6], expected);
-        let shown = [0, 61, 3_660, 180_000].map(|seconds| duration(Duration::from_secs(seconds)));
-        assert_eq!(shown, ["0 s", "1 m 1 s", "1 h 1 m", "2 d 2 h"]);
+        assert_eq!(format_reading[..6], expected);
+        let format_reading =
+            [0, 61, 3_660, 180_000].map(|seconds| duration(Duration::from_secs(seconds)));
+        assert_eq!(format_reading, ["0 s", "1 m 1 s", "1 h 1 m", "2 d 2 h"]);
     }
 
     #[test]
