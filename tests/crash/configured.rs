@@ -47,7 +47,7 @@ async fn names_that_a_release_retyped_are_kept() {
     node.terminate().await;
     let log = node.log();
     assert!(log.contains(r#"write rack: "1""#), "{log}");
-    assert!(!log.contains("changes at the next start"), "{log}");
+    assert!(!log.contains("takes effect after a restart"), "{log}");
 }
 
 #[tokio::test]
@@ -73,7 +73,7 @@ async fn clients_do_not_take_the_files_that_storage_needs() {
             Err(error) => break error.to_string(),
         }
     };
-    assert!(refusal.contains("limit of open files"), "{refusal}");
+    assert!(refusal.contains("open file limit"), "{refusal}");
     // More than the limit, and none says a word.
     let mut silent = Vec::new();
     for _ in 0..260 {

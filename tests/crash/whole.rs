@@ -84,7 +84,7 @@ async fn a_second_signal_ends_a_node_that_does_not_stop() {
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     assert_eq!(node.exit().await.code(), FAIL_STOP);
-    assert!(node.log().contains("told to stop a second time"));
+    assert!(node.log().contains("received a second stop signal"));
 }
 
 #[tokio::test]

@@ -46,7 +46,11 @@ async fn the_log_has_ddl_and_a_missing_authorizer_but_no_negotiation() {
         );
     }
     assert!(!log.contains(['\r', '\u{1b}', '\u{2028}']), "{log}");
-    for absent in [PASSWORD, "another version", "AllowAllAuthorizer"] {
+    for absent in [
+        PASSWORD,
+        "unsupported protocol version",
+        "AllowAllAuthorizer",
+    ] {
         assert!(!log.contains(absent), "{log}");
     }
 

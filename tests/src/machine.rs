@@ -19,7 +19,9 @@ use backend::Factory;
 use backend_memory::{MemoryDisk, MemoryFactory};
 use cql_protocol::Version;
 use cql_types::{ShardId, Token};
-use messina::boot::{BootError, Control, Identity, NodeOptions, NodeShared, Shard, Wire, boot};
+use messina::boot::{
+    BootError, Control, Identity, NodeOptions, NodeShared, Shard, Transport, boot,
+};
 use node_api::{AdminError, TabletMove};
 use node_config::{Authenticator, Authorizer, Config, Host, Secret, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
@@ -236,11 +238,11 @@ impl Machine {
         let mut options = self.options.clone();
         options.storage.shards = shards;
         let place = self.network.at(options.identity.listen_address);
-        let wire = Wire {
+        let transport = Transport {
             listener: Some(Box::new(place.listen(options.identity.storage_port))),
             network: Arc::new(place),
         };
-        let (control, seeds) = boot(env, options, &*factory, wire).await?;
+        let (control, seeds) = boot(env, options, &*factory, transport).await?;
         let Control {
             shared,
             running,
@@ -252,7 +254,7 @@ impl Machine {
         }
         if self.finishes_batches {
             for shard in &shards {
-                shard.finish_earlier_work().await;
+                shard.replay_batchlog().await;
             }
         }
         let local = running.store().store().clone();

@@ -1,7 +1,7 @@
 //! From a directory to a node that can serve: each step is a function of what the one before it returned.
 //!
 //! ```text
-//! open ─► identity ─► peers ─────────► agree ─────────► shards
+//! open ─► identity ─► peers ─────────► group0 ────────► shards
 //! engine, whose it    endpoint,        group 0: found,  old logs replayed for their new owners,
 //! own     is          discovery (on a  join or resume;  what each shard starts from
 //! tables              new node),       first state
@@ -10,18 +10,18 @@
 //!
 //! Nothing here opens a socket or starts a thread, so a simulation boots a node with the same steps on one thread.
 
-mod agree;
 mod clock_file;
 mod clock_readings;
 mod clocks;
+mod discovery;
 mod error;
+mod group0;
 mod identity;
 mod liveness;
 mod membership;
 mod open;
 mod options;
 mod peers;
-mod places;
 mod shards;
 mod stored_names;
 mod superuser;
@@ -39,25 +39,25 @@ use node_storage::Replayed;
 
 pub use clock_file::ClockFile;
 pub use clock_readings::ClockSkews;
-pub(crate) use clock_readings::clock_troubles;
+pub(crate) use clock_readings::clock_problems;
 pub use error::BootError;
 pub(crate) use error::{BootContext, spawn_until_stopped};
 pub use identity::{PROGRAM, Program, VERSIONS};
 pub use liveness::{Heartbeat, Phase};
 pub use options::{Identity, NodeOptions};
-pub use peers::Wire;
-pub use shards::{NodeShared, Shard, ShardSeed};
+pub use peers::Transport;
+pub use shards::{NodeShared, Shard, ShardInit};
 
-use crate::virtual_tables::NodeTables;
+use crate::virtual_tables::NodeVirtualTables;
 use membership::MembershipGuard;
 
 /// The control task's part of a node.
 pub struct Control {
     /// State shared by all threads.
     pub shared: NodeShared,
-    /// The agreed log; run it.
+    /// The Raft log; run it.
     pub running: Group0Task,
-    /// Upkeep of the local store runs here.
+    /// Maintenance of the system table store runs here.
     pub tasks: Rc<TaskGroup>,
 }
 
@@ -72,9 +72,9 @@ pub async fn boot(
     env: Env,
     options: NodeOptions,
     factory: &dyn Factory,
-    wire: Wire,
-) -> Result<(Control, Vec<ShardSeed>), BootError> {
-    boot_with(env, options, factory, wire, || {}).await
+    transport: Transport,
+) -> Result<(Control, Vec<ShardInit>), BootError> {
+    boot_with(env, options, factory, transport, || {}).await
 }
 
 /// As [`boot`]; `on_locked` runs once the data directory is this process's, before anything waits for other nodes.
@@ -82,74 +82,72 @@ pub(crate) async fn boot_with(
     env: Env,
     options: NodeOptions,
     factory: &dyn Factory,
-    wire: Wire,
+    transport: Transport,
     on_locked: impl FnOnce(),
-) -> Result<(Control, Vec<ShardSeed>), BootError> {
+) -> Result<(Control, Vec<ShardInit>), BootError> {
     let started = env.clock.monotonic();
     let tasks = Rc::new(TaskGroup::vital("control", &env.fail_stop));
     let shards = options.storage.shards;
-    let superuser = superuser::wanted(&options.config.options)?;
+    let superuser = superuser::configured(&options.config.options)?;
     let mut opened = open::open(&env, &options.storage, factory, &tasks).await?;
     on_locked();
     let options = stored_names::keep(options, &opened.image)?;
     let local = identity::identify(&env, &options, &opened.image)?;
-    let versions = agree::versions(&env);
-    let endpoint = peers::endpoint(&env, &options, &local, &versions, wire.network, &tasks)?;
+    let versions = group0::versions(&env);
+    let endpoint = peers::endpoint(&env, &options, &local, &versions, transport.network, &tasks)?;
     let guard = MembershipGuard::load(&env, &options, &mut opened, &endpoint).await?;
     let storage = opened.storage.clone();
     let clock_file = opened.clock_file.clone();
-    let (outlets, inboxes) = shards::inboxes(shards);
-    let published = Arc::new(Published::new(agree::empty_state(&local)));
-    let (listener, arrivals) = (wire.listener, outlets.arrivals);
-    let control = peers::Control::open(
+    let (senders, inboxes) = shards::inboxes(shards);
+    let published = Arc::new(Published::new(group0::empty_state(&local)));
+    let (listener, arrivals) = (transport.listener, senders.arrivals);
+    let control = peers::ControlRpc::open(
         &env, &endpoint, &options, &published, listener, arrivals, &tasks,
     )?;
-    let liveness = control.liveness(&env, storage.clone(), outlets.events.clone());
-    let is_old = guard.is_old;
+    let liveness = control.liveness(&env, storage.clone(), senders.events.clone());
+    let is_member = guard.is_member;
     spawn_until_stopped(&tasks, "membership", guard.watch(&liveness))?;
-    let seed = if is_old {
+    let seed = if is_member {
         control.resume(&env, &opened).await?;
         None
     } else {
-        let search = control.search();
-        let found = search.discover(&options.config, &env, &mut opened).await;
-        found.doing("find the cluster")?
+        let discovery = control.discovery_client();
+        let found = discovery.discover(&options.config, &env, &mut opened).await;
+        found.context("discover the cluster")?
     };
     let peer_schemas = liveness.schemas.clone();
-    let (phase, down, reports) = (
-        liveness.phase.clone(),
-        liveness.down.clone(),
-        liveness.reports.clone(),
-    );
+    let (phase, down) = (liveness.phase.clone(), liveness.down.clone());
+    let reports = liveness.reports.clone();
     let clock_skews = liveness.clock_skews.clone();
     spawn_until_stopped(&tasks, "liveness", async move {
         let (send, monitor) = (liveness.send_heartbeats(), liveness.monitor_heartbeats());
         tokio::join!(send, monitor, liveness.compare_clocks());
     })?;
-    let search = control.search();
-    let finding = search.find_moved(options.config.clone(), env.clone(), down.clone());
-    spawn_until_stopped(&tasks, "members that have moved", finding)?;
+    let discovery = control.discovery_client();
+    let tracking =
+        discovery.track_address_changes(options.config.clone(), env.clone(), down.clone());
+    spawn_until_stopped(&tasks, "address discovery", tracking)?;
     let others = control.into_others(seed);
-    let agreed = agree::agree(
+    let raft = group0::start(
         &env,
         opened,
         published,
         others,
         &versions,
         options.group0,
-        outlets.events,
+        senders.events,
     );
-    let agreed = agreed.await?;
+    let raft = raft.await?;
     // The batch log may still bring old writes when the commit logs are done with.
-    let earlier_batches = storage.watermarks().pin_all();
-    let replayed = shards::replay(&storage, &agreed.published, &agreed.running).await?;
+    let batchlog_pin = storage.watermarks().pin_all();
+    let replayed = shards::replay(&storage, &raft.published, &raft.running).await?;
     let shared = NodeShared {
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),
         env,
         storage,
-        published: agreed.published,
-        group0: agreed.handle,
-        requests: outlets.requests,
+        published: raft.published,
+        group0: raft.handle,
+        requests: senders.requests,
         endpoint,
         down,
         phase,
@@ -162,39 +160,40 @@ pub(crate) async fn boot_with(
         coordinator_counters: Arc::default(),
         large_answers: options.large_answers,
 
-        counters: outlets.counters,
+        counters: senders.counters,
         config: Published::new(options.config),
         started,
     };
-    clocks::check_at_start(&shared, is_old).await;
-    spawn_until_stopped(&tasks, "clock upkeep", clocks::upkeep(shared.clone()))?;
-    let providing = superuser::provide(shared.clone(), superuser);
-    spawn_until_stopped(&tasks, "superuser", providing)?;
-    let seeds = shard_seeds(&shared, inboxes, replayed, earlier_batches);
+    clocks::check_at_start(&shared, is_member).await;
+    let maintenance = clocks::run_maintenance(shared.clone());
+    spawn_until_stopped(&tasks, "clock maintenance", maintenance)?;
+    let creating = superuser::ensure(shared.clone(), superuser);
+    spawn_until_stopped(&tasks, "superuser", creating)?;
+    let inits = shard_inits(&shared, inboxes, replayed, batchlog_pin);
     let control = Control {
         shared,
-        running: agreed.running,
+        running: raft.running,
         tasks,
     };
-    Ok((control, seeds))
+    Ok((control, inits))
 }
 
 /// What each shard starts from; the first one finishes the logged batches of earlier runs.
-fn shard_seeds(
+fn shard_inits(
     shared: &NodeShared,
     inboxes: Vec<shards::Inbox>,
     replayed: Vec<Replayed>,
-    earlier_batches: AllPinned,
-) -> Vec<ShardSeed> {
-    let mut earlier_batches = Some(earlier_batches);
-    let virtual_tables = NodeTables::new(Arc::new(shared.clone()));
-    let seeds = inboxes.into_iter().zip(replayed);
-    let seeds = seeds.map(|(inbox, replayed)| ShardSeed {
+    batchlog_pin: AllPinned,
+) -> Vec<ShardInit> {
+    let mut batchlog_pin = Some(batchlog_pin);
+    let virtual_tables = NodeVirtualTables::new(Arc::new(shared.clone()));
+    let inits = inboxes.into_iter().zip(replayed);
+    let inits = inits.map(|(inbox, replayed)| ShardInit {
         shared: shared.clone(),
         inbox,
         replayed,
-        earlier_batches: earlier_batches.take(),
+        batchlog_pin: batchlog_pin.take(),
         virtual_tables: Box::new(virtual_tables.clone()),
     });
-    seeds.collect()
+    inits.collect()
 }

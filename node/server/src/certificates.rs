@@ -50,14 +50,14 @@ fn pem(files: &dyn Files, path: &Path) -> Result<Vec<u8>, String> {
     match bytes.as_deref() {
         // The sequence of DER. What comes first in it tells a certificate from a key, and both from PKCS #12.
         Ok([0x30, 0x82, _, _, 0x30, ..]) => Err(format!(
-            "{name} is DER, and PEM is needed: openssl x509 -inform DER -in {name} -out certificate.pem"
+            "{name} is DER, but PEM is required; convert it with: openssl x509 -inform DER -in {name} -out certificate.pem"
         )),
         Ok(
             [0x30, 0x82, _, _, 2, 1, 0 | 1, ..]
             | [0x30, 0x81, _, 2, 1, 0 | 1, ..]
             | [0x30, ..0x80, 2, 1, 0 | 1, ..],
         ) => Err(format!(
-            "{name} is DER, and PEM is needed: openssl pkey -inform DER -in {name} -out key.pem"
+            "{name} is DER, but PEM is required; convert it with: openssl pkey -inform DER -in {name} -out key.pem"
         )),
         // JKS, JCEKS, and PKCS #12.
         Ok([0xfe, 0xed, ..] | [0xce, 0xce, ..] | [0x30, 0x80..=0x84, ..]) => {
@@ -72,8 +72,9 @@ fn pem(files: &dyn Files, path: &Path) -> Result<Vec<u8>, String> {
 fn convert_store(path: &Path) -> String {
     let path = path.display();
     format!(
-        "{path} is JKS or PKCS12, and PEM is needed: keytool -importkeystore -srckeystore {path} -destkeystore {path}.p12 \
-         -deststoretype PKCS12 && openssl pkcs12 -in {path}.p12 -nodes -out {path}.pem"
+        "{path} is JKS or PKCS12, but PEM is required; convert it with: keytool -importkeystore \
+         -srckeystore {path} -destkeystore {path}.p12 -deststoretype PKCS12 && openssl pkcs12 -in \
+         {path}.p12 -nodes -out {path}.pem"
     )
 }
 
@@ -114,11 +115,11 @@ where
                 Ok(new) => {
                     is_refused = false;
                     published.publish(new);
-                    tracing::info!(%certificate, "the files of TLS have changed; new connections use them");
+                    tracing::info!(%certificate, "reloaded the TLS certificates; new connections use them");
                 }
                 Err(error) if is_new => {
                     is_refused = true;
-                    tracing::warn!(%certificate, %error, "the files of TLS have changed and cannot be used; the old ones stay")
+                    tracing::warn!(%certificate, %error, "failed to reload the TLS certificates; keeping the previous ones")
                 }
                 Err(_) => {}
             }

@@ -9,11 +9,11 @@ use node_env::{Deadline, Env};
 use crate::boot::{BootContext as _, BootError};
 
 /// How long all of them may take together. By then a machine has asked its name server twice, 5 seconds each.
-const PATIENCE: Duration = Duration::from_secs(12);
+const TIMEOUT: Duration = Duration::from_secs(12);
 
 /// The same configuration, which now knows the addresses of its hosts.
-pub(crate) async fn look_up_hosts(config: Config, env: &Env) -> Result<Config, BootError> {
-    let deadline = Deadline::after(PATIENCE);
+pub(crate) async fn resolve_hosts(config: Config, env: &Env) -> Result<Config, BootError> {
+    let deadline = Deadline::after(TIMEOUT);
     let mut found = BTreeMap::new();
     for name in config.host_names() {
         if !found.contains_key(name) {
@@ -26,7 +26,7 @@ pub(crate) async fn look_up_hosts(config: Config, env: &Env) -> Result<Config, B
     }
     config
         .with_hosts(found)
-        .doing("find the hosts that options name")
+        .context("resolve the configured host names")
 }
 
 #[cfg(test)]
@@ -51,12 +51,12 @@ mod tests {
                 options.rpc_address = Host::Name("db1".to_owned());
             });
             let config = config.unwrap();
-            let missing = look_up_hosts(config.clone(), &env).await.unwrap_err();
+            let missing = resolve_hosts(config.clone(), &env).await.unwrap_err();
             let text = missing.to_string();
             assert!(text.contains("rpc_address = db1"), "{text}");
             let address = "10.0.0.1".parse().unwrap();
             machine.resolver.set("db1", &[address]);
-            let config = look_up_hosts(config, &env).await.unwrap();
+            let config = resolve_hosts(config, &env).await.unwrap();
             assert_eq!(config.native(), (address, 9042));
         });
     }

@@ -6,18 +6,17 @@
 //!
 //! `boot` knows neither threads nor sockets, so a simulation starts a node with it; `run` adds both.
 
+mod admin;
+mod admin_thread;
 pub mod boot;
 mod certificates;
-mod door;
+mod config_reload;
 pub mod health;
 mod hosts;
-mod listen;
-mod live;
+mod listener;
 mod log;
 mod metrics;
 mod open_files;
-mod operator;
-mod operator_thread;
 mod options;
 mod policy;
 mod process;
@@ -26,6 +25,7 @@ mod rest_token;
 mod run;
 mod shard_thread;
 mod signals;
+mod sockets;
 mod tablets;
 mod virtual_tables;
 

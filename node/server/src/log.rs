@@ -14,10 +14,10 @@ use tracing_subscriber::reload;
 use tracing_subscriber::util::SubscriberInitExt as _;
 
 pub(crate) use levels::{NodeLogLevels, log_level};
-use queue::{LogQueue, Outlet};
+use queue::{LogQueue, Sink};
 
 /// How long the end of the process waits for somebody to read its last lines.
-const FAREWELL: Duration = Duration::from_secs(1);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The log of this process.
 #[derive(Clone)]
@@ -49,13 +49,16 @@ impl Log {
         std::thread::Builder::new()
             .name("log lines".to_owned())
             .spawn(move || {
-                writing.run(Outlet::new(io::stderr()), |lines| {
-                    tracing::error!(lines, "the log has a gap: standard error took no lines");
+                writing.run(Sink::new(io::stderr()), |lines| {
+                    tracing::error!(
+                        lines,
+                        "dropped log lines: standard error was blocked or failing"
+                    );
                 });
             })?;
         let apply = move |filter| {
             if let Err(error) = handle.reload(filter) {
-                tracing::warn!(%error, "the log level was not changed");
+                tracing::warn!(%error, "failed to change the log level");
             }
         };
         Ok(Self {
@@ -66,17 +69,17 @@ impl Log {
 
     /// Waits until everything logged so far is written, for a second at most.
     pub(crate) fn drain(&self) {
-        self.queue.drain(FAREWELL);
+        self.queue.drain(DRAIN_TIMEOUT);
     }
 }
 
 /// Says where a panic was. Who panicked, and what becomes of it, is reported by the code that catches it.
 fn log_panic(panic: &PanicHookInfo<'_>) {
-    let place = panic.location().map(ToString::to_string);
-    let text = panic.payload_as_str().unwrap_or("without words");
+    let location = panic.location().map(ToString::to_string);
+    let text = panic.payload_as_str().unwrap_or("(no message)");
     let backtrace = Backtrace::capture();
     match backtrace.status() {
-        BacktraceStatus::Captured => tracing::error!(place, "panic: {text}\n{backtrace}"),
-        _ => tracing::error!(place, "panic: {text}"),
+        BacktraceStatus::Captured => tracing::error!(location, "panic: {text}\n{backtrace}"),
+        _ => tracing::error!(location, "panic: {text}"),
     }
 }

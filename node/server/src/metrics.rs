@@ -16,19 +16,19 @@ use node_query::ANONYMOUS;
 use node_storage::ShardStore;
 use system_tables::catalog;
 
-use crate::boot::{ClockSkews, NodeShared, clock_troubles};
+use crate::boot::{ClockSkews, NodeShared, clock_problems};
 use crate::health::ClusterHealth;
 use process::process_metrics;
 
 pub(crate) use process::resident_bytes;
 
 /// How long a status waits for the disk to say how much is free.
-const DISK_PATIENCE: Duration = Duration::from_millis(200);
+const DISK_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// With less free space the disk counts as full, though no write has run into it yet.
 const FREE_BYTES_MIN: u64 = 1 << 20;
 
-/// How the store of the node's own tables is doing.
+/// How the store of the system tables is doing.
 pub(crate) struct LocalStatus {
     metrics: Vec<Metric>,
     /// Why writes are refused until a restart, if they are.
@@ -41,13 +41,13 @@ impl From<&ShardStore> for LocalStatus {
     fn from(store: &ShardStore) -> Self {
         let status = store.status();
         let metrics = metrics! {
-            /// Batches written to the node's own and the agreed tables.
+            /// Write batches applied to the system tables.
             Counter "messina_local_store_writes_total" = store.counters().writes.get(),
-            /// Syncs of the log of those tables.
+            /// Syncs of the system tables' commit log.
             Counter "messina_local_store_log_syncs_total" = store.log_counters().syncs.get(),
-            /// Bytes of segments of that log.
+            /// Size of the system tables' commit log segments, in bytes.
             Gauge "messina_local_store_log_bytes" = status.log_bytes,
-            /// 1 if those tables take writes, 0 if the node needs a restart.
+            /// 1 if the system tables accept writes, 0 if the node needs a restart.
             Gauge "messina_local_store_writable" = status.failure.is_none(),
         };
         Self {
@@ -70,7 +70,7 @@ pub(crate) async fn node_status(
     let state = node.published.load();
     let engine = node.storage.engine().health();
     let mut needs_restart = matches!(engine, Health::Failed { .. }) || local.failure.is_some();
-    let mut problems = Vec::from_iter(engine_trouble(engine));
+    let mut problems = Vec::from_iter(engine_problem(engine));
     let mut shards = Vec::with_capacity(node.requests.len());
     for (handle, requests) in node.requests.iter().zip(&node.counters) {
         let Some(store) = handle.sizes().await else {
@@ -78,16 +78,16 @@ pub(crate) async fn node_status(
         };
         let shard = store.shard;
         if let Some(refusal) = store.status.refusal {
-            problems.push(format!("Shard {shard} refuses writes: {refusal}"));
+            problems.push(format!("Shard {shard} rejects writes: {refusal}"));
         }
         if let Some(failure) = store.status.failure {
             needs_restart = true;
             problems.push(format!(
-                "Shard {shard} takes no writes until a restart: {failure}"
+                "Shard {shard} cannot accept writes until the node is restarted: {failure}"
             ));
         }
         let tablets = metrics! {
-            /// Tablets of user tables that the shard owns.
+            /// Tablet replicas of user tables owned by the shard.
             Gauge "messina_shard_tablets" = tablets(&state, shard),
         };
         let metrics = [tablets, requests.metrics(), store.metrics].concat();
@@ -98,11 +98,11 @@ pub(crate) async fn node_status(
     }
     if let Some(failure) = &local.failure {
         problems.push(format!(
-            "The node's own tables take no writes until a restart: {failure}"
+            "The system tables cannot accept writes until the node is restarted: {failure}"
         ));
     }
     if let Some(refusal) = &local.refusal {
-        problems.push(format!("The node's own tables refuse writes: {refusal}"));
+        problems.push(format!("The system tables reject writes: {refusal}"));
     }
     let free = free_bytes(&node.env, directory).await;
     if let Some(free @ ..FREE_BYTES_MIN) = free {
@@ -111,18 +111,18 @@ pub(crate) async fn node_status(
         ));
     }
     let is_outvoted = node.env.clock.is_outvoted();
-    // The troubles so far keep the node from writing.
+    // The problems so far keep the node from writing.
     let is_impaired = !problems.is_empty() || cluster.is_impaired() || is_outvoted;
     // With a full disk it still reads, and coordinates writes to other replicas.
     let ready = mode == Mode::Normal && !needs_restart && !cluster.is_isolated() && !is_outvoted;
-    problems.extend(cluster.troubles());
+    problems.extend(cluster.problems());
     let clocks = clock_metrics(node, &mut problems);
     let now = metrics! {
         /// Seconds since the process started.
         Gauge "messina_uptime_seconds" = uptime.as_secs_f64(),
-        /// Bytes that can still be written to the disk of the data directory.
+        /// Free space on the disk of the data directory, in bytes.
         Gauge "messina_disk_free_bytes" = free,
-        /// Pairs of a shard and another node for which hints wait.
+        /// Queues with pending hints; there is one per shard and target node.
         Gauge "messina_hint_queues" = node.hint_backlog.queues(),
         /// Prepared statements in the cache.
         Gauge "messina_prepared_statements" = node.clients.statements.len(),
@@ -152,24 +152,24 @@ pub(crate) async fn node_status(
     }
 }
 
-/// The metrics of the clock; adds what is wrong with it to the troubles.
+/// The metrics of the clock; adds what is wrong with it to the problems.
 fn clock_metrics(node: &NodeShared, problems: &mut Vec<String>) -> Vec<Metric> {
     let jump = node.env.clock.jump() / 1_000_000;
     if jump != 0 {
         problems.push(format!(
-            "The wall clock has jumped by {jump} s, and the node does not follow it yet: correct it, or confirm it with \
-             POST /messina/clock"
+            "The wall clock has jumped by {jump} s, and the node has not accepted the new time yet: \
+             correct the clock, or confirm it with POST /messina/clock"
         ));
     }
     let skews = ClockSkews::clone(&node.clock_skews.load()).unwrap_or_default();
-    problems.extend(clock_troubles(&node.env.clock, &skews));
+    problems.extend(clock_problems(&node.env.clock, &skews));
     let skew = skews.values().map(|skew| skew.unsigned_abs()).max();
     metrics! {
-        /// By how much the wall clock has jumped, either way; 0 while the node follows it.
+        /// Absolute size of a wall clock jump that the node has not accepted yet; otherwise 0.
         Gauge "messina_clock_jump_seconds" = jump.unsigned_abs(),
-        /// The largest difference between the clock of this node and that of another that answers, either way.
+        /// Largest absolute clock skew between this node and a reachable peer.
         Gauge "messina_clock_skew_seconds" = Duration::from_micros(skew.unwrap_or(0)).as_secs_f64(),
-        /// 1 while the node coordinates no requests because its clock is far from those of the others.
+        /// 1 while the node coordinates no requests because its clock is out of sync with the cluster.
         Gauge "messina_clock_outvoted" = node.env.clock.is_outvoted(),
     }
 }
@@ -206,14 +206,14 @@ fn levels(node: &NodeShared, state: &ClusterState) -> Vec<LevelStatus> {
         .map(|level| {
             let connections = by_level.remove(&level.name).unwrap_or_default();
             let now = metrics! {
-                /// Its weight against other levels.
+                /// Shares of the service level: its weight relative to other levels.
                 Gauge "messina_service_level_shares" = f64::from(level.shares),
-                /// Connections that it serves.
+                /// Client connections in the service level.
                 Gauge "messina_service_level_connections" = connections.values().sum::<u64>(),
             };
             let share = node.clients.share(&state.access, &level.name);
             let busy = metrics! {
-                /// Time of shards that its requests took, in seconds.
+                /// Shard time spent on the service level's requests, in seconds.
                 Counter "messina_service_level_busy_seconds_total" = Duration::from_micros(share.counters.micros.get()).as_secs_f64(),
             };
             LevelStatus {
@@ -225,29 +225,29 @@ fn levels(node: &NodeShared, state: &ClusterState) -> Vec<LevelStatus> {
         .collect()
 }
 
-/// What is agreed on.
+/// Metrics of the schema.
 fn state_metrics(state: &ClusterState) -> Vec<Metric> {
     metrics! {
-        /// Keyspaces, the node's own included.
+        /// Keyspaces, including system keyspaces.
         Gauge "messina_keyspaces" = state.schema.keyspaces().len(),
-        /// Tables, the node's own included.
+        /// Tables, including system tables.
         Gauge "messina_tables" = state.schema.tables().len(),
-        /// Times that the schema got another version.
+        /// Schema version changes.
         Counter "messina_schema_version_changes_total" = state.version,
-        /// Times that the schema got another version.
+        /// Schema version changes.
         Counter "scylla_database_schema_changed" = state.version,
     }
 }
 
-fn engine_trouble(health: Health) -> Option<String> {
+fn engine_problem(health: Health) -> Option<String> {
     match health {
         Health::Ok => None,
         Health::ReadOnly { reason } => Some(format!(
-            "The engine cannot write, reads go on, and it tries again: {reason}"
+            "The storage engine cannot write and is retrying; reads still work: {reason}"
         )),
-        Health::Failed { reason } => {
-            Some(format!("The engine has failed, restart the node: {reason}"))
-        }
+        Health::Failed { reason } => Some(format!(
+            "The storage engine has failed; restart the node: {reason}"
+        )),
     }
 }
 
@@ -264,11 +264,11 @@ fn tablets(state: &ClusterState, shard: ShardId) -> usize {
 /// A disk that hangs does not answer, and the caller wants to know the rest.
 async fn free_bytes(env: &Env, directory: PathBuf) -> Option<u64> {
     let files = Arc::clone(&env.files);
-    let asked = offload(&env.spawn, "ask for free space", move || {
+    let query = offload(&env.spawn, "query free disk space", move || {
         files.available_space(&directory)
     });
-    Deadline::after(DISK_PATIENCE)
-        .run(asked)
+    Deadline::after(DISK_TIMEOUT)
+        .run(query)
         .await
         .ok()?
         .ok()?
@@ -282,24 +282,25 @@ mod tests {
 
     use backend_memory::MemoryFactory;
     use goldenfile::Mint;
-    use node_api::{endpoints_markdown, metrics_markdown};
+    use node_api::{MetricsFormat, endpoints_markdown, metrics_markdown, metrics_text};
     use node_config::{Config, MIN_MEMORY, Machine};
     use node_env::SimMachine;
+    use node_env::injection::{ALIASES, Action, Messages, Times};
     use node_env::simulation::run;
     use node_env::spawn::SimSpawnOptions;
     use node_rpc::TcpNetwork;
 
     use super::*;
-    use crate::boot::{Shard, Wire, boot};
+    use crate::boot::{Shard, Transport, boot};
     use crate::health::HealthMonitor;
     use crate::options::node_options;
 
     /// The status of a node that has just started.
     async fn first_status() -> NodeStatus {
-        status_after(|_| {}).await
+        status_after(|_, _| {}).await
     }
 
-    async fn status_after(mishap: impl FnOnce(&SimMachine)) -> NodeStatus {
+    async fn status_after(fault: impl FnOnce(&SimMachine, &Env)) -> NodeStatus {
         let mut sim = SimMachine::new(1, SimSpawnOptions::default());
         let env = sim.boot();
         let machine = Machine {
@@ -308,17 +309,17 @@ mod tests {
         };
         let config = Config::with(machine, |_| {}).unwrap();
         let options = node_options(&config);
-        let wire = Wire {
+        let transport = Transport {
             network: Arc::new(TcpNetwork {
                 from: options.identity.listen_address,
             }),
             listener: None,
         };
         let factory = MemoryFactory::default();
-        let (control, seeds) = boot(env, options, &factory, wire).await.unwrap();
-        let shards = seeds.into_iter().map(|seed| seed.start().unwrap());
+        let (control, inits) = boot(env, options, &factory, transport).await.unwrap();
+        let shards = inits.into_iter().map(|init| init.start().unwrap());
         let _shards: Vec<Shard> = shards.collect();
-        mishap(&sim);
+        fault(&sim, &control.shared.env);
         let local = LocalStatus::from(control.running.store().store());
         let (uptime, directory) = (Duration::from_secs(1), config.data_directory());
         let cluster = HealthMonitor::new(control.shared.clone()).now();
@@ -333,33 +334,72 @@ mod tests {
         .await
     }
 
-    /// Puts a table between its marks.
-    fn with_table(page: &str, name: &str, table: &str) -> String {
-        let (begin, end) = (
-            format!("<!-- {name} -->\n"),
-            format!("<!-- end of {name} -->\n"),
-        );
-        let (before, rest) = page.split_once(&begin).unwrap();
-        let (_, after) = rest.split_once(&end).unwrap();
-        format!("{before}{begin}\n{table}\n{end}{after}")
+    #[test]
+    fn the_reference_pages_list_all_endpoints_and_metrics() {
+        let status = run(first_status());
+        assert_eq!(status.problems, [""; 0]);
+        let mut golden =
+            Mint::new(Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs/reference"));
+        for (name, page) in [
+            ("rest-api.md", endpoints_markdown()),
+            ("metrics.md", metrics_markdown(&status)),
+        ] {
+            let mut file = golden.new_goldenfile(name).unwrap();
+            file.write_all(page.as_bytes()).unwrap();
+        }
     }
 
     #[test]
-    fn the_page_on_operations_lists_all_endpoints_and_metrics() {
+    fn renamed_metrics_are_exported_under_both_names() {
         let status = run(first_status());
-        assert_eq!(status.problems, [""; 0]);
-        let docs = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../docs");
-        let page = std::fs::read_to_string(docs.join("operations/running.md")).unwrap();
-        let page = with_table(&page, "endpoints", &endpoints_markdown());
-        let page = with_table(&page, "metrics", &metrics_markdown(&status));
-        let mut golden = Mint::new(docs);
-        let mut file = golden.new_goldenfile("operations/running.md").unwrap();
-        file.write_all(page.as_bytes()).unwrap();
+        let page = metrics_markdown(&status);
+        let (_, renamed) = page
+            .split_once("| former name | current name |\n|---|---|\n")
+            .unwrap();
+        // An alias is listed only if a metric is declared under its former name.
+        assert_eq!(renamed.lines().count(), 23);
+        let json = serde_json::json!(status);
+        let text = metrics_text(status, MetricsFormat::Prometheus);
+        for row in renamed.lines() {
+            let names = Vec::from_iter(row.split('`').skip(1).step_by(2));
+            let [former, current] = [names[0], names[1]].map(|name| {
+                let samples = text.lines().filter_map(|line| line.strip_prefix(name));
+                let samples = Vec::from_iter(samples.filter(|rest| rest.starts_with([' ', '{'])));
+                let value = json["metrics"]
+                    .get(name)
+                    .or(json["shards"][0]["metrics"].get(name));
+                assert!(!samples.is_empty() && value.is_some(), "{name}");
+                (samples, value)
+            });
+            assert_eq!(former, current, "{row}");
+        }
+    }
+
+    #[test]
+    fn renamed_injection_points_work_under_both_names() {
+        run(status_after(|_, env| {
+            let injections = &env.injections;
+            // `run` registers it, which a simulated node does without.
+            injections.register(&[crate::run::CLOCK_TICK]);
+            for (former, current) in ALIASES {
+                for (one, other) in [(former, current), (current, former)] {
+                    injections
+                        .enable(one, Action::Custom, Times::Always, [].into())
+                        .unwrap();
+                    let state = injections.state(other).unwrap();
+                    let mut passing = injections.enter(state.point).unwrap();
+                    injections.message(other).unwrap();
+                    assert!(passing.poll_for_message(Messages::Shared), "{other}");
+                    injections.disable(other).unwrap();
+                    assert_eq!(injections.state(one).unwrap().action, None);
+                }
+            }
+        }));
     }
 
     #[test]
     fn a_node_with_a_full_disk_is_unhealthy_and_stays_in_service() {
-        let status = run(status_after(|machine| {
+        let status = run(status_after(|machine, _| {
             machine.files.set_quota(Some(machine.files.used()))
         }));
         assert!(

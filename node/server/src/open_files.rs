@@ -58,7 +58,7 @@ pub(crate) fn raise_limit(shards: u32) {
     if current != maximum
         && let Err(error) = setrlimit(Resource::Nofile, raised)
     {
-        tracing::warn!(%error, "cannot raise the soft limit of open files to the hard one");
+        tracing::warn!(%error, "failed to raise the soft open file limit to the hard limit");
     }
     let (limit, was) = (limit(), current.unwrap_or(u64::MAX));
     let clients = ClientBudget::under(limit, shards).served;
@@ -67,10 +67,10 @@ pub(crate) fn raise_limit(shards: u32) {
             limit,
             was,
             clients,
-            "the limit of open files is low, and further clients will be refused; raise it (ulimit -n, LimitNOFILE)"
+            "the open file limit is low and restricts the number of client connections; raise it (ulimit -n, LimitNOFILE)"
         );
     } else {
-        tracing::info!(limit, was, clients, "the limit of open files");
+        tracing::info!(limit, was, clients, "open file limit");
     }
 }
 

@@ -134,8 +134,8 @@ pub(crate) fn damaged_logs(config: &Config) -> Result<Vec<LogId>, BootError> {
     names
         .map(|name| {
             LogId::parse(name.trim()).ok_or_else(|| BootError {
-                doing: "read start_without_commitlog",
-                why: format!("{name:?} is no commit log; they are called as 0000000007-0001 or 0000000007-local"),
+                action: "read start_without_commitlog",
+                why: format!("{name:?} is not a commit log name; expected a name such as 0000000007-0001 or 0000000007-local"),
             })
         })
         .collect()
@@ -149,7 +149,7 @@ pub(crate) fn enable_injections(config: &Config, injections: &Injections) -> Res
     for wanted in &config.options.error_injections_at_startup.0 {
         let setting = |name: &str| wanted.settings.get(name).map(String::as_str);
         let (action, times) = read_settings(setting).map_err(|why| BootError {
-            doing: INJECTIONS,
+            action: INJECTIONS,
             why: format!("{}: {why}", wanted.name),
         })?;
         let mut parameters = wanted.settings.clone();
@@ -168,7 +168,7 @@ pub(crate) fn check_injections(injections: &Injections) -> Result<(), BootError>
     }
     let unknown: Vec<String> = unknown.iter().map(ToString::to_string).collect();
     Err(BootError {
-        doing: INJECTIONS,
+        action: INJECTIONS,
         why: unknown.join("; "),
     })
 }

@@ -50,14 +50,14 @@ pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
             return ExitCode::SUCCESS;
         }
         Err(error) => {
-            complain(&error.to_string());
+            print_error(&error.to_string());
             return ExitCode::from(EXIT_USAGE);
         }
     };
     let log = match Log::start(log_level(config.options.log_level)) {
         Ok(log) => log,
         Err(error) => {
-            complain(&format!("cannot start the log: {error}"));
+            print_error(&format!("cannot start the log: {error}"));
             return ExitCode::FAILURE;
         }
     };
@@ -90,7 +90,7 @@ fn nodetool() -> ExitCode {
             ExitCode::SUCCESS
         }
         Err(text) => {
-            complain(&text);
+            print_error(&text);
             ExitCode::FAILURE
         }
     }
@@ -108,10 +108,12 @@ fn read_sources(engines: &[&'static str]) -> Result<Loaded, ConfigError> {
 }
 
 /// The options of a node that runs already.
-fn read_again(engines: &[&'static str]) -> Result<Config, ConfigError> {
+fn reload_config(engines: &[&'static str]) -> Result<Config, ConfigError> {
     match read_sources(engines)? {
         Loaded::Run(config) => Ok(*config),
-        Loaded::Print(text) => unreachable!("the same arguments started a node: {text}"),
+        Loaded::Print(text) => {
+            unreachable!("arguments that started a node cannot ask for help: {text}")
+        }
     }
 }
 
@@ -121,10 +123,10 @@ fn run_node(
     engine: &dyn Factory,
     log: &Log,
 ) -> Result<(), BootError> {
-    let env = Env::real(RealSpawnOptions::default()).doing("start the offload threads")?;
-    let (last_words, ended) = (log.clone(), env.fail_stop.clone());
+    let env = Env::real(RealSpawnOptions::default()).context("start the offload threads")?;
+    let (final_log, ended) = (log.clone(), env.fail_stop.clone());
     env.fail_stop.set_exit(move || {
-        last_words.drain();
+        final_log.drain();
         // Without destructors: other threads may be in the middle of anything, as in a crash.
         std::process::exit(if ended.is_refusal() {
             EXIT_REFUSED
@@ -132,12 +134,12 @@ fn run_node(
             EXIT_FAIL_STOP
         })
     });
-    let runtime = local_runtime().doing("start a runtime")?;
+    let runtime = local_runtime().context("start a runtime")?;
     let fail_stop = env.fail_stop.clone();
     let _whole = fail_stop.guard("controlling the node");
     let log_levels = Arc::clone(&log.levels);
-    let read_again = Box::new(move || read_again(&engines));
-    runtime.block_on(run(config, read_again, env, engine, log_levels))
+    let reload_config = Box::new(move || reload_config(&engines));
+    runtime.block_on(run(config, reload_config, env, engine, log_levels))
 }
 
 /// The variables; bytes that are no text are replaced, and then refused by the option that they are for.
@@ -186,6 +188,6 @@ fn print(text: &str) {
 }
 
 /// For what is wrong before there is a log.
-fn complain(text: &str) {
+fn print_error(text: &str) {
     let _ = writeln!(io::stderr(), "{text}");
 }

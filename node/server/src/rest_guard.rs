@@ -93,19 +93,19 @@ impl RestGuard {
         let takes_passwords = self.policy().authentication.takes_passwords;
         let why = match credentials {
             Some(Credentials::Token(given)) if self.token.matches(&given) => return Ok(()),
-            Some(Credentials::Token(_)) => format!("wrong token; send {token}"),
+            Some(Credentials::Token(_)) => format!("invalid token; send {token}"),
             _ if !takes_passwords => {
                 format!(
-                    "this endpoint is protected, and the authenticator takes no passwords; send {token}"
+                    "this endpoint is protected, and the authenticator does not accept passwords; send {token}"
                 )
             }
             None => format!(
-                "this endpoint is protected; send a superuser's name and password by HTTP Basic, or {token}"
+                "this endpoint is protected; send a superuser's name and password with HTTP Basic authentication, or {token}"
             ),
             Some(Credentials::Password { role, password }) => {
                 let Some(node) = self.node.get() else {
                     return Err(AuthError::Unavailable(format!(
-                        "the node is starting and checks no passwords yet; send {token}"
+                        "the node is starting and cannot verify passwords yet; send {token}"
                     )));
                 };
                 return self.check_password(node, role, password).await;
@@ -124,18 +124,18 @@ impl RestGuard {
             || AuthError::Unauthenticated("username and/or password are incorrect".to_owned());
         let busy = || {
             AuthError::Unavailable(
-                "too many logins at once; try again, or send the token".to_owned(),
+                "too many concurrent logins; retry, or send the token".to_owned(),
             )
         };
         // The bounds of a login by CQL: the time of a hash grows with the password.
         if password::plain(&[b"\0", role.as_bytes(), b"\0", &password].concat()).is_err() {
             return Err(incorrect());
         }
-        let _place = self.waiting.try_acquire().map_err(|_| busy())?;
+        let _permit = self.waiting.try_acquire().map_err(|_| busy())?;
         if !node.published.load().access.has_roles() {
             drop(node.group0.read_barrier(FIRST_ROLE_TIMEOUT).await);
         }
-        let _turn = self.hashing.lock().await;
+        let _hashing = self.hashing.lock().await;
         let (before, name) = (node.published.load().access.clone(), role.clone());
         let checking = move || before.takes_password(&name, &password).then_some(before);
         let checked = node
@@ -151,7 +151,7 @@ impl RestGuard {
         }
         if !state.access.is_superuser(&role) {
             return Err(AuthError::Forbidden(format!(
-                "only superusers can call this endpoint, and {role:?} is none"
+                "only superusers can call this endpoint, and {role:?} is not a superuser"
             )));
         }
         Ok(())
@@ -189,7 +189,7 @@ impl RestGuard {
             drop(self.records.try_send(queued));
             let storing = Deadline::after(RECORD_TIMEOUT).run(is_stored);
             if !is_starting && !matches!(storing.await, Ok(Ok(()))) && !is_logged {
-                tracing::error!("system.audit_log may lack the following line");
+                tracing::error!("the following audit record may be missing from system.audit_log");
                 record.log();
             }
         }

@@ -34,18 +34,18 @@ impl RestToken {
     }
 
     /// Makes one unless there is one. The directory must be locked. A node can serve without it, so a failure is only logged.
-    pub(crate) fn provide(&self) {
+    pub(crate) fn ensure(&self) {
         if self.secret.get().is_some() {
             return;
         }
         let file = self.path.display();
         if self.path.symlink_metadata().is_ok() {
-            tracing::warn!(%file, "the REST token is replaced: its file was damaged, or not private to the node's user");
+            tracing::warn!(%file, "replacing the REST token: its file is corrupt or not private to the node's user");
         }
         match self.create() {
-            Ok(()) => tracing::info!(%file, "made a token for protected REST endpoints"),
+            Ok(()) => tracing::info!(%file, "created a token for protected REST endpoints"),
             Err(error) => {
-                tracing::warn!(%file, %error, "cannot write the REST token; until the next start, only passwords open protected endpoints");
+                tracing::warn!(%file, %error, "failed to write the REST token; until the next restart, protected endpoints accept only passwords");
             }
         }
     }
@@ -70,7 +70,7 @@ impl RestToken {
             .mode(0o600)
             .open(&new)?;
         if !is_private(&file.metadata()?) {
-            return Err("this file system does not keep files private".into());
+            return Err("the file system does not enforce private file permissions".into());
         }
         writeln!(file, "{secret}")?;
         // Whoever sees the file can use it.
@@ -109,7 +109,7 @@ mod tests {
         let path = folder.path().join(TOKEN_FILE);
         let start = || {
             let token = RestToken::load(folder.path());
-            token.provide();
+            token.ensure();
             let secret = read_credentials(&path).unwrap().trim().to_owned();
             assert_eq!(path.symlink_metadata().unwrap().mode() & 0o777, 0o600);
             assert!(token.matches(&secret));
@@ -121,7 +121,7 @@ mod tests {
         let mut secret = start();
         assert_eq!(start(), secret);
         let elsewhere = folder.path().join("elsewhere");
-        let mishaps: [&dyn Fn(); 3] = [
+        let faults: [&dyn Fn(); 3] = [
             &|| set_permissions(&path, Permissions::from_mode(0o640)).unwrap(),
             &|| drop(File::create(&path).unwrap()),
             &|| {
@@ -129,8 +129,8 @@ mod tests {
                 symlink(&elsewhere, &path).unwrap();
             },
         ];
-        for mishap in mishaps {
-            mishap();
+        for fault in faults {
+            fault();
             assert!(!RestToken::load(folder.path()).matches(&secret));
             let old = std::mem::replace(&mut secret, start());
             assert_ne!(secret, old);

@@ -18,61 +18,65 @@ use node_storage::{ShardStore, StorageError};
 use node_tls::ClientTls;
 use tokio_util::sync::CancellationToken;
 
+use crate::admin::NodeAdmin;
+use crate::admin_thread::start_admin_thread;
 use crate::boot::{
-    BootContext as _, BootError, Control, NodeShared, PROGRAM, Phase, Wire, boot_with,
+    BootContext as _, BootError, Control, NodeShared, PROGRAM, Phase, Transport, boot_with,
     spawn_until_stopped,
 };
 use crate::certificates::watch;
-use crate::door::Door;
+use crate::config_reload::{ReadConfig, follow_log_level};
 use crate::health::HealthMonitor;
-use crate::hosts::look_up_hosts;
-use crate::listen::{Dealing, accept, bind, listen};
-use crate::live::{ReadConfig, follow_log_level};
+use crate::hosts::resolve_hosts;
+use crate::listener::ClientListener;
 use crate::log::NodeLogLevels;
 use crate::metrics::LocalStatus;
-use crate::operator::NodeOperator;
-use crate::operator_thread::serve_operators;
 use crate::options::{check_injections, damaged_logs, enable_injections, node_options};
 use crate::rest_guard::RestGuard;
 use crate::shard_thread::{CONNECTION_BEGINS, ShardThread};
 use crate::signals;
+use crate::sockets::{ShardAssignment, accept, bind, listen};
 
 /// How often the node's clock looks at the time of day.
 const CLOCK_PERIOD: Duration = Duration::from_secs(1);
 
-/// How old the status of the store of the node's own tables may be.
+/// How old the status of the store of the system tables may be.
 const STATUS_PERIOD: Duration = Duration::from_secs(1);
 
-/// How long the store of the node's own tables may take to flush when the node stops.
-const LOCAL_PATIENCE: Duration = Duration::from_secs(2);
+/// How long the store of the system tables may take to flush when the node stops.
+const SYSTEM_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long merger and engine of a stopping node may take to come to the end of what they are doing.
-const STORAGE_PATIENCE: Duration = Duration::from_secs(2);
+/// How long the flush worker and the engine of a stopping node may take to come to the end of what they are doing.
+const STORAGE_CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a stopping node waits for another one to lead the agreed log.
-const LEAD_PATIENCE: Duration = Duration::from_secs(1);
+/// How long a stopping node waits for another one to lead the Raft log.
+const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a stopping node waits for its own tasks.
-const TASK_PATIENCE: Duration = Duration::from_secs(1);
+const TASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The node looks at the wall clock, once a second, in a task that all rely on.
-const CLOCK_LOOKS: InjectionPoint =
-    InjectionPoint::new("clock_looks", "the node looks at the wall clock");
+pub(crate) const CLOCK_TICK: InjectionPoint = InjectionPoint::new(
+    "clock_looks",
+    "the node is about to sample the wall clock, once a second",
+);
 
 /// The node was told to stop.
-const STOP_BEGINS: InjectionPoint =
-    InjectionPoint::new("stop_begins", "the node was told to stop and begins to");
+const STOP_BEGINS: InjectionPoint = InjectionPoint::new(
+    "stop_begins",
+    "the node has received a stop signal and is about to shut down",
+);
 
 /// A node that serves.
 struct Serving {
     read_config: ReadConfig,
     shards: Vec<ShardThread>,
-    /// The store of the node's own tables.
+    /// The store of the system tables.
     local: ShardStore,
     node: NodeShared,
     tasks: Rc<TaskGroup>,
     /// The thread of REST and metrics.
-    operators: LoopHandle,
+    admin_thread: LoopHandle,
     /// Cancelled when no new connection may begin.
     closing: CancellationToken,
 }
@@ -116,34 +120,34 @@ async fn start(
     log_levels: Arc<NodeLogLevels>,
 ) -> Result<Serving, BootError> {
     enable_injections(&config, &env.injections)?;
-    let config = look_up_hosts(config, &env).await?;
-    introduce(&config);
+    let config = resolve_hosts(config, &env).await?;
+    log_startup(&config);
     env.injections
-        .register(&[CLOCK_LOOKS, CONNECTION_BEGINS, STOP_BEGINS]);
-    let patience = Duration::from_millis(config.options.clock_jump_grace_period_in_ms);
-    env.clock.set_jump_timeout(patience);
+        .register(&[CLOCK_TICK, CONNECTION_BEGINS, STOP_BEGINS]);
+    let grace_period = Duration::from_millis(config.options.clock_jump_grace_period_in_ms);
+    env.clock.set_jump_timeout(grace_period);
     let mut options = node_options(&config);
     options.storage.start_without = damaged_logs(&config)?;
     let (tls, renewal) = client_tls(&env, &config)?.unzip();
     // The port is taken first: a node that cannot be reached need not touch its data.
     let address = SocketAddr::from(config.native());
     let listener = bind(address, "native_transport_port", "listen for CQL clients")?;
-    let by_port = listen_for_shards(&config)?;
-    if let (Some(awareness), None) = (&mut options.query.shard_awareness, &by_port) {
+    let shard_aware = listen_for_shards(&config)?;
+    if let (Some(awareness), None) = (&mut options.query.shard_awareness, &shard_aware) {
         awareness.port = None;
     }
-    let others = listen_for_others(&config)?;
+    let internode = listen_for_peers(&config)?;
     let api = listen("api_port", "listen for REST", config.api())?;
     let metrics = listen(
         "prometheus_port",
         "listen for Prometheus",
         config.prometheus(),
     )?;
-    let wire = Wire {
+    let transport = Transport {
         network: Arc::new(TcpNetwork {
             from: config.storage().0,
         }),
-        listener: others,
+        listener: internode,
     };
     let (closing, started) = (CancellationToken::new(), Arc::default());
     let (guard, mut audit) = RestGuard::new(&config).unzip();
@@ -154,14 +158,14 @@ async fn start(
         guard: guard.clone().map(|guard| guard as Arc<dyn Guard>),
         metrics: config.prometheus().map(SocketAddr::from),
     };
-    let operators = serve_operators(&env, services, api, metrics, closing.clone())?;
-    let on_locked = || guard.iter().for_each(|guard| guard.token.provide());
-    let (control, seeds) = boot_with(env, options, factory, wire, on_locked).await?;
-    let door = Arc::new(Door::new(&control.shared, tls));
+    let admin_thread = start_admin_thread(&env, services, api, metrics, closing.clone())?;
+    let on_locked = || guard.iter().for_each(|guard| guard.token.ensure());
+    let (control, inits) = boot_with(env, options, factory, transport, on_locked).await?;
+    let clients = Arc::new(ClientListener::new(&control.shared, tls));
     // All at once: each waits for the disk to make its log.
-    let starting: Vec<_> = seeds
+    let starting: Vec<_> = inits
         .into_iter()
-        .map(|seed| ShardThread::start(seed, Arc::clone(&door), audit.take()))
+        .map(|init| ShardThread::start(init, Arc::clone(&clients), audit.take()))
         .collect();
     let mut shards = Vec::with_capacity(starting.len());
     for shard in starting {
@@ -176,15 +180,10 @@ async fn start(
     let local = running.store().store().clone();
     spawn_until_stopped(&tasks, "group 0", running.run())?;
     if let Some(renewal) = renewal {
-        spawn_until_stopped(&tasks, "certificates for clients", renewal)?;
+        spawn_until_stopped(&tasks, "client certificate reload", renewal)?;
     }
-    let by_port = by_port.map(|listener| (listener, Dealing::ByPort));
-    for (listener, dealing) in [(listener, Dealing::InTurn)].into_iter().chain(by_port) {
-        let queues = shards.iter().map(|shard| shard.connections.clone());
-        let accepting = accept(listener, &door, queues.collect(), dealing, closing.clone())?;
-        spawn_until_stopped(&tasks, "accept", accepting)?;
-    }
-    let operator = operator(&node, &local, &tasks)?;
+    accept_clients(listener, shard_aware, &clients, &shards, &tasks, &closing)?;
+    let admin_api = admin_api(&node, &local, &tasks)?;
     let logging = follow_log_level(&node.config, log_levels);
     spawn_until_stopped(&tasks, "log level", logging)?;
     spawn_until_stopped(&tasks, "clock", follow_wall(node.env.clone()))?;
@@ -192,7 +191,7 @@ async fn start(
         guard.serve(node.clone());
     }
     node.phase.publish(Phase::Serving);
-    assert!(started.set(operator).is_ok(), "a node starts once");
+    assert!(started.set(admin_api).is_ok(), "a node starts once");
     tracing::info!(%address, "listening for CQL clients");
     Ok(Serving {
         read_config,
@@ -200,23 +199,50 @@ async fn start(
         local,
         node,
         tasks,
-        operators,
+        admin_thread,
         closing,
     })
 }
 
+/// Starts accepting connections on the CQL port and on the shard-aware one.
+fn accept_clients(
+    regular: TcpListener,
+    shard_aware: Option<TcpListener>,
+    clients: &Arc<ClientListener>,
+    shards: &[ShardThread],
+    tasks: &TaskGroup,
+    closing: &CancellationToken,
+) -> Result<(), BootError> {
+    let shard_aware = shard_aware.map(|socket| (socket, ShardAssignment::ByPort));
+    for (socket, assignment) in [(regular, ShardAssignment::RoundRobin)]
+        .into_iter()
+        .chain(shard_aware)
+    {
+        let queues = shards.iter().map(|shard| shard.connections.clone());
+        let accepting = accept(
+            socket,
+            clients,
+            queues.collect(),
+            assignment,
+            closing.clone(),
+        )?;
+        spawn_until_stopped(tasks, "accept", accepting)?;
+    }
+    Ok(())
+}
+
 /// The node for REST and metrics, with the tasks that watch it for them.
-fn operator(
+fn admin_api(
     node: &NodeShared,
     local: &ShardStore,
     tasks: &TaskGroup,
 ) -> Result<Arc<dyn AdminApi>, BootError> {
     let local_status = Published::new(LocalStatus::from(local));
     let reporting = report(local.clone(), local_status.clone());
-    spawn_until_stopped(tasks, "status of the local store", reporting)?;
+    spawn_until_stopped(tasks, "system table status", reporting)?;
     let health = HealthMonitor::new(node.clone());
-    spawn_until_stopped(tasks, "health of the cluster", health.clone().watch())?;
-    Ok(Arc::new(NodeOperator {
+    spawn_until_stopped(tasks, "cluster health", health.clone().watch())?;
+    Ok(Arc::new(NodeAdmin {
         node: node.clone(),
         local_status,
         health,
@@ -237,18 +263,18 @@ fn client_tls(
             ClientTls::new(credentials, require_client_auth)
         })
     });
-    watched.transpose().doing("use client_encryption_options")
+    watched.transpose().context("use client_encryption_options")
 }
 
 /// The port where drivers choose their shard. They can do without, so a node goes on if the default one is taken.
 fn listen_for_shards(config: &Config) -> Result<Option<TcpListener>, BootError> {
     const OPTION: &str = "native_shard_aware_transport_port";
-    let place = config
+    let socket = config
         .shard_aware_port()
         .map(|port| (config.native().0, port));
-    match listen(OPTION, "listen for drivers that choose a shard", place) {
+    match listen(OPTION, "listen for shard-aware drivers", socket) {
         Err(error) if config.source(OPTION) == Source::Default => {
-            tracing::warn!(%error, "drivers find their shards by the usual port");
+            tracing::warn!(%error, "shard-aware port is disabled; drivers will use the regular CQL port");
             Ok(None)
         }
         listener => listener,
@@ -257,7 +283,7 @@ fn listen_for_shards(config: &Config) -> Result<Option<TcpListener>, BootError> 
 
 /// The port for other nodes. Several nodes that are alone may share an address without a word about this port: the first
 /// has it, and the others go on without. One that is to join a cluster could not be answered.
-fn listen_for_others(config: &Config) -> Result<Option<Box<dyn Listener>>, BootError> {
+fn listen_for_peers(config: &Config) -> Result<Option<Box<dyn Listener>>, BootError> {
     let bound = bind(
         config.storage().into(),
         "storage_port",
@@ -268,17 +294,17 @@ fn listen_for_others(config: &Config) -> Result<Option<Box<dyn Listener>>, BootE
             if config.source("storage_port") == Source::Default
                 && config.other_seeds().next().is_none() =>
         {
-            tracing::warn!(%error, "no other node can reach this one");
+            tracing::warn!(%error, "internode port is disabled; other nodes cannot connect to this one");
             Ok(None)
         }
         bound => {
             let listener = tokio::net::TcpListener::from_std(bound?);
-            Ok(Some(Box::new(listener.doing("listen for other nodes")?)))
+            Ok(Some(Box::new(listener.context("listen for other nodes")?)))
         }
     }
 }
 
-/// Publishes how the store of the node's own tables is doing, once a second.
+/// Publishes how the store of the system tables is doing, once a second.
 async fn report(local: ShardStore, status: Published<LocalStatus>) {
     loop {
         status.publish(LocalStatus::from(&local));
@@ -290,18 +316,18 @@ async fn report(local: ShardStore, status: Published<LocalStatus>) {
 async fn follow_wall(env: Env) {
     loop {
         tokio::time::sleep(CLOCK_PERIOD).await;
-        if env.injections.check(CLOCK_LOOKS).is_ok() {
+        if env.injections.check(CLOCK_TICK).is_ok() {
             env.clock.follow_wall();
         }
     }
 }
 
 /// The first lines of the log: what is odd about the configuration, then what runs here, on what, and where to ask it.
-fn introduce(config: &Config) {
+fn log_startup(config: &Config) {
     for warning in &config.warnings {
         tracing::warn!("{warning}");
     }
-    let place = |place: Option<(IpAddr, u16)>| match place {
+    let socket = |socket: Option<(IpAddr, u16)>| match socket {
         Some((address, port)) => SocketAddr::new(address, port).to_string(),
         None => "off".to_owned(),
     };
@@ -310,8 +336,8 @@ fn introduce(config: &Config) {
         shards = config.shards(),
         memory = %config.memory(),
         backend = %config.options.backend,
-        rest = place(config.api()),
-        metrics = place(config.prometheus()),
+        rest = socket(config.api()),
+        metrics = socket(config.prometheus()),
         "Messina {}",
         PROGRAM.version
     );
@@ -332,9 +358,9 @@ impl Serving {
             .nth(1)
             .is_some()
         {
-            let stepping = self.node.group0.step_down(LEAD_PATIENCE);
+            let stepping = self.node.group0.step_down(STEP_DOWN_TIMEOUT);
             if let Err(error) = stepping.await {
-                tracing::info!(%error, "another node will be elected to lead the agreed log");
+                tracing::info!(%error, "failed to transfer Raft leadership; the other nodes will elect a leader");
             }
         }
         // It may delay the stop; there is nothing to fail.
@@ -346,24 +372,24 @@ impl Serving {
         for shard in &self.shards {
             shard.stopped().await;
         }
-        close(&self.local, "the node's own tables", LOCAL_PATIENCE).await;
-        self.tasks.close(Deadline::after(TASK_PATIENCE)).await;
-        let _ = Deadline::after(TASK_PATIENCE)
-            .run(self.operators.ended())
+        close(&self.local, "system tables", SYSTEM_FLUSH_TIMEOUT).await;
+        self.tasks.close(Deadline::after(TASK_TIMEOUT)).await;
+        let _ = Deadline::after(TASK_TIMEOUT)
+            .run(self.admin_thread.ended())
             .await;
         if let Err(error) = self
             .node
             .storage
-            .close(Deadline::after(STORAGE_PATIENCE))
+            .close(Deadline::after(STORAGE_CLOSE_TIMEOUT))
             .await
         {
             match error {
                 // A large compaction, most often; the next start begins it again.
                 StorageError::Timeout { .. } => {
-                    tracing::info!(%error, "the node does not wait for all upkeep to end");
+                    tracing::info!(%error, "stopping without waiting for background maintenance");
                 }
                 _ => {
-                    tracing::warn!(%error, "the storage did not close well; nothing acknowledged is lost")
+                    tracing::warn!(%error, "storage did not close cleanly; no acknowledged write is lost")
                 }
             }
         }
@@ -371,8 +397,8 @@ impl Serving {
 }
 
 /// Brings the memtables of a stopping store into the engine, if that is quick, and ends its log.
-pub(crate) async fn close(store: &ShardStore, name: &str, patience: Duration) {
-    if let Err(error) = store.close(Deadline::after(patience)).await {
-        tracing::warn!(store = name, %error, "not closed well; the next start replays its log");
+pub(crate) async fn close(store: &ShardStore, name: &str, timeout: Duration) {
+    if let Err(error) = store.close(Deadline::after(timeout)).await {
+        tracing::warn!(store = name, %error, "store did not close cleanly; the next start will replay its commit log");
     }
 }

@@ -11,28 +11,28 @@ use node_query::{Ended, Service};
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 
-use crate::boot::{BootError, Shard, ShardSeed, spawn_until_stopped};
-use crate::door::{Accepted, Door};
+use crate::boot::{BootError, Shard, ShardInit, spawn_until_stopped};
+use crate::listener::{Accepted, ClientListener};
 use crate::rest_guard::AuditQueue;
 use crate::run::close;
 
 /// A connection begins, in a task that only its client relies on.
 pub(crate) const CONNECTION_BEGINS: InjectionPoint = InjectionPoint::new(
     "connection_begins",
-    "a driver's connection is taken by its shard",
+    "a shard has accepted a client connection",
 );
 
 /// Connections that may wait for one shard to take them.
 const ACCEPT_QUEUE: usize = 1_024;
 
 /// How long requests may take that run when the node stops.
-const FAREWELL: Duration = Duration::from_secs(4);
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// How long the store of a stopping shard may take to flush.
-const FLUSH_PATIENCE: Duration = Duration::from_secs(6);
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// How long a stopping shard waits for its own tasks.
-const TASK_PATIENCE: Duration = Duration::from_secs(1);
+const TASK_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// A running shard, as the control thread sees it.
 pub(crate) struct ShardThread {
@@ -45,18 +45,18 @@ pub(crate) struct ShardThread {
 impl ShardThread {
     /// Starts it; the future waits until it serves.
     pub(crate) fn start(
-        seed: ShardSeed,
-        door: Arc<Door>,
+        init: ShardInit,
+        clients: Arc<ClientListener>,
         audit: Option<AuditQueue>,
     ) -> impl Future<Output = Result<Self, BootError>> + use<> {
         let (connections, incoming) = mpsc::channel(ACCEPT_QUEUE);
         let (ready, started) = oneshot::channel();
         let stop = CancellationToken::new();
         let stopped = stop.clone();
-        let name = format!("shard {}", seed.number());
-        let spawn = Arc::clone(&seed.env().spawn);
+        let name = format!("shard {}", init.number());
+        let spawn = Arc::clone(&init.env().spawn);
         let start =
-            move || Box::pin(run(seed, door, audit, incoming, stopped, ready)) as Pin<Box<_>>;
+            move || Box::pin(run(init, clients, audit, incoming, stopped, ready)) as Pin<Box<_>>;
         let thread = spawn.shard(&name, Box::new(start));
         async {
             match started.await {
@@ -67,8 +67,8 @@ impl ShardThread {
                 }),
                 Ok(Err(error)) => Err(error),
                 Err(_) => Err(BootError {
-                    doing: "start a shard",
-                    why: "its thread has panicked; the log says why".to_owned(),
+                    action: "start a shard",
+                    why: "its thread panicked; see the log".to_owned(),
                 }),
             }
         }
@@ -89,19 +89,19 @@ impl ShardThread {
 }
 
 async fn run(
-    seed: ShardSeed,
-    door: Arc<Door>,
+    init: ShardInit,
+    clients: Arc<ClientListener>,
     audit: Option<AuditQueue>,
     incoming: mpsc::Receiver<Accepted>,
     stop: CancellationToken,
     ready: oneshot::Sender<Result<(), BootError>>,
 ) {
-    let name = format!("shard {}", seed.number());
-    let injections = seed.env().injections.clone();
-    let started = seed.start().and_then(|shard| {
+    let name = format!("shard {}", init.number());
+    let injections = init.env().injections.clone();
+    let started = init.start().and_then(|shard| {
         if let Some(audit) = audit {
             let storing = audit.store(Rc::clone(shard.service.executor.coordinator()));
-            spawn_until_stopped(&shard.tasks, "audit of REST", storing)?;
+            spawn_until_stopped(&shard.tasks, "REST audit", storing)?;
         }
         Ok(shard)
     });
@@ -112,7 +112,7 @@ async fn run(
             return;
         }
     };
-    shard.finish_earlier_work().await;
+    shard.replay_batchlog().await;
     let Shard {
         service,
         replica,
@@ -122,16 +122,24 @@ async fn run(
     let connections = Rc::new(TaskGroup::new("connections"));
     // The one who waits has not gone: it awaits this.
     let _ = ready.send(Ok(()));
-    take_connections(incoming, &door, &service, &connections, &injections, &stop).await;
-    connections.close(Deadline::after(FAREWELL)).await;
+    take_connections(
+        incoming,
+        &clients,
+        &service,
+        &connections,
+        &injections,
+        &stop,
+    )
+    .await;
+    connections.close(Deadline::after(DRAIN_TIMEOUT)).await;
     service.executor.coordinator().settle_hints().await;
-    close(replica.store(), &name, FLUSH_PATIENCE).await;
-    tasks.close(Deadline::after(TASK_PATIENCE)).await;
+    close(replica.store(), &name, FLUSH_TIMEOUT).await;
+    tasks.close(Deadline::after(TASK_TIMEOUT)).await;
 }
 
 async fn take_connections(
     mut incoming: mpsc::Receiver<Accepted>,
-    door: &Arc<Door>,
+    clients: &Arc<ClientListener>,
     service: &Rc<Service>,
     connections: &Rc<TaskGroup>,
     injections: &Injections,
@@ -151,11 +159,11 @@ async fn take_connections(
         let (peer, socket) = match socket {
             Ok(socket) => socket,
             Err(error) => {
-                tracing::debug!(%error, "a connection ended before it began");
+                tracing::debug!(%error, "connection closed before it was served");
                 continue;
             }
         };
-        let (service, door) = (Rc::clone(service), Arc::clone(door));
+        let (service, clients) = (Rc::clone(service), Arc::clone(clients));
         let token = connections.stop_token();
         let injections = injections.clone();
         let served = connections.spawn("connection", async move {
@@ -164,7 +172,10 @@ async fn take_connections(
             if injections.check(CONNECTION_BEGINS).is_err() {
                 return;
             }
-            if let Some(ended) = door.serve(socket, peer, Rc::clone(&service), token).await {
+            if let Some(ended) = clients
+                .serve(socket, peer, Rc::clone(&service), token)
+                .await
+            {
                 log_end(peer, ended);
             }
         });
@@ -178,34 +189,34 @@ async fn take_connections(
 fn log_end(peer: SocketAddr, ended: Ended) {
     match ended {
         Ended::ByClient | Ended::ByNode | Ended::ByFailStop => {
-            tracing::debug!(%peer, ?ended, "a connection ended");
+            tracing::debug!(%peer, ?ended, "connection closed");
         }
         Ended::Protocol(why) => {
             tracing::info!(
                 %peer,
                 why,
-                "a client broke the protocol; its connection is closed"
+                "protocol error; closing the client connection"
             );
         }
         Ended::Version(why) => {
             tracing::debug!(
                 %peer,
                 why,
-                "a client begins with another version of the protocol; drivers step down by themselves"
+                "client requested an unsupported protocol version; drivers downgrade automatically"
             );
         }
         Ended::EventsOverflow => {
             tracing::warn!(
                 %peer,
-                "a client took none of its events; its connection is closed"
+                "client is not reading its events; closing the connection"
             );
         }
         Ended::Tls => {
-            tracing::info!(%peer, "a client begins with TLS, which client_encryption_options has not enabled; its connection is closed")
+            tracing::info!(%peer, "a client begins with TLS, but client_encryption_options is not enabled; closing the connection")
         }
         Ended::NoLogin => {
-            tracing::info!(%peer, "a client has not logged in; its connection is closed")
+            tracing::info!(%peer, "client did not authenticate; closing the connection")
         }
-        Ended::Io(error) => tracing::info!(%peer, %error, "a connection broke off"),
+        Ended::Io(error) => tracing::info!(%peer, %error, "client connection failed"),
     }
 }

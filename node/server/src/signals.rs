@@ -30,36 +30,34 @@ pub(crate) struct Signals {
 /// After the first that stops the node, another one after [`REPEAT_WINDOW`], or [`STOP_DEADLINE`], ends it as a crash would.
 pub(crate) fn listen(env: &Env) -> Signals {
     let signals = Signals::default();
-    let (told, fail_stop) = (signals.clone(), env.fail_stop.clone());
+    let (signals_out, fail_stop) = (signals.clone(), env.fail_stop.clone());
     env.spawn.shard(
         "signals",
-        Box::new(|| Box::pin(async move { hear(told, fail_stop).await })),
+        Box::new(|| Box::pin(async move { handle(signals_out, fail_stop).await })),
     );
     signals
 }
 
-async fn hear(told: Signals, fail_stop: FailStop) {
+async fn handle(signals_out: Signals, fail_stop: FailStop) {
     let (Ok(mut terminate), Ok(mut interrupt), Ok(mut hangup)) = (
         signal(SignalKind::terminate()),
         signal(SignalKind::interrupt()),
         signal(SignalKind::hangup()),
     ) else {
-        tracing::warn!(
-            "signals cannot be heard; only kill -9 stops this node, which loses nothing"
-        );
+        tracing::warn!("failed to install signal handlers; the node cannot shut down gracefully");
         return;
     };
     let reloading = async {
         while hangup.recv().await.is_some() {
-            told.reload.notify_one();
+            signals_out.reload.notify_one();
         }
     };
     let stopping = async {
         either(&mut terminate, &mut interrupt).await;
         tracing::info!("stopping");
-        told.stop.cancel();
+        signals_out.stop.cancel();
         let signal = async || either(&mut terminate, &mut interrupt).await;
-        end_in_time(second_request(signal), &fail_stop).await;
+        enforce_stop_deadline(second_request(signal), &fail_stop).await;
     };
     tokio::join!(reloading, stopping);
 }
@@ -79,11 +77,11 @@ async fn second_request(mut signal: impl AsyncFnMut()) {
 }
 
 /// Ends a stopping node that has not ended by itself.
-async fn end_in_time(told_again: impl Future<Output = ()>, fail_stop: &FailStop) {
+async fn enforce_stop_deadline(second_signal: impl Future<Output = ()>, fail_stop: &FailStop) {
     let reason = tokio::select! {
         biased;
-        () = told_again => "it was told to stop a second time",
-        () = tokio::time::sleep(STOP_DEADLINE) => "it could not stop in time",
+        () = second_signal => "received a second stop signal",
+        () = tokio::time::sleep(STOP_DEADLINE) => "shutdown timed out",
     };
     fail_stop.end(reason);
 }
@@ -106,9 +104,9 @@ mod tests {
         run(async {
             let fail_stop = FailStop::default();
             let start = tokio::time::Instant::now();
-            end_in_time(std::future::pending(), &fail_stop).await;
+            enforce_stop_deadline(std::future::pending(), &fail_stop).await;
             assert_eq!(start.elapsed().as_secs(), STOP_DEADLINE.as_secs());
-            assert_eq!(fail_stop.reason(), Some("it could not stop in time"));
+            assert_eq!(fail_stop.reason(), Some("shutdown timed out"));
         });
     }
 
@@ -117,7 +115,7 @@ mod tests {
         run(async {
             let mut pauses = [0, 1, 900, 500, 7].into_iter();
             let mut next = tokio::time::Instant::now();
-            let mut heard = 0;
+            let mut received = 0;
             let mut due = None;
             second_request(async || {
                 let at = *due.get_or_insert_with(|| {
@@ -125,10 +123,10 @@ mod tests {
                     next
                 });
                 tokio::time::sleep_until(at).await;
-                (due, heard) = (None, heard + 1);
+                (due, received) = (None, received + 1);
             })
             .await;
-            assert_eq!(heard, 4);
+            assert_eq!(received, 4);
         });
     }
 }

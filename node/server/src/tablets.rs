@@ -1,7 +1,7 @@
 //! A tablet goes to another shard because an operator says so.
 //!
 //! ```text
-//! the shard that has it could let it go ─► the move is agreed on ─► the other shard serves it
+//! the shard that has it could let it go ─► the move is committed ─► the other shard serves it
 //! ```
 //!
 //! A caller that moves many tablets waits for flushes, before a move, so that clients need not wait for them during it.
@@ -30,16 +30,16 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), A
     })?;
     let is_local = wanted.from.0 == state.local.host_id;
     drop(state);
-    let place = |(host, shard)| TabletReplica { host, shard };
-    let (from, to) = (place(wanted.from), place(wanted.to));
+    let replica = |(host, shard)| TabletReplica { host, shard };
+    let (from, to) = (replica(wanted.from), replica(wanted.to));
     // A shard that is not here has nothing to wait for, and is refused with the move.
     if is_local
         && let Some(shard) = node.requests.get(from.shard.index())
-        && !in_time(node, shard.departure(table, wanted.token)).await?
+        && !wait_for_shard(node, shard.departure(table, wanted.token)).await?
     {
         return Err(AdminError::Rejected {
             why: format!(
-                "shard {} has not taken over the tablet yet, or many flushes to do before; try again later",
+                "shard {} is still receiving the tablet or has many pending flushes; retry later",
                 from.shard
             ),
         });
@@ -50,37 +50,37 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), A
         from,
         to,
     };
-    let agreed = node.group0.move_tablet(change, &wanted.to_string()).await;
-    agreed.map_err(not_agreed)?;
+    let committed = node.group0.move_tablet(change, &wanted.to_string()).await;
+    committed.map_err(from_group0_error)?;
     let Some(shard) = node.requests.get(to.shard.index()) else {
-        unreachable!("a tablet went to shard {}, which does not exist", to.shard)
+        unreachable!("a tablet moved to shard {}, which does not exist", to.shard)
     };
-    if in_time(node, shard.arrival(table, wanted.token)).await? {
+    if wait_for_shard(node, shard.arrival(table, wanted.token)).await? {
         return Ok(());
     }
     Err(AdminError::Timeout {
         why: format!(
-            "shard {} owns the tablet and does not serve it yet: others have not made durable what they wrote to it; \
-             it may still happen",
+            "shard {} owns the tablet but does not serve it yet, because other shards have not synced \
+             their writes to it; the move may still complete",
             to.shard
         ),
     })
 }
 
 /// Waits for a shard, but no longer than a change of the cluster may take; false if that is too short.
-async fn in_time(
+async fn wait_for_shard(
     node: &NodeShared,
-    answer: impl Future<Output = Option<()>>,
+    response: impl Future<Output = Option<()>>,
 ) -> Result<bool, AdminError> {
     let deadline = Deadline::after(node.group0.timeouts().load().change);
-    match deadline.run(answer).await {
+    match deadline.run(response).await {
         Ok(Some(())) => Ok(true),
         Ok(None) => Err(AdminError::Stopping),
         Err(_) => Ok(false),
     }
 }
 
-pub(crate) fn not_agreed(error: Group0Error) -> AdminError {
+pub(crate) fn from_group0_error(error: Group0Error) -> AdminError {
     let why = error.to_string();
     match error {
         Group0Error::InvalidMove(_) => AdminError::Rejected { why },

@@ -38,11 +38,11 @@ use system_tables::{Table, Virtual, system, system_auth, system_views, system_vi
 use tokio::sync::Semaphore;
 
 use crate::boot::NodeShared;
-use page_cache::{Made, PageCache};
-use view::{Added, NodeView, NotAdded, Rows};
+use page_cache::{CachedRows, PageCache};
+use view::{NodeView, Rows, RowsError, RowsResult};
 
 /// Adds the rows that a table has at this moment.
-type AddRows = fn(&NodeView, &mut Rows<'_>) -> Added;
+type AddRows = fn(&NodeView, &mut Rows<'_>) -> RowsResult;
 
 /// Every virtual table.
 static TABLES: &[(&Table<Virtual>, AddRows)] = &[
@@ -76,30 +76,30 @@ fn rows_of(table: TableId) -> Option<AddRows> {
 
 /// The virtual tables, as all shards read them.
 #[derive(Clone)]
-pub(crate) struct NodeTables {
+pub(crate) struct NodeVirtualTables {
     node: Arc<NodeShared>,
     /// One read at a time makes rows: the threads that do it have other work, too.
     turns: Arc<Semaphore>,
-    kept: Arc<PageCache>,
+    cache: Arc<PageCache>,
 }
 
-impl NodeTables {
+impl NodeVirtualTables {
     pub(crate) fn new(node: Arc<NodeShared>) -> Self {
         Self {
             node,
             turns: Arc::new(Semaphore::new(1)),
-            kept: Arc::default(),
+            cache: Arc::default(),
         }
     }
 }
 
 /// Where the rows of a page come from.
 enum Source {
-    EarlierPage(Made),
+    EarlierPage(CachedRows),
     Node(Box<NodeView>),
 }
 
-impl VirtualTables for NodeTables {
+impl VirtualTables for NodeVirtualTables {
     fn has(&self, table: TableId) -> bool {
         rows_of(table).is_some()
     }
@@ -115,43 +115,43 @@ impl VirtualTables for NodeTables {
         command: ReadCommand,
     ) -> VirtualRead {
         let (node, table) = (Arc::clone(&self.node), Arc::clone(table));
-        let kept = Arc::clone(&self.kept);
+        let cache = Arc::clone(&self.cache);
         Box::pin(async move {
             let Some(add_rows) = rows_of(table.id) else {
-                unreachable!("{} is no virtual table", table.name)
+                unreachable!("{} is not a virtual table", table.name)
             };
             // Gone when nobody waits for the answer any more: then the work ends, too.
             let reader = Arc::new(());
             let waiting = Arc::downgrade(&reader);
             let spawn = Arc::clone(&node.env.spawn);
-            let source = match kept.take(&command) {
-                Some(made) => Source::EarlierPage(made),
+            let source = match cache.take(&command) {
+                Some(cached) => Source::EarlierPage(cached),
                 None => Source::Node(Box::new(NodeView::of(node).await)),
             };
-            let made = offload(
+            let offloaded = offload(
                 &spawn,
-                "rows of a virtual table",
-                move || -> Result<ReadResult, NotAdded> {
+                "generate virtual table rows",
+                move || -> Result<ReadResult, RowsError> {
                     let _turn = turn;
-                    let made = match source {
-                        Source::EarlierPage(made) => made,
+                    let cached = match source {
+                        Source::EarlierPage(cached) => cached,
                         Source::Node(view) => {
                             let mut rows = Rows::wanted_by(&table, &command, waiting);
                             add_rows(&view, &mut rows)?;
-                            Made::new(&command, rows.into_image())
+                            CachedRows::new(&command, rows.into_image())
                         }
                     };
-                    let answer = made.image.read(&command, &table);
-                    if answer.more.is_some() {
-                        kept.put(made);
+                    let result = cached.image.read(&command, &table);
+                    if result.more.is_some() {
+                        cache.put(cached);
                     }
-                    Ok(answer)
+                    Ok(result)
                 },
             );
-            let answer = made.await;
+            let result = offloaded.await;
             drop(reader);
-            let why = match answer {
-                Ok(Ok(answer)) => return Ok(answer),
+            let why = match result {
+                Ok(Ok(result)) => return Ok(result),
                 Ok(Err(error)) => error.to_string(),
                 Err(error @ OffloadError::Overloaded { .. }) => {
                     let why = error.to_string();

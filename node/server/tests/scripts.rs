@@ -34,7 +34,7 @@ fn script(#[case] name: &str) {
 const LOGS: &str = "/node/log";
 
 /// A node that has to end has done so by then.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(goldenscript::Command)]
 enum Command {
@@ -293,8 +293,8 @@ impl Runner for Operator {
             Command::Ended => {
                 let node = self.node.as_ref().unwrap();
                 let _ = self.runtime.block_on(async {
-                    let patience = Deadline::after(PATIENCE);
-                    patience.run(node.shared.env.fail_stop.ended()).await
+                    let deadline = Deadline::after(TIMEOUT);
+                    deadline.run(node.shared.env.fail_stop.ended()).await
                 });
                 return Ok(node
                     .shared

@@ -20,7 +20,7 @@ fn a_node_that_is_cut_off_knows_it_and_the_others_name_it() {
         let (network, members) = cluster(1, &[]).await;
         let assert_all_well = || {
             for health in members.iter().map(|member| monitor(member).now()) {
-                assert_eq!(health.troubles(), [""; 0]);
+                assert_eq!(health.problems(), [""; 0]);
                 assert!(health.has_leader() && !health.is_isolated());
             }
         };
@@ -30,13 +30,13 @@ fn a_node_that_is_cut_off_knows_it_and_the_others_name_it() {
         sleep(HEALING).await;
         let [alone, other] = [0, 1].map(|index| monitor(&members[index]).now());
         assert!(alone.is_isolated() && alone.is_impaired() && !alone.has_leader());
-        let troubles = alone.troubles().concat();
-        assert!(troubles.contains("2 of 3 voters are down"), "{troubles}");
+        let problems = alone.problems().concat();
+        assert!(problems.contains("2 of 3 voters are down"), "{problems}");
         assert!(other.has_leader() && !other.is_isolated() && !other.is_impaired());
-        let troubles = other.troubles();
+        let problems = other.problems();
         assert!(
-            matches!(&troubles[..], [one] if one.starts_with("Node 127.0.0.1 is down")),
-            "{troubles:?}"
+            matches!(&problems[..], [one] if one.starts_with("Node 127.0.0.1 is down")),
+            "{problems:?}"
         );
         for other in [2, 3] {
             network.set_cut(address(1), address(other), false);
@@ -56,7 +56,7 @@ fn a_leader_whose_raft_log_is_stalled_says_so_and_so_does_its_learner() {
         let looking = async {
             sleep(HEALING).await;
             let health = leader.now();
-            assert!(health.is_impaired() && health.troubles().concat().contains("stalled"));
+            assert!(health.is_impaired() && health.problems().concat().contains("stalled"));
             assert!(!learner.now().has_leader());
             members[0].end_injections();
         };
@@ -78,13 +78,13 @@ fn nodes_that_hear_each_other_and_elect_nobody_say_so() {
             sleep(HEALING).await;
             let health = monitor.now();
             assert!(
-                health.troubles().concat().contains("no leader"),
+                health.problems().concat().contains("no leader"),
                 "{health:?}"
             );
             assert!(health.has_quorum() && health.is_impaired() && !health.is_isolated());
             members.iter().for_each(Member::end_injections);
             sleep(HEALING).await;
-            assert_eq!(monitor.now().troubles(), [""; 0]);
+            assert_eq!(monitor.now().problems(), [""; 0]);
         };
         tokio::select! {
             biased;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backend_lsm::LsmFactory;
-use messina::boot::{Control, Identity, NodeOptions, Shard, Wire, boot};
+use messina::boot::{Control, Identity, NodeOptions, Shard, Transport, boot};
 use messina_benches::Outcome;
 use messina_tests::client::{Connection, SUPERUSER};
 use node_config::{Authenticator, Authorizer, Bytes, Config, Host, Machine, Seed, Seeds};
@@ -62,11 +62,11 @@ impl Node {
                 (Authenticator::Password, Authorizer::Cassandra);
             options.query.policy = messina::policy(given);
         }
-        let wire = Wire {
+        let transport = Transport {
             network: Arc::new(TcpNetwork { from: address }),
             listener: Some(Box::new(listener)),
         };
-        let (control, seeds) = boot(env, options, &LsmFactory::default(), wire).await?;
+        let (control, seeds) = boot(env, options, &LsmFactory::default(), transport).await?;
         let Control {
             shared,
             running,
@@ -74,7 +74,7 @@ impl Node {
         } = control;
         let seed = seeds.into_iter().next().ok_or("no shard")?;
         let shard = seed.start()?;
-        shard.finish_earlier_work().await;
+        shard.replay_batchlog().await;
         let stop = tasks.stop_token();
         tasks
             .spawn("group 0", async move {

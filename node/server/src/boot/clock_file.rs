@@ -4,12 +4,13 @@
 //! is a floor for its own tables and no longer says what time it was. The file says so for as long as the floor is ahead.
 
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_types::WriteTime;
 use node_env::files::{Access, read_all};
 use node_env::{Env, FileError, FileErrorKind, Files, SyncPoint, offload};
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 const FILE: &str = "CLOCK";
@@ -26,7 +27,7 @@ const RISE_MICROS: i64 = 60_000_000;
 /// Times in microseconds since 1970.
 #[derive(Debug, Clone, Copy, Serialize, Deserialize)]
 struct Content {
-    /// The floor of the node's own tables.
+    /// The floor of the system tables.
     floor: i64,
     /// The steady time at that moment.
     time: i64,
@@ -51,7 +52,7 @@ impl ClockFile {
         let found = found.unwrap_or_else(|error| {
             tracing::warn!(
                 %error,
-                "the file {FILE} cannot be read; a clock that was corrected may have to be confirmed again"
+                "failed to read the file {FILE}; a corrected clock may have to be confirmed again"
             );
             None
         });
@@ -88,10 +89,13 @@ impl ClockFile {
     /// Writes or removes the file if that is due.
     pub(super) async fn refresh(&self) -> Result<(), String> {
         // Whoever holds the lock is writing it, and may wait for the disk.
-        let is_due = self.written.try_lock().is_ok_and(|written| match *written {
-            Some(at) => self.env.clock.monotonic().saturating_sub(at) >= REFRESH,
-            None => self.env.clock.is_write_time_ahead(),
-        });
+        let is_due = self
+            .written
+            .try_lock()
+            .is_some_and(|written| match *written {
+                Some(at) => self.env.clock.monotonic().saturating_sub(at) >= REFRESH,
+                None => self.env.clock.is_write_time_ahead(),
+            });
         if is_due { self.store().await } else { Ok(()) }
     }
 
@@ -105,7 +109,7 @@ impl ClockFile {
     fn store_now(&self) -> Result<(), FileError> {
         let (files, clock) = (&*self.env.files, &self.env.clock);
         let path = |name| -> PathBuf { self.directory.join(name) };
-        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut written = self.written.lock();
         if !clock.is_write_time_ahead() {
             if written.is_some() {
                 remove(files, &path(FILE))?;

@@ -38,7 +38,7 @@ const STANDINGS: [ClockStatus; 4] = [
 ];
 
 /// What this node responds to a heartbeat.
-pub(super) fn tell_time(clock: &NodeClock) -> Bytes {
+pub(super) fn encode_time(clock: &NodeClock) -> Bytes {
     let standing = clock.status();
     let time = Time {
         time: clock.newest_time().0,
@@ -49,12 +49,16 @@ pub(super) fn tell_time(clock: &NodeClock) -> Bytes {
 }
 
 /// The reading in the response to a heartbeat.
-pub(super) fn read_time(response: &[u8], asked: Duration, answered: Duration) -> Option<PeerClock> {
-    let told: Time = body::from_bytes(response).ok()?;
+pub(super) fn decode_time(
+    response: &[u8],
+    asked: Duration,
+    answered: Duration,
+) -> Option<PeerClock> {
+    let remote: Time = body::from_bytes(response).ok()?;
     Some(PeerClock {
-        time: told.time,
-        jump: told.jump,
-        status: *STANDINGS.get(told.standing)?,
+        time: remote.time,
+        jump: remote.jump,
+        status: *STANDINGS.get(remote.standing)?,
         sent: asked,
         received: answered,
     })
@@ -94,26 +98,28 @@ impl Hellos {
 }
 
 /// What the status says of the clocks.
-pub(crate) fn clock_troubles(clock: &NodeClock, skews: &BTreeMap<IpAddr, i64>) -> Vec<String> {
+pub(crate) fn clock_problems(clock: &NodeClock, skews: &BTreeMap<IpAddr, i64>) -> Vec<String> {
     let own = if clock.is_outvoted() {
         Some(
-            "The clock of this node is far from those of the other nodes: it coordinates no requests until the clocks are synchronised",
+            "The clock of this node is out of sync with the other nodes: it coordinates no requests \
+             until the clocks are synchronised",
         )
     } else if !clock.is_checked() {
         Some(
-            "The clock has not been compared with that of another node: nothing is purged until one answers, or POST /messina/clock confirms it",
+            "The clock has not been checked against another node: tombstone purging is paused until a \
+             peer responds or POST /messina/clock confirms the time",
         )
     } else {
         None
     };
     let others = skews
         .iter()
-        .filter_map(|(node, skew)| skew_trouble(*node, *skew));
+        .filter_map(|(node, skew)| skew_problem(*node, *skew));
     own.map(str::to_owned).into_iter().chain(others).collect()
 }
 
 /// What an operator is told of a node whose clock is so far behind this node's; `None` if the two agree.
-fn skew_trouble(node: IpAddr, skew: i64) -> Option<String> {
+fn skew_problem(node: IpAddr, skew: i64) -> Option<String> {
     let seconds = skew.unsigned_abs() / 1_000_000;
     let side = if skew > 0 { "behind" } else { "ahead of" };
     (!NodeClock::is_tolerable(skew)).then(|| {
@@ -121,15 +127,15 @@ fn skew_trouble(node: IpAddr, skew: i64) -> Option<String> {
     })
 }
 
-/// Logs each node once when its clock begins to differ, and once when that ends. `told` are those in between.
-pub(super) fn log_changes(skews: &BTreeMap<IpAddr, i64>, told: &mut BTreeSet<IpAddr>) {
-    told.retain(|node| skews.contains_key(node));
+/// Logs each node once when its clock begins to differ, and once when that ends. `warned` are those in between.
+pub(super) fn log_changes(skews: &BTreeMap<IpAddr, i64>, warned: &mut BTreeSet<IpAddr>) {
+    warned.retain(|node| skews.contains_key(node));
     for (&node, &skew) in skews {
-        match skew_trouble(node, skew) {
-            Some(trouble) if told.insert(node) => tracing::warn!("{trouble}"),
+        match skew_problem(node, skew) {
+            Some(problem) if warned.insert(node) => tracing::warn!("{problem}"),
             // Not at the limit, where each reading could change it.
-            None if NodeClock::is_tolerable(skew.saturating_mul(2)) && told.remove(&node) => {
-                tracing::info!(%node, "the clock of a node agrees with this one again");
+            None if NodeClock::is_tolerable(skew.saturating_mul(2)) && warned.remove(&node) => {
+                tracing::info!(%node, "peer clock is in sync again");
             }
             _ => {}
         }
@@ -177,7 +183,7 @@ mod tests {
         let clock = NodeClock::new(Arc::new(SimClock::manual(7)));
         clock.trust_wall();
         assert_eq!(
-            tell_time(&clock).escape_ascii().to_string(),
+            encode_time(&clock).escape_ascii().to_string(),
             r"\xa3dtime\x07djump\x00hstanding\x02"
         );
     }

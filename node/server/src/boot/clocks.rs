@@ -10,7 +10,7 @@ use node_env::{Deadline, PeerClock};
 use node_rpc::verb;
 use tokio::time::{sleep, timeout};
 
-use super::clock_readings::{log_changes, read_time};
+use super::clock_readings::{decode_time, log_changes};
 use super::liveness::{Liveness, Phase, others};
 use super::shards::NodeShared;
 
@@ -21,13 +21,13 @@ const PERIOD: Duration = Duration::from_secs(1);
 const TIMEOUT: Duration = Duration::from_millis(1_500);
 
 /// How long a reading counts while its node gives no new one.
-const READING_LASTS: Duration = Duration::from_secs(5);
+const READING_TTL: Duration = Duration::from_secs(5);
 
 impl Liveness {
     /// Keeps the node's clock informed of the others; never ends.
     pub(super) async fn compare_clocks(&self) {
         let (mut states, mut down) = (self.published.subscribe(), self.down.subscribe());
-        let (mut readings, mut told) = (BTreeMap::new(), BTreeSet::new());
+        let (mut readings, mut warned) = (BTreeMap::new(), BTreeSet::new());
         loop {
             while members(states.load()).next().is_none() {
                 states.changed().await;
@@ -35,28 +35,28 @@ impl Liveness {
             let state = self.published.load();
             let up = Vec::from_iter(members(&state).filter(|host| !down.load().contains(host)));
             drop(state);
-            let asking = up
+            let calls = up
                 .iter()
                 .map(async |host| Some((*host, self.read_clock(*host).await?)));
-            let answers = join_all(asking).await;
+            let responses = join_all(calls).await;
             let now = self.clock.monotonic();
             readings.extend(
-                answers
+                responses
                     .into_iter()
                     .flatten()
                     .map(|(host, clock)| (host, (now, clock))),
             );
-            readings.retain(|_, (at, _)| now - *at <= READING_LASTS);
+            readings.retain(|_, (at, _)| now - *at <= READING_TTL);
             self.clock
                 .compare(readings.values().map(|(_, clock)| *clock).collect());
             let skews = readings.iter().filter_map(|(host, (_, clock))| {
                 Some((
-                    self.places.peer(*host)?.address.ip(),
+                    self.address_book.peer(*host)?.address.ip(),
                     self.clock.skew(clock),
                 ))
             });
             let skews = BTreeMap::from_iter(skews);
-            log_changes(&skews, &mut told);
+            log_changes(&skews, &mut warned);
             self.clock_skews.publish(Some(skews));
             // A node that is back is asked at once.
             let _is_time = timeout(PERIOD, down.changed()).await;
@@ -66,7 +66,7 @@ impl Liveness {
     async fn read_clock(&self, host: HostId) -> Option<PeerClock> {
         let phase = Some(*self.phase.load()).filter(|phase| *phase != Phase::Stopping)?;
         let heartbeat = self.heartbeat(&self.published.load(), phase);
-        let (peer, asked) = (self.places.peer(host)?, self.clock.monotonic());
+        let (peer, asked) = (self.address_book.peer(host)?, self.clock.monotonic());
         let call = self
             .peers
             .call(peer, &verb::HEARTBEAT, &heartbeat, Deadline::after(TIMEOUT));
@@ -74,7 +74,7 @@ impl Liveness {
         if response.is_empty() {
             return self.heartbeats.hellos.reading(host);
         }
-        read_time(&response, asked, self.clock.monotonic())
+        decode_time(&response, asked, self.clock.monotonic())
     }
 }
 
@@ -85,9 +85,9 @@ fn members(state: &ClusterState) -> impl Iterator<Item = HostId> {
 }
 
 /// The clock's last step of a start: a member that returns is checked as one that joins, before it serves.
-pub(super) async fn check_at_start(node: &NodeShared, is_old: bool) {
+pub(super) async fn check_at_start(node: &NodeShared, is_member: bool) {
     // The commit logs may have had later times than the engine.
-    if let Some(assigned) = node.storage.largest_assigned().filter(|_| is_old) {
+    if let Some(assigned) = node.storage.largest_assigned().filter(|_| is_member) {
         node.clock_file.resume(assigned);
     }
     if members(&node.published.load()).next().is_none() {
@@ -100,16 +100,13 @@ pub(super) async fn check_at_start(node: &NodeShared, is_old: bool) {
 }
 
 /// Stores the node's time when that is due, and gives up the lead of group 0 while the clock is outvoted; never ends.
-pub(super) async fn upkeep(node: NodeShared) {
+pub(super) async fn run_maintenance(node: NodeShared) {
     let store = async {
         let mut has_failed = false;
         loop {
             let stored = node.clock_file.refresh().await;
             if let (Err(why), false) = (&stored, has_failed) {
-                tracing::warn!(
-                    why,
-                    "the corrected clock is not stored yet; the node tries again"
-                );
+                tracing::warn!(why, "failed to persist the clock correction; retrying");
             }
             has_failed = stored.is_err();
             sleep(PERIOD).await;
@@ -123,7 +120,7 @@ pub(super) async fn upkeep(node: NodeShared) {
                 && node.group0.leader() == node.published.load().local.host_id
             {
                 let _is_tried_again = node.group0.step_down(TIMEOUT).await;
-                sleep(READING_LASTS).await;
+                sleep(READING_TTL).await;
             }
         }
     };

@@ -5,31 +5,24 @@ use std::fmt;
 use node_env::TaskGroup;
 
 /// Why a node did not start.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
+#[error("cannot {action}: {why}")]
 pub struct BootError {
     /// The boot step that failed.
-    pub doing: &'static str,
+    pub action: &'static str,
     /// What went wrong, and what to do.
     pub why: String,
 }
 
-impl fmt::Display for BootError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "cannot {}: {}", self.doing, self.why)
-    }
-}
-
-impl std::error::Error for BootError {}
-
 /// Names the step that failed.
 pub(crate) trait BootContext<T> {
-    fn doing(self, what: &'static str) -> Result<T, BootError>;
+    fn context(self, what: &'static str) -> Result<T, BootError>;
 }
 
 impl<T, E: fmt::Display> BootContext<T> for Result<T, E> {
-    fn doing(self, doing: &'static str) -> Result<T, BootError> {
+    fn context(self, action: &'static str) -> Result<T, BootError> {
         self.map_err(|error| BootError {
-            doing,
+            action,
             why: error.to_string(),
         })
     }
@@ -46,5 +39,5 @@ pub(crate) fn spawn_until_stopped(
         .spawn(name, async move {
             stop.run_until_cancelled_owned(work).await;
         })
-        .doing("start a task")
+        .context("start a task")
 }

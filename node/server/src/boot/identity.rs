@@ -59,25 +59,27 @@ pub const VERSIONS: Versions = Versions {
 
 impl Identity {
     /// Refuses what cannot change any more: keyspaces name the data center, and drivers and other nodes go by the rest.
-    fn check(&self, kept: &StoredIdentity) -> Result<(), BootError> {
+    fn check(&self, persisted: &StoredIdentity) -> Result<(), BootError> {
         let bits = i32::from(self.ignore_msb);
         let options = [
-            ("cluster_name", &kept.cluster_name, &self.cluster_name),
-            ("dc", &kept.data_center, &self.data_center),
-            ("rack", &kept.rack, &self.rack),
+            ("cluster_name", &persisted.cluster_name, &self.cluster_name),
+            ("dc", &persisted.data_center, &self.data_center),
+            ("rack", &persisted.rack, &self.rack),
             (
                 "murmur3_partitioner_ignore_msb_bits",
-                &kept.ignore_msb.unwrap_or(bits).to_string(),
+                &persisted.ignore_msb.unwrap_or(bits).to_string(),
                 &bits.to_string(),
             ),
         ];
-        let changed = options.into_iter().find(|(_, kept, now)| kept != now);
-        changed.map_or(Ok(()), |(option, kept, now)| {
+        let changed = options
+            .into_iter()
+            .find(|(_, persisted, now)| persisted != now);
+        changed.map_or(Ok(()), |(option, persisted, now)| {
             Err(BootError {
-                doing: "use the data directory",
+                action: "use the data directory",
                 why: format!(
-                    "it belongs to a node whose {option} is {kept:?}, and the configuration says {now:?}; \
-                     set {option} to {kept:?} or choose another workdir"
+                    "it belongs to a node whose {option} is {persisted:?}, but the configuration has {now:?}; \
+                     set {option} to {persisted:?} or use another workdir"
                 ),
             })
         })
@@ -91,12 +93,12 @@ pub(super) fn identify(
     image: &SystemTableCache,
 ) -> Result<Arc<LocalNode>, BootError> {
     let identity = &options.identity;
-    let kept = StoredIdentity::read(image).doing("find out who this node is")?;
-    if let Some(kept) = &kept {
-        identity.check(kept)?;
+    let persisted = StoredIdentity::read(image).context("read the node's identity")?;
+    if let Some(persisted) = &persisted {
+        identity.check(persisted)?;
     }
-    let host_id = match kept {
-        Some(kept) => kept.host_id,
+    let host_id = match persisted {
+        Some(persisted) => persisted.host_id,
         None => node_group0::new_host_id(&mut env.rng("host id")),
     };
     Ok(Arc::new(LocalNode {

@@ -19,7 +19,7 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::timeout;
 
 use super::clock_readings::{ClockSkews, Hellos};
-use super::places::Places;
+use super::discovery::AddressBook;
 
 /// The heartbeats that this node has received.
 #[derive(Default)]
@@ -48,7 +48,7 @@ pub(super) struct Liveness {
     pub(super) has_advanced: Rc<Notify>,
     pub(super) heartbeats: Rc<Heartbeats>,
     pub(super) peers: Rc<Peers>,
-    pub(super) places: Rc<Places>,
+    pub(super) address_book: Rc<AddressBook>,
     pub(super) clock: Arc<NodeClock>,
     pub(super) published: Arc<Published<ClusterState>>,
     pub(super) storage: Storage,
@@ -88,7 +88,7 @@ impl Liveness {
     fn broadcast(&self, phase: Phase) {
         let state = self.published.load();
         let mut bytes = None;
-        for peer in others(&state).filter_map(|(host, _)| self.places.peer(host)) {
+        for peer in others(&state).filter_map(|(host, _)| self.address_book.peer(host)) {
             let bytes = bytes.get_or_insert_with(|| self.heartbeat(&state, phase));
             self.peers.notify(peer, &verb::HEARTBEAT, bytes);
         }

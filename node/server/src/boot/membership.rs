@@ -31,7 +31,7 @@ pub(super) struct MembershipGuard {
     store: MembershipStore,
     endpoint: Endpoint,
     /// Whether the node had a cluster before this start.
-    pub(super) is_old: bool,
+    pub(super) is_member: bool,
     is_standalone: bool,
 }
 
@@ -43,16 +43,16 @@ impl MembershipGuard {
         opened: &mut Opened,
         endpoint: &Endpoint,
     ) -> Result<Self, BootError> {
-        const DOING: &str = "use the data directory";
+        const ACTION: &str = "use the data directory";
         let mut store = MembershipStore::new(&opened.store, env);
         let force_start = options.config.options.force_start.as_deref();
         let loaded = store.load(&mut opened.image, force_start, endpoint.membership());
-        loaded.await.doing(DOING)?;
+        loaded.await.context(ACTION)?;
         Ok(Self {
             store,
             endpoint: endpoint.clone(),
-            is_old: endpoint.membership().group().is_some(),
-            is_standalone: is_standalone(&opened.image).doing(DOING)?,
+            is_member: endpoint.membership().group().is_some(),
+            is_standalone: is_standalone(&opened.image).context(ACTION)?,
         })
     }
 
@@ -97,7 +97,7 @@ impl MembershipGuard {
         if let Some(lost) = membership.lost_generation() {
             return Some(Refusal::OlderCopy {
                 evidence: format!(
-                    "the node at {} has seen its generation {}, which this directory has not been through",
+                    "the node at {} has seen its generation {}, which this data directory does not contain",
                     lost.witness, lost.generation
                 ),
                 count: lost.generation.count,
@@ -121,7 +121,7 @@ impl MembershipGuard {
             .filter(|host| topology.is_normal(**host));
         let group = self.endpoint.membership().group();
         let founded = group.as_ref().and_then(timeuuid_micros);
-        let is_newer = !self.is_old || founded > timeuuid_micros(&call.group);
+        let is_newer = !self.is_member || founded > timeuuid_micros(&call.group);
         members.nth(1).is_none() && is_newer && !self.is_standalone
     }
 }
@@ -149,7 +149,7 @@ impl Recorder {
         let mut next = Deadline::after(Duration::ZERO);
         loop {
             let is_stopping = **phase.load() == Phase::Stopping;
-            let is_urgent = self.hear(reports.load());
+            let is_urgent = self.observe(reports.load());
             if is_stopping || next.has_passed() {
                 self.save(true).await;
                 next = Deadline::after(GENERATION_PERIOD);
@@ -169,7 +169,7 @@ impl Recorder {
     }
 
     /// Returns whether a peer has started or stops. Other generations wait for this node's next one, and share its sync.
-    fn hear(&mut self, reports: &BTreeMap<HostId, Heartbeat>) -> bool {
+    fn observe(&mut self, reports: &BTreeMap<HostId, Heartbeat>) -> bool {
         let (membership, mut is_urgent) = (self.endpoint.membership(), false);
         for (host, report) in reports {
             let known = membership.peer_generation(*host);
@@ -193,8 +193,8 @@ impl Recorder {
         });
         let saved = self.store.save(lineage.as_ref(), self.unsaved.clone());
         if let Err(error) = saved.await {
-            // The store reports its own trouble, and the next generation tries again.
-            return tracing::debug!(%error, "generations are not stored");
+            // The store reports its own problem, and the next generation tries again.
+            return tracing::debug!(%error, "failed to persist generations");
         }
         self.unsaved.clear();
         if let Some(lineage) = lineage {

@@ -1,4 +1,4 @@
-//! Takes the directories into use and reads the node's own tables.
+//! Takes the directories into use and reads the system tables.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ use super::error::{BootContext, BootError, spawn_until_stopped};
 /// A node's opened storage and tables, before it agrees with other nodes.
 pub(super) struct Opened {
     pub(super) storage: Storage,
-    /// The node's own tables.
+    /// The system tables.
     pub(super) store: LocalStore,
     /// Their content, and the definitions of all system tables.
     pub(super) image: SystemTableCache,
@@ -30,21 +30,25 @@ pub(super) async fn open(
     tasks: &TaskGroup,
 ) -> Result<Opened, BootError> {
     env.clock.expect_peers();
-    let storage = Storage::open(env, options.clone(), factory).doing("open the data directory")?;
-    let (local_store, report) = storage.open_local().await.doing("open the local store")?;
-    tracing::debug!(?report, "the local store is replayed");
-    spawn_until_stopped(tasks, "local store", local_store.run())?;
+    let storage =
+        Storage::open(env, options.clone(), factory).context("open the data directory")?;
+    let (local_store, report) = storage
+        .open_local()
+        .await
+        .context("open the system table store")?;
+    tracing::debug!(?report, "replayed the commit log of the system tables");
+    spawn_until_stopped(tasks, "system table store", local_store.run())?;
     let tables = stored_tables().map(|(space, table)| LocalTable {
         table: Arc::clone(table.schema()),
         space,
     });
     let (store, image) = LocalStore::load(local_store, tables.collect())
         .await
-        .doing("read the local tables")?;
+        .context("read the system tables")?;
     let clock_file = ClockFile::open(env, &options.directory);
     if let Some(assigned) = storage.largest_assigned() {
         if node_group0::group_id(&image)
-            .doing("find the cluster")?
+            .context("read the group 0 ID")?
             .is_some()
         {
             clock_file.resume(assigned);
@@ -53,9 +57,10 @@ pub(super) async fn open(
             env.clock.raise_above(assigned);
         }
     }
-    let image = image.with(&system_keyspace_rows().doing("describe the node's own tables")?);
+    let image =
+        image.with(&system_keyspace_rows().context("build the schema of the system tables")?);
     let now = env.clock.write_time();
-    let later = missing_option_defaults(&image, now).doing("read the definitions of tables")?;
+    let later = missing_option_defaults(&image, now).context("read the table schemas")?;
     let image = image.with(&later);
     Ok(Opened {
         storage,
@@ -63,4 +68,18 @@ pub(super) async fn open(
         image,
         clock_file,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Each version describes the system tables in its own words, and nodes compare this digest during an upgrade.
+    #[test]
+    fn descriptions_of_system_tables_are_not_in_the_group0_digest() {
+        let empty = SystemTableCache::default();
+        let described = empty.clone().with(&system_keyspace_rows().unwrap());
+        assert_ne!(described.digest(), empty.digest());
+        assert_eq!(described.group0_part().digest(), empty.digest());
+    }
 }

@@ -15,7 +15,7 @@ pub struct NodeOptions {
     pub identity: Identity,
     /// Its data, logs and shards.
     pub storage: StorageOptions,
-    /// The options of the agreed log.
+    /// The options of the Raft log.
     pub group0: Group0Options,
     /// How long requests may take.
     pub coordinator: CoordinatorOptions,

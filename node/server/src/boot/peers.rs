@@ -1,9 +1,9 @@
 //! Other nodes: who this one is to them, what its threads answer, and how it finds its cluster.
 //!
 //! ```text
-//!  listener ─► door ─► control thread: messages about the agreed log, questions of new nodes
+//!  listener ─► rpc ──► control thread: messages about the Raft log, discovery requests
 //!                └───► shards
-//!  outbox of the agreed log ─► places: where a node said that it is, else where all agree that it is ─► connection
+//!  outbox of the Raft log ─► address_book: the advertised address, else the topology's ─► connection
 //! ```
 
 use std::cell::RefCell;
@@ -27,35 +27,35 @@ use node_storage::Storage;
 use node_tls::NodeTls;
 use tokio::sync::mpsc;
 
-use super::agree::check_not_ended;
-use super::clock_readings::tell_time;
+use super::clock_readings::encode_time;
+use super::discovery::{AddressBook, DiscoveryClient};
 use super::error::{BootContext as _, BootError, spawn_until_stopped};
+use super::group0::check_not_ended;
 use super::liveness::{Heartbeats, Liveness, Phase};
 use super::open::Opened;
 use super::options::NodeOptions;
-use super::places::{Places, Search};
 use crate::certificates::watch;
 
 /// Connections of other nodes that may wait for one thread to take them.
 pub(super) const ARRIVALS_MAX: usize = 128;
 
-/// Messages about the agreed log that may wait. What does not fit is said again.
+/// Messages about the Raft log that may wait. What does not fit is said again.
 const MESSAGES_MAX: usize = 1_024;
 
-/// The longest message between nodes that must get through: an entry of the agreed log, as older versions wrote them.
+/// The longest message between nodes that must get through: an entry of the Raft log, as older versions wrote them.
 const MESSAGE_BYTES: usize = 20 << 20;
 
 /// The network and listener that connect a node to others.
-pub struct Wire {
+pub struct Transport {
     /// The way to them.
     pub network: Arc<dyn Network>,
     /// Where they come in; without it nobody can join this node's cluster here.
     pub listener: Option<Box<dyn Listener>>,
 }
 
-impl fmt::Debug for Wire {
+impl fmt::Debug for Transport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Wire")
+        f.debug_struct("Transport")
             .field("network", &self.network)
             .finish_non_exhaustive()
     }
@@ -82,7 +82,7 @@ pub(super) fn endpoint(
         shards: local.shards,
         // A node takes as much from another as from all clients together.
         max_in_flight_bytes: length_usize(options.query.request_bytes).max(MESSAGE_BYTES),
-        // What a client may get of a row must get here first. Reads ask for such rows only when they have room for them.
+        // What a client may get of a row must get here first. Reads ask for such rows only after reserving memory for them.
         max_response_bytes: Some(length_usize(options.large_answers.part_bytes_max())),
         time: 0,
     };
@@ -123,19 +123,19 @@ fn tls(
         (tls.dials, tls.is_required) = (is_on, is_required);
         Ok(tls)
     })
-    .doing("use server_encryption_options")?;
-    spawn_until_stopped(tasks, "certificates for nodes", renewal)?;
+    .context("use server_encryption_options")?;
+    spawn_until_stopped(tasks, "internode certificate reload", renewal)?;
     Ok(Some(tls))
 }
 
 /// Answers the connections that come to this thread; never ends.
-pub(super) async fn answer(
+pub(super) async fn serve(
     endpoint: Endpoint,
     handlers: Handlers,
     mut arrivals: mpsc::Receiver<IncomingConnection>,
 ) {
     let handlers = Rc::new(handlers);
-    let connections = TaskGroup::new("connections of other nodes");
+    let connections = TaskGroup::new("internode connections");
     while let Some(arrival) = arrivals.recv().await {
         let (endpoint, handlers) = (endpoint.clone(), Rc::clone(&handlers));
         let answered = async move { endpoint.serve(arrival, handlers).await };
@@ -145,17 +145,17 @@ pub(super) async fn answer(
     }
 }
 
-/// The control thread among other nodes.
-pub(super) struct Control {
+/// The control thread's internode RPC.
+pub(super) struct ControlRpc {
     endpoint: Endpoint,
     peers: Rc<Peers>,
-    places: Rc<Places>,
+    address_book: Rc<AddressBook>,
     heartbeats: Rc<Heartbeats>,
     discovery: Rc<RefCell<Discovery>>,
     inbox: mpsc::Receiver<(HostId, Bytes)>,
 }
 
-impl Control {
+impl ControlRpc {
     /// Lets other nodes in, and answers those that ask the control thread.
     pub(super) fn open(
         env: &Env,
@@ -168,16 +168,16 @@ impl Control {
     ) -> Result<Self, BootError> {
         let local = Arc::clone(&published.load().local);
         let storage_port = options.identity.storage_port;
-        let places = Rc::new(Places {
+        let address_book = Rc::new(AddressBook {
             published: Arc::clone(published),
             storage_port,
-            said: RefCell::default(),
+            advertised: RefCell::default(),
         });
         let address = (local.listen_address, storage_port).into();
         let discovery = Discovery::new(address, local.host_id, []);
         let discovery = Rc::new(RefCell::new(discovery));
         let (messages, inbox) = mpsc::channel(MESSAGES_MAX);
-        let (noted, known) = (Rc::clone(&places), Rc::clone(&places));
+        let (noted, known) = (Rc::clone(&address_book), Rc::clone(&address_book));
         let asked = Rc::clone(&discovery);
         let heartbeats = Rc::new(Heartbeats::default());
         let (listening, clock) = (Rc::clone(&heartbeats), Arc::clone(&env.clock));
@@ -207,7 +207,7 @@ impl Control {
                 let (host, now) = (says.from.host_id, clock.monotonic());
                 let noted = listening.record(host, &says.body, now);
                 greeted(&says.from);
-                Reply::Now(noted.map(|()| tell_time(&clock)))
+                Reply::Now(noted.map(|()| encode_time(&clock)))
             })
             .with(&verb::DISCOVER, move |question| {
                 greeted_by_search(&question.from);
@@ -220,17 +220,17 @@ impl Control {
                 Reply::Now(answer.map(Bytes::from).map_err(|bad| bad.to_string()))
             });
         let (control, arrivals) = mpsc::channel(ARRIVALS_MAX);
-        let answering = answer(endpoint.clone(), handlers, arrivals);
-        spawn_until_stopped(tasks, "connections of other nodes", answering)?;
+        let answering = serve(endpoint.clone(), handlers, arrivals);
+        spawn_until_stopped(tasks, "internode connections", answering)?;
         if let Some(listener) = listener {
             let (endpoint, threads) = (endpoint.clone(), ServerThreads { control, shards });
             let receiving = async move { endpoint.listen(listener, threads).await };
-            spawn_until_stopped(tasks, "door for other nodes", receiving)?;
+            spawn_until_stopped(tasks, "internode listener", receiving)?;
         }
         Ok(Self {
             endpoint: endpoint.clone(),
             peers: Rc::new(Peers::new(endpoint.clone(), ShardId(0))),
-            places,
+            address_book,
             heartbeats,
             discovery,
             inbox,
@@ -241,8 +241,8 @@ impl Control {
     pub(super) async fn resume(&self, env: &Env, opened: &Opened) -> Result<(), BootError> {
         // Before anybody is answered: a slow disk may keep the first state away while a new node asks all that it knows.
         self.discovery.borrow_mut().mark_member();
-        let greeted = self.search().greet_members(opened).await;
-        greeted.doing("find the cluster")?;
+        let greeted = self.discovery_client().ping_members(opened).await;
+        greeted.context("discover the cluster")?;
         if self.endpoint.membership().lost_generation().is_some() {
             // The guard is storing its refusal.
             env.fail_stop.ended().await;
@@ -251,10 +251,10 @@ impl Control {
     }
 
     /// The search for the cluster, and for members that have moved.
-    pub(super) fn search(&self) -> Search {
-        Search {
+    pub(super) fn discovery_client(&self) -> DiscoveryClient {
+        DiscoveryClient {
             peers: Rc::clone(&self.peers),
-            places: Rc::clone(&self.places),
+            address_book: Rc::clone(&self.address_book),
             discovery: Rc::clone(&self.discovery),
         }
     }
@@ -271,9 +271,9 @@ impl Control {
             has_advanced: Rc::default(),
             heartbeats: Rc::clone(&self.heartbeats),
             peers: Rc::clone(&self.peers),
-            places: Rc::clone(&self.places),
+            address_book: Rc::clone(&self.address_book),
             clock: Arc::clone(&env.clock),
-            published: Arc::clone(&self.places.published),
+            published: Arc::clone(&self.address_book.published),
             storage,
             phase: Published::new(Phase::Starting),
             down: Published::new(BTreeSet::new()),
@@ -284,17 +284,17 @@ impl Control {
         }
     }
 
-    /// The way of the agreed log to the other nodes.
+    /// The way of the Raft log to the other nodes.
     pub(super) fn into_others(self, seed: Option<HostId>) -> PeerTransport {
         let Self {
             peers,
-            places,
+            address_book,
             inbox,
             ..
         } = self;
-        let outbox: Outbox = Box::new(move |to, message| match places.peer(to) {
+        let outbox: Outbox = Box::new(move |to, message| match address_book.peer(to) {
             Some(peer) => peers.notify(peer, &verb::GROUP0, &message),
-            None => tracing::debug!(%to, "nobody knows where a node is"),
+            None => tracing::debug!(%to, "dropping a Raft message: the node's address is unknown"),
         });
         PeerTransport {
             seeds: Vec::from_iter(seed),

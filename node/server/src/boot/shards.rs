@@ -33,13 +33,13 @@ const EVENTS_MAX: usize = 1_024;
 /// State shared by all threads of a node; clones refer to the same state.
 #[derive(Clone)]
 pub struct NodeShared {
-    /// The seams.
+    /// The environment interfaces.
     pub env: Env,
     /// The storage of all shards.
     pub storage: Storage,
     /// The newest state of the cluster.
     pub published: Arc<Published<ClusterState>>,
-    /// Asks for agreed changes.
+    /// Proposes changes to group 0.
     pub group0: Group0Handle,
     /// Requests to the shards, by number.
     pub requests: Vec<ShardHandle>,
@@ -76,12 +76,12 @@ pub struct NodeShared {
 }
 
 /// The inputs for starting a shard on its own thread.
-pub struct ShardSeed {
+pub struct ShardInit {
     pub(super) shared: NodeShared,
     pub(super) inbox: Inbox,
     pub(super) replayed: Replayed,
     /// For the one shard that finishes the logged batches of earlier runs.
-    pub(super) earlier_batches: Option<AllPinned>,
+    pub(super) batchlog_pin: Option<AllPinned>,
     pub(super) virtual_tables: Box<dyn VirtualTables + Send>,
 }
 
@@ -93,7 +93,7 @@ pub struct Shard {
     pub replica: Rc<Replica>,
     /// Its tasks.
     pub tasks: Rc<TaskGroup>,
-    earlier_batches: Cell<Option<AllPinned>>,
+    batchlog_pin: Cell<Option<AllPinned>>,
 }
 
 impl NodeShared {
@@ -107,12 +107,12 @@ impl NodeShared {
 }
 
 impl Shard {
-    /// Finishes what earlier runs have left to do, with the help of all other shards; before that no client is served.
+    /// Replays the batchlog of earlier runs, with the help of all other shards; before that no client is served.
     ///
     /// # Cancel safety
     /// Safe: the next start does it.
-    pub async fn finish_earlier_work(&self) {
-        if let Some(pinned) = self.earlier_batches.take() {
+    pub async fn replay_batchlog(&self) {
+        if let Some(pinned) = self.batchlog_pin.take() {
             let coordinator = self.service.executor.coordinator();
             coordinator.finish_earlier_batches(pinned).await;
         }
@@ -130,24 +130,24 @@ pub(super) struct Inbox {
 
 /// The other ends of all inboxes, by shard.
 #[derive(Default)]
-pub(super) struct Outlets {
+pub(super) struct ShardSenders {
     pub(super) requests: Vec<ShardHandle>,
     pub(super) arrivals: Vec<mpsc::Sender<IncomingConnection>>,
     pub(super) events: Vec<mpsc::Sender<Events>>,
     pub(super) counters: Vec<Arc<RequestCounters>>,
 }
 
-pub(super) fn inboxes(shards: u32) -> (Outlets, Vec<Inbox>) {
-    let mut outlets = Outlets::default();
+pub(super) fn inboxes(shards: u32) -> (ShardSenders, Vec<Inbox>) {
+    let mut senders = ShardSenders::default();
     let inboxes = ShardId::all(shards).map(|number| {
         let (handle, others) = ShardHandle::new();
         let (connections, arrivals) = mpsc::channel(peers::ARRIVALS_MAX);
         let (sender, events) = mpsc::channel(EVENTS_MAX);
         let counters = Arc::<RequestCounters>::default();
-        outlets.requests.push(handle);
-        outlets.arrivals.push(connections);
-        outlets.events.push(sender);
-        outlets.counters.push(Arc::clone(&counters));
+        senders.requests.push(handle);
+        senders.arrivals.push(connections);
+        senders.events.push(sender);
+        senders.counters.push(Arc::clone(&counters));
         Inbox {
             number,
             others,
@@ -157,7 +157,7 @@ pub(super) fn inboxes(shards: u32) -> (Outlets, Vec<Inbox>) {
         }
     });
     let inboxes = inboxes.collect();
-    (outlets, inboxes)
+    (senders, inboxes)
 }
 
 /// Gives the frames of older logs to the shards that own their partitions now.
@@ -184,7 +184,7 @@ pub(super) async fn replay(
     let (replayed, report) = storage
         .replay(&owner)
         .await
-        .doing("replay the commit log")?;
+        .context("replay the commit log")?;
     if report.logs > 0 {
         tracing::info!(
             logs = report.logs,
@@ -197,14 +197,14 @@ pub(super) async fn replay(
     Ok(replayed)
 }
 
-impl ShardSeed {
+impl ShardInit {
     /// The shard's number.
     #[must_use]
     pub fn number(&self) -> ShardId {
         self.inbox.number
     }
 
-    /// The seams of its node.
+    /// The environment interfaces of its node.
     pub(crate) fn env(&self) -> &Env {
         &self.shared.env
     }
@@ -218,7 +218,7 @@ impl ShardSeed {
             shared,
             inbox,
             replayed,
-            earlier_batches,
+            batchlog_pin,
             virtual_tables,
         } = self;
         let env = &shared.env;
@@ -236,13 +236,13 @@ impl ShardSeed {
         ));
         let siblings = Rc::new(Siblings::new(inbox.number, shared.requests));
         let receiving = Rc::clone(&siblings).receive(inbox.others.answers);
-        spawn_until_stopped(&tasks, "answers of other shards", receiving)?;
+        spawn_until_stopped(&tasks, "cross-shard responses", receiving)?;
         let long = Rc::new(TaskGroup::new(&format!("requests to {name}")));
         let requests = inbox.others.requests;
         let serving = Rc::clone(&replica).serve(Rc::clone(&siblings), requests, long);
-        spawn_until_stopped(&tasks, "requests of other shards", serving)?;
+        spawn_until_stopped(&tasks, "cross-shard requests", serving)?;
         let following = Rc::clone(&replica).follow_tablets(Rc::clone(&siblings));
-        spawn_until_stopped(&tasks, "tablets that come", following)?;
+        spawn_until_stopped(&tasks, "incoming tablets", following)?;
         let peers = Peers::new(shared.endpoint.clone(), inbox.number);
         let nodes = Nodes::new(
             peers,
@@ -271,8 +271,8 @@ impl ShardSeed {
         )?;
         let answers = Handlers::default().with(&verb::SHARD_ECHO, echo);
         let answers = coordinator.answer_nodes(answers);
-        let answering = peers::answer(shared.endpoint, answers, inbox.arrivals);
-        spawn_until_stopped(&tasks, "connections of other nodes", answering)?;
+        let answering = peers::serve(shared.endpoint, answers, inbox.arrivals);
+        spawn_until_stopped(&tasks, "internode connections", answering)?;
         let events = EventHub::default();
         let hub = events.clone();
         let mut incoming = inbox.events;
@@ -293,7 +293,7 @@ impl ShardSeed {
         let scheduler = || Rc::clone(coordinator.scheduler());
         spawn_until_stopped(
             &tasks,
-            "logged batches",
+            "batchlog replay",
             scheduler().scope(Arc::default(), Rc::clone(&coordinator).keep_batches()),
         )?;
         spawn_until_stopped(
@@ -305,7 +305,7 @@ impl ShardSeed {
             service: Rc::new(service),
             replica,
             tasks,
-            earlier_batches: Cell::new(earlier_batches),
+            batchlog_pin: Cell::new(batchlog_pin),
         })
     }
 }

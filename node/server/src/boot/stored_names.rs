@@ -10,7 +10,7 @@ pub(super) fn keep(
     mut options: NodeOptions,
     image: &SystemTableCache,
 ) -> Result<NodeOptions, BootError> {
-    let Some(kept) = StoredIdentity::read(image).doing("find out who this node is")? else {
+    let Some(persisted) = StoredIdentity::read(image).context("read the node's identity")? else {
         return Ok(options);
     };
     let NodeOptions {
@@ -26,16 +26,18 @@ pub(super) fn keep(
         (
             "cluster_name",
             &mut identity.cluster_name,
-            kept.cluster_name,
+            persisted.cluster_name,
         ),
-        ("dc", &mut identity.data_center, kept.data_center),
-        ("rack", &mut identity.rack, kept.rack),
+        ("dc", &mut identity.data_center, persisted.data_center),
+        ("rack", &mut identity.rack, persisted.rack),
     ] {
         if keeps(option, &stored) {
             *name = stored;
         }
     }
-    if let Some(bits) = kept.ignore_msb.and_then(|bits| u8::try_from(bits).ok())
+    if let Some(bits) = persisted
+        .ignore_msb
+        .and_then(|bits| u8::try_from(bits).ok())
         && keeps("murmur3_partitioner_ignore_msb_bits", &bits.to_string())
     {
         identity.ignore_msb = bits;

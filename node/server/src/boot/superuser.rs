@@ -13,7 +13,7 @@ use super::shards::NodeShared;
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The superuser that the options describe, if there are logins.
-pub(super) fn wanted(options: &Options) -> Result<Option<AccessChange>, BootError> {
+pub(super) fn configured(options: &Options) -> Result<Option<AccessChange>, BootError> {
     let name = options
         .auth_superuser_name
         .as_deref()
@@ -29,41 +29,44 @@ pub(super) fn wanted(options: &Options) -> Result<Option<AccessChange>, BootErro
         _ if name == DEFAULT_SUPERUSER => Ok(Some(SaltedHash::of(DEFAULT_SUPERUSER, 0))),
         (_, Authenticator::Certificate) => Ok(None),
         _ => Err(format!(
-            "it is missing, and {name} could not log in; `openssl passwd -6` prints one"
+            "it is not set, so {name} could not log in; generate a hash with `openssl passwd -6`"
         )),
     };
     Ok(Some(AccessChange::superuser(
         name,
-        hash.doing("use auth_superuser_salted_password")?,
+        hash.context("use auth_superuser_salted_password")?,
         options.auth_superuser_reset,
     )))
 }
 
 /// Makes it unless there are roles, and warns of a missing authenticator or authorizer, or the password that everybody knows.
-pub(super) async fn provide(node: NodeShared, superuser: Option<AccessChange>) {
+pub(super) async fn ensure(node: NodeShared, superuser: Option<AccessChange>) {
     let Some(superuser) = superuser else {
         until(&node, Access::has_roles).await;
         tracing::warn!(
-            "the cluster has roles, and this node lets everybody in: its authenticator is AllowAllAuthenticator. Is --options-file missing?"
+            "the cluster has roles, but this node accepts all clients because its authenticator is \
+             AllowAllAuthenticator; is --options-file missing?"
         );
         return;
     };
-    tokio::join!(make(&node, superuser), warn_of_missing_authorizer(&node));
+    tokio::join!(create(&node, superuser), warn_of_missing_authorizer(&node));
 }
 
-async fn make(node: &NodeShared, superuser: AccessChange) {
+async fn create(node: &NodeShared, superuser: AccessChange) {
     let resets = node.config.load().options.auth_superuser_reset;
     while (resets || !node.published.load().access.has_roles())
         && let Err(error) = node
             .group0
-            .change_access(&superuser, None, "make the superuser of the options")
+            .change_access(&superuser, None, "create the configured superuser")
             .await
     {
-        tracing::warn!(%error, "the superuser is not made yet");
+        tracing::warn!(%error, "failed to create the superuser; retrying");
         tokio::time::sleep(PAUSE).await;
     }
     if resets {
-        tracing::warn!("the superuser was reset; leave auth_superuser_reset out from now on");
+        tracing::warn!(
+            "the superuser was reset; remove auth_superuser_reset before the next start"
+        );
     }
     let access = node.published.load().access.clone();
     if node
@@ -83,7 +86,8 @@ async fn warn_of_missing_authorizer(node: &NodeShared) {
     if node.config.load().options.authorizer != Authorizer::Cassandra {
         until(node, Access::has_grants).await;
         tracing::warn!(
-            "the cluster has permissions, and this node lets every role read and write everything: its authorizer is AllowAllAuthorizer. Set authorizer to CassandraAuthorizer"
+            "the cluster has permissions, but this node lets every role read and write everything \
+             because its authorizer is AllowAllAuthorizer; set authorizer to CassandraAuthorizer"
         );
     }
 }

@@ -65,7 +65,7 @@ impl Alarms {
                         format!("Node {} is up again (host id {host})", health.name(*host))
                     }
                     Fault::NoQuorum => "The Raft log has a quorum again".to_owned(),
-                    Fault::Stalled => "The Raft log is written again".to_owned(),
+                    Fault::Stalled => "Writes to the Raft log have resumed".to_owned(),
                     Fault::NoLeader => format!(
                         "The Raft log has a leader again: {}",
                         health.name(health.leader)

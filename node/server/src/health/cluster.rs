@@ -27,7 +27,7 @@ pub(super) enum Fault {
 pub(super) enum Presence {
     Up,
     /// It has had no time to say anything since this node knows of it.
-    Unheard,
+    Unknown,
     Down,
 }
 
@@ -63,7 +63,7 @@ impl ClusterHealth {
             } else if host == state.local.host_id || reports.contains_key(&host) {
                 Presence::Up
             } else {
-                Presence::Unheard
+                Presence::Unknown
             };
             let address = member
                 .addresses
@@ -168,8 +168,7 @@ impl ClusterHealth {
             faults.insert(Fault::NoQuorum, text);
         }
         if self.is_stalled {
-            let text = "A write to the Raft log is stalled, so this node learns of no change of schema or roles: check the disk \
-                        of the commit log";
+            let text = "A write to the Raft log is stalled, so this node cannot apply schema or role changes: check the commit log disk";
             faults.insert(Fault::Stalled, text.to_owned());
         }
         if !self.has_leader() {
@@ -186,7 +185,7 @@ impl ClusterHealth {
 
     /// What needs attention, each in a sentence without a full stop.
     #[must_use]
-    pub fn troubles(&self) -> Vec<String> {
+    pub fn problems(&self) -> Vec<String> {
         let mut faults = self.faults();
         if !self.is_impaired() {
             faults.remove(&Fault::NoLeader);
@@ -200,13 +199,13 @@ impl ClusterHealth {
             .filter(|member| member.presence == Presence::Down)
             .count();
         metrics! {
-            /// Nodes of the cluster that are not down, this one included.
+            /// Nodes that this node sees as up, including itself.
             Gauge "messina_nodes_up" = self.members.len() - down,
-            /// Nodes that stop, or that this one has not heard for two seconds.
+            /// Nodes that are shutting down or have sent no heartbeat for 2 seconds.
             Gauge "messina_nodes_down" = down,
-            /// 1 if most voters of the Raft log are up.
+            /// 1 if a majority of the Raft voters is up.
             Gauge "messina_raft_has_quorum" = self.has_quorum(),
-            /// 1 if the Raft log has a leader; 0 also during an election.
+            /// 1 if Raft group 0 has a leader; 0 otherwise, including during an election.
             Gauge "messina_raft_has_leader" = self.has_leader(),
         }
     }
@@ -236,7 +235,7 @@ pub(super) mod tests {
                 presence: match word.chars().next() {
                     Some('+') => Presence::Up,
                     Some('-') => Presence::Down,
-                    _ => Presence::Unheard,
+                    _ => Presence::Unknown,
                 },
                 is_in_local_data_center: !word.contains('r'),
             };
@@ -284,10 +283,10 @@ pub(super) mod tests {
     }
 
     #[test]
-    fn an_election_is_a_trouble_once_it_is_overdue() {
+    fn an_election_is_a_problem_once_it_is_overdue() {
         let mut health = cluster("+v +v +v");
-        assert!(health.troubles().is_empty() && !health.is_impaired());
+        assert!(health.problems().is_empty() && !health.is_impaired());
         health.is_election_overdue = true;
-        assert!(health.troubles().concat().contains("no leader") && health.is_impaired());
+        assert!(health.problems().concat().contains("no leader") && health.is_impaired());
     }
 }

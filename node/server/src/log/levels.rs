@@ -1,10 +1,10 @@
 //! How much each part of the program logs, changed while it runs.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use node_api::{LogLevel, LogLevels, Loggers, UnknownLogger};
 use node_coordinator::AUDIT_LOGGER;
+use parking_lot::Mutex;
 use tracing::level_filters::LevelFilter;
 use tracing_subscriber::filter::Targets;
 
@@ -88,15 +88,11 @@ impl NodeLogLevels {
             .with_default(filter(level))
             .with_target(AUDIT_LOGGER, LevelFilter::INFO)
     }
-
-    fn lock(&self) -> MutexGuard<'_, Levels> {
-        self.levels.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl LogLevels for NodeLogLevels {
     fn levels(&self) -> BTreeMap<String, LogLevel> {
-        let levels = self.lock();
+        let levels = self.levels.lock();
         let level = |name: &&str| levels.some.get(name).copied().unwrap_or(levels.all);
         LOGGERS
             .iter()
@@ -105,7 +101,7 @@ impl LogLevels for NodeLogLevels {
     }
 
     fn set(&self, which: Loggers<'_>, level: LogLevel) -> Result<(), UnknownLogger> {
-        let mut levels = self.lock();
+        let mut levels = self.levels.lock();
         match which {
             Loggers::All => {
                 levels.all = level;
@@ -138,12 +134,12 @@ mod tests {
         let in_force = Arc::new(Mutex::new(NodeLogLevels::everything_at(LogLevel::Info)));
         let place = Arc::clone(&in_force);
         let levels = NodeLogLevels::new(LogLevel::Info, move |filter| {
-            *place.lock().unwrap() = filter;
+            *place.lock() = filter;
         });
         levels
             .set(Loggers::One("node_storage"), LogLevel::Debug)
             .unwrap();
-        let logs = |target: &str, level| in_force.lock().unwrap().would_enable(target, &level);
+        let logs = |target: &str, level| in_force.lock().would_enable(target, &level);
         assert!(logs("node_storage::log", Level::DEBUG));
         for other in ["node_env::tasks", "messina", "a_library"] {
             assert!(

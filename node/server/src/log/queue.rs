@@ -9,8 +9,9 @@
 //! Lost lines are counted, and the log says how many they were as soon as it goes on.
 
 use std::io::{self, ErrorKind, Write};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
 
 /// Bytes of lines that may wait while others are written.
 const WAITING_MAX: usize = 1 << 20;
@@ -32,12 +33,12 @@ struct State {
 
 /// Where lines go; remembers where a failed write has left off.
 #[derive(Debug)]
-pub(crate) struct Outlet<W> {
+pub(crate) struct Sink<W> {
     out: W,
     is_torn: bool,
 }
 
-impl<W: Write> Outlet<W> {
+impl<W: Write> Sink<W> {
     pub(crate) fn new(out: W) -> Self {
         Self {
             out,
@@ -75,28 +76,27 @@ fn count(lines: &[u8]) -> u64 {
 }
 
 impl LogQueue {
-    /// Writes lines to `outlet` for as long as the process lives. `tell` logs that so many lines were lost.
-    pub(crate) fn run(&self, mut outlet: Outlet<impl Write>, tell: impl Fn(u64)) {
+    /// Writes lines to `sink` for as long as the process lives. `report_lost` logs that so many lines were lost.
+    pub(crate) fn run(&self, mut sink: Sink<impl Write>, report_lost: impl Fn(u64)) {
         loop {
-            let state = self.lock();
-            let waits = self
-                .changed
-                .wait_while(state, |state| state.waiting.is_empty());
-            drop(waits);
-            self.write_waiting(&mut outlet, &tell);
+            let mut state = self.state.lock();
+            self.changed
+                .wait_while(&mut state, |state| state.waiting.is_empty());
+            drop(state);
+            self.write_waiting(&mut sink, &report_lost);
         }
     }
 
     /// Writes what waits now.
-    fn write_waiting(&self, outlet: &mut Outlet<impl Write>, tell: &impl Fn(u64)) {
+    fn write_waiting(&self, sink: &mut Sink<impl Write>, report_lost: &impl Fn(u64)) {
         let lines = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.is_writing = true;
             std::mem::take(&mut state.waiting)
         };
-        let lost = outlet.write(&lines);
+        let lost = sink.write(&lines);
         let lost_before = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.is_writing = false;
             match lost {
                 0 => std::mem::take(&mut state.lost),
@@ -108,28 +108,22 @@ impl LogQueue {
         };
         self.changed.notify_all();
         if lost_before > 0 {
-            tell(lost_before);
+            report_lost(lost_before);
         }
     }
 
-    /// Waits until every line is written, or could not be; no longer than `patience`.
-    pub(crate) fn drain(&self, patience: Duration) {
-        let state = self.lock();
-        let drained = self.changed.wait_timeout_while(state, patience, |state| {
-            state.is_writing || !state.waiting.is_empty()
-        });
-        drop(drained);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Waits until every line is written, or could not be; no longer than `timeout`.
+    pub(crate) fn drain(&self, timeout: Duration) {
+        let is_busy = |state: &mut State| state.is_writing || !state.waiting.is_empty();
+        self.changed
+            .wait_while_for(&mut self.state.lock(), is_busy, timeout);
     }
 }
 
 impl Write for &LogQueue {
-    /// Takes a line; one for which there is no room is lost.
+    /// Takes a line; one that does not fit is lost.
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.waiting.len() + line.len() > WAITING_MAX {
             state.lost += 1;
         } else {
@@ -176,7 +170,7 @@ mod tests {
     #[test]
     fn a_full_disk_costs_lines_and_the_log_says_how_many() {
         let queue = LogQueue::default();
-        let told = Cell::new(0);
+        let reported = Cell::new(0);
         let mut disk = Disk {
             free: 8,
             written: Vec::new(),
@@ -190,13 +184,13 @@ mod tests {
         ] {
             (&queue).write_all(line.as_bytes()).unwrap();
             disk.free += free;
-            let mut outlet = Outlet {
+            let mut sink = Sink {
                 out: &mut disk,
                 is_torn,
             };
-            queue.write_waiting(&mut outlet, &|lines| told.set(lines));
-            is_torn = outlet.is_torn;
-            assert_eq!(told.get(), if free > 0 { 2 } else { 0 });
+            queue.write_waiting(&mut sink, &|lines| reported.set(lines));
+            is_torn = sink.is_torn;
+            assert_eq!(reported.get(), if free > 0 { 2 } else { 0 });
         }
         assert_eq!(String::from_utf8_lossy(&disk.written), "one\ntwo \nfive\n");
     }
@@ -208,10 +202,10 @@ mod tests {
         for _ in 0..5 {
             (&queue).write_all(&line).unwrap();
         }
-        let state = queue.lock();
+        let state = queue.state.lock();
         assert_eq!((state.waiting.len(), state.lost), (WAITING_MAX, 3));
         drop(state);
-        // Nobody writes, so only patience ends this.
+        // Nobody writes, so only the timeout ends this.
         queue.drain(Duration::ZERO);
     }
 }

@@ -10,11 +10,11 @@ pub(super) fn process_metrics(read: impl Fn(&str) -> Option<String>) -> Vec<Metr
     let status = read("/proc/self/status").unwrap_or_default();
     let stat = read("/proc/self/stat").unwrap_or_default();
     metrics! {
-        /// Bytes of memory that are resident.
+        /// Resident memory size, in bytes.
         Gauge "process_resident_memory_bytes" = resident(&status),
-        /// Seconds of processor time used.
+        /// User and system CPU time, in seconds.
         Counter "process_cpu_seconds_total" = cpu_seconds(&stat),
-        /// Threads.
+        /// Threads of the process.
         Gauge "process_threads" = field(&status, "Threads:"),
     }
 }

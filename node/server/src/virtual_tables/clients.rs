@@ -6,7 +6,7 @@ use node_query::ANONYMOUS;
 use system_tables::types::{ClientType, ConnectionStage};
 use system_tables::{system, system_views};
 
-use super::view::{Added, NodeView, Rows};
+use super::view::{NodeView, Rows, RowsResult};
 
 fn clients(view: &NodeView) -> impl Iterator<Item = (IpAddr, system::clients::Row)> {
     let has_logins = view.node.clients.policy.load().authentication.is_on();
@@ -46,7 +46,7 @@ fn clients(view: &NodeView) -> impl Iterator<Item = (IpAddr, system::clients::Ro
         })
 }
 
-pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     clients(view).try_for_each(|(address, row)| {
         rows.add(system::clients::insert(
             &system::clients::Key { address },
@@ -57,7 +57,7 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
 }
 
 /// `system_views.clients`.
-pub(super) fn add_view(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_view(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     clients(view).try_for_each(|(address, row)| {
         let row = system_views::clients::Row {
             connection_stage: format!("{:?}", row.connection_stage).to_lowercase(),

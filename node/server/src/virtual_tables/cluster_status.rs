@@ -4,9 +4,9 @@ use cql_types::length_u32;
 use node_cluster::{NodeAddresses, topology_key};
 use system_tables::system;
 
-use super::view::{Added, NodeView, Rows};
+use super::view::{NodeView, Rows, RowsResult};
 
-pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     let (state, down) = (&view.state, view.node.down.load());
     let members = system::topology::read(&*state.system_cache, &topology_key())?;
     let members = members.into_iter().flat_map(|(_, members)| members);

@@ -6,10 +6,10 @@ use node_config::{ConfigError, ConfigRow, Live, Source};
 use node_coordinator::WriteError;
 use system_tables::system;
 
-use super::view::{Added, NodeView, Rows};
+use super::view::{NodeView, Rows, RowsResult};
 use crate::boot::NodeShared;
 
-pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     for option in view.config.rows() {
         let key = system::config::Key {
             name: option.name.to_owned(),
@@ -41,7 +41,7 @@ pub(super) fn update(node: &NodeShared, mutations: &[Mutation]) -> Result<(), Wr
 fn change_options(node: &NodeShared, mutations: &[Mutation]) -> Result<(), String> {
     if !node.config.load().options.enable_cql_config_updates {
         return Err(
-            "options are not changed by statements: enable_cql_config_updates is false".to_owned(),
+            "options cannot be changed with CQL: enable_cql_config_updates is false".to_owned(),
         );
     }
     let mut values = Vec::with_capacity(mutations.len());
@@ -54,10 +54,10 @@ fn change_options(node: &NodeShared, mutations: &[Mutation]) -> Result<(), Strin
     let changed = node.set_options(values, &Source::Cql);
     changed.map_err(|error| match error {
         ConfigError::Values(problems) => {
-            let cures = problems.iter();
-            let cures = cures.map(|problem| format!("{}: {}", problem.name, problem.hint));
-            let cures: Vec<String> = cures.collect();
-            format!("cannot parse option value: {}", cures.join("; "))
+            let hints = problems.iter();
+            let hints = hints.map(|problem| format!("{}: {}", problem.name, problem.hint));
+            let hints: Vec<String> = hints.collect();
+            format!("cannot parse option value: {}", hints.join("; "))
         }
         ConfigError::CommandLine(_) | ConfigError::File { .. } => error.to_string(),
     })
@@ -74,7 +74,7 @@ fn live_option(name: &str) -> Result<&'static str, String> {
     match option.live {
         Live::Yes => Ok(option.name),
         Live::AtStart => Err(format!(
-            "option is not live-updateable: {name} counts at a start; change it in the options file and restart"
+            "option is not live-updateable: {name}; change it in the options file and restart"
         )),
     }
 }

@@ -3,13 +3,13 @@
 //! Without them each page would make the rows of the whole table. There are those of one read, of the reader that got a
 //! page last: others rebuild theirs.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use cql_mutation::{Partitions, Position, ReadCommand};
 use cql_types::TableId;
 use node_cluster::SystemTableCache;
 use node_env::Deadline;
+use parking_lot::Mutex;
 
 /// Bytes of rows that are kept; in memory they take a few times as much.
 const BYTES_MAX: usize = 2 << 20;
@@ -18,7 +18,7 @@ const BYTES_MAX: usize = 2 << 20;
 const AGE_MAX: Duration = Duration::from_secs(10);
 
 /// The rows of a table that a read asked for.
-pub(super) struct Made {
+pub(super) struct CachedRows {
     table: TableId,
     partitions: Partitions,
     /// Partitions before this position are not among them.
@@ -28,7 +28,7 @@ pub(super) struct Made {
     pub(super) image: SystemTableCache,
 }
 
-impl Made {
+impl CachedRows {
     /// The rows that were made for a read, and how many bytes they have.
     pub(super) fn new(command: &ReadCommand, (image, bytes): (SystemTableCache, usize)) -> Self {
         Self {
@@ -57,20 +57,20 @@ impl Made {
 
 /// Where they are between two pages.
 #[derive(Default)]
-pub(super) struct PageCache(Mutex<Option<Made>>);
+pub(super) struct PageCache(Mutex<Option<CachedRows>>);
 
 impl PageCache {
     /// Takes out the rows for a page, if they are there.
-    pub(super) fn take(&self, command: &ReadCommand) -> Option<Made> {
-        let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        kept.take_if(|made| made.are_for(command))
+    pub(super) fn take(&self, command: &ReadCommand) -> Option<CachedRows> {
+        let mut cache = self.0.lock();
+        cache.take_if(|cached| cached.are_for(command))
     }
 
     /// Keeps rows for the next page, unless they are many.
-    pub(super) fn put(&self, made: Made) {
-        if made.bytes <= BYTES_MAX {
-            let mut kept = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-            *kept = Some(made);
+    pub(super) fn put(&self, cached: CachedRows) {
+        if cached.bytes <= BYTES_MAX {
+            let mut cache = self.0.lock();
+            *cache = Some(cached);
         }
     }
 }
@@ -108,21 +108,21 @@ mod tests {
             let mut other = next.clone();
             other.partitions = read(Bound::Included(token)).partitions;
 
-            let kept = PageCache::default();
-            let made = |bytes| Made::new(&first, (SystemTableCache::default(), bytes));
-            kept.put(made(BYTES_MAX + 1));
-            assert!(kept.take(&next).is_none(), "too many");
-            kept.put(made(1));
+            let cache = PageCache::default();
+            let cached = |bytes| CachedRows::new(&first, (SystemTableCache::default(), bytes));
+            cache.put(cached(BYTES_MAX + 1));
+            assert!(cache.take(&next).is_none(), "too many");
+            cache.put(cached(1));
             assert!(
-                kept.take(&first).is_none(),
+                cache.take(&first).is_none(),
                 "a read begins with what there is now"
             );
-            assert!(kept.take(&other).is_none());
-            assert!(kept.take(&next).is_some());
-            assert!(kept.take(&next).is_none(), "nobody has put them back");
-            kept.put(made(1));
+            assert!(cache.take(&other).is_none());
+            assert!(cache.take(&next).is_some());
+            assert!(cache.take(&next).is_none(), "nobody has put them back");
+            cache.put(cached(1));
             tokio::time::sleep(AGE_MAX * 2).await;
-            assert!(kept.take(&next).is_none(), "too old");
+            assert!(cache.take(&next).is_none(), "too old");
         });
     }
 }

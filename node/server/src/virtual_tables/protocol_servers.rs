@@ -4,10 +4,10 @@ use std::net::SocketAddr;
 
 use system_tables::system;
 
-use super::view::{Added, NodeView, Rows};
+use super::view::{NodeView, Rows, RowsResult};
 use crate::boot::VERSIONS;
 
-pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     let address = SocketAddr::from(view.config.native());
     let key = system::protocol_servers::Key {
         name: "native".to_owned(),

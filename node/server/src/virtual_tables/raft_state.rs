@@ -1,10 +1,10 @@
-//! `system.raft_state`: the members of the agreed log, as this node has stored them in `system.raft_snapshot_config`.
+//! `system.raft_state`: the members of the Raft log, as this node has stored them in `system.raft_snapshot_config`.
 
 use system_tables::system;
 
-use super::view::{Added, NodeView, Rows};
+use super::view::{NodeView, Rows, RowsResult};
 
-pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     for group in system::raft_snapshot_config::scan(&*view.state.system_cache)? {
         let key = system::raft_state::Key {
             group_id: group.key.group_id,

@@ -3,9 +3,9 @@
 use system_tables::system;
 use system_tables::system_auth::{role_permissions, roles};
 
-use super::view::{Added, NodeView, Rows};
+use super::view::{NodeView, Rows, RowsResult};
 
-pub(super) fn add_roles(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_roles(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     for (key, row) in system::roles::scan(&*view.state.system_cache)? {
         let row = roles::Row {
             can_login: row.can_login,
@@ -22,7 +22,7 @@ pub(super) fn add_roles(view: &NodeView, rows: &mut Rows<'_>) -> Added {
     Ok(())
 }
 
-pub(super) fn add_permissions(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_permissions(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     for partition in system::role_permissions::scan(&*view.state.system_cache)? {
         let key = role_permissions::Key {
             role: partition.key.role,

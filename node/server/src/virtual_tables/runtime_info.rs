@@ -2,10 +2,10 @@
 
 use system_tables::system;
 
-use super::view::{Added, NodeView, Rows};
+use super::view::{NodeView, Rows, RowsResult};
 use crate::metrics::resident_bytes;
 
-pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     let node = &view.node;
     let engine = node.storage.engine().stats();
     let uptime = node.env.clock.monotonic().saturating_sub(node.started);
@@ -46,7 +46,7 @@ fn add_group(
     rows: &mut Rows<'_>,
     group: &str,
     items: impl IntoIterator<Item = (&'static str, String)>,
-) -> Added {
+) -> RowsResult {
     let key = system::runtime_info::Key {
         group: group.to_owned(),
     };

@@ -6,7 +6,7 @@ use cql_schema::{KeyspaceKind, Table};
 use node_cluster::ColumnPart;
 use system_tables::{HomeKind, catalog, system_virtual_schema};
 
-use super::view::{Added, NodeView, Rows};
+use super::view::{NodeView, Rows, RowsResult};
 
 fn virtual_tables() -> impl Iterator<Item = &'static Arc<Table>> {
     let tables = catalog::tables().iter();
@@ -15,7 +15,7 @@ fn virtual_tables() -> impl Iterator<Item = &'static Arc<Table>> {
 }
 
 /// Those of which `system_schema` says nothing: drivers take a keyspace from one of the two.
-pub(super) fn add_keyspaces(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_keyspaces(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     let keyspaces = view.state.schema.keyspaces();
     for keyspace in keyspaces.filter(|keyspace| keyspace.kind == KeyspaceKind::Virtual) {
         let key = system_virtual_schema::keyspaces::Key {
@@ -29,7 +29,7 @@ pub(super) fn add_keyspaces(view: &NodeView, rows: &mut Rows<'_>) -> Added {
     Ok(())
 }
 
-pub(super) fn add_tables(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_tables(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     for table in virtual_tables() {
         let key = system_virtual_schema::tables::Key {
             keyspace_name: table.keyspace.to_string(),
@@ -43,7 +43,7 @@ pub(super) fn add_tables(view: &NodeView, rows: &mut Rows<'_>) -> Added {
     Ok(())
 }
 
-pub(super) fn add_columns(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_columns(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     for table in virtual_tables() {
         let key = system_virtual_schema::columns::Key {
             keyspace_name: table.keyspace.to_string(),

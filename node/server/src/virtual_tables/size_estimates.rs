@@ -11,13 +11,13 @@ use node_cluster::ClusterState;
 use node_storage::Sample;
 use system_tables::system::size_estimates::{Key, Row, TABLE, insert};
 
-use super::view::{Added, NodeView, Rows};
+use super::view::{NodeView, Rows, RowsResult};
 
 /// Bytes that are read for all tables together, and for each of them at least.
 const READ_MAX: u64 = 32 << 20;
 const TABLE_READ_MIN: u64 = 16 << 10;
 
-pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     let (state, storage) = (&view.state, &view.node.storage);
     let keyspaces = || {
         let all = state.schema.keyspaces();

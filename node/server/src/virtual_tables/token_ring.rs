@@ -7,9 +7,9 @@ use cql_types::{HostId, Token};
 use node_cluster::ClusterState;
 use system_tables::system;
 
-use super::view::{Added, NodeView, Rows};
+use super::view::{NodeView, Rows, RowsResult};
 
-pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     let keyspaces = view.state.schema.keyspaces();
     for keyspace in keyspaces.filter(|keyspace| keyspace.kind == KeyspaceKind::User) {
         let key = system::token_ring::Key {

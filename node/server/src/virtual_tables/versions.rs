@@ -2,10 +2,10 @@
 
 use system_tables::system;
 
-use super::view::{Added, NodeView, Rows};
+use super::view::{NodeView, Rows, RowsResult};
 use crate::boot::PROGRAM;
 
-pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> Added {
+pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
     let key = system::versions::Key {
         key: "local".to_owned(),
     };

@@ -18,7 +18,7 @@ use system_tables::{Change, Virtual};
 use crate::boot::NodeShared;
 
 /// How long a read waits for shards that have much to do: it tells what it knows without them.
-const SHARD_PATIENCE: Duration = Duration::from_millis(200);
+const SHARD_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The node at one moment.
 pub(super) struct NodeView {
@@ -33,7 +33,7 @@ pub(super) struct NodeView {
 
 impl NodeView {
     pub(super) async fn of(node: Arc<NodeShared>) -> Self {
-        let deadline = Deadline::after(SHARD_PATIENCE);
+        let deadline = Deadline::after(SHARD_TIMEOUT);
         let mut stores = Vec::with_capacity(node.requests.len());
         for shard in &node.requests {
             let answer = deadline.run(shard.sizes()).await;
@@ -50,10 +50,10 @@ impl NodeView {
 }
 
 /// Why the rows of a table could not be added.
-pub(super) type NotAdded = Box<dyn Error + Send + Sync>;
+pub(super) type RowsError = Box<dyn Error + Send + Sync>;
 
 /// Whether they could.
-pub(super) type Added = Result<(), NotAdded>;
+pub(super) type RowsResult = Result<(), RowsError>;
 
 /// The rows of a table in the partitions that a read asks for; others are forgotten at once.
 pub(super) struct Rows<'c> {
@@ -82,9 +82,9 @@ impl<'c> Rows<'c> {
     }
 
     /// Adds a row, or ends the work if its reader has given up.
-    pub(super) fn add(&mut self, row: Change<Virtual>) -> Added {
+    pub(super) fn add(&mut self, row: Change<Virtual>) -> RowsResult {
         if self.reader.strong_count() == 0 {
-            return Err("nobody waits for the rows any more".into());
+            return Err("the read was cancelled".into());
         }
         for mutation in row.into_mutations()? {
             if self.want(&mutation.key) {

@@ -16,20 +16,20 @@ use node_env::{Published, Sampling};
 use crate::boot::{NodeShared, PROGRAM, Phase, VERSIONS};
 use crate::health::HealthMonitor;
 use crate::metrics::{LocalStatus, node_status};
-use crate::tablets::{move_tablet, not_agreed};
+use crate::tablets::{from_group0_error, move_tablet};
 
 /// A boxed future that may be dropped.
-type Later<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;
+type BoxedFuture<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;
 
 /// The state behind the operator's view of a node.
-pub(crate) struct NodeOperator {
+pub(crate) struct NodeAdmin {
     pub(crate) node: NodeShared,
-    /// The store of the node's own tables, as control saw it last.
+    /// The store of the system tables, as control saw it last.
     pub(crate) local_status: Published<LocalStatus>,
     pub(crate) health: HealthMonitor,
 }
 
-impl AdminApi for NodeOperator {
+impl AdminApi for NodeAdmin {
     fn mode(&self) -> Mode {
         if self.node.env.fail_stop.is_ended() {
             Mode::Drained
@@ -103,7 +103,7 @@ impl AdminApi for NodeOperator {
                 },
             })
         });
-        let here = node_api::Endpoint {
+        let local = node_api::Endpoint {
             address: local.listen_address,
             host_id: local.host_id.0.to_string(),
             data_center: local.data_center.clone(),
@@ -114,7 +114,7 @@ impl AdminApi for NodeOperator {
             schema_version: Some(state.schema.version().to_string()),
             liveness: Liveness::Up,
         };
-        Ok(std::iter::once(here).chain(others).collect())
+        Ok(std::iter::once(local).chain(others).collect())
     }
 
     fn keyspaces(&self) -> Result<Vec<node_api::Keyspace>, AdminError> {
@@ -145,7 +145,7 @@ impl AdminApi for NodeOperator {
         let state = self.node.published.load();
         let map = state.tablets.get(find_table(&state, keyspace, table)?.id);
         let map = map.ok_or_else(|| AdminError::Rejected {
-            why: format!("{keyspace}.{table} has no tablets: every node has all of it"),
+            why: format!("{keyspace}.{table} has no tablets: every node stores all of it"),
         })?;
         let tablets = map.tablets().iter().map(|tablet| node_api::Tablet {
             last_token: tablet.last_token,
@@ -158,7 +158,10 @@ impl AdminApi for NodeOperator {
         let state = self.node.published.load();
         let table = find_table(&state, keyspace, table)?;
         let key = parse_key(table, key).map_err(|error| AdminError::Rejected {
-            why: format!("`{key}` is no partition key of {}: {error}", table.name),
+            why: format!(
+                "`{key}` is not a valid partition key of {}: {error}",
+                table.name
+            ),
         })?;
         Ok(table.token(&key))
     }
@@ -191,12 +194,12 @@ impl AdminApi for NodeOperator {
         })
     }
 
-    fn confirm_clock(&self) -> Later<Result<(), AdminError>> {
+    fn confirm_clock(&self) -> BoxedFuture<Result<(), AdminError>> {
         let file = self.node.clock_file.clone();
         Box::pin(async move {
             file.confirm().await.map_err(|why| AdminError::Failed {
                 why: format!(
-                    "the node follows the wall clock, but a restart would forget that: {why}"
+                    "the wall clock was accepted, but persisting that failed, so a restart would undo it: {why}"
                 ),
             })
         })
@@ -206,7 +209,7 @@ impl AdminApi for NodeOperator {
         self.node.endpoint.disconnect(address);
     }
 
-    fn status(&self) -> Later<NodeStatus> {
+    fn status(&self) -> BoxedFuture<NodeStatus> {
         let (node, local) = (self.node.clone(), self.local_status.load());
         let (mode, uptime) = (self.mode(), self.uptime());
         let directory = self.node.config.load().data_directory();
@@ -214,11 +217,11 @@ impl AdminApi for NodeOperator {
         Box::pin(async move { node_status(&node, &local, &cluster, mode, uptime, directory).await })
     }
 
-    fn flush(&self, target: Target) -> Later<Result<(), AdminError>> {
+    fn flush(&self, target: Target) -> BoxedFuture<Result<(), AdminError>> {
         let shards = self.node.requests.clone();
-        let known = self.known(&target);
+        let checked = self.check_target(&target);
         Box::pin(async move {
-            known?;
+            checked?;
             // A memtable holds all tables of its shard, so a flush of one is a flush of all.
             for shard in &shards {
                 shard.flush().await.map_err(|error| AdminError::Failed {
@@ -229,7 +232,7 @@ impl AdminApi for NodeOperator {
         })
     }
 
-    fn compact(&self, target: Target) -> Later<Result<(), AdminError>> {
+    fn compact(&self, target: Target) -> BoxedFuture<Result<(), AdminError>> {
         let flush = self.flush(target);
         let storage = self.node.storage.clone();
         Box::pin(async move {
@@ -240,12 +243,12 @@ impl AdminApi for NodeOperator {
         })
     }
 
-    fn move_tablet(&self, wanted: TabletMove) -> Later<Result<(), AdminError>> {
+    fn move_tablet(&self, request: TabletMove) -> BoxedFuture<Result<(), AdminError>> {
         let node = self.node.clone();
-        Box::pin(async move { move_tablet(&node, &wanted).await })
+        Box::pin(async move { move_tablet(&node, &request).await })
     }
 
-    fn hint_time(&self) -> Later<WriteTime> {
+    fn hint_time(&self) -> BoxedFuture<WriteTime> {
         let node = self.node.clone();
         Box::pin(async move {
             node.hint_backlog
@@ -255,7 +258,7 @@ impl AdminApi for NodeOperator {
         })
     }
 
-    fn hints_delivered(&self, until: WriteTime, targets: Vec<HostId>) -> Later<()> {
+    fn hints_delivered(&self, until: WriteTime, targets: Vec<HostId>) -> BoxedFuture<()> {
         let backlog = self.node.hint_backlog.clone();
         Box::pin(async move { backlog.delivered(until, &targets).await })
     }
@@ -268,7 +271,11 @@ impl AdminApi for NodeOperator {
         self.node.group0.leader()
     }
 
-    fn raft_admin(&self, task: RaftAdminOp, timeout: Duration) -> Later<Result<(), AdminError>> {
+    fn raft_admin(
+        &self,
+        task: RaftAdminOp,
+        timeout: Duration,
+    ) -> BoxedFuture<Result<(), AdminError>> {
         let group0 = self.node.group0.clone();
         Box::pin(async move {
             let done = match task {
@@ -276,7 +283,7 @@ impl AdminApi for NodeOperator {
                 RaftAdminOp::Snapshot => group0.snapshot(timeout).await,
                 RaftAdminOp::StepDown => group0.step_down(timeout).await,
             };
-            done.map_err(not_agreed)
+            done.map_err(from_group0_error)
         })
     }
 }
@@ -302,16 +309,16 @@ fn parse_key(table: &Table, text: &str) -> Result<PartitionKey, Box<dyn std::err
         .map(|(column, text)| parse_scalar(&column.ty, text));
     let values: Vec<Vec<u8>> = values.collect::<Result<_, _>>()?;
     if values.len() < columns.len() {
-        return Err(format!("give {} values, with colons between them", columns.len()).into());
+        return Err(format!("expected {} values separated by colons", columns.len()).into());
     }
     Ok(PartitionKey::from_components(&Vec::from_iter(
         values.iter().map(Vec::as_slice),
     ))?)
 }
 
-impl NodeOperator {
+impl NodeAdmin {
     /// Refuses a keyspace or table that is not there.
-    fn known(&self, target: &Target) -> Result<(), AdminError> {
+    fn check_target(&self, target: &Target) -> Result<(), AdminError> {
         let state = self.node.published.load();
         let keyspace = |name: &String| {
             state

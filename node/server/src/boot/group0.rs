@@ -18,16 +18,16 @@ use super::identity::VERSIONS;
 use super::open::Opened;
 
 /// How long a node that comes back waits for the others to tell it what it has missed.
-const AWAY_PATIENCE: Duration = Duration::from_secs(3);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The agreed log, and what it has agreed on.
-pub(super) struct AgreedLog {
+/// The Raft log, and the state that it publishes.
+pub(super) struct StartedGroup0 {
     pub(super) running: Group0Task,
     pub(super) handle: Group0Handle,
     pub(super) published: Arc<Published<ClusterState>>,
 }
 
-pub(super) async fn agree(
+pub(super) async fn start(
     env: &Env,
     opened: Opened,
     published: Arc<Published<ClusterState>>,
@@ -35,7 +35,7 @@ pub(super) async fn agree(
     versions: &Versions,
     options: Group0Options,
     shards: Vec<mpsc::Sender<Events>>,
-) -> Result<AgreedLog, BootError> {
+) -> Result<StartedGroup0, BootError> {
     let parts = Group0Deps {
         store: opened.store,
         system_cache: opened.image,
@@ -43,22 +43,22 @@ pub(super) async fn agree(
         env: env.clone(),
         local: Arc::clone(&published.load().local),
         published: Arc::clone(&published),
-        listener: tell(shards),
+        listener: notify_shards(shards),
         transport: others,
     };
     let (mut running, handle) = node_group0::start(parts, versions, options)
         .await
-        .doing("start group 0")?;
-    // A new one, and one that died while it joined or was given the agreed tables.
+        .context("start group 0")?;
+    // A new one, and one that died while it joined or was given the group 0 tables.
     if !running.has_joined() {
         tracing::info!("joining the cluster");
-        running.join().await.doing("join the cluster")?;
+        running.join().await.context("join the cluster")?;
     } else {
         // A table that was dropped meanwhile would take writes, and forget them.
-        running.catch_up(AWAY_PATIENCE).await;
+        running.catch_up(CATCH_UP_TIMEOUT).await;
     }
     check_not_ended(env)?;
-    Ok(AgreedLog {
+    Ok(StartedGroup0 {
         running,
         handle,
         published,
@@ -68,14 +68,14 @@ pub(super) async fn agree(
 /// Ends the start of a simulated node where a real process has exited.
 pub(super) fn check_not_ended(env: &Env) -> Result<(), BootError> {
     let reason = env.fail_stop.reason();
-    reason.map_or(Ok(()), Err).doing("take part in the cluster")
+    reason.map_or(Ok(()), Err).context("join the cluster")
 }
 
 /// What this node says that it can do.
 pub(super) fn versions(env: &Env) -> Versions {
     const SUPPRESS: InjectionPoint = InjectionPoint::new(
         "suppress_features",
-        "at the start; the node acts as an older one without the features in `value`, with `;` between them",
+        "at startup; the node acts as an older version without the features in `value`, separated by `;`",
     );
     env.injections.register(&[SUPPRESS]);
     let Some(passing) = env.injections.enter(SUPPRESS) else {
@@ -109,7 +109,7 @@ pub(super) fn empty_state(local: &Arc<LocalNode>) -> ClusterState {
 }
 
 /// Tells the clients of all shards of schema changes.
-fn tell(shards: Vec<mpsc::Sender<Events>>) -> SchemaListener {
+fn notify_shards(shards: Vec<mpsc::Sender<Events>>) -> SchemaListener {
     Box::new(move |changes| {
         let events = changes.iter().map(node_query::schema_event);
         let events: Events = events.map(Event::Schema).collect();
@@ -117,7 +117,7 @@ fn tell(shards: Vec<mpsc::Sender<Events>>) -> SchemaListener {
             if shard.try_send(Arc::clone(&events)).is_err() {
                 tracing::warn!(
                     shard = number,
-                    "a shard takes no events; its clients see the change late"
+                    "shard event queue is full; its clients will notice the schema change late"
                 );
             }
         }

@@ -1,4 +1,4 @@
-//! Between a client's socket and its connection: how many there may be, and TLS.
+//! Admits client connections: connection limits and the TLS handshake.
 //!
 //! The first byte tells TLS from CQL, so one port serves both where encryption is optional, and each is refused in its own language.
 
@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_protocol::{ErrorBody, ErrorKind};
@@ -14,6 +14,7 @@ use node_config::{Config, Limit};
 use node_env::{Deadline, Published, SerialOffload};
 use node_query::{AccessCounters, Ended, Service, serve, turn_away};
 use node_tls::{ClientTls, TLS_HANDSHAKE};
+use parking_lot::Mutex;
 use tokio::net::TcpStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -22,16 +23,16 @@ use crate::boot::NodeShared;
 use crate::open_files::ClientBudget;
 
 /// How long a client may take for its first byte and its handshake.
-const HANDSHAKE_PATIENCE: Duration = Duration::from_secs(10);
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The way in for the clients of all shards.
-pub(crate) struct Door {
+/// Connection limits and TLS, shared by all shards.
+pub(crate) struct ClientListener {
     tls: Option<Published<ClientTls>>,
     handshakes: SerialOffload,
     config: Published<Config>,
     counters: Arc<AccessCounters>,
-    open: Mutex<Open>,
-    /// How many clients the limit of open files leaves room for.
+    open: Mutex<OpenConnections>,
+    /// How many clients the limit of open files allows.
     clients_max: u32,
     /// A permit for each socket, from `accept` on: those that wait for their shard or are being refused count too.
     descriptors: Arc<Semaphore>,
@@ -45,17 +46,17 @@ pub(crate) struct Accepted {
 }
 
 #[derive(Default)]
-struct Open {
+struct OpenConnections {
     all: u32,
     by_address: BTreeMap<IpAddr, u32>,
 }
 
 /// A connection that is counted until it is dropped.
-struct Seat<'d>(&'d Door, IpAddr);
+struct ConnectionSlot<'d>(&'d ClientListener, IpAddr);
 
-impl Drop for Seat<'_> {
+impl Drop for ConnectionSlot<'_> {
     fn drop(&mut self) {
-        let mut open = self.0.open();
+        let mut open = self.0.open.lock();
         open.all -= 1;
         if let Some(count @ 2..) = open.by_address.remove(&self.1) {
             open.by_address.insert(self.1, count - 1);
@@ -63,7 +64,7 @@ impl Drop for Seat<'_> {
     }
 }
 
-impl Door {
+impl ClientListener {
     pub(crate) fn new(node: &NodeShared, tls: Option<Published<ClientTls>>) -> Self {
         let budget = ClientBudget::now(node.config.load().shards());
         Self {
@@ -72,7 +73,7 @@ impl Door {
                 budget.served as usize + budget.refused as usize,
             )),
             tls,
-            handshakes: SerialOffload::new("TLS handshake with a client", &node.env.spawn),
+            handshakes: SerialOffload::new("client TLS handshake", &node.env.spawn),
             config: node.config.clone(),
             counters: Arc::clone(&node.clients.counters),
             open: Mutex::default(),
@@ -88,13 +89,9 @@ impl Door {
         Some(Accepted { socket, descriptor })
     }
 
-    fn open(&self) -> MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// The error is the option or limit that allows no more.
-    fn seat(&self, address: IpAddr) -> Result<Seat<'_>, &'static str> {
-        let (config, mut open) = (self.config.load(), self.open());
+    fn acquire_slot(&self, address: IpAddr) -> Result<ConnectionSlot<'_>, &'static str> {
+        let (config, mut open) = (self.config.load(), self.open.lock());
         let is_reached = |Limit(most), count| most.is_some_and(|most| count >= most);
         let own = open.by_address.get(&address).copied().unwrap_or(0);
         if is_reached(
@@ -112,11 +109,11 @@ impl Door {
             return Err("native_transport_max_concurrent_connections_per_ip");
         }
         if open.all >= self.clients_max {
-            return Err("the node's limit of open files: ulimit -n, LimitNOFILE");
+            return Err("the node's open file limit: ulimit -n, LimitNOFILE");
         }
         open.all += 1;
         open.by_address.insert(address, own + 1);
-        Ok(Seat(self, address))
+        Ok(ConnectionSlot(self, address))
     }
 
     /// Serves a client until its connection ends; `None` if it is refused, which is logged.
@@ -127,11 +124,11 @@ impl Door {
         service: Rc<Service>,
         stop: CancellationToken,
     ) -> Option<Ended> {
-        let _seat = match self.seat(peer.ip()) {
-            Ok(seat) => seat,
+        let _slot = match self.acquire_slot(peer.ip()) {
+            Ok(acquire_slot) => acquire_slot,
             Err(option) => {
                 self.counters.connections_shed.add(1);
-                tracing::warn!(%peer, option, "a client is refused: there are too many connections");
+                tracing::warn!(%peer, option, "rejected a client: too many connections");
                 turn_away(
                     socket,
                     &ErrorBody::new(
@@ -146,7 +143,7 @@ impl Door {
         let Some(tls) = &self.tls else {
             return Some(serve(socket, peer, None, service, stop).await);
         };
-        let (deadline, mut first) = (Deadline::after(HANDSHAKE_PATIENCE), [0]);
+        let (deadline, mut first) = (Deadline::after(HANDSHAKE_TIMEOUT), [0]);
         let is_optional = self
             .config
             .load()
@@ -155,9 +152,9 @@ impl Door {
             .tls
             .as_ref()
             .is_some_and(|tls| tls.optional);
-        let why = match in_time(deadline, &stop, socket.peek(&mut first)).await? {
+        let why = match with_deadline(deadline, &stop, socket.peek(&mut first)).await? {
             Ok(0) => return Some(Ended::ByClient),
-            Ok(_) if first == [TLS_HANDSHAKE] => match Box::pin(in_time(
+            Ok(_) if first == [TLS_HANDSHAKE] => match Box::pin(with_deadline(
                 deadline,
                 &stop,
                 tls.load().accept(socket, &self.handshakes),
@@ -173,20 +170,21 @@ impl Door {
             },
             Ok(_) if is_optional => return Some(serve(socket, peer, None, service, stop).await),
             Ok(_) => {
-                let why = "this port takes only TLS (client_encryption_options): turn it on in the driver, or say --ssl to cqlsh";
+                let why = "this port takes only TLS connections (client_encryption_options); enable TLS in the \
+                 driver, or pass --ssl to cqlsh";
                 turn_away(socket, &ErrorBody::new(ErrorKind::ProtocolError, why)).await;
                 why.to_owned()
             }
             Err(error) => error.to_string(),
         };
         self.counters.failed_handshakes.add(1);
-        tracing::info!(%peer, why, "no TLS with a client; its connection is closed");
+        tracing::info!(%peer, why, "TLS handshake failed; closing the client connection");
         None
     }
 }
 
 /// `None` if the node stops.
-async fn in_time<T>(
+async fn with_deadline<T>(
     deadline: Deadline,
     stop: &CancellationToken,
     work: impl Future<Output = io::Result<T>>,

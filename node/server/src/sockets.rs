@@ -8,7 +8,7 @@ use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 
 use crate::boot::{BootContext as _, BootError};
-use crate::door::{Accepted, Door};
+use crate::listener::{Accepted, ClientListener};
 
 /// After the operating system had no socket to give.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -16,25 +16,25 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Listens where the configuration says, if it says so.
 pub(crate) fn listen(
     option: &str,
-    doing: &'static str,
-    place: Option<(IpAddr, u16)>,
+    action: &'static str,
+    socket: Option<(IpAddr, u16)>,
 ) -> Result<Option<TcpListener>, BootError> {
-    place
-        .map(|(address, port)| bind(SocketAddr::new(address, port), option, doing))
+    socket
+        .map(|(address, port)| bind(SocketAddr::new(address, port), option, action))
         .transpose()
 }
 
 pub(crate) fn bind(
     address: SocketAddr,
     option: &str,
-    doing: &'static str,
+    action: &'static str,
 ) -> Result<TcpListener, BootError> {
     let listener = TcpListener::bind(address).map_err(|error| BootError {
-        doing,
+        action,
         why: match error.kind() {
             std::io::ErrorKind::AddrInUse => format!(
-                "{address} is in use by another program, or by a node that has not quite ended; stop it or set {option} to \
-                 a free port, or {} to another address",
+                "{address} is in use by another process, possibly a node that is still shutting down; \
+                 stop it, or set {option} to a free port, or {} to another address",
                 address_option(option)
             ),
             std::io::ErrorKind::AddrNotAvailable => format!(
@@ -45,7 +45,7 @@ pub(crate) fn bind(
             _ => format!("{address}: {error}"),
         },
     })?;
-    listener.set_nonblocking(true).doing(doing)?;
+    listener.set_nonblocking(true).context(action)?;
     Ok(listener)
 }
 
@@ -61,8 +61,8 @@ fn address_option(port: &str) -> &'static str {
 
 /// How a new connection finds its shard.
 #[derive(Clone, Copy)]
-pub(crate) enum Dealing {
-    InTurn,
+pub(crate) enum ShardAssignment {
+    RoundRobin,
     /// By the client's port, modulo the number of shards.
     ByPort,
 }
@@ -70,15 +70,15 @@ pub(crate) enum Dealing {
 /// Gives each new connection to one of `shards`.
 pub(crate) fn accept(
     listener: TcpListener,
-    door: &Arc<Door>,
+    clients: &Arc<ClientListener>,
     shards: Vec<mpsc::Sender<Accepted>>,
-    dealing: Dealing,
+    assignment: ShardAssignment,
     stop: CancellationToken,
 ) -> Result<impl Future<Output = ()> + use<>, BootError> {
-    let door = Arc::clone(door);
-    let listener = tokio::net::TcpListener::from_std(listener).doing("listen for CQL clients")?;
+    let clients = Arc::clone(clients);
+    let listener = tokio::net::TcpListener::from_std(listener).context("listen for CQL clients")?;
     Ok(async move {
-        for turn in (0..shards.len()).cycle() {
+        for next_shard in (0..shards.len()).cycle() {
             let accepted = tokio::select! {
                 biased;
                 () = stop.cancelled() => return,
@@ -91,17 +91,17 @@ pub(crate) fn accept(
                 Ok(accepted) => accepted,
                 Err(error) => {
                     // Out of file descriptors, usually; the others go on, and this one tries again.
-                    tracing::warn!(%error, "cannot accept a connection");
+                    tracing::warn!(%error, "failed to accept a connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                     continue;
                 }
             };
-            let number = match dealing {
-                Dealing::InTurn => turn,
-                Dealing::ByPort => usize::from(client.port()) % shards.len(),
+            let number = match assignment {
+                ShardAssignment::RoundRobin => next_shard,
+                ShardAssignment::ByPort => usize::from(client.port()) % shards.len(),
             };
             if let Some(shard) = shards.get(number)
-                && let Some(accepted) = door.admit(socket)
+                && let Some(accepted) = clients.admit(socket)
                 && shard.send(accepted).await.is_err()
             {
                 return;

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::boot::{BootContext as _, BootError};
 
 /// Serves where there are listeners, until `closing` is cancelled.
-pub(crate) fn serve_operators(
+pub(crate) fn start_admin_thread(
     env: &Env,
     services: Services,
     api: Option<TcpListener>,
@@ -20,39 +20,41 @@ pub(crate) fn serve_operators(
     closing: CancellationToken,
 ) -> Result<LoopHandle, BootError> {
     if let Some(listener) = &api {
-        let address = listener.local_addr().doing("look up the address of REST")?;
+        let address = listener
+            .local_addr()
+            .context("get the address of the REST API")?;
         if !address.ip().is_loopback() && services.guard.is_some() {
             tracing::warn!(
                 %address,
-                "REST has no TLS: passwords and tokens that are sent to it can be read on the network; set api_address to \
-                 127.0.0.1, or put a proxy with TLS before it"
+                "the REST API has no TLS, so passwords and tokens sent to it can be read on the network; \
+                 set api_address to 127.0.0.1, or put a TLS proxy in front of it"
             );
         } else if !address.ip().is_loopback() {
             tracing::warn!(
                 %address,
-                "whoever reaches the REST interface can administrate this node; set api_address to 127.0.0.1, or let a \
-                 firewall say who may connect"
+                "anyone who can reach the REST API can administer this node; set api_address to \
+                 127.0.0.1, or restrict access with a firewall"
             );
         }
     }
     let start = move || {
-        let operator = Arc::clone(&services.admin);
-        let asked = router(services, Limits::default());
+        let admin = Arc::clone(&services.admin);
+        let rest = router(services, Limits::default());
         let work = async move {
-            let (scraping, stop) = (registered("metrics", metrics), closing.clone());
+            let (metrics_listener, stop) = (registered("metrics", metrics), closing.clone());
             let scraped = async {
-                if let Some(listener) = scraping {
-                    let scraped = metrics_router(operator, Limits::default());
+                if let Some(listener) = metrics_listener {
+                    let scraped = metrics_router(admin, Limits::default());
                     serve("metrics", listener, scraped, stop).await;
                 }
             };
-            let asking = registered("REST", api);
-            let asked = async {
-                if let Some(listener) = asking {
-                    serve("REST", listener, asked, closing).await;
+            let rest_listener = registered("REST", api);
+            let rest = async {
+                if let Some(listener) = rest_listener {
+                    serve("REST", listener, rest, closing).await;
                 }
             };
-            tokio::join!(scraped, asked);
+            tokio::join!(scraped, rest);
         };
         Box::pin(work) as Pin<Box<_>>
     };
@@ -63,6 +65,6 @@ pub(crate) fn serve_operators(
 fn registered(name: &str, listener: Option<TcpListener>) -> Option<tokio::net::TcpListener> {
     let registered = tokio::net::TcpListener::from_std(listener?);
     registered
-        .inspect_err(|error| tracing::error!(name, %error, "cannot be served"))
+        .inspect_err(|error| tracing::error!(name, %error, "failed to register the HTTP listener"))
         .ok()
 }

@@ -1,4 +1,4 @@
-//! Options that change while the node runs.
+//! Configuration reload: options that change while the node runs.
 //!
 //! ```text
 //! SIGHUP ─► all sources, read again ─┐
@@ -23,21 +23,27 @@ pub(crate) type ReadConfig = Box<dyn Fn() -> Result<Config, ConfigError> + Send 
 impl NodeShared {
     /// Reads the options again and takes over those that may change. Mistakes are logged, and then nothing changes.
     pub(crate) fn reload_options(&self, read: &ReadConfig) {
-        let taken_over = read().and_then(|new| {
+        let reloaded = read().and_then(|new| {
             self.change_options(|old| {
                 let merged = old.with_live_changes(&new)?;
                 for change in old.changes_to(&new) {
                     let (option, value) = (change.name, &change.to);
                     if change.live == Live::AtStart {
-                        tracing::warn!(option, value, "this option changes at the next start");
+                        tracing::warn!(
+                            option,
+                            value,
+                            "option is not live; the new value takes effect after a restart"
+                        );
                     }
                 }
                 Ok(merged)
             })
         });
-        match taken_over {
-            Ok(()) => tracing::info!("the options were read again"),
-            Err(error) => tracing::error!("the options stay as they are: {error}"),
+        match reloaded {
+            Ok(()) => tracing::info!("reloaded the configuration"),
+            Err(error) => tracing::error!(
+                "failed to reload the configuration; keeping the current one: {error}"
+            ),
         }
     }
 
@@ -66,7 +72,7 @@ impl NodeShared {
         let mut changed = Ok(());
         self.config.publish_with(|old| match make(old) {
             Ok(new) => {
-                self.follow(old, &new);
+                self.apply_changes(old, &new);
                 Arc::new(new)
             }
             Err(error) => {
@@ -78,18 +84,18 @@ impl NodeShared {
     }
 
     /// Tells those who keep what follows from options.
-    fn follow(&self, old: &Config, new: &Config) {
+    fn apply_changes(&self, old: &Config, new: &Config) {
         for change in old.changes_to(new) {
             let (option, value) = (change.name, &change.to);
-            tracing::info!(option, value, "an option has changed");
+            tracing::info!(option, value, "option changed");
         }
         let options = node_options(new);
         self.coordinator.publish(options.coordinator);
         self.group0.timeouts().publish(options.group0.timeouts);
         self.clients.policy.publish(options.query.policy);
         self.clients.limits.publish(options.query.limits);
-        let patience = Duration::from_millis(new.options.clock_jump_grace_period_in_ms);
-        self.env.clock.set_jump_timeout(patience);
+        let grace_period = Duration::from_millis(new.options.clock_jump_grace_period_in_ms);
+        self.env.clock.set_jump_timeout(grace_period);
     }
 }
 
