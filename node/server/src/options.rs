@@ -7,7 +7,7 @@ use node_config::{CommitlogSync, Config};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::Injections;
 use node_env::injection::{SETTINGS, read_settings};
-use node_group0::{ChangeTimeouts, Group0Options, LogLength};
+use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
 use node_query::{KeyLimits, QueryLimits, QueryOptions, ShardAwareness};
 use node_storage::{LogId, LogOptions, StorageOptions, SyncMode};
 
@@ -43,7 +43,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
                 change: millis(options.group0_raft_op_timeout_in_ms),
                 truncate: millis(options.truncate_request_timeout_in_ms),
             },
-            log_length: LogLength::default(),
+            log_retention: LogRetention::default(),
             // A definition takes about four times the bytes of its rows.
             schema_max: length_usize(config.memory().0 / 8),
         },
@@ -134,8 +134,8 @@ pub(crate) fn damaged_logs(config: &Config) -> Result<Vec<LogId>, BootError> {
     names
         .map(|name| {
             LogId::parse(name.trim()).ok_or_else(|| BootError {
-                doing: "read start_without_commitlog",
-                why: format!("{name:?} is no commit log; they are called as 0000000007-0001 or 0000000007-local"),
+                action: "read start_without_commitlog",
+                why: format!("{name:?} is not a commit log name; expected a name such as 0000000007-0001 or 0000000007-local"),
             })
         })
         .collect()
@@ -149,7 +149,7 @@ pub(crate) fn enable_injections(config: &Config, injections: &Injections) -> Res
     for wanted in &config.options.error_injections_at_startup.0 {
         let setting = |name: &str| wanted.settings.get(name).map(String::as_str);
         let (action, times) = read_settings(setting).map_err(|why| BootError {
-            doing: INJECTIONS,
+            action: INJECTIONS,
             why: format!("{}: {why}", wanted.name),
         })?;
         let mut parameters = wanted.settings.clone();
@@ -168,7 +168,7 @@ pub(crate) fn check_injections(injections: &Injections) -> Result<(), BootError>
     }
     let unknown: Vec<String> = unknown.iter().map(ToString::to_string).collect();
     Err(BootError {
-        doing: INJECTIONS,
+        action: INJECTIONS,
         why: unknown.join("; "),
     })
 }

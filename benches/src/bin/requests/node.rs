@@ -7,14 +7,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use backend_lsm::LsmFactory;
-use messina::boot::{Control, Identity, NodeOptions, Shard, Wire, boot};
+use messina::boot::{Control, Identity, NodeOptions, Shard, Transport, boot};
 use messina_benches::Outcome;
 use messina_tests::client::{Connection, SUPERUSER};
 use node_config::{Authenticator, Authorizer, Bytes, Config, Host, Machine, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::spawn::RealSpawnOptions;
 use node_env::{Deadline, Env, TaskGroup};
-use node_group0::{ChangeTimeouts, Group0Options, LogLength};
+use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
 use node_query::{QueryLimits, QueryOptions};
 use node_rpc::TcpNetwork;
 use node_storage::{LogOptions, Storage, StorageOptions, SyncMode};
@@ -62,11 +62,11 @@ impl Node {
                 (Authenticator::Password, Authorizer::Cassandra);
             options.query.policy = messina::policy(given);
         }
-        let wire = Wire {
+        let transport = Transport {
             network: Arc::new(TcpNetwork { from: address }),
             listener: Some(Box::new(listener)),
         };
-        let (control, seeds) = boot(env, options, &LsmFactory::default(), wire).await?;
+        let (control, seeds) = boot(env, options, &LsmFactory::default(), transport).await?;
         let Control {
             shared,
             running,
@@ -74,7 +74,7 @@ impl Node {
         } = control;
         let seed = seeds.into_iter().next().ok_or("no shard")?;
         let shard = seed.start()?;
-        shard.finish_earlier_work().await;
+        shard.replay_batchlog().await;
         let stop = tasks.stop_token();
         tasks
             .spawn("group 0", async move {
@@ -295,7 +295,7 @@ fn options(folder: &Path, address: IpAddr, storage_port: u16) -> Outcome<NodeOpt
                 truncate: Duration::from_secs(60),
             },
             schema_max: usize::MAX,
-            log_length: LogLength::default(),
+            log_retention: LogRetention::default(),
         },
         coordinator: CoordinatorOptions {
             write_timeout: Duration::from_secs(60),

@@ -1,0 +1,350 @@
+//! The node's administration interface: status, flush, compaction and tablets for REST and metrics.
+
+use std::net::IpAddr;
+use std::time::Duration;
+
+use cql_schema::{KeyspaceKind, Replication, Table};
+use cql_types::{HostId, PartitionKey, Partitioner, Token, Uuid, WriteTime, parse_scalar};
+use node_api::{
+    AdminApi, AdminError, KeyspaceOwner, Liveness, Mode, NodeStatus, OptionKind, OptionRow,
+    Placement, RaftAdminOp, TabletMove, Target,
+};
+use node_cluster::ClusterState;
+use node_config::Source;
+use node_env::{Published, Sampling};
+
+use crate::boot::{NodeShared, PROGRAM, Phase, VERSIONS};
+use crate::health::HealthMonitor;
+use crate::metrics::{LocalStatus, node_status};
+use crate::tablets::{from_group0_error, move_tablet};
+
+/// A boxed future that may be dropped.
+type BoxedFuture<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;
+
+/// The state behind the operator's view of a node.
+pub(crate) struct NodeAdmin {
+    pub(crate) node: NodeShared,
+    /// The store of the system tables, as control saw it last.
+    pub(crate) local_status: Published<LocalStatus>,
+    pub(crate) health: HealthMonitor,
+}
+
+impl AdminApi for NodeAdmin {
+    fn mode(&self) -> Mode {
+        if self.node.env.fail_stop.is_ended() {
+            Mode::Drained
+        } else if *self.node.phase.load() == Phase::Stopping {
+            Mode::Draining
+        } else {
+            Mode::Normal
+        }
+    }
+
+    fn uptime(&self) -> Duration {
+        self.node
+            .env
+            .clock
+            .monotonic()
+            .saturating_sub(self.node.started)
+    }
+
+    fn native_transport(&self) -> bool {
+        self.mode() == Mode::Normal
+    }
+
+    fn disk_bytes(&self) -> u64 {
+        self.node.storage.engine().stats().disk_bytes
+    }
+
+    fn identity(&self) -> Result<node_api::Identity, AdminError> {
+        let state = self.node.published.load();
+        let config = self.node.config.load();
+        let local = &state.local;
+        Ok(node_api::Identity {
+            host_id: local.host_id.0.to_string(),
+            cluster_name: local.cluster_name.clone(),
+            release_version: VERSIONS.release.to_owned(),
+            program_version: PROGRAM.version.to_owned(),
+            schema_version: state.schema.version().to_string(),
+            partitioner: Partitioner::default().class().to_owned(),
+            snitch: config.options.endpoint_snitch.to_string(),
+            address: local.listen_address,
+            native: (local.rpc_address, local.native_port),
+            metrics: config.prometheus(),
+            tokens: local.ring_tokens().collect(),
+        })
+    }
+
+    fn endpoints(&self) -> Result<Vec<node_api::Endpoint>, AdminError> {
+        let state = self.node.published.load();
+        let (local, down, reports) = (
+            &state.local,
+            self.node.down.load(),
+            self.node.reports.load(),
+        );
+        let others = state.topology.present();
+        let others = others.filter(|(host, _)| *host != local.host_id);
+        let others = others.filter_map(|(host, node)| {
+            let version = reports.get(&host).and_then(|report| report.schema_version);
+            Some(node_api::Endpoint {
+                address: node.addresses?.internal,
+                host_id: host.0.to_string(),
+                data_center: node.data_center.clone(),
+                rack: node.rack.clone(),
+                is_joining: !state.topology.is_normal(host),
+                rpc_address: node.addresses?.clients,
+                disk_bytes: self.node.disk_bytes_of(host),
+                schema_version: version
+                    .map(|(high, low)| Uuid::from_u64_pair(high, low).to_string()),
+                liveness: if down.contains(&host) {
+                    Liveness::Down
+                } else {
+                    Liveness::Up
+                },
+            })
+        });
+        let local = node_api::Endpoint {
+            address: local.listen_address,
+            host_id: local.host_id.0.to_string(),
+            data_center: local.data_center.clone(),
+            rack: local.rack.clone(),
+            is_joining: false,
+            rpc_address: local.rpc_address,
+            disk_bytes: Some(self.disk_bytes()),
+            schema_version: Some(state.schema.version().to_string()),
+            liveness: Liveness::Up,
+        };
+        Ok(std::iter::once(local).chain(others).collect())
+    }
+
+    fn keyspaces(&self) -> Result<Vec<node_api::Keyspace>, AdminError> {
+        let state = self.node.published.load();
+        Ok(state
+            .schema
+            .keyspaces()
+            .map(|keyspace| node_api::Keyspace {
+                name: keyspace.name.to_string(),
+                owner: match keyspace.kind {
+                    KeyspaceKind::User => KeyspaceOwner::User,
+                    KeyspaceKind::System | KeyspaceKind::Virtual => KeyspaceOwner::System,
+                },
+                placement: match (&keyspace.replication, keyspace.kind) {
+                    (Replication::Everywhere, KeyspaceKind::User) => Placement::Tablets,
+                    (Replication::Everywhere, _) => Placement::Everywhere,
+                    (Replication::Local, _) => Placement::Local,
+                    (Replication::Simple { .. } | Replication::NetworkTopology { .. }, _) => {
+                        Placement::Tablets
+                    }
+                },
+                tables: keyspace.tables.keys().map(ToString::to_string).collect(),
+            })
+            .collect())
+    }
+
+    fn tablets(&self, keyspace: &str, table: &str) -> Result<Vec<node_api::Tablet>, AdminError> {
+        let state = self.node.published.load();
+        let map = state.tablets.get(find_table(&state, keyspace, table)?.id);
+        let map = map.ok_or_else(|| AdminError::Rejected {
+            why: format!("{keyspace}.{table} has no tablets: every node stores all of it"),
+        })?;
+        let tablets = map.tablets().iter().map(|tablet| node_api::Tablet {
+            last_token: tablet.last_token,
+            hosts: tablet.replicas.iter().map(|replica| replica.host).collect(),
+        });
+        Ok(tablets.collect())
+    }
+
+    fn token(&self, keyspace: &str, table: &str, key: &str) -> Result<Token, AdminError> {
+        let state = self.node.published.load();
+        let table = find_table(&state, keyspace, table)?;
+        let key = parse_key(table, key).map_err(|error| AdminError::Rejected {
+            why: format!(
+                "`{key}` is not a valid partition key of {}: {error}",
+                table.name
+            ),
+        })?;
+        Ok(table.token(&key))
+    }
+
+    fn options(&self) -> Vec<OptionRow> {
+        let config = self.node.config.load();
+        config
+            .rows()
+            .into_iter()
+            .map(|row| OptionRow {
+                name: row.name.to_owned(),
+                kind: match row.kind {
+                    // A size with its unit and `warn` stay texts.
+                    "NUMBER" | "SIZE" => OptionKind::Number,
+                    "true|false" | "false|warn|true" => OptionKind::Flag,
+                    _ => OptionKind::Text,
+                },
+                value: row.value,
+                source: row.source.to_owned(),
+                doc: node_config::spec(row.name)
+                    .map_or_else(String::new, |spec| spec.doc.to_owned()),
+            })
+            .collect()
+    }
+
+    fn set_option(&self, name: &str, value: &str) -> Result<(), AdminError> {
+        let set = self.node.set_options([(name, value)], &Source::Rest);
+        set.map_err(|error| AdminError::Rejected {
+            why: error.to_string(),
+        })
+    }
+
+    fn confirm_clock(&self) -> BoxedFuture<Result<(), AdminError>> {
+        let file = self.node.clock_file.clone();
+        Box::pin(async move {
+            file.confirm().await.map_err(|why| AdminError::Failed {
+                why: format!(
+                    "the wall clock was accepted, but persisting that failed, so a restart would undo it: {why}"
+                ),
+            })
+        })
+    }
+
+    fn disconnect(&self, address: IpAddr) {
+        self.node.endpoint.disconnect(address);
+    }
+
+    fn status(&self) -> BoxedFuture<NodeStatus> {
+        let (node, local) = (self.node.clone(), self.local_status.load());
+        let (mode, uptime) = (self.mode(), self.uptime());
+        let directory = self.node.config.load().data_directory();
+        let cluster = self.health.now();
+        Box::pin(async move { node_status(&node, &local, &cluster, mode, uptime, directory).await })
+    }
+
+    fn flush(&self, target: Target) -> BoxedFuture<Result<(), AdminError>> {
+        let shards = self.node.requests.clone();
+        let checked = self.check_target(&target);
+        Box::pin(async move {
+            checked?;
+            // A memtable holds all tables of its shard, so a flush of one is a flush of all.
+            for shard in &shards {
+                shard.flush().await.map_err(|error| AdminError::Failed {
+                    why: error.to_string(),
+                })?;
+            }
+            Ok(())
+        })
+    }
+
+    fn compact(&self, target: Target) -> BoxedFuture<Result<(), AdminError>> {
+        let flush = self.flush(target);
+        let storage = self.node.storage.clone();
+        Box::pin(async move {
+            flush.await?;
+            storage.compact().await.map_err(|error| AdminError::Failed {
+                why: error.to_string(),
+            })
+        })
+    }
+
+    fn move_tablet(&self, request: TabletMove) -> BoxedFuture<Result<(), AdminError>> {
+        let node = self.node.clone();
+        Box::pin(async move { move_tablet(&node, &request).await })
+    }
+
+    fn hint_time(&self) -> BoxedFuture<WriteTime> {
+        let node = self.node.clone();
+        Box::pin(async move {
+            node.hint_backlog
+                .settled(node.coordinator.load().write_timeout)
+                .await;
+            node.env.clock.write_time()
+        })
+    }
+
+    fn hints_delivered(&self, until: WriteTime, targets: Vec<HostId>) -> BoxedFuture<()> {
+        let backlog = self.node.hint_backlog.clone();
+        Box::pin(async move { backlog.delivered(until, &targets).await })
+    }
+
+    fn sampling(&self) -> &Published<Sampling> {
+        &self.node.clients.sampling
+    }
+
+    fn leader(&self) -> HostId {
+        self.node.group0.leader()
+    }
+
+    fn raft_admin(
+        &self,
+        task: RaftAdminOp,
+        timeout: Duration,
+    ) -> BoxedFuture<Result<(), AdminError>> {
+        let group0 = self.node.group0.clone();
+        Box::pin(async move {
+            let done = match task {
+                RaftAdminOp::ReadBarrier => group0.read_barrier(timeout).await,
+                RaftAdminOp::Snapshot => group0.snapshot(timeout).await,
+                RaftAdminOp::StepDown => group0.step_down(timeout).await,
+            };
+            done.map_err(from_group0_error)
+        })
+    }
+}
+
+fn find_table<'s>(
+    state: &'s ClusterState,
+    keyspace: &str,
+    table: &str,
+) -> Result<&'s Table, AdminError> {
+    let found = state.schema.table(keyspace, table).map(|table| &**table);
+    found.ok_or_else(|| AdminError::UnknownTable {
+        keyspace: keyspace.to_owned(),
+        table: table.to_owned(),
+    })
+}
+
+/// A partition key with colons between its columns; the last one may have colons of its own.
+fn parse_key(table: &Table, text: &str) -> Result<PartitionKey, Box<dyn std::error::Error>> {
+    let columns = table.partition_key();
+    let values = columns
+        .iter()
+        .zip(text.splitn(columns.len(), ':'))
+        .map(|(column, text)| parse_scalar(&column.ty, text));
+    let values: Vec<Vec<u8>> = values.collect::<Result<_, _>>()?;
+    if values.len() < columns.len() {
+        return Err(format!("expected {} values separated by colons", columns.len()).into());
+    }
+    Ok(PartitionKey::from_components(&Vec::from_iter(
+        values.iter().map(Vec::as_slice),
+    ))?)
+}
+
+impl NodeAdmin {
+    /// Refuses a keyspace or table that is not there.
+    fn check_target(&self, target: &Target) -> Result<(), AdminError> {
+        let state = self.node.published.load();
+        let keyspace = |name: &String| {
+            state
+                .schema
+                .keyspace(name)
+                .ok_or_else(|| AdminError::UnknownKeyspace(name.clone()))
+        };
+        match target {
+            Target::Node => Ok(()),
+            Target::Keyspace(name) => keyspace(name).map(|_| ()),
+            Target::Tables {
+                keyspace: name,
+                tables,
+            } => {
+                let keyspace = keyspace(name)?;
+                match tables
+                    .iter()
+                    .find(|table| !keyspace.tables.contains_key(table.as_str()))
+                {
+                    None => Ok(()),
+                    Some(table) => Err(AdminError::UnknownTable {
+                        keyspace: name.clone(),
+                        table: table.clone(),
+                    }),
+                }
+            }
+        }
+    }
+}
