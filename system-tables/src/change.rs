@@ -186,11 +186,11 @@ impl<H: Home> Change<H> {
 ///
 /// Code that keeps tables takes these apart from a [`Change`] to its own, and from group 0 only.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct AgreedRows {
+pub struct Group0Rows {
     mutations: Vec<Mutation>,
 }
 
-impl AgreedRows {
+impl Group0Rows {
     /// Takes mutations that were read from a command.
     ///
     /// # Errors
@@ -212,7 +212,7 @@ impl AgreedRows {
     }
 }
 
-impl TryFrom<Change<Group0>> for AgreedRows {
+impl TryFrom<Change<Group0>> for Group0Rows {
     type Error = TableError;
 
     fn try_from(change: Change<Group0>) -> Result<Self, TableError> {

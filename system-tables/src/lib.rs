@@ -53,7 +53,7 @@ mod generated {
     include!(concat!(env!("OUT_DIR"), "/tables.rs"));
 }
 
-pub use change::{AgreedRows, Change, Stamp};
+pub use change::{Change, Group0Rows, Stamp};
 pub use error::{TableError, TableFailure};
 pub use generated::{
     system, system_auth, system_schema, system_traces, system_views, system_virtual_schema, types,

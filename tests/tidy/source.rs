@@ -52,7 +52,7 @@ const BANNED_CALLS: &[(&str, &[&str])] = &[
         ],
     ),
     (
-        "AgreedRows",
+        "Group0Rows",
         &["system-tables/", "node/local/", "node/group0/"],
     ),
     ("rand::rng", &[]),

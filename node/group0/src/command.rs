@@ -8,7 +8,7 @@ use cql_types::{HostId, Space, TableId, Uuid, timeuuid_micros};
 use node_rpc::body::{self, BadBody};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
-use system_tables::{AgreedRows, catalog};
+use system_tables::{Group0Rows, catalog};
 
 use crate::rows::history;
 
@@ -39,7 +39,7 @@ pub(crate) struct Command {
     /// A description of the command, for the history.
     pub(crate) description: String,
     /// Rows of group 0 tables.
-    pub(crate) rows: AgreedRows,
+    pub(crate) rows: Group0Rows,
     /// The changes to the creator's spaces.
     pub(crate) spaces: Vec<SpaceChange>,
 }
@@ -201,7 +201,7 @@ impl Command {
             new_state_id,
             creator: HostId(read_id(&encoded.creator)?),
             description: encoded.description,
-            rows: AgreedRows::decoded(mutations).map_err(CommandError::UnknownTable)?,
+            rows: Group0Rows::decoded(mutations).map_err(CommandError::UnknownTable)?,
             spaces: encoded
                 .spaces
                 .into_iter()
@@ -230,7 +230,7 @@ mod tests {
             new_state_id: timeuuid_from(1, [1; 6], 0),
             creator: HostId(Uuid::from_u128(3)),
             description: "TRUNCATE t".to_owned(),
-            rows: AgreedRows::default(),
+            rows: Group0Rows::default(),
             spaces: vec![SpaceChange {
                 table: TableId(Uuid::from_u128(4)),
                 live: Some(Space(1_025)),

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use cql_schema::SchemaError;
 use cql_types::TableId;
 use node_cluster::{ClusterState, SystemTableCache, topology_key};
-use system_tables::{AgreedRows, TableError, system};
+use system_tables::{Group0Rows, TableError, system};
 
 use crate::error::{FatalError, Group0Error};
 use crate::versions::Versions;
@@ -52,7 +52,7 @@ pub(crate) fn require(feature: &str, state: &ClusterState) -> Result<(), Group0E
 }
 
 /// Rejects rows of a table that some node may not know.
-pub(crate) fn require_tables(rows: &AgreedRows, state: &ClusterState) -> Result<(), Group0Error> {
+pub(crate) fn require_tables(rows: &Group0Rows, state: &ClusterState) -> Result<(), Group0Error> {
     let mutations = rows.mutations().iter();
     let mut features = mutations.filter_map(|mutation| of_table(mutation.table));
     features.try_for_each(|feature| require(feature, state))

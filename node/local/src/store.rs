@@ -19,7 +19,7 @@ use cql_schema::Table;
 use cql_types::{Seconds, Space, TableId, WriteTime};
 use node_cluster::{SystemTableCache, cached_columns};
 use node_storage::{LogError, ShardStore, SpaceRange, StorageError, WriteBatch, WriteError};
-use system_tables::{AgreedRows, Change, Local, TableError};
+use system_tables::{Change, Group0Rows, Local, TableError};
 
 /// The limit for one step of reading the tables at boot.
 const BOOT_PAGE: PageLimit = PageLimit {
@@ -67,7 +67,7 @@ impl LocalFrame {
     }
 
     /// Adds rows of group 0 tables: those of a command that is being applied.
-    pub fn apply(&mut self, rows: &AgreedRows) {
+    pub fn apply(&mut self, rows: &Group0Rows) {
         self.add(rows.mutations().to_vec());
     }
 

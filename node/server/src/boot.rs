@@ -91,8 +91,8 @@ pub(crate) async fn boot_with(
     let superuser = superuser::configured(&options.config.options)?;
     let mut opened = open::open(&env, &options.storage, factory, &tasks).await?;
     on_locked();
-    let options = stored_names::keep(options, &opened.image)?;
-    let local = identity::identify(&env, &options, &opened.image)?;
+    let options = stored_names::keep(options, &opened.system_cache)?;
+    let local = identity::identify(&env, &options, &opened.system_cache)?;
     let versions = group0::versions(&env);
     let endpoint = peers::endpoint(&env, &options, &local, &versions, transport.network, &tasks)?;
     let guard = MembershipGuard::load(&env, &options, &mut opened, &endpoint).await?;
@@ -100,9 +100,9 @@ pub(crate) async fn boot_with(
     let clock_file = opened.clock_file.clone();
     let (senders, inboxes) = shards::inboxes(shards);
     let published = Arc::new(Published::new(group0::empty_state(&local)));
-    let (listener, arrivals) = (transport.listener, senders.arrivals);
+    let (listener, incoming) = (transport.listener, senders.incoming);
     let control = peers::ControlRpc::open(
-        &env, &endpoint, &options, &published, listener, arrivals, &tasks,
+        &env, &endpoint, &options, &published, listener, incoming, &tasks,
     )?;
     let liveness = control.liveness(&env, storage.clone(), senders.events.clone());
     let is_member = guard.is_member;
@@ -127,12 +127,12 @@ pub(crate) async fn boot_with(
     let tracking =
         discovery.track_address_changes(options.config.clone(), env.clone(), down.clone());
     spawn_until_stopped(&tasks, "address discovery", tracking)?;
-    let others = control.into_others(seed);
+    let peer_transport = control.into_transport(seed);
     let raft = group0::start(
         &env,
         opened,
         published,
-        others,
+        peer_transport,
         &versions,
         options.group0,
         senders.events,

@@ -41,7 +41,7 @@ impl From<&ShardStore> for LocalStatus {
     fn from(store: &ShardStore) -> Self {
         let status = store.status();
         let metrics = metrics! {
-            /// Write batches applied to the system tables.
+            /// Writes applied to the system tables.
             Counter "messina_local_store_writes_total" = store.counters().writes.get(),
             /// Syncs of the system tables' commit log.
             Counter "messina_local_store_log_syncs_total" = store.log_counters().syncs.get(),
@@ -387,9 +387,9 @@ mod tests {
                         .enable(one, Action::Custom, Times::Always, [].into())
                         .unwrap();
                     let state = injections.state(other).unwrap();
-                    let mut passing = injections.enter(state.point).unwrap();
+                    let mut activation = injections.enter(state.point).unwrap();
                     injections.message(other).unwrap();
-                    assert!(passing.poll_for_message(Messages::Shared), "{other}");
+                    assert!(activation.poll_for_message(Messages::Shared), "{other}");
                     injections.disable(other).unwrap();
                     assert_eq!(injections.state(one).unwrap().action, None);
                 }

@@ -1,7 +1,7 @@
 //! Virtual tables: nothing of them is stored, and their rows are made when a client reads them.
 //!
 //! ```text
-//! SELECT ─► coordinator ─► view of the node ─► offload thread: rows ─► a small image ─► answer
+//! SELECT ─► coordinator ─► view of the node ─► offload thread: rows ─► a small cache ─► result
 //! UPDATE ─► coordinator ─► `config`
 //! ```
 //!
@@ -138,10 +138,10 @@ impl VirtualTables for NodeVirtualTables {
                         Source::Node(view) => {
                             let mut rows = Rows::wanted_by(&table, &command, waiting);
                             add_rows(&view, &mut rows)?;
-                            CachedRows::new(&command, rows.into_image())
+                            CachedRows::new(&command, rows.finish())
                         }
                     };
-                    let result = cached.image.read(&command, &table);
+                    let result = cached.rows.read(&command, &table);
                     if result.more.is_some() {
                         cache.put(cached);
                     }

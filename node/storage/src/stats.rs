@@ -6,13 +6,13 @@ use node_env::{Counter, Metric, counters, metrics};
 counters! {
     /// Counts of one shard's store.
     pub struct ShardCounters {
-        /// Write batches accepted.
+        /// Writes accepted; a batch counts once per shard.
         writes: Counter = "messina_writes_total",
         /// Partition mutations applied, counted once per batch.
         mutations: Counter = "messina_mutations_total",
-        /// Write batches rejected: too large, no space, or the commit log has stopped.
+        /// Writes rejected: too large, no space, or the commit log has stopped.
         rejected: Counter = "messina_writes_refused_total",
-        /// Write batches throttled because flushes or compactions were behind.
+        /// Writes throttled because flushes or compactions were behind.
         delayed: Counter = "messina_writes_delayed_total",
         /// Reads started.
         reads: Counter = "messina_reads_total",
@@ -32,7 +32,7 @@ counters! {
 counters! {
     /// Counts of one commit log.
     pub struct LogCounters {
-        /// Frames written to the commit log.
+        /// Records written to the commit log.
         frames: Counter = "messina_log_frames_total",
         /// Bytes written to the commit log, padding included.
         bytes: Counter = "messina_log_written_bytes_total",
@@ -66,7 +66,7 @@ counters! {
         tombstones_purged: Counter = "messina_merger_tombstones_purged_total",
         /// Rows and partitions scanned by tombstone GC.
         tombstone_gc_rows: Counter = "messina_merger_cleanup_rows_total",
-        /// Stored values that flushes or tombstone GC found damaged; the log names their keys.
+        /// Stored values that flushes or tombstone GC found corrupt; the log names their keys.
         damaged: Counter = "messina_merger_damaged_total",
         /// Bytes of keys and values written to the engine.
         bytes_written: Counter = "messina_merger_written_bytes_total",
@@ -80,7 +80,7 @@ counters! {
         rows_purged_by_compaction: Counter = "messina_compaction_rows_purged_total",
         /// Entries that compactions removed because their table was dropped or truncated.
         reclaimed_entries: Counter = "messina_compaction_reclaimed_entries_total",
-        /// Commit log frames replayed at startup.
+        /// Commit log records replayed at startup.
         replayed_frames: Counter = "messina_replay_frames_total",
         /// Commit log bytes replayed at startup.
         replayed_bytes: Counter = "messina_replay_bytes_total",

@@ -477,9 +477,9 @@ impl ShardStore {
             Gauge "messina_log_durable_position" = status.durable.0,
         };
         let for_dashboards = metrics! {
-            /// Write batches, accepted or rejected.
+            /// Writes, accepted or rejected.
             Counter "scylla_database_total_writes" = counters.writes.get() + counters.rejected.get(),
-            /// Write batches rejected.
+            /// Writes rejected.
             Counter "scylla_database_total_writes_failed" = counters.rejected.get(),
             /// Reads started.
             Counter "scylla_database_total_reads" = counters.reads.get(),

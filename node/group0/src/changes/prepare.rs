@@ -5,7 +5,7 @@ use cql_mutation::Mutation;
 use cql_types::{Uuid, WriteTime};
 use node_env::{SeededRng, injected_bug};
 use node_local::LocalFrame;
-use system_tables::AgreedRows;
+use system_tables::Group0Rows;
 
 use super::budget::check_growth;
 use super::propose::{Draft, Proposal, propose};
@@ -133,7 +133,7 @@ impl CommandBuilder {
             new_state_id,
             creator: state.local.host_id,
             description: description.to_owned(),
-            rows: AgreedRows::try_from(draft.rows)?,
+            rows: Group0Rows::try_from(draft.rows)?,
             spaces: draft.spaces,
         };
         require_tables(&command.rows, state)?;

@@ -13,7 +13,7 @@ use node_cluster::{ClusterState, SystemTableCache, load};
 use node_env::injected_bug;
 use node_local::LocalFrame;
 use node_raft::{HardState, Snapshot};
-use system_tables::{AgreedRows, TableError};
+use system_tables::{Group0Rows, TableError};
 
 use super::fetch::SnapshotMeta;
 use crate::error::{ApplyError, FatalError};
@@ -126,7 +126,7 @@ impl SnapshotInstall {
                 return self.mutations.push_front(mutation);
             }
             left = left.saturating_sub(bytes);
-            match AgreedRows::decoded(vec![mutation]) {
+            match Group0Rows::decoded(vec![mutation]) {
                 Ok(rows) => frame.apply(&rows),
                 Err(table) => unreachable!("table {} is not a group 0 table", table.0),
             }

@@ -18,7 +18,7 @@ use node_cluster::{ClusterState, Reloaded, SCHEMA_VERSION_KEY, SystemTableCache,
 use node_local::LocalFrame;
 use system_tables::types::SpaceState;
 use system_tables::{
-    AgreedRows, Change, Local, TableError, Timestamp, catalog, system, system_schema,
+    Change, Group0Rows, Local, TableError, Timestamp, catalog, system, system_schema,
 };
 
 use crate::command::{Command, SpaceChange};
@@ -72,7 +72,7 @@ pub(crate) fn apply(
         command.new_state_id,
         &command.description,
     )?;
-    frame.apply(&AgreedRows::try_from(history)?);
+    frame.apply(&Group0Rows::try_from(history)?);
     let is_local = command.creator == before.local.host_id;
     let local = if is_local {
         command.spaces.clone()
@@ -225,7 +225,7 @@ fn was_truncated(system_cache: &SystemTableCache, table: TableId) -> Result<bool
     Ok(local.is_none_or(|local| local < Timestamp::from(write_time(truncated))))
 }
 
-fn changes_schema(rows: &AgreedRows) -> bool {
+fn changes_schema(rows: &Group0Rows) -> bool {
     let schema = system_schema::tables::TABLE.declaration().keyspace;
     let mut tables = rows.mutations().iter().map(|mutation| mutation.table);
     tables.any(|id| catalog::find(id).is_some_and(|table| table.declaration().keyspace == schema))

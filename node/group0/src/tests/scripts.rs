@@ -20,7 +20,7 @@ use node_cluster::{ClusterState, LocalNode, SystemTableCache, TabletReplica, loa
 use node_env::SeededRng;
 use node_local::LocalFrame;
 use rstest::rstest;
-use system_tables::{AgreedRows, catalog, system};
+use system_tables::{Group0Rows, catalog, system};
 
 use crate::TabletMove;
 use crate::command::{Command as AgreedCommand, Format, SpaceChange};
@@ -300,7 +300,7 @@ impl Machine {
             new_state_id: timeuuid_from(self.now().0, [1; 6], 0),
             creator: HOST,
             description: "TRUNCATE".to_owned(),
-            rows: AgreedRows::default(),
+            rows: Group0Rows::default(),
             spaces: vec![SpaceChange {
                 table,
                 live: Some(Space(9_999)),

@@ -5,7 +5,7 @@ use cql_schema::{Change, ColumnNumber, SchemaErrorKind};
 use cql_types::{TableId, Uuid, WriteTime, timeuuid_from, timeuuid_micros};
 use node_cluster::{ClusterState, topology_key};
 use rstest::rstest;
-use system_tables::{AgreedRows, system};
+use system_tables::{Group0Rows, system};
 
 use super::scripts::{add_field, create_keyspace, create_table, create_type};
 use super::world::{Fate, World, host};
@@ -182,7 +182,7 @@ fn foreign_command(newest: Uuid, unknown: &str) -> Vec<u8> {
         new_state_id: timeuuid_from(at.0, [1; 6], 0),
         creator: host(1),
         description: String::new(),
-        rows: AgreedRows::decoded(vec![mutation]).unwrap(),
+        rows: Group0Rows::decoded(vec![mutation]).unwrap(),
         spaces: Vec::new(),
     };
     let mut bytes = command.encode();

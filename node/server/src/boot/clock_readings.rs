@@ -26,11 +26,12 @@ pub type ClockSkews = Option<BTreeMap<IpAddr, i64>>;
 struct Time {
     time: i64,
     jump: i64,
-    /// The place in [`STANDINGS`].
-    standing: usize,
+    /// The place in [`STATUSES`].
+    #[serde(rename = "standing")]
+    status: usize,
 }
 
-const STANDINGS: [ClockStatus; 4] = [
+const STATUSES: [ClockStatus; 4] = [
     ClockStatus::Outvoted,
     ClockStatus::Unchecked,
     ClockStatus::Confirmed,
@@ -39,11 +40,11 @@ const STANDINGS: [ClockStatus; 4] = [
 
 /// What this node responds to a heartbeat.
 pub(super) fn encode_time(clock: &NodeClock) -> Bytes {
-    let standing = clock.status();
+    let status = clock.status();
     let time = Time {
         time: clock.newest_time().0,
         jump: clock.jump(),
-        standing: STANDINGS.partition_point(|worse| *worse < standing),
+        status: STATUSES.partition_point(|worse| *worse < status),
     };
     body::to_bytes(&time).into()
 }
@@ -51,16 +52,16 @@ pub(super) fn encode_time(clock: &NodeClock) -> Bytes {
 /// The reading in the response to a heartbeat.
 pub(super) fn decode_time(
     response: &[u8],
-    asked: Duration,
-    answered: Duration,
+    sent: Duration,
+    received: Duration,
 ) -> Option<PeerClock> {
     let remote: Time = body::from_bytes(response).ok()?;
     Some(PeerClock {
         time: remote.time,
         jump: remote.jump,
-        status: *STANDINGS.get(remote.standing)?,
-        sent: asked,
-        received: answered,
+        status: *STATUSES.get(remote.status)?,
+        sent,
+        received,
     })
 }
 

@@ -66,7 +66,7 @@ impl Liveness {
     async fn read_clock(&self, host: HostId) -> Option<PeerClock> {
         let phase = Some(*self.phase.load()).filter(|phase| *phase != Phase::Stopping)?;
         let heartbeat = self.heartbeat(&self.published.load(), phase);
-        let (peer, asked) = (self.address_book.peer(host)?, self.clock.monotonic());
+        let (peer, sent) = (self.address_book.peer(host)?, self.clock.monotonic());
         let call = self
             .peers
             .call(peer, &verb::HEARTBEAT, &heartbeat, Deadline::after(TIMEOUT));
@@ -74,7 +74,7 @@ impl Liveness {
         if response.is_empty() {
             return self.heartbeats.hellos.reading(host);
         }
-        decode_time(&response, asked, self.clock.monotonic())
+        decode_time(&response, sent, self.clock.monotonic())
     }
 }
 

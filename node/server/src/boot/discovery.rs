@@ -87,7 +87,7 @@ impl DiscoveryClient {
         };
         let mut next_warning = Deadline::after(RESPONSE_TIMEOUT);
         loop {
-            let stored = discovery::read(&opened.image, &key)?;
+            let stored = discovery::read(&opened.system_cache, &key)?;
             self.discovery.borrow_mut().learn(
                 stored
                     .iter()
@@ -95,7 +95,7 @@ impl DiscoveryClient {
             );
             let unknown_names = self.resolve_seeds(config, env).await;
             self.query_all().await;
-            let mut frame = LocalFrame::on(&opened.image);
+            let mut frame = LocalFrame::on(&opened.system_cache);
             for (host, address) in self.discovery.borrow().addresses() {
                 let row = discovery::Row {
                     ip_addr: address.ip(),
@@ -108,7 +108,7 @@ impl DiscoveryClient {
             if !frame.mutations().is_empty() {
                 opened.store.wait_for_capacity(frame.bytes()).await?;
                 opened.store.write(&frame).await?;
-                opened.image = frame.system_cache().clone();
+                opened.system_cache = frame.system_cache().clone();
             }
             let found = self.discovery.borrow_mut().decide(unknown_names.is_empty());
             match found {
@@ -143,7 +143,7 @@ impl DiscoveryClient {
     /// must not start group 0: as the only voter it would commit entries in the place of those that it has forgotten.
     pub(super) async fn ping_members(&self, opened: &Opened) -> Result<(), TableError> {
         let deadline = Deadline::after(RESPONSE_TIMEOUT);
-        let members = peers::scan(&opened.image)?.into_iter();
+        let members = peers::scan(&opened.system_cache)?.into_iter();
         let calls = members.map(|(key, row)| {
             let peer = Peer {
                 address: (key.peer, self.address_book.storage_port).into(),

@@ -31,20 +31,20 @@ pub(super) async fn start(
     env: &Env,
     opened: Opened,
     published: Arc<Published<ClusterState>>,
-    others: PeerTransport,
+    transport: PeerTransport,
     versions: &Versions,
     options: Group0Options,
     shards: Vec<mpsc::Sender<Events>>,
 ) -> Result<StartedGroup0, BootError> {
     let parts = Group0Deps {
         store: opened.store,
-        system_cache: opened.image,
+        system_cache: opened.system_cache,
         spaces: SpaceAllocator::new(opened.storage),
         env: env.clone(),
         local: Arc::clone(&published.load().local),
         published: Arc::clone(&published),
         listener: notify_shards(shards),
-        transport: others,
+        transport,
     };
     let (mut running, handle) = node_group0::start(parts, versions, options)
         .await
@@ -78,12 +78,12 @@ pub(super) fn versions(env: &Env) -> Versions {
         "at startup; the node acts as an older version without the features in `value`, separated by `;`",
     );
     env.injections.register(&[SUPPRESS]);
-    let Some(passing) = env.injections.enter(SUPPRESS) else {
+    let Some(activation) = env.injections.enter(SUPPRESS) else {
         return VERSIONS;
     };
     let mut features = VERSIONS.features.to_vec();
     features.retain(|feature| {
-        !passing
+        !activation
             .get("value")
             .is_some_and(|names| names.split(';').any(|name| name == *feature))
     });

@@ -90,10 +90,10 @@ impl Identity {
 pub(super) fn identify(
     env: &Env,
     options: &NodeOptions,
-    image: &SystemTableCache,
+    system_cache: &SystemTableCache,
 ) -> Result<Arc<LocalNode>, BootError> {
     let identity = &options.identity;
-    let persisted = StoredIdentity::read(image).context("read the node's identity")?;
+    let persisted = StoredIdentity::read(system_cache).context("read the node's identity")?;
     if let Some(persisted) = &persisted {
         identity.check(persisted)?;
     }

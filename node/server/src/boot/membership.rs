@@ -46,13 +46,13 @@ impl MembershipGuard {
         const ACTION: &str = "use the data directory";
         let mut store = MembershipStore::new(&opened.store, env);
         let force_start = options.config.options.force_start.as_deref();
-        let loaded = store.load(&mut opened.image, force_start, endpoint.membership());
+        let loaded = store.load(&mut opened.system_cache, force_start, endpoint.membership());
         loaded.await.context(ACTION)?;
         Ok(Self {
             store,
             endpoint: endpoint.clone(),
             is_member: endpoint.membership().group().is_some(),
-            is_standalone: is_standalone(&opened.image).context(ACTION)?,
+            is_standalone: is_standalone(&opened.system_cache).context(ACTION)?,
         })
     }
 

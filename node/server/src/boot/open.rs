@@ -19,7 +19,7 @@ pub(super) struct Opened {
     /// The system tables.
     pub(super) store: LocalStore,
     /// Their content, and the definitions of all system tables.
-    pub(super) image: SystemTableCache,
+    pub(super) system_cache: SystemTableCache,
     pub(super) clock_file: ClockFile,
 }
 
@@ -42,12 +42,12 @@ pub(super) async fn open(
         table: Arc::clone(table.schema()),
         space,
     });
-    let (store, image) = LocalStore::load(local_store, tables.collect())
+    let (store, system_cache) = LocalStore::load(local_store, tables.collect())
         .await
         .context("read the system tables")?;
     let clock_file = ClockFile::open(env, &options.directory);
     if let Some(assigned) = storage.largest_assigned() {
-        if node_group0::group_id(&image)
+        if node_group0::group_id(&system_cache)
             .context("read the group 0 ID")?
             .is_some()
         {
@@ -57,15 +57,15 @@ pub(super) async fn open(
             env.clock.raise_above(assigned);
         }
     }
-    let image =
-        image.with(&system_keyspace_rows().context("build the schema of the system tables")?);
+    let system_cache = system_cache
+        .with(&system_keyspace_rows().context("build the schema of the system tables")?);
     let now = env.clock.write_time();
-    let later = missing_option_defaults(&image, now).context("read the table schemas")?;
-    let image = image.with(&later);
+    let later = missing_option_defaults(&system_cache, now).context("read the table schemas")?;
+    let system_cache = system_cache.with(&later);
     Ok(Opened {
         storage,
         store,
-        image,
+        system_cache,
         clock_file,
     })
 }

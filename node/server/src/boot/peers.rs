@@ -37,7 +37,7 @@ use super::options::NodeOptions;
 use crate::certificates::watch;
 
 /// Connections of other nodes that may wait for one thread to take them.
-pub(super) const ARRIVALS_MAX: usize = 128;
+pub(super) const CONNECTIONS_QUEUED_MAX: usize = 128;
 
 /// Messages about the Raft log that may wait. What does not fit is said again.
 const MESSAGES_MAX: usize = 1_024;
@@ -132,14 +132,14 @@ fn tls(
 pub(super) async fn serve(
     endpoint: Endpoint,
     handlers: Handlers,
-    mut arrivals: mpsc::Receiver<IncomingConnection>,
+    mut incoming: mpsc::Receiver<IncomingConnection>,
 ) {
     let handlers = Rc::new(handlers);
     let connections = TaskGroup::new("internode connections");
-    while let Some(arrival) = arrivals.recv().await {
+    while let Some(connection) = incoming.recv().await {
         let (endpoint, handlers) = (endpoint.clone(), Rc::clone(&handlers));
-        let answered = async move { endpoint.serve(arrival, handlers).await };
-        if connections.spawn("connection", answered).is_err() {
+        let serving = async move { endpoint.serve(connection, handlers).await };
+        if connections.spawn("connection", serving).is_err() {
             return;
         }
     }
@@ -178,10 +178,10 @@ impl ControlRpc {
         let discovery = Rc::new(RefCell::new(discovery));
         let (messages, inbox) = mpsc::channel(MESSAGES_MAX);
         let (noted, known) = (Rc::clone(&address_book), Rc::clone(&address_book));
-        let asked = Rc::clone(&discovery);
+        let responder = Rc::clone(&discovery);
         let heartbeats = Rc::new(Heartbeats::default());
-        let (listening, clock) = (Rc::clone(&heartbeats), Arc::clone(&env.clock));
-        let greeted = {
+        let (recorder, clock) = (Rc::clone(&heartbeats), Arc::clone(&env.clock));
+        let note_hello = {
             let (heartbeats, states, clock) = (
                 Rc::clone(&heartbeats),
                 Arc::clone(published),
@@ -193,35 +193,36 @@ impl ControlRpc {
                     .note(hello, &states.load().topology, clock.monotonic())
             }
         };
-        let (greeted_by_log, greeted_by_search) = (greeted.clone(), greeted.clone());
+        let (note_raft_hello, note_discovery_hello) = (note_hello.clone(), note_hello.clone());
         let handlers = Handlers::default()
             .with(&verb::ECHO, echo)
             .with(&verb::GROUP0, move |message| {
                 noted.note(&message.from);
-                greeted_by_log(&message.from);
+                note_raft_hello(&message.from);
                 // With a full queue it is lost, and said again.
                 let _ = messages.try_send((message.from.host_id, message.body));
                 Reply::Now(Ok(Bytes::new()))
             })
-            .with(&verb::HEARTBEAT, move |says| {
-                let (host, now) = (says.from.host_id, clock.monotonic());
-                let noted = listening.record(host, &says.body, now);
-                greeted(&says.from);
+            .with(&verb::HEARTBEAT, move |heartbeat| {
+                let (host, now) = (heartbeat.from.host_id, clock.monotonic());
+                let noted = recorder.record(host, &heartbeat.body, now);
+                note_hello(&heartbeat.from);
                 Reply::Now(noted.map(|()| encode_time(&clock)))
             })
-            .with(&verb::DISCOVER, move |question| {
-                greeted_by_search(&question.from);
+            .with(&verb::DISCOVER, move |request| {
+                note_discovery_hello(&request.from);
                 let state = known.published.load();
                 let is_member = state.topology.is_normal(local.host_id);
-                let from = question.from.address;
-                let answer = asked
-                    .borrow_mut()
-                    .handle_request(from, &question.body, is_member);
-                Reply::Now(answer.map(Bytes::from).map_err(|bad| bad.to_string()))
+                let from = request.from.address;
+                let response =
+                    responder
+                        .borrow_mut()
+                        .handle_request(from, &request.body, is_member);
+                Reply::Now(response.map(Bytes::from).map_err(|bad| bad.to_string()))
             });
-        let (control, arrivals) = mpsc::channel(ARRIVALS_MAX);
-        let answering = serve(endpoint.clone(), handlers, arrivals);
-        spawn_until_stopped(tasks, "internode connections", answering)?;
+        let (control, incoming) = mpsc::channel(CONNECTIONS_QUEUED_MAX);
+        let serving = serve(endpoint.clone(), handlers, incoming);
+        spawn_until_stopped(tasks, "internode connections", serving)?;
         if let Some(listener) = listener {
             let (endpoint, threads) = (endpoint.clone(), ServerThreads { control, shards });
             let receiving = async move { endpoint.listen(listener, threads).await };
@@ -241,8 +242,8 @@ impl ControlRpc {
     pub(super) async fn resume(&self, env: &Env, opened: &Opened) -> Result<(), BootError> {
         // Before anybody is answered: a slow disk may keep the first state away while a new node asks all that it knows.
         self.discovery.borrow_mut().mark_member();
-        let greeted = self.discovery_client().ping_members(opened).await;
-        greeted.context("discover the cluster")?;
+        let pinged = self.discovery_client().ping_members(opened).await;
+        pinged.context("discover the cluster")?;
         if self.endpoint.membership().lost_generation().is_some() {
             // The guard is storing its refusal.
             env.fail_stop.ended().await;
@@ -285,7 +286,7 @@ impl ControlRpc {
     }
 
     /// The way of the Raft log to the other nodes.
-    pub(super) fn into_others(self, seed: Option<HostId>) -> PeerTransport {
+    pub(super) fn into_transport(self, seed: Option<HostId>) -> PeerTransport {
         let Self {
             peers,
             address_book,

@@ -123,7 +123,7 @@ impl Shard {
 pub(super) struct Inbox {
     number: ShardId,
     others: ShardInbox,
-    arrivals: mpsc::Receiver<IncomingConnection>,
+    incoming: mpsc::Receiver<IncomingConnection>,
     events: mpsc::Receiver<Events>,
     counters: Arc<RequestCounters>,
 }
@@ -132,7 +132,7 @@ pub(super) struct Inbox {
 #[derive(Default)]
 pub(super) struct ShardSenders {
     pub(super) requests: Vec<ShardHandle>,
-    pub(super) arrivals: Vec<mpsc::Sender<IncomingConnection>>,
+    pub(super) incoming: Vec<mpsc::Sender<IncomingConnection>>,
     pub(super) events: Vec<mpsc::Sender<Events>>,
     pub(super) counters: Vec<Arc<RequestCounters>>,
 }
@@ -141,17 +141,17 @@ pub(super) fn inboxes(shards: u32) -> (ShardSenders, Vec<Inbox>) {
     let mut senders = ShardSenders::default();
     let inboxes = ShardId::all(shards).map(|number| {
         let (handle, others) = ShardHandle::new();
-        let (connections, arrivals) = mpsc::channel(peers::ARRIVALS_MAX);
+        let (connections, incoming) = mpsc::channel(peers::CONNECTIONS_QUEUED_MAX);
         let (sender, events) = mpsc::channel(EVENTS_MAX);
         let counters = Arc::<RequestCounters>::default();
         senders.requests.push(handle);
-        senders.arrivals.push(connections);
+        senders.incoming.push(connections);
         senders.events.push(sender);
         senders.counters.push(Arc::clone(&counters));
         Inbox {
             number,
             others,
-            arrivals,
+            incoming,
             events,
             counters,
         }
@@ -271,13 +271,13 @@ impl ShardInit {
         )?;
         let answers = Handlers::default().with(&verb::SHARD_ECHO, echo);
         let answers = coordinator.answer_nodes(answers);
-        let answering = peers::serve(shared.endpoint, answers, inbox.arrivals);
-        spawn_until_stopped(&tasks, "internode connections", answering)?;
+        let serving_peers = peers::serve(shared.endpoint, answers, inbox.incoming);
+        spawn_until_stopped(&tasks, "internode connections", serving_peers)?;
         let events = EventHub::default();
         let hub = events.clone();
-        let mut incoming = inbox.events;
+        let mut event_queue = inbox.events;
         spawn_until_stopped(&tasks, "events", async move {
-            while let Some(events) = incoming.recv().await {
+            while let Some(events) = event_queue.recv().await {
                 hub.send(&events);
             }
         })?;

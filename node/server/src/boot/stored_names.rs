@@ -8,9 +8,10 @@ use super::options::NodeOptions;
 /// The same options with those names, since keyspaces, drivers and other nodes go by them.
 pub(super) fn keep(
     mut options: NodeOptions,
-    image: &SystemTableCache,
+    system_cache: &SystemTableCache,
 ) -> Result<NodeOptions, BootError> {
-    let Some(persisted) = StoredIdentity::read(image).context("read the node's identity")? else {
+    let Some(persisted) = StoredIdentity::read(system_cache).context("read the node's identity")?
+    else {
         return Ok(options);
     };
     let NodeOptions {

@@ -25,19 +25,19 @@ pub(super) struct CachedRows {
     from: Option<Box<Position>>,
     until: Deadline,
     bytes: usize,
-    pub(super) image: SystemTableCache,
+    pub(super) rows: SystemTableCache,
 }
 
 impl CachedRows {
     /// The rows that were made for a read, and how many bytes they have.
-    pub(super) fn new(command: &ReadCommand, (image, bytes): (SystemTableCache, usize)) -> Self {
+    pub(super) fn new(command: &ReadCommand, (rows, bytes): (SystemTableCache, usize)) -> Self {
         Self {
             table: command.table,
             partitions: command.partitions.clone(),
             from: command.resume.clone(),
             until: Deadline::after(AGE_MAX),
             bytes,
-            image,
+            rows,
         }
     }
 

@@ -36,8 +36,8 @@ impl NodeView {
         let deadline = Deadline::after(SHARD_TIMEOUT);
         let mut stores = Vec::with_capacity(node.requests.len());
         for shard in &node.requests {
-            let answer = deadline.run(shard.sizes()).await;
-            stores.extend(answer.ok().flatten());
+            let response = deadline.run(shard.sizes()).await;
+            stores.extend(response.ok().flatten());
         }
         Self {
             state: node.published.load(),
@@ -108,13 +108,13 @@ impl<'c> Rows<'c> {
     }
 
     /// The rows as they are read, and how many bytes they have.
-    pub(super) fn into_image(self) -> (SystemTableCache, usize) {
-        let (mut image, mut bytes) = (SystemTableCache::default(), 0);
+    pub(super) fn finish(self) -> (SystemTableCache, usize) {
+        let (mut rows, mut bytes) = (SystemTableCache::default(), 0);
         for partition in self.gathered.finish() {
-            image.apply(&partition);
-            bytes += image.partition_bytes(self.table, &partition.key);
+            rows.apply(&partition);
+            bytes += rows.partition_bytes(self.table, &partition.key);
         }
-        (image, bytes)
+        (rows, bytes)
     }
 }
 
@@ -151,6 +151,6 @@ mod tests {
         rows.add(row()).unwrap();
         drop(reader);
         rows.add(row()).unwrap_err();
-        assert!(rows.into_image().1 > 0);
+        assert!(rows.finish().1 > 0);
     }
 }
