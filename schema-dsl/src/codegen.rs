@@ -63,14 +63,14 @@ pub fn generate(model: &Model) -> (String, Vec<Diagnostic>) {
     let diagnostics = model
         .tables
         .iter()
-        .flat_map(|table| complaints(model, table))
+        .flat_map(|table| unsupported_features(model, table))
         .collect();
     (out.finish(), diagnostics)
 }
 
 /// Everything that exists, for those who boot a node or write documents.
 fn lists(model: &Model, out: &mut Writer) {
-    out.doc("All tables, in the order in which they are described.");
+    out.doc("All tables, in declaration order.");
     out.open_with(
         &format!(
             "pub static TABLES: [&dyn AnyTable; {}] =",
@@ -109,7 +109,7 @@ fn lists(model: &Model, out: &mut Writer) {
     }
     out.close_with("];");
     out.blank();
-    out.doc("All user-defined types, each behind those that it uses.");
+    out.doc("All user-defined types, each after those that it uses.");
     out.open_with(
         &format!(
             "pub static USER_TYPES: [TypeDeclaration; {}] =",
@@ -139,7 +139,7 @@ fn lists(model: &Model, out: &mut Writer) {
 }
 
 /// Columns and options that have no generated form.
-fn complaints(model: &Model, table: &Table) -> Vec<Diagnostic> {
+fn unsupported_features(model: &Model, table: &Table) -> Vec<Diagnostic> {
     let mut diagnostics = Vec::new();
     for column in table
         .columns
@@ -178,9 +178,8 @@ fn complaints(model: &Model, table: &Table) -> Vec<Diagnostic> {
                 spec.name, table.name
             );
             diagnostics.push(
-                Diagnostic::error(codes::S0503, table.span, message).help(
-                    "leave it out: the tables of generated code have the node's own settings",
-                ),
+                Diagnostic::error(codes::S0503, table.span, message)
+                    .help("remove it: generated tables use the node's settings"),
             );
         }
     }

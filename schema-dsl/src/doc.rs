@@ -10,7 +10,7 @@ use crate::options::OptionValue;
 pub fn markdown(model: &Model) -> String {
     let mut out = String::from("# Tables\n");
     if !model.tables.is_empty() {
-        out.push_str("\n| table | home | what it is |\n|---|---|---|\n");
+        out.push_str("\n| table | home | description |\n|---|---|---|\n");
         for table in &model.tables {
             let name = table.full_name();
             let first = sentence(&table.doc);
@@ -105,9 +105,6 @@ fn column_line(model: &Model, column: &Column, out: &mut String) {
         ""
     };
     let mut remarks: Vec<String> = Vec::new();
-    if !column.doc.is_empty() {
-        remarks.push(column.doc.clone());
-    }
     remarks.extend(
         named_types(&column.ty)
             .into_iter()
@@ -115,6 +112,12 @@ fn column_line(model: &Model, column: &Column, out: &mut String) {
     );
     if column.since > 1 {
         remarks.push(format!("Since version {}.", column.since));
+    }
+    let doc = column.doc.trim_end();
+    if !doc.is_empty() {
+        // Column documentation is often a phrase, which must not run into the sentences after it.
+        let needs_stop = !remarks.is_empty() && !doc.ends_with(['.', '!', '?', ':']);
+        remarks.insert(0, format!("{doc}{}", if needs_stop { "." } else { "" }));
     }
     out.push_str(&format!(
         "| `{}` | {kind}{descending} | `{}`{optional}{on_disk} | {} |\n",

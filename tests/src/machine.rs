@@ -19,14 +19,16 @@ use backend::Factory;
 use backend_memory::{MemoryDisk, MemoryFactory};
 use cql_protocol::Version;
 use cql_types::{ShardId, Token};
-use messina::boot::{BootError, Control, Identity, NodeOptions, NodeShared, Shard, Wire, boot};
-use node_api::{OperatorError, TabletMove};
+use messina::boot::{
+    BootError, Control, Identity, NodeOptions, NodeShared, Shard, Transport, boot,
+};
+use node_api::{AdminError, TabletMove};
 use node_config::{Authenticator, Authorizer, Config, Host, Secret, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
 use node_env::{Deadline, InjectedBugs, Injections, Pause, SeededRng, SimMachine, TaskGroup};
-use node_group0::{ChangeTimeouts, Group0Options, LogLength};
+use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
 use node_query::{QueryLimits, QueryOptions};
 use node_rpc::simulation::SimNetwork;
 use node_storage::{LogOptions, PART_BYTES, SYNC_LOG_FRAMES, ShardStore, StorageOptions};
@@ -122,10 +124,10 @@ fn options(seed: u64) -> NodeOptions {
                 truncate: Duration::from_secs(20),
             },
             // Short, so that some changes also shorten the log.
-            log_length: LogLength {
+            log_retention: LogRetention {
                 snapshot_entries: 3 + seed % 5,
                 trailing_entries: seed % 3,
-                ..LogLength::default()
+                ..LogRetention::default()
             },
             schema_max: usize::MAX,
         },
@@ -236,11 +238,11 @@ impl Machine {
         let mut options = self.options.clone();
         options.storage.shards = shards;
         let place = self.network.at(options.identity.listen_address);
-        let wire = Wire {
+        let transport = Transport {
             listener: Some(Box::new(place.listen(options.identity.storage_port))),
             network: Arc::new(place),
         };
-        let (control, seeds) = boot(env, options, &*factory, wire).await?;
+        let (control, seeds) = boot(env, options, &*factory, transport).await?;
         let Control {
             shared,
             running,
@@ -252,7 +254,7 @@ impl Machine {
         }
         if self.finishes_batches {
             for shard in &shards {
-                shard.finish_earlier_work().await;
+                shard.replay_batchlog().await;
             }
         }
         let local = running.store().store().clone();
@@ -344,7 +346,7 @@ impl Node {
     ///
     /// # Cancel safety
     /// The tablet may move all the same.
-    pub async fn move_tablet(&self, token: Token, from: u32, to: u32) -> Result<(), OperatorError> {
+    pub async fn move_tablet(&self, token: Token, from: u32, to: u32) -> Result<(), AdminError> {
         let host = self.shared.published.load().local.host_id;
         let wanted = TabletMove {
             keyspace: "k".to_owned(),

@@ -61,7 +61,7 @@ impl ClusteringKey {
 
     /// The position right behind this key. Keys are prefix-free, so nothing lies between a key and the key with a zero byte
     /// behind it.
-    fn behind(&self) -> Self {
+    fn successor(&self) -> Self {
         match &self.0 {
             // The room that a key leaves is zero.
             Repr::Inline { len, bytes } if usize::from(*len) < INLINE_BYTES => Self(Repr::Inline {
@@ -174,7 +174,7 @@ impl Slice {
     pub fn row(key: &[u8]) -> Self {
         let start = ClusteringKey::new(key);
         Self {
-            end: start.behind(),
+            end: start.successor(),
             start,
         }
     }
@@ -254,12 +254,6 @@ impl Slices {
         }
     }
 
-    /// Whether this is exactly the whole partition.
-    #[must_use]
-    pub fn is_all(&self) -> bool {
-        matches!(self.as_slice(), [only] if *only == Slice::all())
-    }
-
     pub(crate) fn encode(&self, out: &mut Vec<u8>) {
         put_varint(out, self.as_slice().len() as u64);
         for slice in self.as_slice() {
@@ -314,7 +308,10 @@ mod tests {
             slice(b"x", b"x"),
         ]);
         assert_eq!(slices.as_slice(), [slice(b"a", b"c"), slice(b"d", b"f")]);
-        assert!(Slices::new(vec![Slice::all(), slice(b"a", b"b")]).is_all());
+        assert_eq!(
+            Slices::new(vec![Slice::all(), slice(b"a", b"b")]).as_slice(),
+            [Slice::all()]
+        );
         let mut out = Vec::new();
         slices.encode(&mut out);
         assert_eq!(Slices::decode(&mut Reader::new(&out)), Ok(slices));

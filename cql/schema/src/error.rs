@@ -1,11 +1,10 @@
 //! Why a schema change is refused.
 
-use std::fmt;
-
 /// A refused change: what the client is told, and with which error code.
 ///
-/// `Display` gives the message followed by the cure, if one is known.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// `Display` gives the message followed by the hint, if one is known.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{message}{}", help.as_ref().map(|help| format!(" ({help})")).unwrap_or_default())]
 pub struct SchemaError {
     /// Which error code the client gets.
     pub kind: SchemaErrorKind,
@@ -26,8 +25,8 @@ pub enum SchemaErrorKind {
     Invalid,
     /// `CONFIG_ERROR`: an option has a value that cannot be used.
     Config,
-    /// `UNAUTHORIZED`: the object belongs to the node, or the user lacks a permission.
-    Unauthorized,
+    /// `UNAUTHORIZED`: the object is in a system keyspace, which no user can modify.
+    SystemKeyspace,
     /// `ALREADY_EXISTS`, with the names that its body carries.
     AlreadyExists {
         /// The keyspace that exists, or that of the table.
@@ -56,10 +55,8 @@ impl SchemaError {
         Self::new(SchemaErrorKind::Config, message.into())
     }
 
-    /// An `UNAUTHORIZED`.
-    #[must_use]
-    pub fn unauthorized(message: impl Into<String>) -> Self {
-        Self::new(SchemaErrorKind::Unauthorized, message.into())
+    pub(crate) fn system_keyspace(message: impl Into<String>) -> Self {
+        Self::new(SchemaErrorKind::SystemKeyspace, message.into())
     }
 
     pub(crate) fn keyspace_exists(keyspace: &str) -> Self {
@@ -96,7 +93,7 @@ impl SchemaError {
         self
     }
 
-    /// Adds the cure.
+    /// Adds the hint.
     #[must_use]
     pub fn help(mut self, help: impl Into<String>) -> Self {
         self.help = Some(help.into());
@@ -127,14 +124,3 @@ impl SchemaError {
         }
     }
 }
-
-impl fmt::Display for SchemaError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match &self.help {
-            Some(help) => write!(f, "{} ({help})", self.message),
-            None => f.write_str(&self.message),
-        }
-    }
-}
-
-impl std::error::Error for SchemaError {}

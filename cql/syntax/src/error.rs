@@ -12,22 +12,24 @@ const FOUND_MAX: usize = 40;
 const EXPECTED_MAX: usize = 10;
 
 /// Why a text is not CQL, where, and what could help.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("{position} {kind}{}", help.as_ref().map(|help| format!("; {help}")).unwrap_or_default())]
 pub struct SyntaxError {
     /// The token or the characters that do not fit.
     pub span: Span,
     /// The line and column of the span.
     pub position: Position,
     /// The mistake, with the words that were found and expected.
-    pub problem: Problem,
-    /// A cure, as a phrase: `did you mean FROM?`
+    pub kind: SyntaxErrorKind,
+    /// A hint, as a phrase: `did you mean FROM?`
     pub help: Option<String>,
 }
 
 /// The ways in which a text is not CQL.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Problem {
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum SyntaxErrorKind {
     /// A token that cannot stand here.
+    #[error(fmt = unexpected)]
     Unexpected {
         /// The token as it was written, shortened; empty at the end of the text.
         found: String,
@@ -35,37 +37,52 @@ pub enum Problem {
         expected: Vec<String>,
     },
     /// A string without its closing quote.
-    OpenString,
+    #[error("unterminated string; to include a quote, double it")]
+    UnterminatedString,
     /// A string without its closing `$$`.
-    OpenDollarString,
+    #[error("unterminated string: missing closing $$")]
+    UnterminatedDollarString,
     /// A quoted name without its closing quote.
-    OpenName,
+    #[error("unterminated quoted name")]
+    UnterminatedName,
     /// `""`
+    #[error("a name cannot be empty")]
     EmptyName,
     /// A comment without its `*/`.
-    OpenComment,
+    #[error("unterminated comment: missing closing */")]
+    UnterminatedComment,
     /// A character that no token starts with.
+    #[error("unexpected character '{}'", .0.escape_debug())]
     UnknownCharacter(char),
     /// Brackets or operators nested deeper than the parser goes.
+    #[error("nesting is too deep")]
     TooDeep,
     /// More bind markers than the protocol can number.
+    #[error("a statement may have at most 65535 bind markers")]
     TooManyMarkers,
     /// A number that is too large for its place.
+    #[error("this number is too large")]
     NumberTooLarge,
     /// More words and signs than a statement may have.
+    #[error(
+        "a statement may have at most {} tokens; use bind markers, or split the statement",
+        crate::lexer::TOKENS_MAX
+    )]
     TooManyTokens,
     /// A text of 4 GiB or more.
+    #[error("a statement of 4 GiB or more cannot be parsed")]
     TooLong,
     /// These words are CQL, of a feature that the database lacks.
+    #[error("{0} is not supported yet")]
     Unsupported(&'static str),
 }
 
 impl SyntaxError {
-    pub(crate) fn new(problem: Problem, span: Span, text: &str) -> Self {
+    pub(crate) fn new(kind: SyntaxErrorKind, span: Span, text: &str) -> Self {
         Self {
             span,
             position: span.position(text),
-            problem,
+            kind,
             help: None,
         }
     }
@@ -79,55 +96,13 @@ impl SyntaxError {
     }
 }
 
-impl fmt::Display for SyntaxError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} {}", self.position, self.problem)?;
-        if let Some(help) = &self.help {
-            write!(f, "; {help}")?;
-        }
-        Ok(())
-    }
-}
-
-impl std::error::Error for SyntaxError {}
-
-impl fmt::Display for Problem {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Unexpected { found, expected } => {
-                f.write_str("expected ")?;
-                alternatives(f, expected)?;
-                if found.is_empty() {
-                    f.write_str(" but the statement ends here")
-                } else {
-                    write!(f, " but found {found}")
-                }
-            }
-            Self::OpenString => {
-                f.write_str("this string has no closing quote; one inside of it is written twice")
-            }
-            Self::OpenDollarString => f.write_str("this string has no closing $$"),
-            Self::OpenName => f.write_str("this name has no closing quote"),
-            Self::EmptyName => f.write_str("a name cannot be empty"),
-            Self::OpenComment => f.write_str("this comment has no closing */"),
-            Self::UnknownCharacter(character) => {
-                write!(
-                    f,
-                    "no word or operator starts with '{}'",
-                    character.escape_debug()
-                )
-            }
-            Self::Unsupported(words) => write!(f, "{words} is not supported yet"),
-            Self::TooDeep => f.write_str("this is nested too deeply"),
-            Self::TooManyMarkers => f.write_str("a statement has at most 65535 bind markers"),
-            Self::NumberTooLarge => f.write_str("this number is too large"),
-            Self::TooManyTokens => write!(
-                f,
-                "a statement has at most {} words and signs; bind its values, or use several statements",
-                crate::lexer::TOKENS_MAX
-            ),
-            Self::TooLong => f.write_str("a statement of 4 GiB or more cannot be parsed"),
-        }
+fn unexpected(found: &str, expected: &[String], f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    f.write_str("expected ")?;
+    alternatives(f, expected)?;
+    if found.is_empty() {
+        f.write_str(" but the statement ends here")
+    } else {
+        write!(f, " but found {found}")
     }
 }
 

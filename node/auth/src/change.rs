@@ -9,7 +9,7 @@ use cql_types::CqlDuration;
 use system_tables::types::WorkloadType;
 
 use crate::access::Access;
-use crate::error::AuthorizationError;
+use crate::error::AccessError;
 use crate::password::SaltedHash;
 use crate::permission::{Permissions, Resource};
 use crate::user::{Login, User, check_levels, logged_in};
@@ -126,11 +126,7 @@ impl AccessChange {
     ///
     /// # Errors
     /// `UNAUTHORIZED`; `INVALID` for permissions on a node without an authorizer.
-    pub fn authorize(
-        &self,
-        user: Option<&User>,
-        access: &Access,
-    ) -> Result<(), AuthorizationError> {
+    pub fn authorize(&self, user: Option<&User>, access: &Access) -> Result<(), AccessError> {
         self.check(user, access)?;
         // A change holds on all nodes, so one node without an authorizer must not undo the permissions of the others.
         match user {
@@ -139,14 +135,15 @@ impl AccessChange {
                     needs_permissions: true,
                     ..user.login.clone()
                 };
-                self.check(Some(&User::new(login, access)), access)
-                    .map_err(|error| AuthorizationError::ClusterPermissions(Box::new(error)))
+                self.check(Some(&User::new(login, access)), access).map_err(|error| {
+                    error.help("this node has no authorizer, but the cluster has permissions, and they guard its roles and service levels")
+                })
             }
             _ => Ok(()),
         }
     }
 
-    fn check(&self, user: Option<&User>, access: &Access) -> Result<(), AuthorizationError> {
+    fn check(&self, user: Option<&User>, access: &Access) -> Result<(), AccessError> {
         // Whoever may do anything to a superuser can become one, or lock all of them out.
         let check_role = |permission, role: &str| {
             let user = logged_in(user)?;
@@ -173,7 +170,9 @@ impl AccessChange {
                 if options.is_superuser.is_some() {
                     user.check_superuser("alter superuser status")?;
                     if access.inherits(&user.login.role, &self.name) {
-                        return Err(AuthorizationError::OwnSuperuserStatus);
+                        return Err(AccessError::unauthorized(
+                            "You aren't allowed to alter your own superuser status or that of a role granted to you",
+                        ));
                     }
                 }
                 match options {
@@ -213,7 +212,7 @@ impl AccessChange {
 
 impl RoleOptions {
     /// Who brings a hash chooses what each attempt to log in costs.
-    fn check_import(&self, user: &User) -> Result<(), AuthorizationError> {
+    fn check_import(&self, user: &User) -> Result<(), AccessError> {
         match self.password {
             Some(Password::Imported(_)) => user.check_superuser("set a hashed password"),
             _ => Ok(()),

@@ -27,7 +27,7 @@ mod user;
 
 pub use access::Access;
 pub use change::AccessChange;
-pub use error::AuthorizationError;
+pub use error::{AccessError, Unauthorized};
 pub use guardrails::{
     GuardrailCheck, GuardrailCounters, GuardrailViolation, Guardrails, Strictness, Thresholds,
 };

@@ -10,7 +10,7 @@ use cql_types::Value;
 use system_tables::types::WorkloadType;
 
 use crate::access::{Access, LEVEL, OPTION, Role};
-use crate::error::AuthorizationError;
+use crate::error::AccessError;
 use crate::permission::{Permissions, Resource};
 use crate::service_level::{EffectiveLevel, ServiceLevel};
 use crate::user::{User, check_levels, logged_in};
@@ -61,11 +61,7 @@ impl AccessList {
     ///
     /// # Errors
     /// `UNAUTHORIZED`; `INVALID` for permissions on a node without an authorizer.
-    pub fn authorize(
-        &self,
-        user: Option<&User>,
-        access: &Access,
-    ) -> Result<(), AuthorizationError> {
+    pub fn authorize(&self, user: Option<&User>, access: &Access) -> Result<(), AccessError> {
         if self.is_about_levels() {
             return check_levels(user, Describe);
         }

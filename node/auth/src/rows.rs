@@ -12,6 +12,7 @@ use system_tables::{Change, Group0};
 
 use crate::access::{Access, IDENTITY, LEVEL, OPTION, Role};
 use crate::change::{AccessChange, Action, LevelOption, Password, RoleOptions};
+use crate::error::AccessError;
 use crate::permission::{Permissions, Resource};
 use crate::service_level::ServiceLevel;
 use crate::user::User;
@@ -45,7 +46,7 @@ impl AccessChange {
         schema: &Schema,
         removals_max: usize,
         at: WriteTime,
-    ) -> Result<AccessRows, SchemaError> {
+    ) -> Result<AccessRows, AccessError> {
         self.authorize(user, access)?;
         let mut writer = Writer {
             access,
@@ -133,7 +134,7 @@ fn check_grantable(
     named: Permissions,
     resource: &Resource,
     schema: &Schema,
-) -> Result<(), SchemaError> {
+) -> Result<(), AccessError> {
     let forbidden = named.without(Permissions::from_iter([
         Permission::Select,
         Permission::Alter,
@@ -142,7 +143,7 @@ fn check_grantable(
         return Ok(());
     }
     Err(
-        SchemaError::unauthorized(format!("{forbidden} cannot be granted on {resource}"))
+        AccessError::unauthorized(format!("{forbidden} cannot be granted on {resource}"))
             .help("system keyspaces support only SELECT and ALTER"),
     )
 }
@@ -160,9 +161,9 @@ impl Writer<'_> {
         change: &AccessChange,
         schema: &Schema,
         removals_max: usize,
-    ) -> Result<(), SchemaError> {
+    ) -> Result<(), AccessError> {
         let (access, name, at) = (self.access, &*change.name, self.at);
-        let invalid = |message: String| Err(SchemaError::invalid(message).at(name));
+        let invalid = |message: String| Err(SchemaError::invalid(message).at(name).into());
         let new_role = Role {
             name: name.into(),
             ..Role::default()

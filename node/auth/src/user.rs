@@ -3,13 +3,13 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use cql_schema::{Change, Table};
+use cql_schema::{Change, SchemaError, Table};
 use cql_syntax::Permission::{self, Alter, Create, Drop, Modify, Select};
 use cql_types::{TableId, Uuid};
 use system_tables::{system, system_schema, system_traces, system_virtual_schema};
 
 use crate::access::{Access, Role};
-use crate::error::AuthorizationError;
+use crate::error::AccessError;
 use crate::permission::{Permissions, Resource};
 
 /// How many tables a user remembers its permissions on.
@@ -58,10 +58,11 @@ impl User {
     ///
     /// # Errors
     /// `UNAUTHORIZED`.
-    pub fn check_login(&self) -> Result<(), AuthorizationError> {
+    pub fn check_login(&self) -> Result<(), AccessError> {
         if self.roles.is_empty() {
-            return Err(AuthorizationError::LoginRevoked(Arc::clone(
-                &self.login.role,
+            return Err(AccessError::unauthorized(format!(
+                "User {} is not permitted to log in any more",
+                self.login.role
             )));
         }
         Ok(())
@@ -81,11 +82,7 @@ impl User {
     ///
     /// # Errors
     /// `UNAUTHORIZED`.
-    pub fn check_table(
-        &self,
-        permission: Permission,
-        table: &Table,
-    ) -> Result<(), AuthorizationError> {
+    pub fn check_table(&self, permission: Permission, table: &Table) -> Result<(), AccessError> {
         let mut newest = (table.id, Permissions::from_iter([permission]));
         match permission {
             Select if is_public(table) => self.check_login()?,
@@ -115,45 +112,52 @@ impl User {
         &self,
         permission: Permission,
         resource: &Resource,
-    ) -> Result<(), AuthorizationError> {
+    ) -> Result<(), AccessError> {
         self.check_login()?;
         if self.permissions(resource).contains(permission) {
             return Ok(());
         }
-        Err(AuthorizationError::MissingPermission {
-            role: Arc::clone(&self.login.role),
-            permission,
-            resource: resource.clone(),
-        })
+        let (role, permission) = (&self.login.role, permission.word());
+        Err(AccessError::unauthorized(format!(
+            "User {role} has no {permission} permission on {resource} or any of its parents"
+        )))
     }
 
-    pub(crate) fn check_superuser(&self, action: &'static str) -> Result<(), AuthorizationError> {
+    pub(crate) fn check_superuser(&self, action: &str) -> Result<(), AccessError> {
         if self.is_superuser {
             Ok(())
         } else {
-            Err(AuthorizationError::NotSuperuser(action))
+            Err(AccessError::unauthorized(format!(
+                "Only superusers can {action}"
+            )))
         }
     }
 
-    pub(crate) fn check_authorizer(&self) -> Result<(), AuthorizationError> {
+    pub(crate) fn check_authorizer(&self) -> Result<(), AccessError> {
         if self.login.needs_permissions {
             return Ok(());
         }
-        Err(AuthorizationError::NoAuthorizer)
+        Err(
+            SchemaError::invalid("Permissions are not supported by AllowAllAuthorizer")
+                .help("set the option authorizer to CassandraAuthorizer")
+                .into(),
+        )
     }
 }
 
 /// Rejects a client of a node without logins.
-pub(crate) fn logged_in(user: Option<&User>) -> Result<&User, AuthorizationError> {
-    let user = user.ok_or(AuthorizationError::Anonymous)?;
+pub(crate) fn logged_in(user: Option<&User>) -> Result<&User, AccessError> {
+    let user = user.ok_or_else(|| {
+        AccessError::unauthorized(
+            "You have to be logged in and not anonymous to perform this request",
+        )
+        .help("set the option authenticator to PasswordAuthenticator")
+    })?;
     user.check_login().map(|()| user)
 }
 
 /// Rejects what needs a permission on service levels. Without logins there are no permissions either.
-pub(crate) fn check_levels(
-    user: Option<&User>,
-    permission: Permission,
-) -> Result<(), AuthorizationError> {
+pub(crate) fn check_levels(user: Option<&User>, permission: Permission) -> Result<(), AccessError> {
     user.map_or(Ok(()), |user| {
         user.check(permission, &Resource::AllServiceLevels)
     })
@@ -163,7 +167,7 @@ pub(crate) fn check_levels(
 ///
 /// # Errors
 /// `UNAUTHORIZED`.
-pub fn check_schema_change(user: &User, change: &Change) -> Result<(), AuthorizationError> {
+pub fn check_schema_change(user: &User, change: &Change) -> Result<(), AccessError> {
     let (keyspace, name) = change.subject();
     let (all_tables, table) = (
         Resource::AllTables(keyspace.into()),

@@ -528,7 +528,7 @@ impl Coordinator {
                 let answer = answer.map_err(|error| read_error(error, &command.page));
                 let (mut answer, position) = answer?;
                 let more = answer.more.take();
-                left = page_left.behind(&answer);
+                left = page_left.remaining_after(&answer);
                 rows_left = rows_left.saturating_sub(answer.row_count());
                 page.add(answer, position);
                 check_tombstones(&page.stats, &limit)?;
@@ -693,7 +693,7 @@ pub(crate) fn read_image(
         // Some of the node's own tables are kept in shards, like those of users.
         Some(KeyspaceKind::System) if state.tablets.get(table.id).is_some() => Ok(None),
         Some(KeyspaceKind::System | KeyspaceKind::Virtual) => {
-            Ok(Some(state.read_own(table, command)))
+            Ok(Some(state.read_system_table(table, command)))
         }
         None => Err(ReadError::Refused {
             why: format!("unconfigured table {}", table.name),

@@ -5,10 +5,10 @@ use std::collections::BTreeSet;
 
 use cql_schema::SchemaError;
 use cql_types::TableId;
-use node_cluster::{ClusterState, LocalImage, topology_key};
-use system_tables::{AgreedRows, TableError, system};
+use node_cluster::{ClusterState, SystemTableCache, topology_key};
+use system_tables::{Group0Rows, TableError, system};
 
-use crate::change::Group0Error;
+use crate::error::{FatalError, Group0Error};
 use crate::versions::Versions;
 
 /// From this feature on commands have format 2. A version without it skips a command of format 1 that it cannot read, but
@@ -23,14 +23,14 @@ pub(crate) fn of_table(table: TableId) -> Option<&'static str> {
 }
 
 /// The features that are enabled in these tables.
-pub(crate) fn enabled(image: &LocalImage) -> Result<BTreeSet<String>, TableError> {
-    let statics = system::topology::read_static(image, &topology_key())?;
+pub(crate) fn enabled(system_cache: &SystemTableCache) -> Result<BTreeSet<String>, TableError> {
+    let statics = system::topology::read_static(system_cache, &topology_key())?;
     Ok(statics.map(|row| row.enabled_features).unwrap_or_default())
 }
 
-/// Refuses a change that needs a feature that is not enabled. The error is final: a retry cannot help before an upgrade.
+/// Rejects a change that needs a feature that is not enabled. The error is final: a retry cannot help before an upgrade.
 pub(crate) fn require(feature: &str, state: &ClusterState) -> Result<(), Group0Error> {
-    if state.all_have(feature) {
+    if state.feature_enabled(feature) {
         return Ok(());
     }
     let nodes = state.topology.present();
@@ -51,36 +51,34 @@ pub(crate) fn require(feature: &str, state: &ClusterState) -> Result<(), Group0E
     ))))
 }
 
-/// Refuses rows of a table that some node may not know.
-pub(crate) fn require_tables(rows: &AgreedRows, state: &ClusterState) -> Result<(), Group0Error> {
+/// Rejects rows of a table that some node may not know.
+pub(crate) fn require_tables(rows: &Group0Rows, state: &ClusterState) -> Result<(), Group0Error> {
     let mutations = rows.mutations().iter();
     let mut features = mutations.filter_map(|mutation| of_table(mutation.table));
     features.try_for_each(|feature| require(feature, state))
 }
 
-/// Says why this version cannot take part in a cluster with these features, if it cannot.
+/// Checks that this version supports all features that the cluster has enabled.
 pub(crate) fn check_supported(
     enabled: &BTreeSet<String>,
     versions: &Versions,
-) -> Result<(), String> {
-    let names = enabled.iter().map(String::as_str);
-    let unknown: Vec<&str> = names
-        .filter(|name| !versions.features.contains(name))
-        .collect();
+) -> Result<(), FatalError> {
+    let unknown = enabled
+        .iter()
+        .filter(|name| !versions.features.contains(&name.as_str()));
+    let unknown = Vec::from_iter(unknown.cloned());
     if unknown.is_empty() {
-        return Ok(());
+        Ok(())
+    } else {
+        Err(FatalError::UnsupportedFeatures(unknown))
     }
-    Err(format!(
-        "the cluster uses {}, which this version does not support; start the version that the other nodes have",
-        unknown.join(", ")
-    ))
 }
 
 #[cfg(test)]
 mod tests {
     use std::io::Write as _;
 
-    use node_cluster::agreed_tables;
+    use node_cluster::group0_tables;
 
     use super::*;
 
@@ -95,7 +93,7 @@ mod tests {
             "# A new table or column needs a cluster feature, or a rolling upgrade breaks: see CONTRIBUTING.md."
         )
         .unwrap();
-        for table in agreed_tables() {
+        for table in group0_tables() {
             let schema = table.schema();
             let columns = schema.statics().iter().chain(schema.regulars());
             let names: Vec<&str> = columns.map(|column| &*column.name).collect();

@@ -6,16 +6,15 @@
 use std::time::Duration;
 
 use cql_types::{HostId, Uuid, WriteTime};
-use node_cluster::LocalImage;
+use node_cluster::SystemTableCache;
 use node_env::{Deadline, Env, Rng as _};
 use node_local::{LocalFrame, LocalStore};
 use node_rpc::{Generation, Lineage, Membership, MisdirectedCall};
 use system_tables::system::scylla_local;
 use system_tables::{Change, Local};
 
-use crate::marks::{kept_clock, kept_group, key, mark_rows, read};
-use crate::raft_rows::Broken;
-use crate::start_error::StartError;
+use crate::error::StartError;
+use crate::rows::markers::{incomplete_rows, key, read, stored_clock, stored_group};
 
 const LINEAGE_KEY: &str = "lineage";
 
@@ -45,7 +44,7 @@ pub enum Refusal {
         /// The count of the generation that it lacks; 0 if that is not known.
         count: u64,
     },
-    /// The node has founded a cluster at the address of a member of another.
+    /// The node has created a cluster at the address of a member of another.
     SecondCluster(MisdirectedCall),
 }
 
@@ -56,20 +55,20 @@ pub struct MembershipStore {
     env: Env,
 }
 
-/// The id of the group 0 that a node has founded or joined. One that was interrupted while it joined has none yet.
+/// The id of the group 0 that a node has created or joined. One that was interrupted while it joined has none yet.
 ///
 /// # Errors
 /// The local tables are damaged.
-pub fn group_id(image: &LocalImage) -> Result<Option<Uuid>, StartError> {
-    Ok(kept_group(image)?.map(|group| Uuid::from_u128(group.0)))
+pub fn group_id(system_cache: &SystemTableCache) -> Result<Option<Uuid>, StartError> {
+    Ok(stored_group(system_cache)?.map(|group| Uuid::from_u128(group.0)))
 }
 
 /// Whether the operator has said that this node is a cluster of its own, whoever calls it.
 ///
 /// # Errors
 /// The local tables are damaged.
-pub fn is_standalone(image: &LocalImage) -> Result<bool, StartError> {
-    Ok(read(image, STANDALONE_KEY)? == Some(true))
+pub fn is_standalone(system_cache: &SystemTableCache) -> Result<bool, StartError> {
+    Ok(read(system_cache, STANDALONE_KEY)? == Some(true))
 }
 
 fn row(name: &str, value: &impl ToString, at: WriteTime) -> Change<Local> {
@@ -86,7 +85,7 @@ impl MembershipStore {
         }
     }
 
-    /// Loads what is stored into `membership`. With the right `force_start` a refusal is lifted, in `image` too.
+    /// Loads what is stored into `membership`. With the right `force_start` a refusal is lifted, in `system_cache` too.
     ///
     /// # Errors
     /// The node must not start, or its local tables are damaged or cannot be written.
@@ -95,27 +94,27 @@ impl MembershipStore {
     /// Not safe: start the node again.
     pub async fn load(
         &mut self,
-        image: &mut LocalImage,
+        system_cache: &mut SystemTableCache,
         force_start: Option<&str>,
         membership: &Membership,
     ) -> Result<(), StartError> {
-        if let Some(reason) = read::<String>(image, REASON_KEY)? {
-            if read::<String>(image, CODE_KEY)?.as_deref() != force_start {
-                return Err(Broken(reason).into());
+        if let Some(reason) = read::<String>(system_cache, REASON_KEY)? {
+            if read::<String>(system_cache, CODE_KEY)?.as_deref() != force_start {
+                return Err(StartError::Refused(reason));
             }
-            self.lift_refusal(image).await?;
-            tracing::warn!(reason, "force_start overrides a refusal");
+            self.lift_refusal(system_cache).await?;
+            tracing::warn!(reason, "force_start overrides a refused start");
         } else if force_start.is_some() {
-            tracing::warn!("force_start is set, and no start was refused; remove the option");
+            tracing::warn!("force_start is set, but no start was refused; remove the option");
         }
-        if let Some(group) = group_id(image)? {
+        if let Some(group) = group_id(system_cache)? {
             membership.set_group(group);
         }
-        membership.set_lineage(read(image, LINEAGE_KEY)?.unwrap_or_default());
-        for (name, _) in scylla_local::scan(&*image)? {
+        membership.set_lineage(read(system_cache, LINEAGE_KEY)?.unwrap_or_default());
+        for (name, _) in scylla_local::scan(&*system_cache)? {
             let host = name.key.strip_prefix(PEER_KEY).map(Uuid::parse_str);
             if let Some(Ok(host)) = host
-                && let Some(generation) = read(image, &name.key)?
+                && let Some(generation) = read(system_cache, &name.key)?
             {
                 membership.set_peer_generation(HostId(host), generation);
             }
@@ -123,17 +122,20 @@ impl MembershipStore {
         Ok(())
     }
 
-    async fn lift_refusal(&mut self, image: &mut LocalImage) -> Result<(), StartError> {
+    async fn lift_refusal(
+        &mut self,
+        system_cache: &mut SystemTableCache,
+    ) -> Result<(), StartError> {
         let at = self.env.clock.write_time();
-        let mut frame = LocalFrame::on(image);
-        if let Some(count) = read(image, LOST_KEY)? {
-            let mut lineage: Lineage = read(image, LINEAGE_KEY)?.unwrap_or_default();
+        let mut frame = LocalFrame::on(system_cache);
+        if let Some(count) = read(system_cache, LOST_KEY)? {
+            let mut lineage: Lineage = read(system_cache, LINEAGE_KEY)?.unwrap_or_default();
             lineage.supersede(count);
             frame.write(row(LINEAGE_KEY, &lineage, at))?;
             // Its Raft log may lack entries that a leader has counted, so it begins again from a snapshot. The last such mark
             // was deleted by the clock of group 0, which may be ahead.
-            let ahead = kept_clock(image)?.map_or(at, |last| at.max(WriteTime(last + 1)));
-            frame.write(mark_rows(0, ahead))?;
+            let ahead = stored_clock(system_cache)?.map_or(at, |last| at.max(WriteTime(last + 1)));
+            frame.write(incomplete_rows(0, ahead))?;
             frame.assigned = Some(at);
         } else {
             frame.write(row(STANDALONE_KEY, &true, at))?;
@@ -142,7 +144,7 @@ impl MembershipStore {
             frame.write(scylla_local::delete_partition(&key(name), at))?;
         }
         self.write(&frame).await?;
-        *image = frame.image().clone();
+        *system_cache = frame.system_cache().clone();
         Ok(())
     }
 
@@ -177,10 +179,10 @@ impl MembershipStore {
             Refusal::OlderCopy { evidence, count } => {
                 let code = format!("copy-{number:08x}");
                 let reason = format!(
-                    "this node runs on an older copy of its data directory, and may lack writes that it has acknowledged: \
-                     {evidence}. Put the current directory back, or restore all nodes from one set of copies. If there is \
-                     neither, start once with --force-start {code} while all other nodes run, and then read every table at \
-                     consistency ALL to repair this one"
+                    "this node runs on an older copy of its data directory and may be missing acknowledged writes: \
+                     {evidence}. Restore the current directory, or restore all nodes from one set of copies. If neither is \
+                     possible, start once with --force-start {code} while all other nodes are up, and then read every table at \
+                     consistency ALL to repair this node"
                 );
                 (code, reason, Some(row(LOST_KEY, &count, at)))
             }
@@ -189,10 +191,10 @@ impl MembershipStore {
             }) => {
                 let code = format!("alone-{number:08x}");
                 let reason = format!(
-                    "this node has founded a second cluster at the address of node {expected}, whose data directory seems to \
-                     be lost: the node at {caller} calls that member of a cluster with the same name here. What this node \
-                     has acknowledged is not in that cluster. Put the member's directory back, or join at another address \
-                     with an empty workdir and the other nodes as seeds. If this node is meant to be a cluster of its own, \
+                    "this node has created a second cluster at the address of node {expected}, whose data directory seems to \
+                     be lost: the node at {caller} expects that member of a cluster with the same name here. Writes that this \
+                     node has acknowledged are not in that cluster. Restore the member's directory, or join at another address \
+                     with an empty workdir and the other nodes as seeds. If this node is meant to be a separate cluster, \
                      start once with --force-start {code}"
                 );
                 (code, reason, None)
@@ -204,7 +206,9 @@ impl MembershipStore {
             Deadline::after(REFUSAL_TIMEOUT).run(written).await,
             Ok(Ok(()))
         ) {
-            tracing::warn!("the refusal cannot be stored; force_start will not know its code");
+            tracing::warn!(
+                "failed to store the start refusal; force_start will not recognize its code"
+            );
         }
         self.env.fail_stop.refuse(reason);
     }
@@ -213,7 +217,7 @@ impl MembershipStore {
         &mut self,
         rows: impl Iterator<Item = Change<Local>>,
     ) -> Result<(), StartError> {
-        let mut frame = LocalFrame::on(&LocalImage::default());
+        let mut frame = LocalFrame::on(&SystemTableCache::default());
         for change in rows {
             frame.write(change)?;
         }
@@ -221,7 +225,7 @@ impl MembershipStore {
     }
 
     async fn write(&mut self, frame: &LocalFrame) -> Result<(), StartError> {
-        self.store.make_room(frame.bytes()).await?;
+        self.store.wait_for_capacity(frame.bytes()).await?;
         Ok(self.store.write(frame).await?)
     }
 }

@@ -4,12 +4,12 @@ use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_plan::Draft;
+use cql_plan::ReadBeforeWrite;
 use cql_protocol::{ErrorBody, ErrorKind};
 use cql_schema::Table;
 use cql_syntax::Permission;
 use cql_types::Consistency;
-use node_auth::{Access, AuthorizationError, Login, User, check_schema_change, is_public};
+use node_auth::{Access, AccessError, Login, User, check_schema_change, is_public};
 use tokio::sync::Mutex;
 
 use crate::audit::AuditTrail;
@@ -113,7 +113,7 @@ impl Caller {
         if let Some(trail) = &self.trail {
             trail.record_statement(statement, Some(level), result.is_err());
         }
-        result.map_err(|error| failure::authorization(error, &statement.text))
+        result.map_err(|error| failure::access(&error, &statement.text))
     }
 
     /// Preparing needs no permission: it tells no more than the schema, which all may read.
@@ -122,12 +122,16 @@ impl Caller {
             trail.record_statement(statement, None, false);
         }
         self.check(User::check_login)
-            .map_err(|error| failure::authorization(error, &statement.text))
+            .map_err(|error| failure::access(&error, &statement.text))
     }
 
     /// Keeps the lists that a write must read from a role that may not select them.
     #[inline]
-    pub(crate) fn conceal(&self, drafts: &mut [Draft], text: &str) -> Result<(), ErrorBody> {
+    pub(crate) fn conceal(
+        &self,
+        drafts: &mut [ReadBeforeWrite],
+        text: &str,
+    ) -> Result<(), ErrorBody> {
         for draft in drafts {
             if self.check_table(Permission::Select, draft.table()).is_err() {
                 draft
@@ -139,7 +143,7 @@ impl Caller {
         Ok(())
     }
 
-    fn authorize(&self, kind: &StatementKind, access: &Access) -> Result<(), AuthorizationError> {
+    fn authorize(&self, kind: &StatementKind, access: &Access) -> Result<(), AccessError> {
         match kind {
             StatementKind::Read(select) => {
                 self.check_table(Permission::Select, select.plan.table())
@@ -166,7 +170,7 @@ impl Caller {
         }
     }
 
-    fn check_table(&self, permission: Permission, table: &Table) -> Result<(), AuthorizationError> {
+    fn check_table(&self, permission: Permission, table: &Table) -> Result<(), AccessError> {
         let was_allowed = |user: &User| user.was_allowed(permission, table);
         if self.user.as_ref().is_some_and(was_allowed) {
             return Ok(());
@@ -179,8 +183,8 @@ impl Caller {
 
     fn check(
         &self,
-        check: impl FnOnce(&User) -> Result<(), AuthorizationError>,
-    ) -> Result<(), AuthorizationError> {
+        check: impl FnOnce(&User) -> Result<(), AccessError>,
+    ) -> Result<(), AccessError> {
         self.user.as_ref().map_or(Ok(()), check)
     }
 }

@@ -1,10 +1,10 @@
 //! Failures as reported to the client: code, fields, message.
 
-use cql_plan::{PlanError, PlanErrorKind, Topic};
+use cql_plan::{DiagnosticCode, PlanError, PlanErrorKind};
 use cql_protocol::{Consistency, ErrorBody, ErrorKind, Failures, WriteType};
 use cql_schema::{SchemaError, SchemaErrorKind};
-use cql_syntax::{Problem, SyntaxError};
-use node_auth::{AuthorizationError, GuardrailViolation};
+use cql_syntax::{SyntaxError, SyntaxErrorKind};
+use node_auth::{AccessError, GuardrailViolation, Unauthorized};
 use node_coordinator::{ClockOutvoted, ReadError, Unavailable, WriteError};
 use node_group0::Group0Error;
 
@@ -15,8 +15,8 @@ pub(crate) fn invalid(message: impl Into<String>) -> ErrorBody {
 }
 
 pub(crate) fn syntax(error: &SyntaxError) -> ErrorBody {
-    if let Problem::Unsupported(_) = error.problem {
-        return invalid(error.to_string()).about(Topic::Unsupported.code());
+    if let SyntaxErrorKind::Unsupported(_) = error.kind {
+        return invalid(error.to_string()).with_code(DiagnosticCode::Unsupported.as_str());
     }
     ErrorBody::new(ErrorKind::SyntaxError, error.to_string())
 }
@@ -34,7 +34,7 @@ pub(crate) fn plan(error: &PlanError, text: &str) -> ErrorBody {
         },
     };
     ErrorBody {
-        topic: error.topic.map(Topic::code),
+        diagnostic_code: error.diagnostic_code.map(DiagnosticCode::as_str),
         ..ErrorBody::new(kind, error.render(text))
     }
 }
@@ -204,16 +204,17 @@ pub(crate) fn read_first(error: &ReadError, consistency: Consistency) -> ErrorBo
 /// As [`group0`]; clients know TRUNCATE that did not get through by a code of its own.
 pub(crate) fn truncate(error: &Group0Error, text: &str) -> ErrorBody {
     match error {
-        Group0Error::Refused { .. }
+        Group0Error::Rejected(_)
+        | Group0Error::QueueTimeout { .. }
         | Group0Error::Timeout { .. }
-        | Group0Error::Late { .. }
-        | Group0Error::Failed { .. }
-        | Group0Error::Unknown { .. } => {
+        | Group0Error::Internal(_)
+        | Group0Error::OutcomeUnknown(_) => {
             ErrorBody::new(ErrorKind::TruncateError, error.to_string())
         }
         Group0Error::Schema(_)
+        | Group0Error::Unauthorized(_)
         | Group0Error::TooLarge { .. }
-        | Group0Error::NoMove { .. }
+        | Group0Error::InvalidMove(_)
         | Group0Error::Stopping => group0(error, text),
     }
 }
@@ -221,23 +222,31 @@ pub(crate) fn truncate(error: &Group0Error, text: &str) -> ErrorBody {
 pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
     let kind = match error {
         Group0Error::Schema(error) => return schema(error, text),
-        Group0Error::TooLarge { .. } | Group0Error::NoMove { .. } => ErrorKind::Invalid,
-        Group0Error::Refused { .. } | Group0Error::Timeout { .. } => ErrorKind::Overloaded,
-        Group0Error::Late { .. }
-        | Group0Error::Failed { .. }
-        | Group0Error::Unknown { .. }
+        Group0Error::Unauthorized(error) => return unauthorized(error, text),
+        Group0Error::TooLarge { .. } | Group0Error::InvalidMove(_) => ErrorKind::Invalid,
+        Group0Error::Rejected(_) | Group0Error::QueueTimeout { .. } => ErrorKind::Overloaded,
+        Group0Error::Timeout { .. }
+        | Group0Error::Internal(_)
+        | Group0Error::OutcomeUnknown(_)
         | Group0Error::Stopping => ErrorKind::ServerError,
     };
     ErrorBody::new(kind, error.to_string())
 }
 
-#[cold]
-pub(crate) fn authorization(error: AuthorizationError, text: &str) -> ErrorBody {
-    schema(&error.into(), text)
+/// A statement that fails its access check.
+pub(crate) fn access(error: &AccessError, text: &str) -> ErrorBody {
+    match error {
+        AccessError::Unauthorized(error) => unauthorized(error, text),
+        AccessError::Invalid(error) => schema(error, text),
+    }
 }
 
-pub(crate) fn guardrail(violation: GuardrailViolation) -> ErrorBody {
-    invalid(violation.to_string()).about(Topic::Limit.code())
+fn unauthorized(error: &Unauthorized, text: &str) -> ErrorBody {
+    let shown = PlanError {
+        help: error.help.clone(),
+        ..PlanError::invalid(error.message.as_str())
+    };
+    ErrorBody::new(ErrorKind::Unauthorized, shown.render(text))
 }
 
 /// An invalid schema or role statement.
@@ -246,7 +255,7 @@ pub(crate) fn schema(schema: &SchemaError, text: &str) -> ErrorBody {
         SchemaErrorKind::Syntax => ErrorKind::SyntaxError,
         SchemaErrorKind::Invalid => ErrorKind::Invalid,
         SchemaErrorKind::Config => ErrorKind::ConfigError,
-        SchemaErrorKind::Unauthorized => ErrorKind::Unauthorized,
+        SchemaErrorKind::SystemKeyspace => ErrorKind::Unauthorized,
         SchemaErrorKind::AlreadyExists { keyspace, table } => ErrorKind::AlreadyExists {
             keyspace: keyspace.clone(),
             table: table.clone(),
@@ -258,9 +267,13 @@ pub(crate) fn schema(schema: &SchemaError, text: &str) -> ErrorBody {
         help: schema.help.clone(),
         ..PlanError::invalid(schema.message.as_str())
     };
-    let topic = (kind != ErrorKind::Unauthorized).then_some(Topic::Definition.code());
+    let topic = (kind != ErrorKind::Unauthorized).then_some(DiagnosticCode::Ddl.as_str());
     ErrorBody {
-        topic,
+        diagnostic_code: topic,
         ..ErrorBody::new(kind, located.render(text))
     }
+}
+
+pub(crate) fn guardrail(violation: GuardrailViolation) -> ErrorBody {
+    invalid(violation.to_string()).with_code(DiagnosticCode::Limit.as_str())
 }

@@ -176,7 +176,7 @@ impl Inbound {
         counters: Arc<RequestCounters>,
     ) -> Self {
         let mut decoder = FrameDecoder::new(Peer::Client, limits);
-        decoder.set_room(BUFFER_BYTES);
+        decoder.set_memory_limit(BUFFER_BYTES);
         Self {
             decoder,
             buffer: BytesMut::with_capacity(BUFFER_BYTES),
@@ -291,7 +291,7 @@ impl Inbound {
     }
 
     fn begin_large(&mut self, frame: LargeFrame, permit: MemoryPermit) {
-        self.decoder.set_room(frame.memory);
+        self.decoder.set_memory_limit(frame.memory);
         if self.buffer.capacity() < frame.length {
             let mut larger = BytesMut::with_capacity(frame.length);
             larger.extend_from_slice(&self.buffer);
@@ -303,7 +303,7 @@ impl Inbound {
 
     /// The large frame is out of the buffer; returns its permit.
     fn end_large(&mut self) -> Option<MemoryPermit> {
-        self.decoder.set_room(BUFFER_BYTES);
+        self.decoder.set_memory_limit(BUFFER_BYTES);
         // Nothing was read behind a frame with a buffer of its own, which goes with it.
         if self.buffer.is_empty() {
             self.buffer = BytesMut::with_capacity(BUFFER_BYTES);
@@ -321,7 +321,7 @@ impl Inbound {
         );
         self.counters.dropped.add(1);
         let error = ProtocolError::Overloaded(why.to_string().into());
-        self.decoder.give_up(frame, &mut self.buffer, error);
+        self.decoder.discard(frame, &mut self.buffer, error);
         self.end_large();
     }
 }

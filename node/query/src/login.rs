@@ -176,7 +176,7 @@ pub async fn reject_connection(mut socket: impl AsyncRead + AsyncWrite + Unpin, 
                 }
                 Ok(None) => {}
                 // A driver comes again with a version in which it can be told.
-                Err(mistake) => Encoder::refuse(&mut out, &mistake),
+                Err(mistake) => Encoder::reject(&mut out, &mistake),
             }
         }
         socket.write_all(&out).await?;

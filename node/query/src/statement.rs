@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
 
 use cql_plan::{
-    BatchPlan, DescribePlan, ExplainPlan, Prepared, PreparedKind, ReadPlan, ResultColumn, Topic,
-    Variable, WritePlan,
+    BatchPlan, DescribePlan, DiagnosticCode, ExplainPlan, Prepared, PreparedKind, ReadPlan,
+    ResultColumn, Variable, WritePlan,
 };
 use cql_protocol::{ColumnSpec, ColumnsMetadata, ErrorBody};
 use cql_schema::{Change, Table};
@@ -161,7 +161,7 @@ impl Statement {
             return Err(failure::invalid(format!(
                 "a role or service level statement must not exceed {SHOWN_BYTES} bytes"
             ))
-            .about(Topic::Limit.code()));
+            .with_code(DiagnosticCode::Limit.as_str()));
         }
         Ok(Self::new(text, prepared, access, state.schema.version()))
     }
@@ -367,7 +367,7 @@ pub(crate) fn check_keyspace(state: &ClusterState, named: Option<&str>) -> Resul
         Some(name) if state.schema.keyspace(name).is_none() => Err(failure::invalid(format!(
             "Keyspace '{name}' does not exist"
         ))
-        .about(Topic::Keyspace.code())),
+        .with_code(DiagnosticCode::Keyspace.as_str())),
         _ => Ok(()),
     }
 }

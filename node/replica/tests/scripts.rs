@@ -193,7 +193,7 @@ impl Machine {
             Command::Write(shard, p) => {
                 let mut update = PartitionUpdateBuilder::new();
                 let row = RowBuilder::new()
-                    .liveness(Liveness::lasting(WriteTime(1)))
+                    .liveness(Liveness::non_expiring(WriteTime(1)))
                     .take();
                 update.row(ClusteringKey::new(&[]), row);
                 let mutations = vec![Mutation::new(&self.table, key(*p), update.finish())];
@@ -252,7 +252,7 @@ fn state(table: &Arc<Table>, shards: u32, space: Option<u32>) -> ClusterState {
             .map(|space| (table.id, Arc::from([place(Space(space))])))
             .into_iter()
             .collect(),
-        image: Arc::default(),
+        system_cache: Arc::default(),
     }
 }
 

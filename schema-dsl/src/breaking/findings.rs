@@ -68,15 +68,19 @@ impl Findings {
             (None, Some(before)) => (before, None),
             (None, None) => return,
         };
-        let label = if now.is_some() { "now" } else { "was here" };
+        let label = if now.is_some() {
+            "now"
+        } else {
+            "previously here"
+        };
         let message = format!("{}: {message}", category.word().to_uppercase());
         let mut finding = Diagnostic::new(severity, code, place, message).label(label);
         if let Some(other) = other {
             finding = finding.also(other, "before");
         }
         // The last line of an explanation is what to do.
-        if let Some(cure) = code.explanation.lines().last() {
-            let (first, rest) = cure.split_at_checked(1).unwrap_or(("", cure));
+        if let Some(hint) = code.explanation.lines().last() {
+            let (first, rest) = hint.split_at_checked(1).unwrap_or(("", hint));
             finding = finding.help(format!(
                 "{}{}",
                 first.to_lowercase(),

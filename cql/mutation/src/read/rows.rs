@@ -17,14 +17,14 @@ use bytes::Bytes;
 use cql_schema::Table;
 use cql_types::{PartitionKey, Token};
 
-use super::asked::Asked;
-use super::current::{slices_behind, slices_up_to};
+use super::partition_state::{slices_after, slices_up_to};
+use super::remaining::RemainingPartitions;
 use super::{Order, ReadCommand, RowName};
 use crate::clustering::{ClusteringKey, Slice};
 use crate::codec::{
     DecodeError, OrTruncated as _, Reader, put_bytes, put_option, put_varint, take_option,
 };
-use crate::large::CellPlace;
+use crate::large::CellPosition;
 use crate::update::PartitionUpdate;
 
 const ROWS_FORMAT: u8 = 1;
@@ -54,7 +54,7 @@ pub struct PartitionRows {
     /// with all of their cells, unless they are narrowed.
     pub update: PartitionUpdate,
     /// The rows that are narrowed, each with the place from which cells that are not wanted are left out, if any are.
-    pub narrowed: BTreeMap<RowName, Option<CellPlace>>,
+    pub narrowed: BTreeMap<RowName, Option<CellPosition>>,
     /// The last position that it knows of in reading order; `None` if it has looked at all that is asked for.
     pub complete_to: Option<ClusteringKey>,
 }
@@ -115,9 +115,9 @@ impl ReplicaRows {
                 found: format,
             });
         }
-        let asked = Asked::new(command);
+        let remaining = RemainingPartitions::new(command);
         let foreign = DecodeError::Invalid {
-            what: "a replica answered with a partition that was not asked for",
+            what: "a replica returned a partition that was not requested",
         };
         let complete_to = take_option(&mut reader)?.map(|key| read_key(key, table));
         let complete_to = complete_to.transpose()?;
@@ -129,10 +129,10 @@ impl ReplicaRows {
             if is_narrowed {
                 partition.decode_narrowed(&mut reader, command)?;
             }
-            let place = asked.place(partition.token, &partition.key);
+            let place = remaining.rank(partition.token, &partition.key);
             let place = place.ok_or(foreign)?;
             let last = partitions.last();
-            let last = last.and_then(|last| asked.place(last.token, &last.key));
+            let last = last.and_then(|last| remaining.rank(last.token, &last.key));
             if last.is_some_and(|last| place <= last) {
                 return Err(DecodeError::NotAscending {
                     what: "the partitions of a replica",
@@ -142,12 +142,12 @@ impl ReplicaRows {
         }
         reader.finish(WHAT)?;
         if let Some((token, key)) = &complete_to {
-            let end = asked.place(*token, key).ok_or(foreign)?;
+            let end = remaining.rank(*token, key).ok_or(foreign)?;
             let last = partitions.last();
-            let last = last.and_then(|last| asked.place(last.token, &last.key));
+            let last = last.and_then(|last| remaining.rank(last.token, &last.key));
             if last.is_some_and(|last| end < last) {
                 return Err(DecodeError::Invalid {
-                    what: "a replica answered with a partition behind the last one that it knows of",
+                    what: "a replica returned a partition past its reported end position",
                 });
             }
         }
@@ -185,7 +185,7 @@ impl PartitionRows {
     ) -> Result<(), DecodeError> {
         for _ in 0..reader.count(2).or_truncated(WHAT)? {
             let row = take_option(reader)?.map(ClusteringKey::new);
-            let cut = take_option(reader)?.map(CellPlace::from);
+            let cut = take_option(reader)?.map(CellPosition::from);
             let narrowing = command.narrowing.as_deref();
             let cursor = narrowing.and_then(|narrowing| narrowing.cursor(&self.key, &row));
             if cursor
@@ -193,7 +193,7 @@ impl PartitionRows {
                 .is_some_and(|(cursor, cut)| cut <= cursor)
             {
                 return Err(DecodeError::Invalid {
-                    what: "a replica cut a row before the place that it was to go on from",
+                    what: "a replica truncated a row before its resume position",
                 });
             }
             self.narrowed.insert(row, cut);
@@ -213,10 +213,10 @@ impl PartitionRows {
                 Order::Reverse => last < done,
             };
             if !gets_on {
-                return invalid("a replica stopped before the position that it was to go on from");
+                return invalid("a replica stopped before its resume position");
             }
         }
-        let slices = slices_behind(command, resume);
+        let slices = slices_after(command, resume);
         let slices = slices_up_to(&slices, command.order, self.complete_to.as_ref());
         let PartitionUpdate {
             deletion: _,
@@ -228,16 +228,16 @@ impl PartitionRows {
             slice_at(&slices, start).is_some_and(|slice| end <= slice.end.as_bytes())
         };
         if static_row.is_some() && !command.wants_statics() {
-            return invalid("a replica answered with a static row that was not asked for");
+            return invalid("a replica returned a static row that was not requested");
         }
         if !rows.iter().all(|(key, _)| is_asked(key, key)) {
-            return invalid("a replica answered with a row that was not asked for");
+            return invalid("a replica returned a row that was not requested");
         }
         if !tombstones
             .iter()
             .all(|range| is_asked(range.start, range.end))
         {
-            return invalid("a replica answered with a range tombstone that was not asked for");
+            return invalid("a replica returned a range tombstone that was not requested");
         }
         Ok(())
     }
@@ -252,7 +252,7 @@ fn slice_at<'s>(slices: &'s [Slice], position: &[u8]) -> Option<&'s Slice> {
 fn read_key(key: &[u8], table: &Table) -> Result<(Token, PartitionKey), DecodeError> {
     let key = PartitionKey::from_bytes(Bytes::copy_from_slice(key));
     let key = key.map_err(|_| DecodeError::Invalid {
-        what: "a replica answered with an impossible partition key",
+        what: "a replica returned an invalid partition key",
     })?;
     Ok((table.token(&key), key))
 }

@@ -112,7 +112,7 @@ fn create_table(create: &ast::CreateTable, scope: &Scope<'_>) -> Result<CreateTa
             return Err(
                 PlanError::invalid("No PRIMARY KEY specified (exactly one required)")
                     .at(create.name.span())
-                    .help("add PRIMARY KEY (column, ...) behind the columns"),
+                    .help("add PRIMARY KEY (column, ...) after the columns"),
             );
         }
         (inline, keys) => {
@@ -208,9 +208,9 @@ fn alter_table(alter: &ast::AlterTable, scope: &Scope<'_>) -> Result<AlterTable,
 fn whole_number(expr: &ast::Expr) -> Result<i64, PlanError> {
     match &expr.kind {
         ast::ExprKind::Literal(ast::Literal::Integer(digits)) => digits.parse().map_err(|_| {
-            PlanError::invalid(format!("{digits} is no timestamp of 64 bits")).at(expr.span)
+            PlanError::invalid(format!("{digits} is not a valid 64-bit timestamp")).at(expr.span)
         }),
-        _ => Err(PlanError::invalid("a whole number is expected here").at(expr.span)),
+        _ => Err(PlanError::invalid("expected an integer").at(expr.span)),
     }
 }
 
@@ -243,7 +243,8 @@ fn type_text(ty: &ast::TypeName) -> Result<String, PlanError> {
                 &[element]
             } else {
                 return Err(
-                    PlanError::invalid("a vector has 1 to 65535 dimensions").at(dimensions.span)
+                    PlanError::invalid("a vector must have 1 to 65535 dimensions")
+                        .at(dimensions.span),
                 );
             }
         }
@@ -255,7 +256,7 @@ fn type_text(ty: &ast::TypeName) -> Result<String, PlanError> {
 }
 
 /// Names that a type has only in quotes, beside those of the language.
-const KEPT_TYPES: [&str; 6] = [
+const RESERVED_TYPE_NAMES: [&str; 6] = [
     "bitstring",
     "byte",
     "complex",
@@ -267,7 +268,7 @@ const KEPT_TYPES: [&str; 6] = [
 fn new_type(name: &ast::Name) -> Result<String, PlanError> {
     let text = name.as_str();
     let is_native = || cql_types::parse_type(text, &|_| None).is_ok();
-    if !name.quoted && (KEPT_TYPES.contains(&text) || is_native()) {
+    if !name.quoted && (RESERVED_TYPE_NAMES.contains(&text) || is_native()) {
         return Err(
             PlanError::invalid(format!("Invalid (reserved) user type name {text}"))
                 .kind(PlanErrorKind::Syntax)

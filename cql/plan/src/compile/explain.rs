@@ -8,8 +8,8 @@ use cql_types::CqlType;
 
 use crate::error::PlanError;
 use crate::plan::{
-    Choice, ClusteringRestriction, ExplainPlan, PrefixPart, PreparedKind, ReadPlan, ResultColumn,
-    Target, TupleChoice, WritePlan,
+    ClusteringRestriction, ExplainPlan, PrefixPart, PreparedKind, ReadPlan, ResultColumn, Target,
+    TupleSet, ValueSet, WritePlan,
 };
 
 /// The column of an answer to EXPLAIN.
@@ -34,7 +34,7 @@ pub(crate) fn explain(
         )
     {
         return Err(PlanError::invalid(
-            "EXPLAIN ANALYZE runs only statements that read or write rows",
+            "EXPLAIN ANALYZE only supports statements that read or write rows",
         )
         .help("remove ANALYZE"));
     }
@@ -60,9 +60,9 @@ fn lines(kind: &PreparedKind) -> Vec<String> {
         }
         PreparedKind::Truncate(table) => vec![format!("drop all rows of {}", name(table))],
         PreparedKind::Schema(_) => vec!["schema change".to_owned()],
-        PreparedKind::Access => unreachable!("it was refused before it was planned"),
+        PreparedKind::Access => unreachable!("access statements are rejected before planning"),
         PreparedKind::Nothing => {
-            vec!["nothing: there is no such object".to_owned()]
+            vec!["no-op: the object does not exist".to_owned()]
         }
         PreparedKind::Use(keyspace) => vec![format!("use keyspace {keyspace}")],
         PreparedKind::Describe(_) => vec!["read the schema".to_owned()],
@@ -82,7 +82,7 @@ fn read(plan: &ReadPlan) -> Vec<String> {
     } else if restrictions.tokens.is_empty() {
         "partitions: all (full scan)".to_owned()
     } else {
-        "partitions: those in a range of tokens (scan)".to_owned()
+        "partitions: token range (scan)".to_owned()
     });
     if !table.clustering().is_empty() && !plan.distinct {
         lines.push(format!("rows: {}", rows(&restrictions.clustering, table)));
@@ -104,27 +104,27 @@ fn read(plan: &ReadPlan) -> Vec<String> {
         ));
         lines.extend(
             restrictions
-                .better_key(table)
+                .suggested_key(table)
                 .map(|key| format!("advice: a table with {key} needs no filter")),
         );
     }
     lines.push(format!("columns: {}", read_columns(plan)));
     if plan.distinct {
-        lines.push("one row a partition".to_owned());
+        lines.push("one row per partition".to_owned());
     }
     if plan.order == Order::Reverse {
-        lines.push("order: against the clustering order".to_owned());
+        lines.push("order: reverse clustering order".to_owned());
     }
     if plan.projection.grouping.is_some() {
-        lines.push("the rows of a group become one".to_owned());
+        lines.push("aggregate per group".to_owned());
     } else if plan.is_aggregate() {
-        lines.push("all rows become one".to_owned());
+        lines.push("aggregate over all rows".to_owned());
     }
     if plan.limit.is_some() {
         lines.push("stops at LIMIT".to_owned());
     }
     if plan.per_partition_limit.is_some() {
-        lines.push("goes to the next partition at PER PARTITION LIMIT".to_owned());
+        lines.push("skips to the next partition at PER PARTITION LIMIT".to_owned());
     }
     lines
 }
@@ -173,9 +173,9 @@ fn write(plan: &WritePlan) -> Vec<String> {
         .map(|column| &*column.name)
         .collect();
     lines.push(if lists.is_empty() {
-        "reads nothing before it writes".to_owned()
+        "no read-before-write".to_owned()
     } else {
-        format!("reads {} before it writes", lists.join(", "))
+        format!("read-before-write of {}", lists.join(", "))
     });
     lines
 }
@@ -184,7 +184,7 @@ fn name(table: &Table) -> String {
     format!("{}.{}", table.keyspace, table.name)
 }
 
-fn partitions<'c>(choices: impl Iterator<Item = &'c Choice>, table: &Table) -> String {
+fn partitions<'c>(choices: impl Iterator<Item = &'c ValueSet>, table: &Table) -> String {
     choices
         .zip(table.partition_key())
         .map(|(choice, column)| restricted(choice, column))
@@ -192,17 +192,17 @@ fn partitions<'c>(choices: impl Iterator<Item = &'c Choice>, table: &Table) -> S
         .join(" and ")
 }
 
-fn restricted(choice: &Choice, column: &Column) -> String {
+fn restricted(choice: &ValueSet, column: &Column) -> String {
     match choice {
-        Choice::One(_) => format!("{} = one value", column.name),
-        Choice::Many(terms) => format!("{} = one of {} values", column.name, terms.len()),
-        Choice::List(_) => format!("{} = one of a bound list", column.name),
+        ValueSet::One(_) => format!("{} = one value", column.name),
+        ValueSet::Many(terms) => format!("{} = one of {} values", column.name, terms.len()),
+        ValueSet::List(_) => format!("{} = one of a bound list", column.name),
     }
 }
 
 fn rows(clustering: &ClusteringRestriction, table: &Table) -> String {
     if clustering.is_empty() {
-        return "all of the partition".to_owned();
+        return "whole partition".to_owned();
     }
     let names = |from: usize, width: usize| -> String {
         let columns = table.clustering().iter().skip(from).take(width);
@@ -222,9 +222,9 @@ fn rows(clustering: &ClusteringRestriction, table: &Table) -> String {
             },
             PrefixPart::Tuple(width, choice) => {
                 let values = match choice {
-                    TupleChoice::One(_) => "one tuple".to_owned(),
-                    TupleChoice::Many(tuples) => format!("one of {} tuples", tuples.len()),
-                    TupleChoice::List(_) => "one of a bound list of tuples".to_owned(),
+                    TupleSet::One(_) => "one tuple".to_owned(),
+                    TupleSet::Many(tuples) => format!("one of {} tuples", tuples.len()),
+                    TupleSet::List(_) => "one of a bound list of tuples".to_owned(),
                 };
                 format!("{} = {values}", names(position, *width))
             }
@@ -233,17 +233,17 @@ fn rows(clustering: &ClusteringRestriction, table: &Table) -> String {
     }
     for range in &clustering.ranges {
         let side = if range.op.is_start() {
-            "from a bound on"
+            "with a lower bound"
         } else {
-            "up to a bound"
+            "with an upper bound"
         };
         parts.push(format!("{} {side}", names(position, range.width)));
     }
-    parts.extend(
-        clustering
-            .holes
-            .iter()
-            .map(|hole| format!("{} but for some values", names(position, hole.width()))),
-    );
+    parts.extend(clustering.exclusions.iter().map(|exclusion| {
+        format!(
+            "{} excluding some values",
+            names(position, exclusion.width())
+        )
+    }));
     parts.join(" and ")
 }

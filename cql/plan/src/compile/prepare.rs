@@ -6,10 +6,10 @@ use cql_schema::{Schema, Table};
 use cql_syntax::{Span, Statement, StatementKind};
 use cql_types::{CqlType, TableId, Uuid};
 
-use crate::compile::absent::drops_nothing;
+use crate::compile::drop_unsupported::drops_nothing;
 use crate::compile::resolve::Scope;
 use crate::compile::{ddl, describe, explain, modify, select};
-use crate::error::{About as _, PlanError, Topic};
+use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::Variables;
 use crate::plan::{Prepared, PreparedKind, ResultColumn};
 
@@ -54,9 +54,9 @@ pub fn prepare(
     let types = markers.chain(results.map(|column| &column.ty));
     if CqlType::have_more_parts(types, METADATA_PARTS_MAX) {
         return Err(PlanError::invalid(format!(
-            "the types of the result and of the markers have more than {METADATA_PARTS_MAX} parts in all"
+            "the types of the result columns and bind markers have more than {METADATA_PARTS_MAX} components in total"
         ))
-        .help("name fewer columns"));
+        .help("use fewer columns"));
     }
     Ok(Prepared {
         variables,
@@ -78,19 +78,20 @@ fn plan(
 ) -> Result<Planned, PlanError> {
     let kind = match statement {
         StatementKind::Insert(one) => PreparedKind::Write(Arc::new(
-            modify::insert(one, scope, variables).about(Topic::Write)?,
+            modify::insert(one, scope, variables).with_code(DiagnosticCode::Write)?,
         )),
         StatementKind::Update(one) => PreparedKind::Write(Arc::new(
-            modify::update(one, scope, variables).about(Topic::Write)?,
+            modify::update(one, scope, variables).with_code(DiagnosticCode::Write)?,
         )),
         StatementKind::Delete(one) => PreparedKind::Write(Arc::new(
-            modify::delete(one, scope, variables).about(Topic::Write)?,
+            modify::delete(one, scope, variables).with_code(DiagnosticCode::Write)?,
         )),
-        StatementKind::Batch(one) => {
-            PreparedKind::Batch(modify::batch(one, scope, variables).about(Topic::Batch)?)
-        }
+        StatementKind::Batch(one) => PreparedKind::Batch(
+            modify::batch(one, scope, variables).with_code(DiagnosticCode::Batch)?,
+        ),
         StatementKind::Select(one) => {
-            let (plan, result) = select::select(one, scope, variables).about(Topic::Selection)?;
+            let (plan, result) =
+                select::select(one, scope, variables).with_code(DiagnosticCode::Selection)?;
             return Ok((PreparedKind::Read(plan), Some(result)));
         }
         StatementKind::Use(name) => {
@@ -100,7 +101,7 @@ fn plan(
                     "Keyspace '{}' does not exist",
                     name.as_str()
                 ))
-                .about(Topic::Keyspace)
+                .with_code(DiagnosticCode::Keyspace)
                 .at(name.span)
                 .did_you_mean(name.as_str(), known));
             }
@@ -113,7 +114,7 @@ fn plan(
         }
         other if other.is_about_access() => PreparedKind::Access,
         other if drops_nothing(other, scope)? => PreparedKind::Nothing,
-        other => match ddl::plan(other, scope).about(Topic::Definition)? {
+        other => match ddl::plan(other, scope).with_code(DiagnosticCode::Ddl)? {
             Some(change) => PreparedKind::Schema(change),
             None => return Err(PlanError::unsupported(other.verb(), span)),
         },

@@ -6,11 +6,12 @@ use cql_syntax::{ArithmeticOp, Expr, ExprKind, Spanned};
 use cql_types::CqlType;
 
 use crate::error::PlanError;
-use crate::expr::compile::{Compiler, Names, Typed};
-use crate::expr::constant::{is_open, may_be};
+use crate::expr::compile::{Compiler, Names};
+use crate::expr::constant::{is_coercible, is_open};
 use crate::expr::functions::{operator, result_of};
 use crate::expr::markers::Receiver;
 use crate::expr::term::{Call, Term};
+use crate::expr::typed::Typed;
 
 impl<N: Names> Compiler<'_, N> {
     /// Compiles an operator with its operands. Constants and markers become what is `wanted`, if they can.
@@ -62,8 +63,8 @@ impl<N: Names> Compiler<'_, N> {
             ExprKind::Binary { .. } | ExprKind::Negate(_) => self.arithmetic(expr, wanted),
             _ if !is_open(expr) => self.typed_for(expr, name),
             _ => {
-                let Some(ty) = wanted.filter(|ty| may_be(expr, ty)).cloned() else {
-                    return self.usual(expr, name);
+                let Some(ty) = wanted.filter(|ty| is_coercible(expr, ty)).cloned() else {
+                    return self.typed_or_default(expr, name);
                 };
                 let term = self.receive(expr, Receiver { name, ty: &ty })?;
                 Ok(Typed { term, ty })
@@ -100,7 +101,7 @@ fn calculation<C>(
             && left.ty == right.ty
             && matches!(left.ty, CqlType::Date | CqlType::Timestamp);
         let error = if is_bare_date {
-            error.help("a date is written in quotes: '2024-12-31'")
+            error.help("dates must be quoted: '2024-12-31'")
         } else {
             error
         };

@@ -8,12 +8,14 @@ use std::sync::Arc;
 use cql_syntax::{Expr, ExprKind, QualifiedName, Span, TypeName};
 use cql_types::{CqlType, UdtType, parse_type};
 
-use crate::error::{About as _, PlanError, Topic};
-use crate::expr::choose;
-use crate::expr::constant::{constant, is_open, usual_type, without_parentheses};
+use crate::error::{DiagnosticCode, PlanError, WithCode as _};
+use crate::expr::constant::{constant, default_type, is_open, without_parentheses};
+use crate::expr::functions::{CAST, TO_JSON, can_cast};
 use crate::expr::label::label;
 use crate::expr::markers::{Receiver, Variables};
+use crate::expr::overload::{self, Argument};
 use crate::expr::term::{NoRow, Term, serialize};
+use crate::expr::typed::{Typed, assignable};
 
 /// The meaning of the names in an expression, which depends on its clause.
 pub(crate) trait Names: Sized {
@@ -33,7 +35,7 @@ pub(crate) trait Names: Sized {
         arguments: &[Expr],
         span: Span,
     ) -> Result<Typed<Self::Column>, PlanError> {
-        choose::named_call(compiler, name, arguments, span)
+        named_call(compiler, name, arguments, span)
     }
 
     /// The name that drivers see for an argument that is a marker.
@@ -46,13 +48,6 @@ pub(crate) trait Names: Sized {
     fn parentheses_make_user_types(&self) -> bool {
         true
     }
-}
-
-/// A term that has a type of its own.
-#[derive(Debug, Clone)]
-pub(crate) struct Typed<C> {
-    pub(crate) term: Term<C>,
-    pub(crate) ty: CqlType,
 }
 
 /// Compiles expressions; notes the types of their markers.
@@ -72,18 +67,19 @@ impl Names for NoRow {
             ExprKind::Cast { value, to } => {
                 let function = format!("cast_as_{to}");
                 let name = &Self::argument(&function, 0);
-                let from = compiler.usual(without_parentheses(value), name)?;
-                return choose::cast(compiler, value, from, to, expr.span);
+                let from = compiler.typed_or_default(without_parentheses(value), name)?;
+                return cast(compiler, value, from, to, expr.span);
             }
             ExprKind::Tuple(items) if items.len() == 1 => {
-                return compiler.usual(without_parentheses(expr), &Self::argument("", 0));
+                return compiler
+                    .typed_or_default(without_parentheses(expr), &Self::argument("", 0));
             }
             ExprKind::Column(name) => PlanError::invalid(format!(
                 "the column {} cannot be used as a value here",
                 name.as_str()
             ))
             .at(expr.span)
-            .help(format!("write '{}' if a text is meant", name.as_str())),
+            .help(format!("write '{}' if you meant a string", name.as_str())),
             _ => PlanError::invalid("this expression cannot be used as a value here").at(expr.span),
         })
     }
@@ -95,6 +91,75 @@ impl Names for NoRow {
     fn user_type(&self, _: &str) -> Option<Arc<UdtType>> {
         None
     }
+}
+
+/// Compiles the call of a native function.
+pub(crate) fn named_call<N: Names>(
+    compiler: &mut Compiler<'_, N>,
+    name: &QualifiedName,
+    arguments: &[Expr],
+    span: Span,
+) -> Result<Typed<N::Column>, PlanError> {
+    let text = name.name.as_str();
+    let overloads = overload::overloads(name, arguments.len(), span)?;
+    let given = (0..)
+        .zip(arguments)
+        .map(|(position, argument)| {
+            if is_open(argument) {
+                Ok(Argument::Open(argument))
+            } else {
+                compiler
+                    .typed_for(argument, &N::argument(text, position))
+                    .map(Argument::Typed)
+            }
+        })
+        .collect::<Result<Vec<_>, _>>()?;
+    let (function, types) = overload::resolve(text, &overloads, arguments, &given, span)?;
+    let mut terms = Vec::with_capacity(given.len());
+    for (position, (argument, ty)) in given.into_iter().zip(&types).enumerate() {
+        terms.push(match argument {
+            Argument::Typed(typed) => typed.term,
+            Argument::Open(expr) => {
+                let name = &N::argument(text, position);
+                compiler.receive(expr, Receiver { name, ty })?
+            }
+        });
+    }
+    // Its escapes double with each level.
+    if function.names == TO_JSON && terms.iter().any(|term| term.nesting(TO_JSON) >= 3) {
+        return Err(
+            PlanError::invalid("to_json may be nested at most 3 levels deep")
+                .at(span)
+                .with_code(DiagnosticCode::Limit),
+        );
+    }
+    let returns = overload::returned(&function.returns, &types);
+    let arguments = terms.into_iter().zip(types);
+    let arguments = arguments.map(|(term, ty)| Typed { term, ty }).collect();
+    Ok(overload::call(function, arguments, returns, span))
+}
+
+/// Compiles `CAST(value AS to)`; `from` is the compiled value.
+pub(crate) fn cast<N: Names>(
+    compiler: &Compiler<'_, N>,
+    value: &Expr,
+    from: Typed<N::Column>,
+    to: &TypeName,
+    span: Span,
+) -> Result<Typed<N::Column>, PlanError> {
+    let to = compiler.hint(to, span)?;
+    if from.ty == to {
+        return Ok(from);
+    }
+    if !can_cast(&from.ty, &to) {
+        return Err(PlanError::invalid(format!(
+            "{} of type {} cannot be cast to {to}",
+            label(value),
+            from.ty
+        ))
+        .at(span));
+    }
+    Ok(overload::call(&CAST, vec![from], to, span))
 }
 
 impl<N: Names> Compiler<'_, N> {
@@ -156,11 +221,11 @@ impl<N: Names> Compiler<'_, N> {
                 function,
                 arguments,
             } if let [argument] = arguments.as_slice()
-                && let Some((chosen, ty)) = choose::by_result(function, argument, to.ty) =>
+                && let Some((chosen, ty)) = overload::by_result(function, argument, to.ty) =>
             {
                 let name = &N::argument(function.name.as_str(), 0);
                 let term = self.receive(argument, Receiver { name, ty: &ty })?;
-                choose::call(chosen, vec![Typed { term, ty }], to.ty.clone(), expr.span).term
+                overload::call(chosen, vec![Typed { term, ty }], to.ty.clone(), expr.span).term
             }
             // Where the type is not known, the hint is no more than a comment.
             ExprKind::TypeHint { ty, value } if self.hint(ty, expr.span).is_err() => {
@@ -203,7 +268,7 @@ impl<N: Names> Compiler<'_, N> {
             ExprKind::Call {
                 function,
                 arguments,
-            } => N::call(self, function, arguments, expr.span).about(Topic::Function),
+            } => N::call(self, function, arguments, expr.span).with_code(DiagnosticCode::Function),
             ExprKind::TypeHint { ty, value } => {
                 let ty = self.hint(ty, expr.span)?;
                 let term = self.receive(value, Receiver { name, ty: &ty })?;
@@ -214,16 +279,20 @@ impl<N: Names> Compiler<'_, N> {
         }
     }
 
-    /// Compiles an expression for a function; one without a type has the usual one.
-    pub(crate) fn usual(&mut self, expr: &Expr, name: &str) -> Result<Typed<N::Column>, PlanError> {
+    /// Compiles an expression for a function; one without a type has the default one.
+    pub(crate) fn typed_or_default(
+        &mut self,
+        expr: &Expr,
+        name: &str,
+    ) -> Result<Typed<N::Column>, PlanError> {
         if !is_open(expr) {
             return self.typed_for(expr, name);
         }
-        let Some(ty) = usual_type(expr) else {
+        let Some(ty) = default_type(expr) else {
             return Err(
                 PlanError::invalid(format!("Ambiguous operation with {}", label(expr)))
                     .at(expr.span)
-                    .help("write its type before it, as (int) ?"),
+                    .help("add a type hint, such as (int) ?"),
             );
         };
         let term = self.receive(expr, Receiver { name, ty: &ty })?;
@@ -374,22 +443,6 @@ fn mismatch(what: &str, span: Span, to: Receiver<'_>) -> PlanError {
     PlanError::invalid(format!("Invalid {what} for {} of type {}", to.name, to.ty)).at(span)
 }
 
-/// Whether a value of one type may stand where the other is expected; its bytes stay as they are.
-pub(crate) fn assignable(from: &CqlType, to: &CqlType) -> bool {
-    use CqlType as Ty;
-    from == to
-        || matches!(
-            (from, to),
-            (Ty::TimeUuid, Ty::Uuid)
-                | (Ty::Ascii, Ty::Text)
-                | (_, Ty::Blob)
-                | (Ty::BigInt, Ty::Timestamp)
-                | (Ty::Timestamp, Ty::BigInt)
-                | (Ty::Int | Ty::BigInt | Ty::Timestamp, Ty::Varint)
-        )
-        || from.freeze() == to.freeze()
-}
-
 impl Term {
     /// Compiles `expr` for a receiver.
     pub(crate) fn compile(
@@ -400,7 +453,7 @@ impl Term {
         let names = &mut NoRow;
         Compiler { names, variables }
             .receive(expr, to)
-            .about(Topic::Value)
+            .with_code(DiagnosticCode::Value)
     }
 }
 

@@ -6,7 +6,7 @@ use cql_schema::{ColumnKind, Table};
 use cql_syntax::Marker;
 use cql_types::CqlType;
 
-use crate::error::{PlanError, Topic};
+use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::term::Term;
 
 /// The column, argument or clause that a term is for.
@@ -43,7 +43,7 @@ pub fn check_count(markers: &[Variable], values: usize) -> Result<(), PlanError>
         "Invalid amount of bind variables: expected {} but {values} were bound",
         markers.len()
     ))
-    .about(Topic::Markers))
+    .with_code(DiagnosticCode::Markers))
 }
 
 /// Collects the markers while a statement is compiled.
@@ -118,9 +118,7 @@ impl Variables {
             .slots
             .into_iter()
             .collect::<Option<Vec<_>>>()
-            .ok_or_else(|| {
-                PlanError::invalid("a bind marker stands where its type cannot be told")
-            })?;
+            .ok_or_else(|| PlanError::invalid("cannot infer the type of a bind marker"))?;
         let keys = self.keys.into_iter().collect::<Option<Vec<u16>>>();
         let keys = keys.filter(|_| !self.has_several_tables);
         Ok((variables, keys.unwrap_or_default()))

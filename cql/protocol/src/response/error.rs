@@ -4,7 +4,6 @@
 
 mod fields;
 
-use std::fmt;
 use std::net::IpAddr;
 
 use bytes::{BufMut, BytesMut};
@@ -21,7 +20,7 @@ pub use fields::{Failures, RateLimitedOperation, WriteType};
 macro_rules! errors {
     ($(
         #[doc = $doc:literal]
-        $name:ident = $code:literal $({ $( #[doc = $about:literal] $field:ident: $type:ty, )+ })?;
+        $name:ident = $code:literal $({ $( #[doc = $with_code:literal] $field:ident: $type:ty, )+ })?;
     )+) => {
         /// Code of an error.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -31,7 +30,7 @@ macro_rules! errors {
         /// An error code with the fields of its body.
         #[derive(Debug, Clone, PartialEq, Eq)]
         pub enum ErrorKind {
-            $( #[doc = $doc] $name $({ $( #[doc = $about] $field: $type, )+ })?, )+
+            $( #[doc = $doc] $name $({ $( #[doc = $with_code] $field: $type, )+ })?, )+
         }
 
         impl ErrorCode {
@@ -187,19 +186,20 @@ errors! {
 }
 
 /// An error as reported to the client.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{:?}: {message}", kind.code())]
 pub struct ErrorBody {
-    /// For a person: the mistake, and a cure if there is one.
+    /// For a person: the mistake, and a hint if there is one.
     pub message: String,
     /// For a program: the code and its fields.
     pub kind: ErrorKind,
     /// Where a server explains it, if not under its code. It is not sent by itself.
-    pub topic: Option<&'static str>,
+    pub diagnostic_code: Option<&'static str>,
 }
 
 impl ErrorKind {
     /// The same as clients of `version`, with or without the extension, understand it.
-    fn understood_by(&self, version: Version, rate_limit_error: bool) -> Self {
+    fn downgraded_for(&self, version: Version, rate_limit_error: bool) -> Self {
         match *self {
             Self::CasWriteUnknown {
                 consistency,
@@ -251,14 +251,14 @@ impl ErrorBody {
         Self {
             message: message.into(),
             kind,
-            topic: None,
+            diagnostic_code: None,
         }
     }
 
-    /// The same with a topic.
+    /// The same with a diagnostic code.
     #[must_use]
-    pub fn about(mut self, topic: &'static str) -> Self {
-        self.topic = Some(topic);
+    pub fn with_code(mut self, diagnostic_code: &'static str) -> Self {
+        self.diagnostic_code = Some(diagnostic_code);
         self
     }
 
@@ -282,7 +282,7 @@ impl ErrorBody {
         rate_limit_error: bool,
         node: IpAddr,
     ) {
-        let mut kind = self.kind.understood_by(version, rate_limit_error);
+        let mut kind = self.kind.downgraded_for(version, rate_limit_error);
         if let ErrorKind::ReadFailure { failures, .. } | ErrorKind::WriteFailure { failures, .. } =
             &mut kind
             && let [(replica, _)] = &mut failures.reasons[..]
@@ -310,7 +310,7 @@ impl ErrorBody {
         Ok(Self {
             message,
             kind: ErrorKind::read_fields(code, reader, version)?,
-            topic: None,
+            diagnostic_code: None,
         })
     }
 }
@@ -329,11 +329,3 @@ impl From<&ProtocolError> for ErrorBody {
         Self::new(kind, error.to_string())
     }
 }
-
-impl fmt::Display for ErrorBody {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{:?}: {}", self.kind.code(), self.message)
-    }
-}
-
-impl std::error::Error for ErrorBody {}

@@ -1,6 +1,6 @@
 //! Rows, written cell by cell into the output buffer.
 
-use bytes::{BufMut, BytesMut};
+use bytes::BufMut;
 
 use crate::response::encoder::{FrameTooLarge, FrameWriter};
 use crate::write;
@@ -35,7 +35,7 @@ impl<'a> RowsWriter<'a> {
     #[inline]
     pub fn cell(&mut self, value: &[u8]) {
         // As many short ones as a statement can name do no harm, and they are the usual ones.
-        if value.len() <= SHORT || self.frame.takes(4 + value.len()) {
+        if value.len() <= SHORT || self.frame.fits(4 + value.len()) {
             write::bytes(self.frame.body(), value);
         }
     }
@@ -52,21 +52,6 @@ impl<'a> RowsWriter<'a> {
         match value {
             Some(value) => self.cell(value),
             None => self.null(),
-        }
-    }
-
-    /// A cell that `value` writes, such as a collection put together from its elements.
-    pub fn cell_with(&mut self, value: impl FnOnce(&mut BytesMut)) {
-        let out = self.frame.body();
-        let at = out.len();
-        out.put_i32(0);
-        value(out);
-        let length = write::int(out.len() - (at + 4));
-        if let Some(slot) = out
-            .get_mut(at..)
-            .and_then(|cell| cell.first_chunk_mut::<4>())
-        {
-            *slot = length.to_be_bytes();
         }
     }
 

@@ -8,8 +8,10 @@ use super::tokens::{
     string_content, symbol,
 };
 use super::types::type_name;
-use crate::ast::{ArithmeticOp, CellFact, Expr, ExprKind, Literal, Marker, TypeName, TypeNameKind};
-use crate::error::Problem;
+use crate::ast::{
+    ArithmeticOp, CellMetadata, Expr, ExprKind, Literal, Marker, TypeName, TypeNameKind,
+};
+use crate::error::SyntaxErrorKind;
 use crate::keyword::Keyword;
 use crate::token::{Symbol, Token, TokenKind};
 use crate::{Span, Spanned};
@@ -84,7 +86,7 @@ fn chain<'a>(
         };
         let below = height.unwrap_or_else(|| expr.height()).max(right.height());
         if below >= HEIGHT_MAX {
-            return rest.fatal(Problem::TooDeep, token.span);
+            return rest.fatal(SyntaxErrorKind::TooDeep, token.span);
         }
         height = Some(below + 1);
         expr = Expr {
@@ -214,12 +216,14 @@ fn call(input: Tokens<'_>, names: Names) -> Parsed<'_, ExprKind> {
             Ok((rest, ExprKind::CountRows))
         }
         Some(Keyword::Writetime) if names == Names::Columns => {
-            cell_fact(arguments, CellFact::WriteTime)
+            cell_metadata(arguments, CellMetadata::WriteTime)
         }
         Some(Keyword::Maxwritetime) if names == Names::Columns => {
-            cell_fact(arguments, CellFact::MaxWriteTime)
+            cell_metadata(arguments, CellMetadata::MaxWriteTime)
         }
-        Some(Keyword::Ttl) if names == Names::Columns => cell_fact(arguments, CellFact::Ttl),
+        Some(Keyword::Ttl) if names == Names::Columns => {
+            cell_metadata(arguments, CellMetadata::Ttl)
+        }
         _ => plain_call(input, names),
     }
 }
@@ -232,13 +236,13 @@ fn counts_rows(input: Tokens<'_>) -> bool {
     all && input.is_symbol(2, Symbol::RightParen)
 }
 
-fn cell_fact(input: Tokens<'_>, fact: CellFact) -> Parsed<'_, ExprKind> {
+fn cell_metadata(input: Tokens<'_>, metadata: CellMetadata) -> Parsed<'_, ExprKind> {
     let (rest, of) = in_parens(|input: Tokens<'_>| {
         let (rest, kind) = column(input)?;
         suffixes(rest, expr(input, rest, kind))
     })(input)?;
     let of = Box::new(of);
-    Ok((rest, ExprKind::CellFact { fact, of }))
+    Ok((rest, ExprKind::CellMetadata { metadata, of }))
 }
 
 fn plain_call(input: Tokens<'_>, names: Names) -> Parsed<'_, ExprKind> {
@@ -316,7 +320,7 @@ fn parens(input: Tokens<'_>, names: Names) -> Parsed<'_, ExprKind> {
         TokenKind::Word(_) | TokenKind::QuotedName
     );
     if named
-        && let Some((rest, ty)) = input.try_out(|input| in_parens(type_name)(input))
+        && let Some((rest, ty)) = input.speculate(|input| in_parens(type_name)(input))
         && starts_hinted_value(rest, names, &ty)
     {
         let (rest, value) = factor(rest.deeper()?, names)?;
@@ -396,7 +400,7 @@ fn suffixes(input: Tokens<'_>, mut base: Expr) -> Parsed<'_, Expr> {
         };
     }
     if base.span != start && base.height() > HEIGHT_MAX {
-        return rest.fatal(Problem::TooDeep, base.span);
+        return rest.fatal(SyntaxErrorKind::TooDeep, base.span);
     }
     Ok((rest.back_to(input), base))
 }

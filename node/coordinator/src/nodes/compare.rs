@@ -69,7 +69,10 @@ impl Coordinator {
         let (mut command, mut reach) = (command.clone(), 1_u64);
         let mut stats = ReadStats::default();
         let narrowing = Narrowing::new(command.page.row_bytes.min(PART_BYTES_MAX));
-        let first = self.state().all_have(FEATURE).then(|| Arc::new(narrowing));
+        let first = self
+            .state()
+            .feature_enabled(FEATURE)
+            .then(|| Arc::new(narrowing));
         command.narrowing.clone_from(&first);
         loop {
             let round = self.compare(&mut read, &command, reach).await?;
@@ -84,7 +87,7 @@ impl Coordinator {
                 Round::Again => continue,
             };
             stats.add(result.stats);
-            match command.page.behind(&result) {
+            match command.page.remaining_after(&result) {
                 Some(left) if result.row_count() == 0 && result.more.is_some() => {
                     command.page = left;
                     command.resume = result.more;

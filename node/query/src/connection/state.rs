@@ -231,7 +231,7 @@ impl<S> Connection<'_, S> {
         self.service.counters.requests.add(1);
         let out = &mut self.outbound.bytes;
         let start = out.len();
-        Encoder::refuse(out, error);
+        Encoder::reject(out, error);
         self.count_response(self.outbound.bytes.get(start..));
         if !error.ends_connection {
             tracing::info!(%error, "rejected an invalid client frame");

@@ -9,7 +9,7 @@ use bytes::BytesMut;
 use cql_mutation::{Mutation, MutationsByPartition};
 use cql_plan::{BindContext, Writes};
 use cql_protocol::{
-    Batch, BatchKind, BatchStatement, ErrorBody, KeptStatements, StatementSource, WriteType,
+    Batch, BatchKind, BatchStatement, ErrorBody, OwnedBatchStatements, StatementSource, WriteType,
 };
 use cql_types::{Seconds, WriteTime};
 use tokio::task::yield_now;
@@ -83,8 +83,11 @@ impl BatchBinder {
     ) -> Result<Outcome, ErrorBody> {
         if batch.len() > STATEMENTS_PER_SLICE {
             let responder = self.writing.reply.responder;
-            let binder =
-                self.run_sliced(Rc::clone(schema_sync), caller.to_detached(), batch.keep());
+            let binder = self.run_sliced(
+                Rc::clone(schema_sync),
+                caller.to_detached(),
+                batch.owned_statements(),
+            );
             return Ok(Outcome::later(responder, binder));
         }
         self.writes.mutations.reserve(batch.len());
@@ -121,10 +124,10 @@ impl BatchBinder {
         MarkerValues::new(&one.values, &statement.markers)
             .and_then(|values| plan.bind(&values, &context.of_statement(index)?, writes))
             .map_err(|error| failure::plan(&error, &statement.text))?;
-        caller.conceal(&mut writes.drafts, &statement.text)?;
+        caller.conceal(&mut writes.read_before_writes, &statement.text)?;
         self.writing.reply.terms.timeout = writes.timeout.or(caller.timeout);
         self.writing.reply.is_limited = writes.is_limited;
-        let drafts = std::mem::take(&mut writes.drafts);
+        let drafts = std::mem::take(&mut writes.read_before_writes);
         self.drafts
             .extend(StatementDraft::all_of(&statement.text, drafts));
         Ok(())
@@ -135,7 +138,7 @@ impl BatchBinder {
         mut self,
         schema_sync: Rc<SchemaSync>,
         mut caller: Caller,
-        statements: KeptStatements,
+        statements: OwnedBatchStatements,
     ) -> Result<Response, ErrorBody> {
         let clients = Rc::clone(&self.writing.clients);
         let gathered = match self.gather(&clients, &caller, &statements).await {
@@ -159,7 +162,7 @@ impl BatchBinder {
         &mut self,
         clients: &Clients,
         caller: &Caller,
-        statements: &KeptStatements,
+        statements: &OwnedBatchStatements,
     ) -> Result<MutationsByPartition, ErrorBody> {
         let mut gathered = MutationsByPartition::default();
         let mut bytes = 0;

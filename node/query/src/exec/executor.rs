@@ -259,7 +259,7 @@ impl Executor {
                 )
             }
             Bound::Write(text, reply, writes) => {
-                let drafts = StatementDraft::all_of(&text, writes.drafts).collect();
+                let drafts = StatementDraft::all_of(&text, writes.read_before_writes).collect();
                 self.writing(state, reply)
                     .run(writes.mutations, drafts, out)
             }
@@ -306,7 +306,8 @@ impl Executor {
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         let (reply, writes) = execution.writes(statement)?;
-        let drafts = StatementDraft::all_of(&execution.statement.text, writes.drafts).collect();
+        let drafts =
+            StatementDraft::all_of(&execution.statement.text, writes.read_before_writes).collect();
         let writing = self.writing(state, reply);
         writing.run(writes.mutations, drafts, out)
     }

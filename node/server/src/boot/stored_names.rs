@@ -1,13 +1,17 @@
 //! Names that a released version stored under another reading of the same configuration.
 
-use node_cluster::{KeptNode, LocalImage};
+use node_cluster::{StoredIdentity, SystemTableCache};
 
 use super::error::{BootContext as _, BootError};
 use super::options::NodeOptions;
 
 /// The same options with those names, since keyspaces, drivers and other nodes go by them.
-pub(super) fn keep(mut options: NodeOptions, image: &LocalImage) -> Result<NodeOptions, BootError> {
-    let Some(kept) = KeptNode::read(image).doing("find out who this node is")? else {
+pub(super) fn keep(
+    mut options: NodeOptions,
+    system_cache: &SystemTableCache,
+) -> Result<NodeOptions, BootError> {
+    let Some(persisted) = StoredIdentity::read(system_cache).context("read the node's identity")?
+    else {
         return Ok(options);
     };
     let NodeOptions {
@@ -23,16 +27,18 @@ pub(super) fn keep(mut options: NodeOptions, image: &LocalImage) -> Result<NodeO
         (
             "cluster_name",
             &mut identity.cluster_name,
-            kept.cluster_name,
+            persisted.cluster_name,
         ),
-        ("dc", &mut identity.data_center, kept.data_center),
-        ("rack", &mut identity.rack, kept.rack),
+        ("dc", &mut identity.data_center, persisted.data_center),
+        ("rack", &mut identity.rack, persisted.rack),
     ] {
         if keeps(option, &stored) {
             *name = stored;
         }
     }
-    if let Some(bits) = kept.ignore_msb.and_then(|bits| u8::try_from(bits).ok())
+    if let Some(bits) = persisted
+        .ignore_msb
+        .and_then(|bits| u8::try_from(bits).ok())
         && keeps("murmur3_partitioner_ignore_msb_bits", &bits.to_string())
     {
         identity.ignore_msb = bits;

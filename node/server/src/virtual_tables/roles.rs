@@ -3,10 +3,10 @@
 use system_tables::system;
 use system_tables::system_auth::{role_permissions, roles};
 
-use super::view::{Added, NodeView, Rows};
+use super::view::{NodeView, Rows, RowsResult};
 
-pub(super) fn add_roles(view: &NodeView, rows: &mut Rows<'_>) -> Added {
-    for (key, row) in system::roles::scan(&*view.state.image)? {
+pub(super) fn add_roles(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
+    for (key, row) in system::roles::scan(&*view.state.system_cache)? {
         let row = roles::Row {
             can_login: row.can_login,
             is_superuser: row.is_superuser,
@@ -22,8 +22,8 @@ pub(super) fn add_roles(view: &NodeView, rows: &mut Rows<'_>) -> Added {
     Ok(())
 }
 
-pub(super) fn add_permissions(view: &NodeView, rows: &mut Rows<'_>) -> Added {
-    for partition in system::role_permissions::scan(&*view.state.image)? {
+pub(super) fn add_permissions(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
+    for partition in system::role_permissions::scan(&*view.state.system_cache)? {
         let key = role_permissions::Key {
             role: partition.key.role,
         };

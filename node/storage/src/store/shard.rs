@@ -240,7 +240,7 @@ impl Shard {
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
     ) -> Result<(ReplicaRows, LogPosition), StorageError> {
-        let reconciler = Reconciler::keeping(command, table);
+        let reconciler = Reconciler::retaining(command, table);
         let scan = self.scan(table, command, owned_ranges, 0, reconciler);
         let (scan, depends_on) = scan.await?;
         Ok((scan.finish_rows(), depends_on))

@@ -113,7 +113,7 @@ impl PartitionGc {
         let mut stays = |deletion: &Deletion| {
             // One that came after the walk had begun may cover rows where the walk had been.
             let is_proven = !self.cursor.disturbed && deletion.timestamp <= self.cursor.newest;
-            let goes = is_proven && policy.may_forget_deletion(deletion);
+            let goes = is_proven && policy.can_purge_deletion(deletion);
             if goes {
                 sink.stats.tombstones_purged += 1;
                 sink.purged(due.space, deletion.timestamp);

@@ -1,0 +1,147 @@
+//! The state of a reconciler within its current partition.
+
+use std::borrow::Cow;
+
+use cql_types::{PartitionKey, Token};
+
+use super::result::ITEM_PARTITION;
+use super::{Order, Position, ReadCommand};
+use crate::clustering::{ClusteringKey, Slice, Slices};
+use crate::codec::put_bytes;
+use crate::header::RangeChunks;
+use crate::range::RangeTombstoneRuns;
+use crate::row::{Deletion, RowRef};
+
+/// The partition being read.
+#[derive(Debug)]
+pub(super) struct PartitionState<'c> {
+    pub(super) key: Cow<'c, PartitionKey>,
+    pub(super) token: Token,
+    pub(super) slices: Cow<'c, [Slice]>,
+    pub(super) deletion: Option<Deletion>,
+    pub(super) tombstones: RangeTombstoneRuns,
+    pub(super) stored_ranges: RangeChunks,
+    /// The deletion of a range at the row that the sources stand on, of ranges that only they know.
+    pub(super) stored_deletion: Option<Deletion>,
+    /// The deletion of a range at the last row that was looked at.
+    pub(super) range_deletion: Option<Deletion>,
+    /// The static row with the columns that are read; empty if there is none.
+    pub(super) static_row: Vec<u8>,
+    pub(super) rows_left: u64,
+    /// Whether the partition item is in the buffer.
+    pub(super) announced: bool,
+    /// Whether a row exists in it, shown or filtered out.
+    pub(super) has_rows: bool,
+    /// Whether this answer has looked at a row of it.
+    pub(super) has_scanned: bool,
+    /// The last row that was looked at, by this answer or the one before.
+    pub(super) last: ClusteringKey,
+    pub(super) is_done: bool,
+}
+
+impl PartitionState<'_> {
+    /// The deletion of a range at the row that the sources stand on.
+    #[inline]
+    pub(super) fn range_deletion_at(&self, key: &[u8]) -> Option<Deletion> {
+        if self.tombstones.is_empty() {
+            self.stored_deletion
+        } else {
+            self.stored_deletion.max(self.tombstones.covering(key))
+        }
+    }
+
+    /// Puts the partition item before its first row.
+    pub(super) fn announce(&mut self, out: &mut Vec<u8>) {
+        if !self.announced {
+            self.announced = true;
+            out.push(ITEM_PARTITION);
+            out.extend_from_slice(&self.token.0.to_le_bytes());
+            put_bytes(out, self.key.as_bytes());
+            put_bytes(out, &self.static_row);
+        }
+    }
+
+    pub(super) fn visible_static_row(&self) -> Option<RowRef<'_>> {
+        (!self.static_row.is_empty()).then(|| RowRef::trusted(&self.static_row))
+    }
+
+    /// Where a row lies relative to the slices.
+    pub(super) fn locate(&self, key: &[u8], order: Order) -> SlicePosition {
+        match order {
+            Order::Forward => {
+                let at = self
+                    .slices
+                    .partition_point(|slice| slice.end.as_bytes() <= key);
+                match self.slices.get(at) {
+                    None => SlicePosition::Behind,
+                    Some(slice) if slice.start.as_bytes() <= key => SlicePosition::Inside,
+                    Some(slice) => SlicePosition::Before(slice.start.clone()),
+                }
+            }
+            Order::Reverse => {
+                let at = self
+                    .slices
+                    .partition_point(|slice| slice.start.as_bytes() <= key);
+                match at.checked_sub(1).and_then(|at| self.slices.get(at)) {
+                    None => SlicePosition::Behind,
+                    Some(slice) if key < slice.end.as_bytes() => SlicePosition::Inside,
+                    Some(slice) => SlicePosition::Before(slice.end.clone()),
+                }
+            }
+        }
+    }
+}
+
+/// Where the next row lies relative to the slices of the read.
+pub(super) enum SlicePosition {
+    Inside,
+    /// Before the next slice, which begins here in reading order.
+    Before(ClusteringKey),
+    /// Behind the last slice.
+    Behind,
+}
+
+/// What is left of `slices` up to and including `last` in reading order; all of them without a last position.
+pub(super) fn slices_up_to(
+    slices: &[Slice],
+    order: Order,
+    last: Option<&ClusteringKey>,
+) -> Vec<Slice> {
+    let Some(last) = last else {
+        return slices.to_vec();
+    };
+    let row = Slice::row(last);
+    let up_to = slices.iter().cloned().map(|mut slice| {
+        match order {
+            Order::Forward if slice.end > row.end => slice.end.clone_from(&row.end),
+            Order::Reverse if slice.start < row.start => slice.start.clone_from(&row.start),
+            Order::Forward | Order::Reverse => {}
+        }
+        slice
+    });
+    up_to.filter(|slice| slice.start < slice.end).collect()
+}
+
+/// The slices of the command without what was read before `position`.
+pub(super) fn slices_after<'c>(
+    command: &'c ReadCommand,
+    position: Option<&Position>,
+) -> Cow<'c, [Slice]> {
+    let slices = command.slices.as_slice();
+    let Some(position) = position else {
+        return Cow::Borrowed(slices);
+    };
+    let Some(last) = &position.clustering else {
+        return Cow::Borrowed(&[]);
+    };
+    let row = Slice::row(last);
+    let behind = slices.iter().cloned().map(|mut slice| {
+        match command.order {
+            Order::Forward if slice.start < row.end => slice.start.clone_from(&row.end),
+            Order::Reverse if slice.end > row.start => slice.end.clone_from(&row.start),
+            Order::Forward | Order::Reverse => {}
+        }
+        slice
+    });
+    Cow::Owned(Slices::new(behind).as_slice().to_vec())
+}

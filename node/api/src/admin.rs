@@ -1,0 +1,426 @@
+//! The node's interface for REST and metrics. The server implements it; tests have a fake.
+//!
+//! Simple reads return immediately, from what the node publishes anyway.
+//! Those that need the shards return a future, which may be dropped when its request times out.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::net::IpAddr;
+use std::str::FromStr;
+use std::time::Duration;
+
+use cql_types::{HostId, ShardId, Token, WriteTime};
+use futures_util::future::BoxFuture;
+use node_env::{Published, Sampling};
+use serde::Serialize;
+
+use crate::status::{Mode, NodeStatus};
+
+/// The administration interface of a node.
+pub trait AdminApi: Send + Sync + 'static {
+    /// The node's current mode.
+    fn mode(&self) -> Mode;
+
+    /// Time since the process started.
+    fn uptime(&self) -> Duration;
+
+    /// Whether it listens for drivers.
+    fn native_transport(&self) -> bool;
+
+    /// Bytes of the engine's files.
+    fn disk_bytes(&self) -> u64;
+
+    /// Who this node is.
+    ///
+    /// # Errors
+    /// [`AdminError::Starting`] until there is a cluster.
+    fn identity(&self) -> Result<Identity, AdminError>;
+
+    /// All nodes that it knows, itself first.
+    ///
+    /// # Errors
+    /// [`AdminError::Starting`] until there is a cluster.
+    fn endpoints(&self) -> Result<Vec<Endpoint>, AdminError>;
+
+    /// Keyspaces by name, the node's own included.
+    ///
+    /// # Errors
+    /// [`AdminError::Starting`] until there is a cluster.
+    fn keyspaces(&self) -> Result<Vec<Keyspace>, AdminError>;
+
+    /// The tablets of a table, ascending.
+    ///
+    /// # Errors
+    /// An unknown table, or one that each node has for itself.
+    fn tablets(&self, keyspace: &str, table: &str) -> Result<Vec<Tablet>, AdminError>;
+
+    /// The token of a partition key, given as text with colons between its columns.
+    ///
+    /// # Errors
+    /// An unknown table, or a text that is no key of it.
+    fn token(&self, keyspace: &str, table: &str, key: &str) -> Result<Token, AdminError>;
+
+    /// The options that it runs with, by name.
+    fn options(&self) -> Vec<OptionRow>;
+
+    /// Changes an option until the options are read again.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`]: there is no such option, it counts only at a start, or it cannot have that value.
+    fn set_option(&self, name: &str, value: &str) -> Result<(), AdminError>;
+
+    /// Which requests it traces by itself; what is published there counts at once.
+    fn sampling(&self) -> &Published<Sampling>;
+
+    /// The wall clock is right, though it has jumped; done when that lasts over a restart.
+    fn confirm_clock(&self) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// Closes all connections with the node at that address. They are opened again when they are needed.
+    fn disconnect(&self, address: IpAddr);
+
+    /// Asks every subsystem how it is doing.
+    fn status(&self) -> BoxFuture<'static, NodeStatus>;
+
+    /// Brings everything that the memtables hold of the target at this moment into the engine.
+    ///
+    /// The work goes on if the future is dropped.
+    ///
+    /// # Errors
+    /// An unknown table, a node that starts, or a flush that failed.
+    fn flush(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// Flushes the target, then merges its data until every key is stored once.
+    ///
+    /// The work goes on if the future is dropped.
+    ///
+    /// # Errors
+    /// An unknown table, a node that starts, or a compaction that failed.
+    fn compact(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// Gives a tablet to another shard, and waits until that serves it.
+    ///
+    /// A committed move completes if the future is dropped.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`]: the tablet is not where it is said to be, or cannot go where it should.
+    /// [`AdminError::Timeout`]: it is committed and in progress.
+    fn move_tablet(&self, wanted: TabletMove) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// The node that leads the Raft log; nil while there is none.
+    fn leader(&self) -> HostId;
+
+    /// Runs an operation on the Raft log, and waits up to `timeout` for it.
+    ///
+    /// # Errors
+    /// It was not done in time, or the node stops.
+    fn raft_admin(
+        &self,
+        task: RaftAdminOp,
+        timeout: Duration,
+    ) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// A time behind the hints of all writes that this node has answered so far.
+    fn hint_time(&self) -> BoxFuture<'static, WriteTime>;
+
+    /// Waits until no hint up to that time is left for these nodes, or for any if none is named.
+    fn hints_delivered(&self, until: WriteTime, targets: Vec<HostId>) -> BoxFuture<'static, ()>;
+}
+
+/// An operator's request to the Raft log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RaftAdminOp {
+    /// Waits until this node has applied all committed entries.
+    ReadBarrier,
+    /// Transfers leadership, if this node is the leader.
+    StepDown,
+    /// Compacts the log up to the applied index.
+    Snapshot,
+}
+
+/// A tablet that is to go to another shard.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct TabletMove {
+    /// The keyspace of its table.
+    pub keyspace: String,
+    /// The name of the tablet's table.
+    pub table: String,
+    /// A token that it owns.
+    pub token: Token,
+    /// Node and shard that have it.
+    pub from: (HostId, ShardId),
+    /// Node and shard that get it.
+    pub to: (HostId, ShardId),
+}
+
+/// The description in `system.group0_history`.
+impl fmt::Display for TabletMove {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self {
+            keyspace,
+            table,
+            token: Token(token),
+            from: (from_host, from),
+            to: (to_host, to),
+        } = self;
+        write!(
+            f,
+            "move the tablet of {keyspace}.{table} with token {token} \
+             from shard {from} of node {from_host} to shard {to} of node {to_host}"
+        )
+    }
+}
+
+/// The target of a flush or compaction. The names exist, or existed a moment ago.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Target {
+    /// Everything on the node.
+    Node,
+    /// All tables of a keyspace.
+    Keyspace(String),
+    /// Some tables of a keyspace; never none.
+    Tables {
+        /// The keyspace that they belong to.
+        keyspace: String,
+        /// The names of the tables.
+        tables: Vec<String>,
+    },
+}
+
+impl fmt::Display for Target {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Node => f.write_str("the node"),
+            Self::Keyspace(keyspace) => write!(f, "keyspace {keyspace}"),
+            Self::Tables { keyspace, tables } => write!(f, "{keyspace}.({})", tables.join(", ")),
+        }
+    }
+}
+
+/// Name and place of a node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Identity {
+    /// Its id, a UUID.
+    pub host_id: String,
+    /// The cluster's name.
+    pub cluster_name: String,
+    /// The version that drivers are told to be compatible with, as in `system.local`.
+    pub release_version: String,
+    /// The version of this program.
+    pub program_version: String,
+    /// The version of the schema, a UUID.
+    pub schema_version: String,
+    /// The partitioner's class name, as drivers know it.
+    pub partitioner: String,
+    /// The snitch's class name.
+    pub snitch: String,
+    /// The address that other nodes know.
+    pub address: IpAddr,
+    /// Where drivers connect.
+    pub native: (IpAddr, u16),
+    /// Where Prometheus reads metrics; `None` if they are switched off.
+    pub metrics: Option<(IpAddr, u16)>,
+    /// Its tokens, as in `system.local`.
+    pub tokens: Vec<i64>,
+}
+
+/// A node of the cluster, as this one sees it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Endpoint {
+    /// The address that nodes know.
+    pub address: IpAddr,
+    /// Its id, a UUID.
+    pub host_id: String,
+    /// Its data center.
+    pub data_center: String,
+    /// The rack that the node is in.
+    pub rack: String,
+    /// Whether it answers.
+    pub liveness: Liveness,
+    /// Whether it has yet to take part.
+    pub is_joining: bool,
+    /// The address that drivers know.
+    pub rpc_address: IpAddr,
+    /// Bytes of its engine's files; `None` while it is not heard.
+    pub disk_bytes: Option<u64>,
+    /// The version of its schema, a UUID; `None` while it is not heard.
+    pub schema_version: Option<String>,
+}
+
+/// A tablet; it owns the tokens behind those of the one before.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Tablet {
+    /// The last token that it owns.
+    pub last_token: Token,
+    /// The nodes that keep it.
+    pub hosts: Vec<HostId>,
+}
+
+/// Whether a node answers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Liveness {
+    /// It does.
+    Up,
+    /// It does not.
+    Down,
+}
+
+/// A keyspace and its tables.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Keyspace {
+    /// Without quotes.
+    pub name: String,
+    /// The user, the system, or nobody for virtual ones.
+    pub owner: KeyspaceOwner,
+    /// Where its data is.
+    pub placement: Placement,
+    /// Its tables by name.
+    pub tables: Vec<String>,
+}
+
+/// The owner of a keyspace.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum KeyspaceOwner {
+    /// The database's.
+    System,
+    /// A user's.
+    User,
+}
+
+/// Where the data of a keyspace is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Placement {
+    /// Each node has its own.
+    Local,
+    /// All nodes have the same.
+    Everywhere,
+    /// In tablets, each on some nodes.
+    Tablets,
+}
+
+/// An option as the node runs with it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct OptionRow {
+    /// Its name, as in the options file.
+    pub name: String,
+    /// The value, as it would be written; empty if it follows from other options.
+    pub value: String,
+    /// Number, text, or true and false.
+    pub kind: OptionKind,
+    /// Where it came from: `default`, `config` for the options file, `env`, `cli`, `api` or `cql`.
+    pub source: String,
+    /// Its documentation, one or more sentences.
+    pub doc: String,
+}
+
+/// The type of an option's value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OptionKind {
+    /// A whole number.
+    Number,
+    /// `true` or `false`.
+    Flag,
+    /// Anything else.
+    Text,
+}
+
+/// Why the node did not do what an operator asked.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum AdminError {
+    /// It boots and does not know yet.
+    #[error("the node is starting; try again in a moment")]
+    Starting,
+    /// It is shutting down.
+    #[error("the node is shutting down")]
+    Stopping,
+    /// The keyspace was dropped meanwhile, or never was.
+    #[error("keyspace `{0}` does not exist")]
+    UnknownKeyspace(String),
+    /// The table was dropped meanwhile, or never was.
+    #[error("table `{table}` does not exist in keyspace `{keyspace}`")]
+    UnknownTable {
+        /// The keyspace asked for.
+        keyspace: String,
+        /// The table asked for, which it does not have.
+        table: String,
+    },
+    /// It cannot be done.
+    #[error("{why}")]
+    Rejected {
+        /// Why, and what to do.
+        why: String,
+    },
+    /// It is not done yet, and may still happen.
+    #[error("{why}")]
+    Timeout {
+        /// What is missing.
+        why: String,
+    },
+    /// It was tried and failed.
+    #[error("{why}")]
+    Failed {
+        /// The failure and its remedy.
+        why: String,
+    },
+}
+
+/// The levels of the node's loggers, changed while it runs.
+pub trait LogLevels: Send + Sync + 'static {
+    /// Every logger and its level.
+    fn levels(&self) -> BTreeMap<String, LogLevel>;
+
+    /// Changes some loggers at once.
+    ///
+    /// # Errors
+    /// [`UnknownLogger`]; nothing is changed then.
+    fn set(&self, which: Loggers<'_>, level: LogLevel) -> Result<(), UnknownLogger>;
+}
+
+/// Which loggers to change.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Loggers<'a> {
+    /// All of them, and the level of those that come later.
+    All,
+    /// One.
+    One(&'a str),
+}
+
+/// There is no logger of that name.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("unknown logger `{name}`")]
+pub struct UnknownLogger {
+    /// The name that nobody knows.
+    pub name: String,
+}
+
+/// How much is logged.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "lowercase")]
+pub enum LogLevel {
+    /// Something failed, and somebody should look at it.
+    Error,
+    /// And what may fail soon.
+    Warn,
+    /// And what an operator wants to know.
+    Info,
+    /// And what someone who looks for a mistake wants to know.
+    Debug,
+    /// And every step.
+    Trace,
+}
+
+impl FromStr for LogLevel {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        match text {
+            "error" => Ok(Self::Error),
+            "warn" => Ok(Self::Warn),
+            "info" => Ok(Self::Info),
+            "debug" => Ok(Self::Debug),
+            "trace" => Ok(Self::Trace),
+            other => Err(format!(
+                "invalid log level `{other}`; expected error, warn, info, debug or trace"
+            )),
+        }
+    }
+}

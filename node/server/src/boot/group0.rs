@@ -1,0 +1,125 @@
+//! Starts group 0, which publishes the first state of the cluster.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_protocol::Event;
+use node_cluster::{ClusterState, LocalNode};
+use node_env::{Env, InjectionPoint, Published};
+use node_group0::{
+    Group0Deps, Group0Handle, Group0Options, Group0Task, PeerTransport, SchemaListener, Versions,
+};
+use node_local::SpaceAllocator;
+use node_query::Events;
+use tokio::sync::mpsc;
+
+use super::error::{BootContext, BootError};
+use super::identity::VERSIONS;
+use super::open::Opened;
+
+/// How long a node that comes back waits for the others to tell it what it has missed.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The Raft log, and the state that it publishes.
+pub(super) struct StartedGroup0 {
+    pub(super) running: Group0Task,
+    pub(super) handle: Group0Handle,
+    pub(super) published: Arc<Published<ClusterState>>,
+}
+
+pub(super) async fn start(
+    env: &Env,
+    opened: Opened,
+    published: Arc<Published<ClusterState>>,
+    transport: PeerTransport,
+    versions: &Versions,
+    options: Group0Options,
+    shards: Vec<mpsc::Sender<Events>>,
+) -> Result<StartedGroup0, BootError> {
+    let parts = Group0Deps {
+        store: opened.store,
+        system_cache: opened.system_cache,
+        spaces: SpaceAllocator::new(opened.storage),
+        env: env.clone(),
+        local: Arc::clone(&published.load().local),
+        published: Arc::clone(&published),
+        listener: notify_shards(shards),
+        transport,
+    };
+    let (mut running, handle) = node_group0::start(parts, versions, options)
+        .await
+        .context("start group 0")?;
+    // A new one, and one that died while it joined or was given the group 0 tables.
+    if !running.has_joined() {
+        tracing::info!("joining the cluster");
+        running.join().await.context("join the cluster")?;
+    } else {
+        // A table that was dropped meanwhile would take writes, and forget them.
+        running.catch_up(CATCH_UP_TIMEOUT).await;
+    }
+    check_not_ended(env)?;
+    Ok(StartedGroup0 {
+        running,
+        handle,
+        published,
+    })
+}
+
+/// Ends the start of a simulated node where a real process has exited.
+pub(super) fn check_not_ended(env: &Env) -> Result<(), BootError> {
+    let reason = env.fail_stop.reason();
+    reason.map_or(Ok(()), Err).context("join the cluster")
+}
+
+/// What this node says that it can do.
+pub(super) fn versions(env: &Env) -> Versions {
+    const SUPPRESS: InjectionPoint = InjectionPoint::new(
+        "suppress_features",
+        "at startup; the node acts as an older version without the features in `value`, separated by `;`",
+    );
+    env.injections.register(&[SUPPRESS]);
+    let Some(activation) = env.injections.enter(SUPPRESS) else {
+        return VERSIONS;
+    };
+    let mut features = VERSIONS.features.to_vec();
+    features.retain(|feature| {
+        !activation
+            .get("value")
+            .is_some_and(|names| names.split(';').any(|name| name == *feature))
+    });
+    // Once in the life of a process.
+    Versions {
+        features: features.leak(),
+        ..VERSIONS
+    }
+}
+
+/// A state that nobody sees: group 0 publishes the first real one.
+pub(super) fn empty_state(local: &Arc<LocalNode>) -> ClusterState {
+    ClusterState {
+        access: Default::default(),
+        version: 0,
+        schema: cql_schema::Schema::empty(cql_types::Uuid::nil()),
+        local: Arc::clone(local),
+        topology: Arc::default(),
+        tablets: Default::default(),
+        spaces: Default::default(),
+        system_cache: Arc::default(),
+    }
+}
+
+/// Tells the clients of all shards of schema changes.
+fn notify_shards(shards: Vec<mpsc::Sender<Events>>) -> SchemaListener {
+    Box::new(move |changes| {
+        let events = changes.iter().map(node_query::schema_event);
+        let events: Events = events.map(Event::Schema).collect();
+        for (number, shard) in shards.iter().enumerate() {
+            if shard.try_send(Arc::clone(&events)).is_err() {
+                tracing::warn!(
+                    shard = number,
+                    "shard event queue is full; its clients will notice the schema change late"
+                );
+            }
+        }
+    })
+}
