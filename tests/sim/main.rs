@@ -36,9 +36,9 @@ mod content;
 mod damage;
 mod foreign;
 mod hostile;
+mod log_corruption;
 mod machine;
 mod model;
-mod moves;
 mod pages;
 mod reads;
 mod rules;
@@ -50,6 +50,7 @@ mod syncs;
 mod template;
 mod turns;
 mod verify;
+mod workload;
 mod world;
 mod writes;
 

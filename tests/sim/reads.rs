@@ -61,10 +61,6 @@ impl Actor {
         compared.map_err(|why| Stop::Failed(format!("{text}\n{why}")))
     }
 
-    pub(crate) fn reading(&self, table: usize) -> Option<Table> {
-        self.world.borrow().tables[table].usable().cloned()
-    }
-
     /// Reads a whole table, in pages or at once, and compares every partition; how many rows there were.
     pub(crate) async fn scan(&mut self, table: usize, page: Option<i32>) -> Result<u64> {
         let users = Rc::clone(&self.world.borrow().tables[table].users);

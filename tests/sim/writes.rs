@@ -8,14 +8,11 @@ use cql_protocol::ErrorCode;
 use messina_tests::client::one;
 use node_env::Rng;
 
-use crate::actor::{Actor, Result, Stop};
+use crate::actor::{Actor, ROWS, Result, Stop};
 use crate::content::Effect;
 use crate::model::{GRACE_S, Outgoing, Table, Writer};
 use crate::statements::Statement;
 use crate::world::{KEYSPACE, PARTITIONS, TABLES, WITNESS, World};
-
-/// Clustering keys that are written.
-pub(crate) const ROWS: u64 = 8;
 
 /// Ranges that are deleted with one batch, and how many such batches come together.
 const RANGES_AT_ONCE: i32 = 300;
@@ -288,13 +285,5 @@ impl Actor {
             .collect();
         node_env::rng::shuffle(&mut self.rng, &mut pks);
         pks
-    }
-
-    pub(crate) fn row(&mut self, table: &Table) -> i32 {
-        if table.shape.has_rows {
-            i32::try_from(self.rng.below(ROWS)).unwrap()
-        } else {
-            0
-        }
     }
 }
