@@ -69,12 +69,12 @@ async fn until_all_are_up(nodes: &[Node]) {
 }
 
 async fn keys(node: &Node, level: Consistency) -> BTreeSet<i32> {
-    let answer = node
+    let response = node
         .connect()
         .await
         .query_with("SELECT p FROM k.t", &OutgoingParameters::new(level))
         .await;
-    let cells = answer.unwrap().cells().into_iter().flatten().flatten();
+    let cells = response.unwrap().cells().into_iter().flatten().flatten();
     cells
         .map(|cell| i32::from_be_bytes(cell.try_into().unwrap()))
         .collect()
@@ -112,7 +112,7 @@ async fn kill_each_under_load(shards: &[u32], options: &[&str]) {
             some_writes().await;
             nodes[victim].kill();
             some_writes().await;
-            // Or the last heartbeat of its former life would pass for a sign that it is back.
+            // Or the last heartbeat of its former run would pass for a sign that it is back.
             for (_, other) in nodes
                 .iter()
                 .enumerate()
@@ -179,7 +179,7 @@ async fn no_write_fails_or_is_lost_while_each_node_is_killed_in_turn() {
 }
 
 #[tokio::test]
-async fn a_node_that_was_down_gets_its_hints_and_the_definitions_of_all_others() {
+async fn a_node_that_was_down_gets_its_hints_and_the_schema_of_all_others() {
     let mut nodes = cluster(&[1, 2, 1], &[]).await;
     // The founder leads.
     assert!(nodes[0].terminate().await.success());
@@ -276,7 +276,10 @@ async fn a_driver_learns_where_tablets_are() {
             .sum::<usize>();
     }
     let ring = "SELECT endpoint FROM system.token_ring WHERE keyspace_name IN ('k', 'single')";
-    assert_eq!(ask(&nodes[0], Consistency::One, ring).await, Ok(counted));
+    assert_eq!(
+        request(&nodes[0], Consistency::One, ring).await,
+        Ok(counted)
+    );
     let session = SessionBuilder::new()
         .known_node_addr(nodes[0].address())
         .build()
@@ -293,8 +296,8 @@ async fn a_driver_learns_where_tablets_are() {
         let learning = async {
             let mut streak = Vec::new();
             while streak.len() < 15 {
-                let answer = session.execute_unpaged(&select, (key,)).await.unwrap();
-                let asked = answer.request_coordinator();
+                let response = session.execute_unpaged(&select, (key,)).await.unwrap();
+                let asked = response.request_coordinator();
                 streak.retain(|shard| *shard == asked.shard());
                 streak.push(asked.shard());
                 if replicas != format!("[\"{}\"]", asked.node().address.ip()) {
@@ -316,13 +319,13 @@ async fn inject(node: &Node, point: &str) {
     );
 }
 
-async fn ask(node: &Node, level: Consistency, statement: &str) -> Result<usize, String> {
-    let answer = node
+async fn request(node: &Node, level: Consistency, statement: &str) -> Result<usize, String> {
+    let response = node
         .connect()
         .await
         .query_with(statement, &OutgoingParameters::new(level))
         .await;
-    answer
+    response
         .map(|rows| rows.cells().len())
         .map_err(|error| error.to_string())
 }
@@ -330,7 +333,7 @@ async fn ask(node: &Node, level: Consistency, statement: &str) -> Result<usize, 
 async fn until_rows(node: &Node, select: &str, rows: usize) {
     let mut looks = tokio::time::interval(Duration::from_millis(50));
     let looking = async {
-        while ask(node, Consistency::One, select).await != Ok(rows) {
+        while request(node, Consistency::One, select).await != Ok(rows) {
             looks.tick().await;
         }
     };
@@ -419,10 +422,10 @@ async fn a_change_outlives_its_leader_and_a_lost_quorum_is_named() {
     }
 
     nodes[0].start_again(1).await;
-    ask(&nodes[0], Consistency::One, create).await.unwrap();
+    request(&nodes[0], Consistency::One, create).await.unwrap();
     until_log_says(&nodes[1], "The Raft log has a quorum again").await;
     assert_eq!(
-        ask(&nodes[0], Consistency::Quorum, "SELECT p FROM k.one").await,
+        request(&nodes[0], Consistency::Quorum, "SELECT p FROM k.one").await,
         Ok(1)
     );
 }
@@ -433,7 +436,7 @@ async fn the_batch_of_a_killed_coordinator_is_replayed() {
     inject(&nodes[0], "batch_logged").await;
     let batch =
         "BEGIN BATCH INSERT INTO k.t (p) VALUES (1); INSERT INTO k.t (p) VALUES (2) APPLY BATCH";
-    ask(&nodes[0], Consistency::Quorum, batch)
+    request(&nodes[0], Consistency::Quorum, batch)
         .await
         .unwrap_err();
     nodes[0].kill();
@@ -455,7 +458,7 @@ async fn a_feature_is_used_when_the_last_node_has_it() {
     )
     .await;
     let select = "SELECT p FROM k.t WHERE p = 1";
-    ask(
+    request(
         &nodes[0],
         Consistency::All,
         "INSERT INTO k.t (p) VALUES (1)",
@@ -468,12 +471,14 @@ async fn a_feature_is_used_when_the_last_node_has_it() {
         nodes[upgraded].start_again(1).await;
         until_all_are_up(&nodes).await;
         for node in &nodes {
-            assert_eq!(ask(node, Consistency::All, select).await, Ok(1));
+            assert_eq!(request(node, Consistency::All, select).await, Ok(1));
         }
     }
     until_rows(&nodes[0], "SELECT host_id FROM system.topology WHERE enabled_features CONTAINS 'digest_reads' ALLOW FILTERING", 3).await;
     inject(&nodes[2], "rpc_receive_digest").await;
-    ask(&nodes[0], Consistency::All, select).await.unwrap_err();
+    request(&nodes[0], Consistency::All, select)
+        .await
+        .unwrap_err();
     until_rows(&nodes[1], "SELECT ip_addr FROM system.discovery", 1).await;
 }
 

@@ -11,7 +11,7 @@ use messina::boot::VERSIONS;
 use messina_tests::node::Node;
 use rstest::rstest;
 
-use crate::{OPTIONS, ask, until_all_are_up, until_rows};
+use crate::{OPTIONS, request, until_all_are_up, until_rows};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
 const FOLDER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/cluster/released");
@@ -93,11 +93,11 @@ async fn a_released_directory_opens_with_every_row(#[case] archive: &str, #[case
         "CREATE TABLE shop.later (p int PRIMARY KEY, v frozen<later>)",
         "INSERT INTO shop.later (p, v) VALUES (1, {a: 1, b: 2})",
     ] {
-        ask(&nodes[0], Consistency::All, change).await.unwrap();
+        request(&nodes[0], Consistency::All, change).await.unwrap();
     }
     nodes[0].kill();
     nodes[0].start_again(1).await;
     assert_eq!(content(&nodes[0], Consistency::One).await, expected);
-    let later = ask(&nodes[0], Consistency::One, "SELECT v FROM shop.later").await;
+    let later = request(&nodes[0], Consistency::One, "SELECT v FROM shop.later").await;
     assert_eq!(later, Ok(1));
 }

@@ -14,7 +14,7 @@ use scylla::client::session_builder::SessionBuilder;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::{OPTIONS, STEP, WRITERS, ask, keys, until_all_are_up, until_rows};
+use crate::{OPTIONS, STEP, WRITERS, keys, request, until_all_are_up, until_rows};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
 const INJECTIONS: &str = "--error-injections-at-startup";
@@ -48,7 +48,9 @@ async fn define(node: &Node, name: &str) {
         "INSERT INTO k.NAME (p, u) VALUES (1, {{a: 1, b: 2}})",
     ] {
         let statement = statement.replace("NAME", name);
-        ask(node, Consistency::Quorum, &statement).await.unwrap();
+        request(node, Consistency::Quorum, &statement)
+            .await
+            .unwrap();
     }
 }
 
@@ -60,7 +62,9 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
         "CREATE TABLE k.t (p int PRIMARY KEY)",
         "CREATE TABLE k.emptied (p int PRIMARY KEY)",
     ] {
-        ask(&nodes[0], Consistency::One, statement).await.unwrap();
+        request(&nodes[0], Consistency::One, statement)
+            .await
+            .unwrap();
     }
     let session = SessionBuilder::new()
         .known_nodes_addr(nodes.iter().map(Node::address))
@@ -109,7 +113,7 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
             tables.push(format!("through_{upgraded}"));
             define(&nodes[upgraded], tables.last().unwrap()).await;
             for statement in ["INSERT INTO k.emptied (p) VALUES (1)", "TRUNCATE k.emptied"] {
-                ask(&nodes[upgraded], Consistency::All, statement)
+                request(&nodes[upgraded], Consistency::All, statement)
                     .await
                     .unwrap();
             }
@@ -151,9 +155,13 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
     for node in &nodes {
         for table in &tables {
             let select = format!("SELECT u FROM k.{table}");
-            assert_eq!(ask(node, Consistency::All, &select).await, Ok(1), "{table}");
+            assert_eq!(
+                request(node, Consistency::All, &select).await,
+                Ok(1),
+                "{table}"
+            );
         }
-        let emptied = ask(node, Consistency::All, "SELECT p FROM k.emptied").await;
+        let emptied = request(node, Consistency::All, "SELECT p FROM k.emptied").await;
         assert_eq!(emptied, Ok(0));
         assert!(!node.log().contains("ERROR"), "{}", node.log());
     }

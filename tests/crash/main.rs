@@ -11,10 +11,10 @@
     reason = "a test may stop at the first surprise and talks to who started it"
 )]
 
-mod configured;
-mod former;
+mod configuration;
+mod fail_stop;
 mod model;
-mod whole;
+mod old_formats;
 mod writers;
 
 use std::net::SocketAddr;
@@ -24,7 +24,7 @@ use messina_tests::node::Node;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
-use model::Dice;
+use model::Rng;
 use writers::{
     BatchWriter, RegisterReader, RegisterWriter, RowWriter, SchemaChanger, create_tables,
 };
@@ -49,7 +49,7 @@ const ARGUMENTS: [&str; 6] = [
 ];
 
 /// Everybody who works on the node.
-struct Crowd {
+struct Clients {
     rows: Vec<RowWriter>,
     batches: Vec<BatchWriter>,
     registers: Vec<RegisterWriter>,
@@ -71,7 +71,7 @@ macro_rules! at_work {
     }};
 }
 
-impl Crowd {
+impl Clients {
     fn new(seed: u64) -> Self {
         let numbers = || 0..WRITERS;
         Self {
@@ -137,14 +137,14 @@ async fn what_was_acknowledged_survives_kill_9_on_fjall() {
 async fn survives_kill_9(backend: &str) {
     let rounds = from_environment("MESSINA_CRASH_ROUNDS", ROUNDS);
     let seed = from_environment("MESSINA_CRASH_SEED", 1);
-    let mut dice = Dice::new(seed);
+    let mut rng = Rng::new(seed);
     let program = env!("CARGO_BIN_EXE_messina-node");
     let arguments = [&ARGUMENTS[..], &["--backend", backend]].concat();
     let mut node = Node::start(program, SHARDS[0], &arguments).await;
     create_tables(&mut node.connect().await).await;
-    let mut crowd = Crowd::new(seed);
+    let mut crowd = Clients::new(seed);
     for round in 1..=rounds {
-        let lifetime = Duration::from_millis(30 + dice.throw(900));
+        let lifetime = Duration::from_millis(30 + rng.next_below(900));
         let address = node.address();
         crowd
             .work(address, async {
@@ -153,8 +153,8 @@ async fn survives_kill_9(backend: &str) {
             })
             .await;
         let shards = SHARDS[usize::try_from(round).unwrap() % SHARDS.len()];
-        if dice.throw(3) == 0 {
-            let early = Duration::from_millis(dice.throw(60));
+        if rng.next_below(3) == 0 {
+            let early = Duration::from_millis(rng.next_below(60));
             node.start_and_kill(shards, early).await;
         }
         node.start_again(shards).await;

@@ -45,17 +45,17 @@ impl<T: Clone + PartialEq + Debug> Register<T> {
     }
 }
 
-/// Dice that fall the same way for the same seed.
+/// A seeded random number generator.
 #[derive(Debug, Clone)]
-pub(crate) struct Dice(u64);
+pub(crate) struct Rng(u64);
 
-impl Dice {
+impl Rng {
     pub(crate) fn new(seed: u64) -> Self {
         Self(seed.wrapping_mul(0x9E37_79B9_7F4A_7C15) | 1)
     }
 
     /// A number below `below`.
-    pub(crate) fn throw(&mut self, below: u64) -> u64 {
+    pub(crate) fn next_below(&mut self, below: u64) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;

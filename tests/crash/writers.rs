@@ -7,7 +7,7 @@ use cql_protocol::{ErrorCode, OutgoingValues};
 use cql_types::Bound;
 use messina_tests::client::{ClientError, Connection, one};
 
-use crate::model::{Columns, Dice, Register};
+use crate::model::{Columns, Register, Rng};
 
 /// Rows of each writer of rows.
 const ROWS: i32 = 40;
@@ -21,10 +21,10 @@ const TABLES_KEPT: i64 = 3;
 /// The node is gone; anything else is a finding.
 pub(crate) struct NodeDied;
 
-type Worked<T> = Result<T, NodeDied>;
+type WorkResult<T> = Result<T, NodeDied>;
 
 /// The outcome of a request while the node may die at any moment.
-fn alive<T>(result: Result<T, ClientError>) -> Worked<T> {
+fn alive<T>(result: Result<T, ClientError>) -> WorkResult<T> {
     match result {
         Ok(value) => Ok(value),
         Err(ClientError::Stream(_)) => Err(NodeDied),
@@ -50,7 +50,7 @@ pub(crate) async fn create_tables(connection: &mut Connection) {
 /// Inserts, updates and deletes rows of a partition of its own.
 pub(crate) struct RowWriter {
     pk: i32,
-    dice: Dice,
+    rng: Rng,
     version: i64,
     rows: BTreeMap<i32, Register<Option<i64>>>,
 }
@@ -59,23 +59,23 @@ impl RowWriter {
     pub(crate) fn new(pk: i32, seed: u64) -> Self {
         Self {
             pk,
-            dice: Dice::new(seed),
+            rng: Rng::new(seed),
             version: 0,
             rows: (0..ROWS).map(|ck| (ck, Register::new(None))).collect(),
         }
     }
 
-    pub(crate) async fn work(&mut self, address: SocketAddr) -> Worked<()> {
+    pub(crate) async fn work(&mut self, address: SocketAddr) -> WorkResult<()> {
         let mut connection = alive(Connection::open(address).await)?;
         let insert = "INSERT INTO crash.rows (number, text, blob, pk, ck) VALUES (?, ?, ?, ?, ?)";
         let update = "UPDATE crash.rows SET number = ?, text = ?, blob = ? WHERE pk = ? AND ck = ?";
         let insert = alive(connection.prepare(insert).await)?;
         let update = alive(connection.prepare(update).await)?;
         loop {
-            let ck = i32::try_from(self.dice.throw(u64::try_from(ROWS).unwrap())).unwrap();
+            let ck = i32::try_from(self.rng.next_below(u64::try_from(ROWS).unwrap())).unwrap();
             let register = self.rows.get_mut(&ck).unwrap();
             self.version += 1;
-            if self.dice.throw(8) == 0 {
+            if self.rng.next_below(8) == 0 {
                 register.begin(None);
                 let pk = self.pk;
                 let delete = format!("DELETE FROM crash.rows WHERE pk = {pk} AND ck = {ck}");
@@ -93,7 +93,8 @@ impl RowWriter {
                 ];
                 let mut parameters = one();
                 parameters.values = OutgoingValues::Positional(&values);
-                let statement = [&insert, &update][usize::try_from(self.dice.throw(2)).unwrap()];
+                let statement =
+                    [&insert, &update][usize::try_from(self.rng.next_below(2)).unwrap()];
                 alive(connection.execute(&statement.id, &parameters).await)?;
             }
             register.acknowledge();
@@ -137,7 +138,7 @@ impl BatchWriter {
         }
     }
 
-    pub(crate) async fn work(&mut self, address: SocketAddr) -> Worked<()> {
+    pub(crate) async fn work(&mut self, address: SocketAddr) -> WorkResult<()> {
         let mut connection = alive(Connection::open(address).await)?;
         loop {
             let next = self.number.settled().unwrap_or(0) + 1;
@@ -191,7 +192,7 @@ impl RegisterWriter {
         }
     }
 
-    pub(crate) async fn work(&mut self, address: SocketAddr) -> Worked<()> {
+    pub(crate) async fn work(&mut self, address: SocketAddr) -> WorkResult<()> {
         let mut connection = alive(Connection::open(address).await)?;
         loop {
             let next = self.number.settled() + 1;
@@ -241,7 +242,7 @@ impl RegisterReader {
         self.pk
     }
 
-    pub(crate) async fn work(&mut self, address: SocketAddr) -> Worked<()> {
+    pub(crate) async fn work(&mut self, address: SocketAddr) -> WorkResult<()> {
         let mut connection = alive(Connection::open(address).await)?;
         loop {
             let got = alive(read_register(&mut connection, self.pk).await)?;
@@ -266,7 +267,7 @@ impl SchemaChanger {
         }
     }
 
-    pub(crate) async fn work(&mut self, address: SocketAddr) -> Worked<()> {
+    pub(crate) async fn work(&mut self, address: SocketAddr) -> WorkResult<()> {
         let mut connection = alive(Connection::open(address).await)?;
         loop {
             let number = self.next;
@@ -309,9 +310,9 @@ impl SchemaChanger {
             table.observe(&name, there);
             let select = format!("SELECT v FROM crash.{name}");
             match connection.query(&select).await {
-                Ok(answer) => {
+                Ok(response) => {
                     assert!(there, "{name} is read but not in the schema");
-                    row.observe(format!("the row of {name}"), !answer.cells().is_empty());
+                    row.observe(format!("the row of {name}"), !response.cells().is_empty());
                 }
                 Err(error) => {
                     assert!(!there, "{name} is in the schema, but: {error}");

@@ -29,7 +29,7 @@ use messina_tests::client::{Connection, SUPERUSER};
 use messina_tests::node::Node;
 use messina_tests::render::{comparable, is_bare_error, without_pages};
 
-use run::{Manner, Runner};
+use run::{Runner, SendMode};
 use script::{Script, Step};
 
 /// Shards of the node that answers: more than one, so that statements cross shards.
@@ -37,7 +37,7 @@ const SHARDS: u32 = 2;
 
 /// Which answers must be equal in every letter.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Measure {
+enum Strictness {
     /// All: the node is ours.
     Letters,
     /// All but where pages end.
@@ -75,12 +75,12 @@ fn is_update() -> bool {
 }
 
 /// What is wrong with an answer; `None` if nothing.
-fn difference(measure: Measure, step: &Step, got: &[String]) -> Option<String> {
-    let same = match measure {
-        Measure::Letters if is_bare_error(&step.expected) => comparable(got) == step.expected,
-        Measure::Letters => got == step.expected,
-        Measure::Rows => without_pages(got) == without_pages(&step.expected),
-        Measure::Meaning => comparable(got) == comparable(&step.expected),
+fn difference(strictness: Strictness, step: &Step, got: &[String]) -> Option<String> {
+    let same = match strictness {
+        Strictness::Letters if is_bare_error(&step.expected) => comparable(got) == step.expected,
+        Strictness::Letters => got == step.expected,
+        Strictness::Rows => without_pages(got) == without_pages(&step.expected),
+        Strictness::Meaning => comparable(got) == comparable(&step.expected),
     };
     if same {
         return None;
@@ -99,14 +99,14 @@ fn difference(measure: Measure, step: &Step, got: &[String]) -> Option<String> {
 async fn run(
     address: SocketAddr,
     script: &Script,
-    measure: Measure,
-    manner: Manner<'_>,
+    strictness: Strictness,
+    mode: SendMode<'_>,
 ) -> (Vec<Vec<String>>, String) {
-    let (version, compression) = match manner {
-        Manner::AsWritten => (Version::V5, None),
-        Manner::Prepared => (Version::V5, Some(Compression::Lz4)),
-        Manner::Flushed(_) => (Version::V4, Some(Compression::Snappy)),
-        Manner::RowByRow | Manner::InBatches => (Version::V4, None),
+    let (version, compression) = match mode {
+        SendMode::AsWritten => (Version::V5, None),
+        SendMode::Prepared => (Version::V5, Some(Compression::Lz4)),
+        SendMode::Flushed(_) => (Version::V4, Some(Compression::Snappy)),
+        SendMode::RowByRow | SendMode::InBatches => (Version::V4, None),
     };
     let connection = Connection::open_with(address, version, compression)
         .await
@@ -115,30 +115,30 @@ async fn run(
         address,
         connection.log_in(SUPERUSER, SUPERUSER).await.unwrap(),
         script,
-        manner,
+        mode,
     )
     .await;
-    let mut answers = Vec::new();
+    let mut responses = Vec::new();
     let mut findings = String::new();
     for step in script.steps() {
-        let skipped = measure == Measure::Meaning && step.differs.is_some();
+        let skipped = strictness == Strictness::Meaning && step.differs.is_some();
         let refused = step
             .expected
             .first()
             .is_some_and(|line| line.starts_with("error "));
         if skipped && refused {
             // What has no effect here must have none there, or later answers would differ.
-            answers.push(step.expected.clone());
+            responses.push(step.expected.clone());
             continue;
         }
         let got = runner.step(step).await;
-        if !skipped && let Some(difference) = difference(measure, step, &got) {
+        if !skipped && let Some(difference) = difference(strictness, step, &got) {
             let (name, line, text) = (&script.name, step.line, &step.text);
             write!(findings, "{name}.cql:{line}: {text}\n{difference}").unwrap();
         }
-        answers.push(if skipped { step.expected.clone() } else { got });
+        responses.push(if skipped { step.expected.clone() } else { got });
     }
-    (answers, findings)
+    (responses, findings)
 }
 
 #[expect(
@@ -151,14 +151,15 @@ fn rewrite(path: &Path, text: &str) {
 }
 
 #[tokio::test]
-async fn every_script_gets_its_answers() {
+async fn every_script_gets_its_responses() {
     let node = start(SHARDS).await;
-    let (address, measure) = other_server().map_or((node.address(), Measure::Letters), |address| {
-        (address, Measure::Meaning)
-    });
+    let (address, strictness) = other_server()
+        .map_or((node.address(), Strictness::Letters), |address| {
+            (address, Strictness::Meaning)
+        });
     let mut all = String::new();
     for (path, script) in scripts("scripts") {
-        all += &check(address, &path, &script, measure).await;
+        all += &check(address, &path, &script, strictness).await;
     }
     assert!(
         all.is_empty(),
@@ -167,18 +168,18 @@ async fn every_script_gets_its_answers() {
 }
 
 #[tokio::test]
-async fn roles_get_their_answers_and_no_secret_shows() {
+async fn roles_get_their_responses_and_no_secret_shows() {
     let mut all = String::new();
     for (path, script) in scripts("access") {
         match other_server() {
             Some(address) => {
                 if !script.name.starts_with("own_") && drop_roles(address).await {
-                    all += &check(address, &path, &script, Measure::Meaning).await;
+                    all += &check(address, &path, &script, Strictness::Meaning).await;
                 }
             }
             None => {
-                let node = secrets::talkative_node().await;
-                all += &check(node.address(), &path, &script, Measure::Letters).await;
+                let node = secrets::verbose_node().await;
+                all += &check(node.address(), &path, &script, Strictness::Letters).await;
                 secrets::search(node, &script).await;
             }
         }
@@ -220,7 +221,7 @@ async fn drop_roles(address: SocketAddr) -> bool {
     for mut row in connection
         .query("LIST ROLES")
         .await
-        .map(|answer| answer.cells())
+        .map(|response| response.cells())
         .unwrap_or_default()
     {
         let role = String::from_utf8(row.remove(0).unwrap()).unwrap();
@@ -236,16 +237,24 @@ async fn drop_roles(address: SocketAddr) -> bool {
 }
 
 /// Runs a script as it is written; gives what is wrong, or writes the answers into it.
-async fn check(address: SocketAddr, path: &Path, script: &Script, measure: Measure) -> String {
-    let (mut answers, findings) = run(address, script, measure, Manner::AsWritten).await;
+async fn check(
+    address: SocketAddr,
+    path: &Path,
+    script: &Script,
+    strictness: Strictness,
+) -> String {
+    let (mut responses, findings) = run(address, script, strictness, SendMode::AsWritten).await;
     if !is_update() {
         return findings;
     }
-    if measure == Measure::Meaning {
+    if strictness == Strictness::Meaning {
         // Of another server only the code of an error is worth keeping.
-        answers = answers.iter().map(|answer| comparable(answer)).collect();
+        responses = responses
+            .iter()
+            .map(|response| comparable(response))
+            .collect();
     }
-    rewrite(path, &script.with_answers(&answers));
+    rewrite(path, &script.with_responses(&responses));
     String::new()
 }
 
@@ -254,13 +263,13 @@ async fn start(shards: u32) -> Node {
 }
 
 /// Asks a new node for everything once more, in another manner.
-async fn ask_again(node: &Node, measure: Measure, manner: Manner<'_>) {
+async fn run_again(node: &Node, strictness: Strictness, mode: SendMode<'_>) {
     if is_update() {
         return;
     }
     let mut all = String::new();
     for (_, script) in scripts("scripts") {
-        let (_, findings) = run(node.address(), &script, measure, manner).await;
+        let (_, findings) = run(node.address(), &script, strictness, mode).await;
         all.push_str(&findings);
     }
     assert!(all.is_empty(), "{all}");
@@ -268,23 +277,23 @@ async fn ask_again(node: &Node, measure: Measure, manner: Manner<'_>) {
 
 #[tokio::test]
 async fn rows_are_the_same_one_by_one() {
-    ask_again(&start(3).await, Measure::Rows, Manner::RowByRow).await;
+    run_again(&start(3).await, Strictness::Rows, SendMode::RowByRow).await;
 }
 
 #[tokio::test]
-async fn prepared_statements_get_the_same_answers() {
-    ask_again(&start(1).await, Measure::Letters, Manner::Prepared).await;
+async fn prepared_statements_get_the_same_responses() {
+    run_again(&start(1).await, Strictness::Letters, SendMode::Prepared).await;
 }
 
 #[tokio::test]
 async fn writes_do_the_same_in_batches() {
-    ask_again(&start(3).await, Measure::Meaning, Manner::InBatches).await;
+    run_again(&start(3).await, Strictness::Meaning, SendMode::InBatches).await;
 }
 
 #[tokio::test]
 async fn rows_are_the_same_when_they_are_flushed() {
     let node = start(SHARDS).await;
-    ask_again(&node, Measure::Letters, Manner::Flushed(&node)).await;
+    run_again(&node, Strictness::Letters, SendMode::Flushed(&node)).await;
 }
 
 #[test]

@@ -103,13 +103,13 @@ pub(crate) async fn check(address: SocketAddr, is_ours: bool) {
                     ErrorCode::Unauthorized
                 }
             });
-            let answer = session.query(statement).await;
+            let response = session.query(statement).await;
             assert_eq!(
-                answer.as_ref().err().map(|error| error.code().unwrap()),
+                response.as_ref().err().map(|error| error.code().unwrap()),
                 expected,
-                "{role}: {statement}: {answer:?}"
+                "{role}: {statement}: {response:?}"
             );
-            if let (Ok(_), Some(undo)) = (answer, undo) {
+            if let (Ok(_), Some(undo)) = (response, undo) {
                 admin.query(undo).await.unwrap();
             }
         }

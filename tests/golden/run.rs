@@ -9,7 +9,7 @@ use cql_protocol::{
     OutgoingValues, OwnedColumn, OwnedPrepared, ResultBody, StatementSource,
 };
 use cql_types::Bound;
-use messina_tests::client::{Answer, ClientError, Connection, SUPERUSER};
+use messina_tests::client::{ClientError, Connection, QueryResponse, SUPERUSER};
 use messina_tests::literal::Literals;
 use messina_tests::node::Node;
 use messina_tests::render::{Outcome, render};
@@ -35,7 +35,7 @@ pub(crate) async fn log_in(
 
 /// How statements are asked. The answers are the same.
 #[derive(Clone, Copy)]
-pub(crate) enum Manner<'n> {
+pub(crate) enum SendMode<'n> {
     /// As they stand in the script.
     AsWritten,
     /// Each row comes in a page of its own, unless the script says how many do.
@@ -50,7 +50,7 @@ pub(crate) enum Manner<'n> {
 
 /// A connection in the keyspace of a script.
 pub(crate) struct Runner<'n> {
-    manner: Manner<'n>,
+    mode: SendMode<'n>,
     /// Whether something may have been written since the last flush.
     has_written: bool,
     address: SocketAddr,
@@ -68,7 +68,7 @@ impl<'n> Runner<'n> {
         address: SocketAddr,
         mut connection: Connection,
         script: &Script,
-        manner: Manner<'n>,
+        mode: SendMode<'n>,
     ) -> Self {
         let keyspace = format!("golden_{}", script.name);
         for left in left_over(&mut connection, &keyspace).await {
@@ -86,7 +86,7 @@ impl<'n> Runner<'n> {
             }
         }
         Self {
-            manner,
+            mode,
             has_written: true,
             address,
             role: SUPERUSER.to_owned(),
@@ -103,7 +103,7 @@ impl<'n> Runner<'n> {
             .text
             .replace("$KS", &self.keyspace)
             .replace("$PASSWORD", PASSWORD);
-        if let Manner::Flushed(node) = self.manner {
+        if let SendMode::Flushed(node) = self.mode {
             let reads = text.contains("SELECT");
             if (reads || text.contains("EXECUTE")) && self.has_written {
                 let (status, why) = node.api("POST", "/storage_service/flush").await.unwrap();
@@ -146,18 +146,19 @@ impl<'n> Runner<'n> {
             None => Consistency::One,
         };
         let mut parameters = OutgoingParameters::new(consistency);
-        parameters.page_size = match self.manner {
-            Manner::RowByRow => request.page.or(Some(1)),
-            Manner::AsWritten | Manner::Prepared | Manner::InBatches | Manner::Flushed(_) => {
-                request.page
-            }
+        parameters.page_size = match self.mode {
+            SendMode::RowByRow => request.page.or(Some(1)),
+            SendMode::AsWritten
+            | SendMode::Prepared
+            | SendMode::InBatches
+            | SendMode::Flushed(_) => request.page,
         };
         parameters.timestamp = request.timestamp;
         match request.action {
             Action::Login { role, password } => Ok(log_in(self.address, role, password)
                 .await
                 .map_or_else(Outcome::Failed, |_| {
-                    Outcome::Pages(vec![Answer {
+                    Outcome::Pages(vec![QueryResponse {
                         body: ResultBody::Void,
                         warnings: Vec::new(),
                     }])
@@ -205,11 +206,11 @@ impl<'n> Runner<'n> {
     }
 
     async fn query(&mut self, statement: &str, parameters: OutgoingParameters<'_>) -> Outcome {
-        match self.manner {
-            Manner::AsWritten | Manner::RowByRow | Manner::Flushed(_) => {
+        match self.mode {
+            SendMode::AsWritten | SendMode::RowByRow | SendMode::Flushed(_) => {
                 self.pages(Source::Text(statement), parameters).await
             }
-            Manner::InBatches => {
+            SendMode::InBatches => {
                 let is_write = ["INSERT ", "UPDATE ", "DELETE "]
                     .iter()
                     .any(|verb| statement.starts_with(verb));
@@ -217,7 +218,7 @@ impl<'n> Runner<'n> {
                 let statement = if is_write { &batch } else { statement };
                 self.pages(Source::Text(statement), parameters).await
             }
-            Manner::Prepared => match self.connection.prepare(statement).await {
+            SendMode::Prepared => match self.connection.prepare(statement).await {
                 Ok(prepared) => self.pages(Source::Prepared(&prepared.id), parameters).await,
                 Err(error) => Outcome::Failed(error),
             },
@@ -266,7 +267,7 @@ impl<'n> Runner<'n> {
             timestamp: parameters.timestamp,
         };
         Ok(match self.connection.batch(&batch).await {
-            Ok(answer) => Outcome::Pages(vec![answer]),
+            Ok(response) => Outcome::Pages(vec![response]),
             Err(error) => Outcome::Failed(error),
         })
     }
@@ -277,17 +278,17 @@ impl<'n> Runner<'n> {
         source: Source<'_>,
         mut parameters: OutgoingParameters<'_>,
     ) -> Outcome {
-        let mut pages: Vec<Answer> = Vec::new();
+        let mut pages: Vec<QueryResponse> = Vec::new();
         let mut state: Option<Vec<u8>> = None;
         while pages.len() < PAGES_MAX {
             let mut asked = parameters;
             asked.paging_state = state.as_deref();
-            let answer: Result<Answer, ClientError> = match source {
+            let response: Result<QueryResponse, ClientError> = match source {
                 Source::Text(statement) => self.connection.query_with(statement, &asked).await,
                 Source::Prepared(id) => self.connection.execute(id, &asked).await,
             };
-            let answer = match answer {
-                Ok(answer) => answer,
+            let response = match response {
+                Ok(response) => response,
                 // Some answers come in one page or not at all.
                 Err(error)
                     if parameters.page_size == Some(1)
@@ -298,10 +299,10 @@ impl<'n> Runner<'n> {
                 }
                 Err(error) => return Outcome::Failed(error),
             };
-            state = answer
+            state = response
                 .rows()
                 .and_then(|rows| rows.metadata.paging_state.clone());
-            pages.push(answer);
+            pages.push(response);
             if state.is_none() {
                 break;
             }

@@ -25,7 +25,7 @@
 use std::fmt::Write as _;
 
 /// What begins a line of an answer.
-const ANSWER: &str = "--";
+const RESPONSE: &str = "--";
 
 /// What marks an answer that Cassandra does not give.
 const DIFFERS: &str = "differs from Cassandra: ";
@@ -91,14 +91,14 @@ impl Script {
     pub(crate) fn parse(name: &str, text: &str) -> Self {
         let mut lines: Vec<Line> = Vec::new();
         for (index, line) in text.lines().enumerate() {
-            if let Some(answer) = line.strip_prefix(ANSWER) {
-                let answer = answer.strip_prefix(' ').unwrap_or(answer);
+            if let Some(response) = line.strip_prefix(RESPONSE) {
+                let response = response.strip_prefix(' ').unwrap_or(response);
                 let Some(Line::Step(step)) = lines.last_mut() else {
                     panic!("{name}:{}: an answer without a statement", index + 1);
                 };
-                match answer.strip_prefix(DIFFERS) {
+                match response.strip_prefix(DIFFERS) {
                     Some(reason) => step.differs = Some(reason.to_owned()),
-                    None => step.expected.push(answer.to_owned()),
+                    None => step.expected.push(response.to_owned()),
                 }
             } else if line.trim().is_empty() || line.starts_with('#') {
                 lines.push(Line::Text(line.to_owned()));
@@ -125,20 +125,20 @@ impl Script {
         })
     }
 
-    /// The text of the file, with `answers` instead of those that were read.
-    pub(crate) fn with_answers(&self, answers: &[Vec<String>]) -> String {
+    /// The text of the file, with `responses` instead of those that were read.
+    pub(crate) fn with_responses(&self, responses: &[Vec<String>]) -> String {
         let mut text = String::new();
-        let mut answers = answers.iter();
+        let mut responses = responses.iter();
         for line in &self.lines {
             match line {
                 Line::Text(line) => writeln!(text, "{line}").unwrap(),
                 Line::Step(step) => {
                     writeln!(text, "{}", step.text).unwrap();
                     if let Some(reason) = &step.differs {
-                        writeln!(text, "{ANSWER} {DIFFERS}{reason}").unwrap();
+                        writeln!(text, "{RESPONSE} {DIFFERS}{reason}").unwrap();
                     }
-                    for line in answers.next().unwrap() {
-                        writeln!(text, "{}", format!("{ANSWER} {line}").trim_end()).unwrap();
+                    for line in responses.next().unwrap() {
+                        writeln!(text, "{}", format!("{RESPONSE} {line}").trim_end()).unwrap();
                     }
                 }
             }
@@ -226,6 +226,6 @@ fn options_and_forms() {
 fn a_script_is_written_as_it_was_read() {
     let text = "# About.\nSELECT 1;\n-- differs from Cassandra: why\n-- ok\n\nSELECT 2;\n-- error\n--   more\n";
     let script = Script::parse("name", text);
-    let answers: Vec<_> = script.steps().map(|step| step.expected.clone()).collect();
-    assert_eq!(script.with_answers(&answers), text);
+    let responses: Vec<_> = script.steps().map(|step| step.expected.clone()).collect();
+    assert_eq!(script.with_responses(&responses), text);
 }

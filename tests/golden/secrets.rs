@@ -16,7 +16,7 @@ const HASH_MARKS: [&str; 3] = ["acp8o1mru36A", "E5YPO9kmyuRG", "$6$rounds"];
 /// A name, which must be found.
 const CONTROL: &str = "control7mark";
 
-pub(crate) async fn talkative_node() -> Node {
+pub(crate) async fn verbose_node() -> Node {
     let options = [
         HASH,
         "--log-level=trace",

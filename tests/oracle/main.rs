@@ -33,14 +33,14 @@ use messina_tests::node::Node;
 
 use crate::server::{Server, Step};
 use crate::table::Table;
-use crate::values::Draw;
+use crate::values::Generator;
 use crate::verdict::{ONLY_HERE, SAME, SAME_ERROR, is_error, verdict};
 
 const PROGRAMS: usize = 50;
 const STEPS: i64 = 50;
 /// The tables whose answers are recorded, and the programs of each.
 const RECORDED: (Range<u64>, usize) = (0..40, 5);
-const ANSWERS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/answers.txt");
+const RESPONSES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/answers.txt");
 const UNEXPLAINED: &str = "unexplained";
 
 struct Schema {
@@ -51,19 +51,19 @@ struct Schema {
 
 impl Schema {
     fn new(seed: u64) -> Self {
-        let mut draw = Draw::new(seed);
-        let table = Table::new(&mut draw);
-        let definitions = table.definitions(&draw);
+        let mut generator = Generator::new(seed);
+        let table = Table::new(&mut generator);
+        let definitions = table.definitions(&generator);
         let mut step = |time| {
-            let text = if time <= 10 || draw.one_in(4) {
-                writes::write(&table, &mut draw)
+            let text = if time <= 10 || generator.one_in(4) {
+                writes::write(&table, &mut generator)
             } else {
-                reads::select(&table, &mut draw)
+                reads::select(&table, &mut generator)
             };
             Step {
                 text,
-                is_prepared: draw.one_in(6),
-                page: *draw.pick(&[None, None, Some(1), Some(2), Some(3), Some(5_000)]),
+                is_prepared: generator.one_in(6),
+                page: *generator.pick(&[None, None, Some(1), Some(2), Some(3), Some(5_000)]),
                 time,
             }
         };
@@ -78,50 +78,50 @@ impl Schema {
     }
 }
 
-fn checksum(answer: &[String]) -> String {
+fn checksum(response: &[String]) -> String {
     format!(
         "{:05x}",
-        crc32fast::hash(answer.join("\n").as_bytes()) >> 12
+        crc32fast::hash(response.join("\n").as_bytes()) >> 12
     )
 }
 
-struct Both<'t> {
+struct ServerPair<'t> {
     table: &'t Table,
     theirs: Server,
     ours: Server,
 }
 
-struct Compared {
+struct Comparison {
     verdict: &'static str,
     theirs: Vec<String>,
     ours: Vec<String>,
 }
 
-impl Both<'_> {
+impl ServerPair<'_> {
     /// Up to the first difference that nothing explains.
-    async fn run(&mut self, program: &[Step]) -> Vec<Compared> {
+    async fn run(&mut self, program: &[Step]) -> Vec<Comparison> {
         let (clearing, mut all) = (self.table.clearing(), Vec::new());
         self.theirs.begin(&clearing).await;
         self.ours.begin(&clearing).await;
         for step in program {
-            let theirs = self.theirs.ask(step).await;
+            let theirs = self.theirs.request(step).await;
             let is_read = step.text.starts_with("SELECT");
             // What was not written there must not be written here. EXPLAIN checks a statement and its values.
             let ours = if is_error(&theirs) && !is_read {
                 self.ours
-                    .ask(&Step {
+                    .request(&Step {
                         text: format!("EXPLAIN {}", step.text),
                         ..step.clone()
                     })
                     .await
             } else {
-                self.ours.ask(step).await
+                self.ours.request(step).await
             };
             let mut found = verdict(step, &theirs, &ours);
             if found.is_none() && is_read && step.page.is_some() && !is_error(&theirs) {
                 let whole = self
                     .theirs
-                    .ask(&Step {
+                    .request(&Step {
                         page: None,
                         ..step.clone()
                     })
@@ -135,7 +135,7 @@ impl Both<'_> {
             {
                 found = Some(ONLY_HERE);
             }
-            all.push(Compared {
+            all.push(Comparison {
                 verdict: found.unwrap_or(UNEXPLAINED),
                 theirs,
                 ours,
@@ -148,7 +148,7 @@ impl Both<'_> {
     }
 
     /// A script with the steps that the difference in the last one needs.
-    async fn shrunk(&mut self, program: &[Step], mut last: Compared) -> String {
+    async fn shrunk(&mut self, program: &[Step], mut last: Comparison) -> String {
         let mut program = program.to_vec();
         let end = program.last().unwrap().time;
         program.retain(|step| step.time == end || !step.text.starts_with("SELECT"));
@@ -181,7 +181,7 @@ async fn compare(node: SocketAddr, cassandra: SocketAddr) {
     let (mut counts, mut record) = (BTreeMap::<&str, u64>::new(), String::new());
     for seed in seeds {
         let schema = Schema::new(seed);
-        let mut both = Both {
+        let mut both = ServerPair {
             table: &schema.table,
             theirs: Server::open(cassandra, seed, &schema.definitions).await,
             ours: Server::open(node, seed, &schema.definitions).await,
@@ -214,12 +214,12 @@ async fn compare(node: SocketAddr, cassandra: SocketAddr) {
     println!("{} statements: {counts:#?}", counts.values().sum::<u64>());
     assert_eq!(counts.get(UNEXPLAINED), None);
     if var("UPDATE_GOLDENFILES").is_ok() && programs == RECORDED.1 {
-        std::fs::write(ANSWERS, record).unwrap();
+        std::fs::write(RESPONSES, record).unwrap();
     }
 }
 
 async fn replay(node: SocketAddr) {
-    let record = std::fs::read_to_string(ANSWERS).unwrap();
+    let record = std::fs::read_to_string(RESPONSES).unwrap();
     let mut lines = record.lines();
     for seed in RECORDED.0 {
         let schema = Schema::new(seed);
@@ -231,11 +231,11 @@ async fn replay(node: SocketAddr) {
                 .zip(lines.next().unwrap().split(' '))
                 .filter(|(_, theirs)| *theirs != "-")
             {
-                let answer = ours.ask(step).await;
+                let response = ours.request(step).await;
                 assert_eq!(
-                    checksum(&answer),
+                    checksum(&response),
                     theirs,
-                    "seed {seed}: {}\n{answer:#?}",
+                    "seed {seed}: {}\n{response:#?}",
                     step.script()
                 );
             }
@@ -244,7 +244,7 @@ async fn replay(node: SocketAddr) {
 }
 
 #[tokio::test]
-async fn answers_are_those_of_cassandra() {
+async fn responses_are_those_of_cassandra() {
     let node = Node::start(
         env!("CARGO_BIN_EXE_messina-node"),
         2,

@@ -3,11 +3,11 @@
 use cql_types::CqlType;
 
 use crate::table::{Column, Table, bindable, names, values};
-use crate::values::{Draw, commas, is_number};
+use crate::values::{Generator, commas, is_number};
 
-pub(crate) fn select(table: &Table, draw: &mut Draw) -> String {
+pub(crate) fn select(table: &Table, generator: &mut Generator) -> String {
     let (columns, key) = (table.columns(), names(&table.partition));
-    let (kind, way) = (draw.below(12), draw.below(8));
+    let (kind, way) = (generator.below(12), generator.below(8));
     let shown = match kind {
         0..3 => "*".to_owned(),
         3 => format!(
@@ -16,47 +16,55 @@ pub(crate) fn select(table: &Table, draw: &mut Draw) -> String {
                 table
                     .partition
                     .iter()
-                    .chain(table.statics.iter().take(draw.below(3)))
+                    .chain(table.statics.iter().take(generator.below(3)))
             )
         ),
-        4 => format!("token({key}), {}", draw.pick(&columns).name),
-        5..9 => draw.list(1, 2, |draw| {
-            selector(draw.pick::<&Column>(&columns), table, draw)
+        4 => format!("token({key}), {}", generator.pick(&columns).name),
+        5..9 => generator.list(1, 2, |generator| {
+            selector(generator.pick::<&Column>(&columns), table, generator)
         }),
-        _ => draw.list(1, 3, |draw| aggregate(draw.pick::<&Column>(&columns), draw)),
+        _ => generator.list(1, 3, |generator| {
+            aggregate(generator.pick::<&Column>(&columns), generator)
+        }),
     };
     let mut relations = match way {
         0..3 => Vec::new(),
         3 => vec![format!(
             "token({key}) {} token({})",
-            draw.word("<|<=|=|>|>="),
-            values(&table.partition, draw)
+            generator.word("<|<=|=|>|>="),
+            values(&table.partition, generator)
         )],
-        _ => table.rows(draw),
+        _ => table.rows(generator),
     };
-    let filters = draw.below(8).saturating_sub(5);
-    relations.extend((0..filters).map(|_| draw.pick(&columns).filter(draw)));
-    let order = table.order(draw.one_in(2));
+    let filters = generator.below(8).saturating_sub(5);
+    relations.extend((0..filters).map(|_| generator.pick(&columns).filter(generator)));
+    let order = table.order(generator.one_in(2));
     let clauses = [
         (
             !relations.is_empty(),
             format!(" WHERE {}", relations.join(" AND ")),
         ),
         (
-            draw.one_in(if kind >= 9 { 2 } else { 12 }),
-            format!(" GROUP BY {}", groups(table, draw)),
+            generator.one_in(if kind >= 9 { 2 } else { 12 }),
+            format!(" GROUP BY {}", groups(table, generator)),
         ),
         (
-            way > 3 && !order.is_empty() && draw.one_in(3),
-            format!(" ORDER BY {}", commas(order.iter().take(1 + draw.below(3)))),
+            way > 3 && !order.is_empty() && generator.one_in(3),
+            format!(
+                " ORDER BY {}",
+                commas(order.iter().take(1 + generator.below(3)))
+            ),
         ),
         (
-            draw.one_in(8),
-            format!(" PER PARTITION LIMIT ‹{}›", 1 + draw.below(3)),
+            generator.one_in(8),
+            format!(" PER PARTITION LIMIT ‹{}›", 1 + generator.below(3)),
         ),
-        (draw.one_in(4), format!(" LIMIT ‹{}›", 1 + draw.below(5))),
         (
-            filters > 0 && !draw.one_in(12),
+            generator.one_in(4),
+            format!(" LIMIT ‹{}›", 1 + generator.below(5)),
+        ),
+        (
+            filters > 0 && !generator.one_in(12),
             " ALLOW FILTERING".to_owned(),
         ),
     ];
@@ -66,18 +74,18 @@ pub(crate) fn select(table: &Table, draw: &mut Draw) -> String {
         .collect();
     format!(
         "SELECT {}{shown} FROM t{clauses}",
-        if draw.one_in(7) { "JSON " } else { "" }
+        if generator.one_in(7) { "JSON " } else { "" }
     )
 }
 
-fn groups(table: &Table, draw: &mut Draw) -> String {
-    let mut columns = Vec::from_iter(table.key().take(table.partition.len() + draw.below(4)));
+fn groups(table: &Table, generator: &mut Generator) -> String {
+    let mut columns = Vec::from_iter(table.key().take(table.partition.len() + generator.below(4)));
     let Column { name, ty, .. } = columns.pop().unwrap();
     let last = match ty {
         CqlType::Timestamp | CqlType::TimeUuid | CqlType::Date | CqlType::Time
             if name.starts_with('c') =>
         {
-            format!("floor({name}, {})", draw.word("1h|2d|1mo"))
+            format!("floor({name}, {})", generator.word("1h|2d|1mo"))
         }
         _ => name.clone(),
     };
@@ -85,33 +93,34 @@ fn groups(table: &Table, draw: &mut Draw) -> String {
         columns
             .iter()
             .map(|column| &column.name)
-            .filter(|_| !draw.one_in(8))
+            .filter(|_| !generator.one_in(8))
             .chain([&last]),
     )
 }
 
-fn aggregate(Column { name, ty, .. }: &Column, draw: &mut Draw) -> String {
-    draw.word(if is_number(ty) {
-        "sum(#)|avg(#)|min(#)|max(#) - min(#)|#"
-    } else {
-        "count(*)|count(#)|min(#)|max(#)|#"
-    })
-    .replace('#', name)
+fn aggregate(Column { name, ty, .. }: &Column, generator: &mut Generator) -> String {
+    generator
+        .word(if is_number(ty) {
+            "sum(#)|avg(#)|min(#)|max(#) - min(#)|#"
+        } else {
+            "count(*)|count(#)|min(#)|max(#)|#"
+        })
+        .replace('#', name)
 }
 
-fn selector(column: &Column, table: &Table, draw: &mut Draw) -> String {
-    if draw.one_in(6) {
+fn selector(column: &Column, table: &Table, generator: &mut Generator) -> String {
+    if generator.one_in(6) {
         // The margin of a TTL is more than half a day.
         let facts = if column.ty.is_multi_cell() {
             "writetime(#)|maxwritetime(#)"
         } else {
             "writetime(#)|ttl(#) / 100000"
         };
-        return draw.word(facts).replace('#', &column.name);
+        return generator.word(facts).replace('#', &column.name);
     }
     let (mut text, mut ty) = (column.name.clone(), column.ty.clone());
-    for _ in 0..=draw.below(2) {
-        let (form, result) = function(&ty, table, draw);
+    for _ in 0..=generator.below(2) {
+        let (form, result) = function(&ty, table, generator);
         text = form.replace('#', &text);
         let Some(result) = result else { break };
         ty = result;
@@ -120,22 +129,23 @@ fn selector(column: &Column, table: &Table, draw: &mut Draw) -> String {
 }
 
 /// Something that is computed of `#`, and its type if more may be computed of that.
-fn function(ty: &CqlType, table: &Table, draw: &mut Draw) -> (String, Option<CqlType>) {
+fn function(ty: &CqlType, table: &Table, generator: &mut Generator) -> (String, Option<CqlType>) {
     let same = Some(ty.clone());
-    let (forms, result) = match (ty, draw.below(8)) {
+    let (forms, result) = match (ty, generator.below(8)) {
         (_, 0) => (
             "to_json(#)|mask_hash(#)|mask_default(#)|mask_null(#)|(#, p0)|(#)|[#]|{p0: #}"
                 .to_owned(),
             None,
         ),
-        (CqlType::Map { key, value, .. }, 1..3) => {
-            (format!("#[‹{}›]", draw.constant(key)), Some(value.freeze()))
-        }
+        (CqlType::Map { key, value, .. }, 1..3) => (
+            format!("#[‹{}›]", generator.constant(key)),
+            Some(value.freeze()),
+        ),
         (CqlType::Map { key, .. } | CqlType::Set { element: key, .. }, 3..6) => (
             format!(
                 "#[{0}..{1}]|#[..{0}]|#[{1}..]|#[{0}]",
-                bindable(&draw.constant(key)),
-                draw.constant(key)
+                bindable(&generator.constant(key)),
+                generator.constant(key)
             ),
             None,
         ),
@@ -146,7 +156,7 @@ fn function(ty: &CqlType, table: &Table, draw: &mut Draw) -> (String, Option<Cql
         (CqlType::List { element, .. } | CqlType::Set { element, .. }, _) => (
             format!(
                 "collection_{}(#)",
-                draw.word(if is_number(element) {
+                generator.word(if is_number(element) {
                     "min|max|sum|avg"
                 } else {
                     "min|max"
@@ -155,13 +165,13 @@ fn function(ty: &CqlType, table: &Table, draw: &mut Draw) -> (String, Option<Cql
             Some(element.freeze()),
         ),
         (CqlType::Udt { def, .. }, _) => {
-            let (field, ty) = draw.pick(&def.fields);
+            let (field, ty) = generator.pick(&def.fields);
             (format!("#.{field}"), Some(ty.clone()))
         }
         (CqlType::Vector { element, .. }, _) if **element == CqlType::Float => (
             format!(
                 "similarity_{}(#, [1.5, -2.0])",
-                draw.word("cosine|euclidean|dot_product")
+                generator.word("cosine|euclidean|dot_product")
             ),
             None,
         ),
@@ -171,31 +181,31 @@ fn function(ty: &CqlType, table: &Table, draw: &mut Draw) -> (String, Option<Cql
             Some(CqlType::Blob),
         ),
         (_, 2) => {
-            let to = if draw.one_in(2) {
+            let to = if generator.one_in(2) {
                 CqlType::Text
             } else if is_number(ty) {
-                draw.number()
+                generator.number()
             } else {
-                draw.scalar()
+                generator.scalar()
             };
             (format!("cast(# AS {to})"), Some(to))
         }
         (_, 3 | 4) if is_number(ty) => ("abs(#)|round(#)|(-#)".to_owned(), same),
         (_, kind) if is_number(ty) => {
-            let other = draw.number();
+            let other = generator.number();
             let mut columns = table.columns();
             columns.retain(|column| is_number(&column.ty));
             let right = match kind {
-                5 if !columns.is_empty() => draw.pick(&columns).name.clone(),
-                6 => bindable(&draw.constant(ty)),
-                _ => format!("({other}) ‹{}›", draw.constant(&other)),
+                5 if !columns.is_empty() => generator.pick(&columns).name.clone(),
+                6 => bindable(&generator.constant(ty)),
+                _ => format!("({other}) ‹{}›", generator.constant(&other)),
             };
-            (format!("# {} {right}", draw.word("+|-|*|/|%")), None)
+            (format!("# {} {right}", generator.word("+|-|*|/|%")), None)
         }
         (CqlType::Timestamp | CqlType::Date | CqlType::TimeUuid | CqlType::Time, _) => (
             format!(
                 "to_date(#)|to_timestamp(#)|toUnixTimestamp(#)|min_timeuuid(#)|floor(#, {0})|# + {0}|# - {0}",
-                draw.constant(&CqlType::Duration)
+                generator.constant(&CqlType::Duration)
             ),
             None,
         ),
@@ -205,10 +215,10 @@ fn function(ty: &CqlType, table: &Table, draw: &mut Draw) -> (String, Option<Cql
             same,
         ),
         (CqlType::Blob, _) => {
-            let to = draw.scalar();
+            let to = generator.scalar();
             (format!("blob_as_{to}(#)"), None)
         }
         _ => ("#".to_owned(), same),
     };
-    (draw.word(&forms).to_owned(), result)
+    (generator.word(&forms).to_owned(), result)
 }

@@ -106,7 +106,7 @@ impl Server {
     pub(crate) async fn begin(&mut self, clearing: &str) {
         self.round += 1;
         assert_eq!(
-            self.ask(&Step {
+            self.request(&Step {
                 text: clearing.to_owned(),
                 ..Step::default()
             })
@@ -125,18 +125,18 @@ impl Server {
     }
 
     /// Markers, columns and the rows of all pages; or the code of an error, alone.
-    pub(crate) async fn ask(&mut self, step: &Step) -> Vec<String> {
+    pub(crate) async fn request(&mut self, step: &Step) -> Vec<String> {
         // A full cache of Cassandra admits a statement only when it comes again.
         for _ in 0..10 {
-            let answer = self.ask_once(step).await;
-            if answer != ["error UNPREPARED"] {
-                return answer;
+            let response = self.request_once(step).await;
+            if response != ["error UNPREPARED"] {
+                return response;
             }
         }
-        self.ask_once(step).await
+        self.request_once(step).await
     }
 
-    async fn ask_once(&mut self, step: &Step) -> Vec<String> {
+    async fn request_once(&mut self, step: &Step) -> Vec<String> {
         let outcomes = self
             .outcomes(step)
             .await

@@ -2,7 +2,7 @@
 
 use cql_types::CqlType;
 
-use crate::values::{Draw, commas};
+use crate::values::{Generator, commas};
 
 pub(crate) struct Column {
     pub(crate) name: String,
@@ -30,70 +30,76 @@ pub(crate) fn names<'c>(columns: impl IntoIterator<Item = &'c Column>) -> String
     commas(columns.into_iter().map(|column| &column.name))
 }
 
-pub(crate) fn values<'c>(columns: impl IntoIterator<Item = &'c Column>, draw: &mut Draw) -> String {
-    commas(columns.into_iter().map(|column| column.usual(draw)))
+pub(crate) fn values<'c>(
+    columns: impl IntoIterator<Item = &'c Column>,
+    generator: &mut Generator,
+) -> String {
+    commas(columns.into_iter().map(|column| column.usual(generator)))
 }
 
 impl Column {
-    pub(crate) fn usual(&self, draw: &mut Draw) -> String {
-        bindable(draw.pick::<String>(&self.usual))
+    pub(crate) fn usual(&self, generator: &mut Generator) -> String {
+        bindable(generator.pick::<String>(&self.usual))
     }
 
-    pub(crate) fn usual_json(&self, draw: &mut Draw) -> &String {
-        draw.pick(&self.usual_json)
+    pub(crate) fn usual_json(&self, generator: &mut Generator) -> &String {
+        generator.pick(&self.usual_json)
     }
 
-    pub(crate) fn named(&self, draw: &mut Draw) -> String {
-        match draw.below(6) {
+    pub(crate) fn named(&self, generator: &mut Generator) -> String {
+        match generator.below(6) {
             0 => format!(
                 "{} IN ({})",
                 self.name,
-                draw.list(0, 4, |draw| self.usual(draw))
+                generator.list(0, 4, |generator| self.usual(generator))
             ),
-            _ => format!("{} = {}", self.name, self.usual(draw)),
+            _ => format!("{} = {}", self.name, self.usual(generator)),
         }
     }
 
-    pub(crate) fn filter(&self, draw: &mut Draw) -> String {
+    pub(crate) fn filter(&self, generator: &mut Generator) -> String {
         let name = &self.name;
-        match (&self.ty, draw.below(4)) {
+        match (&self.ty, generator.below(4)) {
             (CqlType::Map { key, .. }, 0) => {
-                format!("{name} CONTAINS KEY {}", bindable(&draw.constant(key)))
+                format!("{name} CONTAINS KEY {}", bindable(&generator.constant(key)))
             }
             (CqlType::Map { key, value, .. }, 1) => format!(
                 "{name}[{}] = {}",
-                draw.constant(key),
-                bindable(&draw.constant(value))
+                generator.constant(key),
+                bindable(&generator.constant(value))
             ),
             (
                 CqlType::Map { value: part, .. }
                 | CqlType::List { element: part, .. }
                 | CqlType::Set { element: part, .. },
                 ..3,
-            ) => format!("{name} CONTAINS {}", bindable(&draw.constant(part))),
-            _ if draw.one_in(2) => self.named(draw),
-            _ => format!("{name} {} {}", draw.word("<|<=|>|>="), self.usual(draw)),
+            ) => format!("{name} CONTAINS {}", bindable(&generator.constant(part))),
+            _ if generator.one_in(2) => self.named(generator),
+            _ => format!(
+                "{name} {} {}",
+                generator.word("<|<=|>|>="),
+                self.usual(generator)
+            ),
         }
     }
 }
 
 impl Table {
-    pub(crate) fn new(draw: &mut Draw) -> Self {
-        let (partition, clustering) = (1 + draw.below(4) / 3, draw.below(4));
-        let statics = draw.below(3).min(clustering);
+    pub(crate) fn new(generator: &mut Generator) -> Self {
+        let (partition, clustering) = (1 + generator.below(4) / 3, generator.below(4));
+        let statics = generator.below(3).min(clustering);
         let mut columns = |letter: char, count, depth: Option<u8>| {
             Vec::from_iter((0..count).map(|number| {
                 let ty = match depth {
-                    Some(depth) => draw.key_type(depth),
-                    None => draw.ty(2),
+                    Some(depth) => generator.key_type(depth),
+                    None => generator.ty(2),
                 };
-                let (usual, usual_json) =
-                    std::iter::repeat_with(|| (draw.clone().constant(&ty), draw.json(&ty)))
-                        .filter(|(value, _)| {
-                            letter != 'p' || !value.contains("''") && value != "0x"
-                        })
-                        .take(3)
-                        .collect();
+                let (usual, usual_json) = std::iter::repeat_with(|| {
+                    (generator.clone().constant(&ty), generator.json(&ty))
+                })
+                .filter(|(value, _)| letter != 'p' || !value.contains("''") && value != "0x")
+                .take(3)
+                .collect();
                 Column {
                     name: format!("{letter}{number}"),
                     ty,
@@ -107,7 +113,7 @@ impl Table {
             clustering: columns('c', clustering, Some(1)),
             statics: columns('s', statics, None),
             regulars: columns('v', 7, None),
-            descends: (0..clustering).map(|_| draw.one_in(3)).collect(),
+            descends: (0..clustering).map(|_| generator.one_in(3)).collect(),
         }
     }
 
@@ -142,8 +148,8 @@ impl Table {
             .collect()
     }
 
-    pub(crate) fn definitions(&self, draw: &Draw) -> Vec<String> {
-        let types = draw.user_types.iter().map(|def| {
+    pub(crate) fn definitions(&self, generator: &Generator) -> Vec<String> {
+        let types = generator.user_types.iter().map(|def| {
             format!(
                 "CREATE TYPE {} ({})",
                 def.name,
@@ -183,35 +189,35 @@ impl Table {
     }
 
     /// Names partitions, and so many of the clustering columns.
-    pub(crate) fn named(&self, clustering: usize, draw: &mut Draw) -> Vec<String> {
+    pub(crate) fn named(&self, clustering: usize, generator: &mut Generator) -> Vec<String> {
         self.key()
             .take(self.partition.len() + clustering)
-            .map(|column| column.named(draw))
+            .map(|column| column.named(generator))
             .collect()
     }
 
     /// Names partitions, and any rows of them.
-    pub(crate) fn rows(&self, draw: &mut Draw) -> Vec<String> {
-        let prefix = draw
+    pub(crate) fn rows(&self, generator: &mut Generator) -> Vec<String> {
+        let prefix = generator
             .below(self.clustering.len() + 1)
-            .saturating_sub(draw.below(2));
-        let (mut relations, rest) = (self.named(prefix, draw), &self.clustering[prefix..]);
+            .saturating_sub(generator.below(2));
+        let (mut relations, rest) = (self.named(prefix, generator), &self.clustering[prefix..]);
         // Where the two ends of a range name different columns, Cassandra misses or adds rows.
-        let (has_tuples, last) = (draw.one_in(2), draw.below(rest.len().max(1)));
+        let (has_tuples, last) = (generator.one_in(2), generator.below(rest.len().max(1)));
         let operators = ["", "", ">|>=", "<|<=", ">|>= <|<=", "=|IN"];
-        for operators in draw
+        for operators in generator
             .pick(&operators)
             .split_terminator(' ')
             .filter(|_| !rest.is_empty())
         {
             let columns = &rest[..=last];
-            let tuple = |draw: &mut Draw| format!("({})", values(columns, draw));
-            relations.push(match draw.word(operators) {
-                "IN" => format!("({}) IN ({})", names(columns), draw.list(1, 3, tuple)),
+            let tuple = |generator: &mut Generator| format!("({})", values(columns, generator));
+            relations.push(match generator.word(operators) {
+                "IN" => format!("({}) IN ({})", names(columns), generator.list(1, 3, tuple)),
                 operator if has_tuples => {
-                    format!("({}) {operator} {}", names(columns), tuple(draw))
+                    format!("({}) {operator} {}", names(columns), tuple(generator))
                 }
-                operator => format!("{} {operator} {}", rest[0].name, rest[0].usual(draw)),
+                operator => format!("{} {operator} {}", rest[0].name, rest[0].usual(generator)),
             });
         }
         relations

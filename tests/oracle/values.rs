@@ -52,24 +52,24 @@ const SCALARS: [(&str, &str); 19] = [
 ];
 const NUMBERS: usize = 8;
 
-/// Chance, and what is drawn with it.
+/// Generates random types and values.
 #[derive(Clone)]
-pub(crate) struct Draw {
-    chance: SeededRng,
+pub(crate) struct Generator {
+    rng: SeededRng,
     /// The user types so far, each behind those that it uses.
     pub(crate) user_types: Vec<Arc<UdtType>>,
 }
 
-impl Draw {
+impl Generator {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
-            chance: SeededRng::new(seed),
+            rng: SeededRng::new(seed),
             user_types: Vec::new(),
         }
     }
 
     pub(crate) fn below(&mut self, end: usize) -> usize {
-        self.chance.index(end)
+        self.rng.index(end)
     }
 
     pub(crate) fn one_in(&mut self, odds: usize) -> bool {
@@ -164,11 +164,11 @@ impl Draw {
     }
 
     fn value(&mut self, ty: &CqlType, is_json: bool) -> String {
-        let field = |draw: &mut Self, ty| {
-            if draw.one_in(6) {
+        let field = |generator: &mut Self, ty| {
+            if generator.one_in(6) {
                 "null".to_owned()
             } else {
-                draw.value(ty, is_json)
+                generator.value(ty, is_json)
             }
         };
         let name = |name: &str| {
@@ -179,15 +179,17 @@ impl Draw {
             }
         };
         let (brackets, parts) = match ty {
-            CqlType::List { element, .. } => {
-                ("[]", self.list(0, 3, |draw| draw.value(element, is_json)))
-            }
-            CqlType::Vector { element, .. } => {
-                ("[]", self.list(2, 2, |draw| draw.value(element, is_json)))
-            }
+            CqlType::List { element, .. } => (
+                "[]",
+                self.list(0, 3, |generator| generator.value(element, is_json)),
+            ),
+            CqlType::Vector { element, .. } => (
+                "[]",
+                self.list(2, 2, |generator| generator.value(element, is_json)),
+            ),
             CqlType::Set { element, .. } => (
                 if is_json { "[]" } else { "{}" },
-                self.list(0, 3, |draw| draw.value(element, is_json)),
+                self.list(0, 3, |generator| generator.value(element, is_json)),
             ),
             CqlType::Tuple(types) => (
                 if is_json { "[]" } else { "()" },

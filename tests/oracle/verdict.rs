@@ -6,8 +6,8 @@ pub(crate) const SAME: &str = "the same answer";
 pub(crate) const SAME_ERROR: &str = "the same error";
 pub(crate) const ONLY_HERE: &str = "accepted only here";
 
-pub(crate) fn is_error(answer: &[String]) -> bool {
-    answer[0].starts_with("error ")
+pub(crate) fn is_error(response: &[String]) -> bool {
+    response[0].starts_with("error ")
 }
 
 /// `None` is a difference that nothing explains. The others stand in `docs/guide/compatibility.md`.
@@ -61,8 +61,8 @@ pub(crate) fn verdict(step: &Step, theirs: &[String], ours: &[String]) -> Option
 }
 
 /// An answer without its layout, and with one word for another.
-fn words(answer: &[String], from: &str, to: &str) -> String {
-    let lines = answer
+fn words(response: &[String], from: &str, to: &str) -> String {
+    let lines = response
         .iter()
         .filter(|line| *line != "each row:" && !line.starts_with("row "));
     String::from_iter(lines.cloned())
@@ -70,17 +70,17 @@ fn words(answer: &[String], from: &str, to: &str) -> String {
         .replace([' ', '|'], "")
 }
 
-fn sorted(answer: &[String]) -> Vec<&String> {
-    let mut lines = Vec::from_iter(answer);
+fn sorted(response: &[String]) -> Vec<&String> {
+    let mut lines = Vec::from_iter(response);
     lines.sort();
     lines
 }
 
 /// The words of an answer, with one spelling for each float or double that has an exponent.
-fn with_shortest_digits(answer: &[String]) -> Vec<String> {
+fn with_shortest_digits(response: &[String]) -> Vec<String> {
     /// A float has no more before its exponent.
     const FLOAT_LETTERS: usize = 10;
-    let words = answer
+    let words = response
         .iter()
         .flat_map(|line| line.split([' ', '\'', '"', ',', '[', ']', '{', '}']))
         .filter(|word| !word.is_empty());

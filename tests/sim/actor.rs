@@ -1,4 +1,4 @@
-//! A client that does what chance says, one request at a time, and keeps the books.
+//! A client that acts at random, one request at a time, and keeps the books.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -8,7 +8,7 @@ use std::time::Duration;
 use cql_protocol::{ErrorCode, OutgoingParameters, OutgoingValues};
 use cql_types::Bound;
 use messina::boot::NodeShared;
-use messina_tests::client::{Answer, ClientError};
+use messina_tests::client::{ClientError, QueryResponse};
 use node_env::{Rng, SeededRng};
 
 use crate::machine::Client;
@@ -35,7 +35,7 @@ pub(crate) enum Stop {
     /// The node is going down.
     Down,
     /// Something failed, with this code; there may be more to do.
-    Unsure(ErrorCode),
+    Unknown(ErrorCode),
     /// It gave an answer that must not be.
     Failed(String),
 }
@@ -59,26 +59,26 @@ pub(crate) struct Actor {
 
 impl Actor {
     /// Asks; a refusal that says what is wrong with the statement is an answer.
-    pub(crate) async fn ask(
+    pub(crate) async fn request(
         &mut self,
         text: &str,
         parameters: &OutgoingParameters<'_>,
-    ) -> Result<std::result::Result<Answer, (ErrorCode, String)>> {
+    ) -> Result<std::result::Result<QueryResponse, (ErrorCode, String)>> {
         let asked = self.send_either(text, parameters);
-        let answer = tokio::time::timeout(Duration::from_secs(60), asked).await;
+        let response = tokio::time::timeout(Duration::from_secs(60), asked).await;
         let mut code = None;
-        let unanswered = match answer {
+        let no_response = match response {
             Err(_) => "no answer within a minute".to_owned(),
-            Ok(Ok(answer)) => {
-                self.note(text, &format!("{:?}", answer.body));
-                return Ok(Ok(answer));
+            Ok(Ok(response)) => {
+                self.note(text, &format!("{:?}", response.body));
+                return Ok(Ok(response));
             }
             Ok(Err(error)) => {
                 self.note(text, &error.to_string());
                 code = error.code();
                 match (&error, error.code()) {
                     (
-                        ClientError::Refused(refusal),
+                        ClientError::Server(rejection),
                         Some(
                             code @ (ErrorCode::Invalid
                             | ErrorCode::AlreadyExists
@@ -87,22 +87,22 @@ impl Actor {
                             | ErrorCode::Unauthorized
                             | ErrorCode::ProtocolError),
                         ),
-                    ) => return Ok(Err((code, refusal.error.message.clone()))),
+                    ) => return Ok(Err((code, rejection.error.message.clone()))),
                     _ => error.to_string(),
                 }
             }
         };
-        Err(self.unanswered(text, &unanswered, code))
+        Err(self.no_response(text, &no_response, code))
     }
 
     /// What it means that something was not done: with faults, that may be.
-    pub(crate) fn unanswered(&self, text: &str, why: &str, code: Option<ErrorCode>) -> Stop {
+    pub(crate) fn no_response(&self, text: &str, why: &str, code: Option<ErrorCode>) -> Stop {
         if self.node.env.fail_stop.is_ended() && self.faults != Faults::None {
             return Stop::Down;
         }
         match (self.faults, code) {
             (Faults::Planned, _) => Stop::Down,
-            (Faults::Errors, Some(code)) => Stop::Unsure(code),
+            (Faults::Errors, Some(code)) => Stop::Unknown(code),
             (Faults::None | Faults::Errors, _) => Stop::Failed(format!("{text}\n  {why}")),
         }
     }
@@ -112,7 +112,7 @@ impl Actor {
         &mut self,
         text: &str,
         parameters: &OutgoingParameters<'_>,
-    ) -> std::result::Result<Answer, ClientError> {
+    ) -> std::result::Result<QueryResponse, ClientError> {
         if !text.contains('‹') || self.rng.one_in(2) {
             let text = template::literal(text);
             return self.client.query_with(&text, parameters).await;
@@ -132,14 +132,14 @@ impl Actor {
                     id
                 }
             };
-            let answer = self.client.execute(&id, &parameters).await;
-            match &answer {
+            let response = self.client.execute(&id, &parameters).await;
+            match &response {
                 // A change of the table has made it void.
                 Err(error) if error.code() == Some(ErrorCode::Unprepared) => {
-                    self.world.borrow_mut().told.prepared_again += 1;
+                    self.world.borrow_mut().coverage.prepared_again += 1;
                     drop(self.prepared.remove(&text));
                 }
-                _ => return answer,
+                _ => return response,
             }
         }
     }
@@ -150,23 +150,23 @@ impl Actor {
     }
 
     /// Asks for what must be answered.
-    pub(crate) async fn must(
+    pub(crate) async fn request_ok(
         &mut self,
         text: &str,
         parameters: &OutgoingParameters<'_>,
-    ) -> Result<Answer> {
-        let answer = self.ask(text, parameters).await?;
-        answer.map_err(|(code, why)| Stop::Failed(format!("{text}\n  {code:?}: {why}")))
+    ) -> Result<QueryResponse> {
+        let response = self.request(text, parameters).await?;
+        response.map_err(|(code, why)| Stop::Failed(format!("{text}\n  {code:?}: {why}")))
     }
 
-    pub(crate) fn note(&self, text: &str, answer: &str) {
+    pub(crate) fn note(&self, text: &str, response: &str) {
         let mut world = self.world.borrow_mut();
         world.answered += 1;
-        if world.is_loud {
-            println!("client {}: {text}\n    {answer}", self.number.0);
+        if world.is_verbose {
+            println!("client {}: {text}\n    {response}", self.number.0);
         }
         world.trace.add(text);
-        world.trace.add(answer);
+        world.trace.add(response);
     }
 
     pub(crate) fn reading(&self, table: usize) -> Option<Table> {

@@ -35,8 +35,8 @@ fn written(changes: u64, finishes_batches: bool) -> usize {
         let batch = format!("BEGIN BATCH {}; APPLY BATCH", inserts.join("; "));
         machine.sim.files.go_down_after(changes);
         let wait = Duration::from_secs(1);
-        let answer = tokio::time::timeout(wait, client.query(&batch)).await;
-        let is_acknowledged = matches!(answer, Ok(Ok(_)));
+        let response = tokio::time::timeout(wait, client.query(&batch)).await;
+        let is_acknowledged = matches!(response, Ok(Ok(_)));
         let power = Crash::Power { seed: changes };
         machine.crash(Some(node), power, changes).await;
         machine.finishes_batches = finishes_batches;
@@ -49,8 +49,8 @@ fn written(changes: u64, finishes_batches: bool) -> usize {
 }
 
 async fn ones(client: &mut Client) -> usize {
-    let answer = client.query("SELECT v FROM k.t").await.unwrap();
-    let cells = answer.cells();
+    let response = client.query("SELECT v FROM k.t").await.unwrap();
+    let cells = response.cells();
     let values = cells.iter().flatten().flatten();
     values.filter(|value| ***value == [0, 0, 0, 1]).count()
 }

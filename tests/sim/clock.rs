@@ -18,8 +18,8 @@ async fn pass(node: &Node, seconds: u32) {
 }
 
 async fn values(client: &mut Client) -> Vec<Option<Vec<u8>>> {
-    let answer = client.query_with("SELECT v FROM k.t", &one()).await;
-    answer.unwrap().cells().into_iter().flatten().collect()
+    let response = client.query_with("SELECT v FROM k.t", &one()).await;
+    response.unwrap().cells().into_iter().flatten().collect()
 }
 
 #[test]

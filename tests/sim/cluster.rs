@@ -1,27 +1,27 @@
-//! Several real nodes on one simulated network, in stories that aim at one thing each.
+//! Several real nodes on one simulated network, in scenarios that aim at one thing each.
 //!
-//! Those that leave everything to chance are played by the program `sim`.
+//! Those that are fully random are run by the program `sim`.
 
 mod access;
-mod agreement;
 mod batches;
-mod clients;
 mod clocks;
-mod definitions;
-mod echoes;
-mod estimates;
-mod given_ids;
+mod concurrent_ddl;
+mod connectivity;
+mod consistency_levels;
+mod explicit_table_ids;
 mod health;
 mod hints;
-mod identities;
-mod large;
-mod levels;
-mod members;
-mod moves;
+mod large_rows;
+mod membership;
+mod node_identity;
 mod permissions;
 mod placement;
-mod repairs;
-mod returned;
+mod protocol_extensions;
+mod read_repair;
+mod rejoined_node;
+mod schema_agreement;
+mod size_estimates;
+mod tablet_moves;
 mod traces;
 mod truncations;
 
@@ -39,13 +39,13 @@ use node_rpc::simulation::{SimLink, SimNetwork};
 
 use crate::machine::{Machine, Node};
 
-/// Nodes of most stories.
+/// Nodes of most scenarios.
 const NODES: u8 = 3;
 
 const NODES_MAX: u8 = 5;
 
-/// After everything is mended, nodes find each other within this time.
-const HEALING: Duration = Duration::from_secs(10);
+/// After everything is healed, nodes find each other within this time.
+const HEAL_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A node and its machine.
 struct Member {
@@ -69,9 +69,9 @@ impl Member {
     }
 
     /// The process dies or the power fails, and the node comes back.
-    async fn crash_and_start(mut self, chance: &mut SeededRng) -> Self {
-        let seed = chance.next_u64();
-        let crash = if chance.one_in(2) {
+    async fn crash_and_start(mut self, rng: &mut SeededRng) -> Self {
+        let seed = rng.next_u64();
+        let crash = if rng.one_in(2) {
             Crash::Process
         } else {
             Crash::Power { seed }
@@ -81,16 +81,16 @@ impl Member {
     }
 
     /// Runs a statement on a new connection; gives all cells, which are of type `int`, sorted.
-    async fn ask(&self, level: Consistency, statement: &str) -> Result<Vec<i32>, ClientError> {
+    async fn request(&self, level: Consistency, statement: &str) -> Result<Vec<i32>, ClientError> {
         // The statement chooses the shard.
         let mut client = self
             .node
             .connect(statement.bytes().map(usize::from).sum())
             .await?;
-        let answer = client
+        let response = client
             .query_with(statement, &OutgoingParameters::new(level))
             .await?;
-        let cells = answer.cells().into_iter().flatten().flatten();
+        let cells = response.cells().into_iter().flatten().flatten();
         let mut numbers: Vec<i32> = cells
             .map(|cell| i32::from_be_bytes(cell.try_into().unwrap()))
             .collect();
@@ -105,14 +105,14 @@ impl Member {
     }
 
     async fn insert(&self, level: Consistency, table: &str, key: i32) -> Result<(), ClientError> {
-        self.ask(level, &format!("INSERT INTO {table} (p) VALUES ({key})"))
+        self.request(level, &format!("INSERT INTO {table} (p) VALUES ({key})"))
             .await
             .map(drop)
     }
 
     /// The keys of a table at ONE: those that this node has, if it is a replica, and nothing is repaired.
     async fn keys(&self, table: &str) -> Vec<i32> {
-        self.ask(Consistency::One, &format!("SELECT p FROM {table}"))
+        self.request(Consistency::One, &format!("SELECT p FROM {table}"))
             .await
             .unwrap()
     }
@@ -190,7 +190,10 @@ async fn cluster_with(
         nodes.min(3)
     );
     for definition in [keyspace.as_str()].iter().chain(definitions) {
-        members[0].ask(Consistency::One, definition).await.unwrap();
+        members[0]
+            .request(Consistency::One, definition)
+            .await
+            .unwrap();
     }
     // Until all have heard each other.
     tokio::time::sleep(Duration::from_secs(2)).await;
@@ -204,12 +207,12 @@ fn isolate(network: &SimNetwork, number: u8) {
 }
 
 /// Something goes wrong on the way between two nodes, with all the ways of one, or between two halves.
-fn disturb(network: &SimNetwork, nodes: u8, chance: &mut SeededRng) {
-    let one = 1 + u8::try_from(chance.below(nodes.into())).unwrap();
+fn disturb(network: &SimNetwork, nodes: u8, rng: &mut SeededRng) {
+    let one = 1 + u8::try_from(rng.below(nodes.into())).unwrap();
     let other = 1 + one % nodes;
     let (from, to) = (address(one), address(other));
     let is_cut = true;
-    match chance.below(6) {
+    match rng.below(6) {
         0 => network.set_cut(from, to, true),
         1 => {
             let way = SimLink {

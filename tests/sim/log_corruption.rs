@@ -8,7 +8,7 @@ use node_storage::LogId;
 
 use crate::machine::Node;
 use crate::model::Lost;
-use crate::story::Story;
+use crate::scenario::Scenario;
 
 const TEST: SyncPoint = SyncPoint("test");
 
@@ -20,13 +20,13 @@ fn log_of(name: &str) -> Option<LogId> {
 }
 
 /// A file as it was before something happened to it.
-struct Copy {
+struct FileBackup {
     path: PathBuf,
     log: LogId,
     bytes: Vec<u8>,
 }
 
-impl Story {
+impl Scenario {
     /// The files of all logs.
     fn logs(&self) -> Vec<(LogId, PathBuf)> {
         let entries = self.machine.sim.files.list(Path::new(LOGS));
@@ -36,26 +36,26 @@ impl Story {
         logs.collect()
     }
 
-    /// Remembers in which life logs were written.
+    /// Remembers in which run logs were written.
     pub(crate) fn note_logs(&mut self) {
-        let life = self.world.borrow().life;
+        let run_index = self.world.borrow().run_index;
         for (log, _) in self.logs() {
-            self.lives.entry(log.generation).or_insert(life);
+            self.runs.entry(log.generation).or_insert(run_index);
         }
     }
 
     /// Starts the node after one of its files may have been damaged, and does what the message asks for.
-    pub(crate) async fn boot_on_damaged_logs(&mut self) -> Result<Node, String> {
-        let Some(damaged) = self.damage_a_log() else {
+    pub(crate) async fn boot_on_corrupt_logs(&mut self) -> Result<Node, String> {
+        let Some(damaged) = self.corrupt_a_log() else {
             return self.boot().await;
         };
         let why = match self.boot().await {
             Ok(node) => {
-                self.say(&format!(
+                self.log_verbose(&format!(
                     "nobody misses what was damaged of log {}",
                     damaged.log
                 ));
-                self.world.borrow_mut().told.damage_borne += 1;
+                self.world.borrow_mut().coverage.corruptions_tolerated += 1;
                 self.lose(damaged.log, Lost::Last);
                 return Ok(node);
             }
@@ -65,8 +65,8 @@ impl Story {
         if !why.contains(&name) {
             return Err(format!("the damage of log {name} is not named: {why}"));
         }
-        self.say(&why);
-        self.world.borrow_mut().told.damage_named += 1;
+        self.log_verbose(&why);
+        self.world.borrow_mut().coverage.corruptions_reported += 1;
         self.machine.crash(None, Crash::Process, 0).await;
         if damaged.log.shard == LogId::LOCAL || self.rng.one_in(2) {
             self.restore(&damaged);
@@ -77,26 +77,26 @@ impl Story {
         self.boot().await
     }
 
-    fn say(&self, text: &str) {
-        if self.world.borrow().is_loud {
+    fn log_verbose(&self, text: &str) {
+        if self.world.borrow().is_verbose {
             println!("{text}");
         }
     }
 
     fn lose(&mut self, log: LogId, lost: Lost) {
-        let life = self.lives[&log.generation];
+        let run_index = self.runs[&log.generation];
         for slot in &mut self.world.borrow_mut().tables {
             if let Some(table) = &mut slot.table {
-                table.damaged(life, lost);
+                table.damaged(run_index, lost);
             }
         }
     }
 
     /// Damages a file that holds something; `None` if there is none, or it is spared.
-    fn damage_a_log(&mut self) -> Option<Copy> {
+    fn corrupt_a_log(&mut self) -> Option<FileBackup> {
         let files = self.machine.sim.files.clone();
         let mut logs = self.logs();
-        logs.retain(|(log, _)| self.lives.contains_key(&log.generation));
+        logs.retain(|(log, _)| self.runs.contains_key(&log.generation));
         if logs.is_empty() || self.rng.one_in(3) {
             return None;
         }
@@ -115,10 +115,10 @@ impl Story {
             _ => file.write_at(place as u64 & !7, &[0; 8]).unwrap(),
         }
         file.sync_data(TEST).unwrap();
-        Some(Copy { path, log, bytes })
+        Some(FileBackup { path, log, bytes })
     }
 
-    fn restore(&self, copy: &Copy) {
+    fn restore(&self, copy: &FileBackup) {
         let files = &self.machine.sim.files;
         let file = files.open(&copy.path, Access::ReadWrite).unwrap();
         file.set_len(copy.bytes.len() as u64).unwrap();

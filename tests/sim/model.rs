@@ -12,14 +12,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
-use crate::content::{Column, Content, Effect, Life, Row, Value};
+use crate::partition_model::{Column, Content, Effect, Row, Value, Visibility};
 
 /// Writes that may be open for one read of a partition; with more the read is not compared.
 const OPEN_MAX: usize = 10;
 
 /// Whether a write was made.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fate {
+pub(crate) enum WriteOutcome {
     /// No answer yet.
     Pending,
     /// Acknowledged, or seen by a read.
@@ -34,7 +34,7 @@ pub(crate) enum Fate {
 #[derive(Clone, Debug)]
 struct Part {
     effects: Vec<Effect>,
-    fate: Fate,
+    write_outcome: WriteOutcome,
 }
 
 /// The seconds between which something expires: known better once the write has its answer.
@@ -45,17 +45,17 @@ struct Expiry {
     last: i64,
 }
 
-/// Who writes: a client in one life of the node.
+/// Who writes: a client in one run of the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Writer {
-    pub(crate) life: u32,
+    pub(crate) run_index: u32,
     pub(crate) client: i32,
 }
 
 /// What damage of a log may have taken.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lost {
-    /// Anything that was written in the life of the log: the node has said so.
+    /// Anything that was written in the run of the log: the node has said so.
     Anything,
     /// What was written last: at the end of a log damage may look like a write that was cut short.
     Last,
@@ -84,14 +84,14 @@ pub(crate) struct Shape {
 }
 
 impl Shape {
-    /// Deletions of a story may be purged in it. Then each partition has one writer at a time, so that writes come in
+    /// Deletions of a scenario may be purged in it. Then each partition has one writer at a time, so that writes come in
     /// the order of their times, but for those that are sent late on purpose.
     pub(crate) fn purges(self) -> bool {
         self.grace_s <= GRACE_S
     }
 }
 
-/// A time after which tombstones may go that a story can reach.
+/// A time after which tombstones may go that a scenario can reach.
 pub(crate) const GRACE_S: u32 = 4;
 
 /// One that it cannot reach.
@@ -120,14 +120,14 @@ pub(crate) struct Settled {
 
 /// Which rows of a partition a SELECT wants.
 #[derive(Clone, Debug)]
-pub(crate) struct Wanted {
+pub(crate) struct Selection {
     /// Clustering keys, `None` for no restriction, also when the partition has no rows.
     pub(crate) rows: Option<Vec<i32>>,
     pub(crate) is_reversed: bool,
     pub(crate) limit: Option<usize>,
 }
 
-impl Wanted {
+impl Selection {
     pub(crate) const ALL: Self = Self {
         rows: None,
         is_reversed: false,
@@ -137,14 +137,14 @@ impl Wanted {
 
 /// What was certain when a read began, and when that was.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Before {
+pub(crate) struct ReadStart {
     /// A column that is added meanwhile is not in the answer, though a value of it keeps its row alive.
     columns: Vec<Column>,
     made: BTreeSet<(u64, i32)>,
     now: i64,
 }
 
-impl Before {
+impl ReadStart {
     fn has(&self, number: u64, pk: i32) -> bool {
         self.made.contains(&(number, pk))
     }
@@ -186,7 +186,7 @@ impl Table {
     pub(crate) fn send(&mut self, write: Outgoing, now: i64) {
         let part = |effects| Part {
             effects,
-            fate: Fate::Pending,
+            write_outcome: WriteOutcome::Pending,
         };
         let parts = write.parts.into_iter();
         let parts = parts.map(|(pk, effects)| (pk, part(effects))).collect();
@@ -212,7 +212,7 @@ impl Table {
         let write = self.writes.get_mut(&number).unwrap();
         write.is_over(now);
         for part in write.parts.values_mut() {
-            part.fate = Fate::Made;
+            part.write_outcome = WriteOutcome::Made;
         }
     }
 
@@ -227,34 +227,37 @@ impl Table {
         for write in self.writes.values_mut() {
             write.is_over(now);
             for part in write.parts.values_mut() {
-                if part.fate == Fate::Pending {
-                    part.fate = Fate::Unknown;
+                if part.write_outcome == WriteOutcome::Pending {
+                    part.write_outcome = WriteOutcome::Unknown;
                 }
             }
             // The next start finishes a batch of which a part was seen.
             let mut parts = write.parts.values_mut();
-            if write.is_atomic && parts.any(|part| part.fate == Fate::Made) {
+            if write.is_atomic && parts.any(|part| part.write_outcome == WriteOutcome::Made) {
                 write
                     .parts
                     .values_mut()
-                    .for_each(|part| part.fate = Fate::Made);
+                    .for_each(|part| part.write_outcome = WriteOutcome::Made);
             }
         }
     }
 
-    /// A log of a life was damaged: some of what was written then may be missing.
-    pub(crate) fn damaged(&mut self, life: u32, lost: Lost) {
+    /// A log of a run was damaged: some of what was written then may be missing.
+    pub(crate) fn damaged(&mut self, run_index: u32, lost: Lost) {
         // A client has one write under way, so only its last one to a partition can stand at the end of a log.
         let mut later = BTreeSet::new();
-        let of_life = |write: &&mut Write| write.writer.life == life;
-        for write in self.writes.values_mut().rev().filter(of_life) {
+        let of_run = |write: &&mut Write| write.writer.run_index == run_index;
+        for write in self.writes.values_mut().rev().filter(of_run) {
             // What would finish a batch may be lost.
-            write.is_atomic &= write.parts.values().all(|part| part.fate != Fate::Unknown);
-            let made = |(_, part): &(&i32, &mut Part)| part.fate == Fate::Made;
+            write.is_atomic &= write
+                .parts
+                .values()
+                .all(|part| part.write_outcome != WriteOutcome::Unknown);
+            let made = |(_, part): &(&i32, &mut Part)| part.write_outcome == WriteOutcome::Made;
             for (pk, part) in write.parts.iter_mut().filter(made) {
                 let is_last = later.insert((*pk, write.writer));
                 if is_last || lost == Lost::Anything {
-                    part.fate = Fate::Unknown;
+                    part.write_outcome = WriteOutcome::Unknown;
                     // Its partitions may have been flushed by several shards, of which some came before the damage.
                     write.is_atomic = false;
                 }
@@ -263,21 +266,21 @@ impl Table {
     }
 
     /// All rows are gone.
-    pub(crate) fn emptied(&mut self) {
+    pub(crate) fn cleared(&mut self) {
         self.writes.clear();
     }
 
     /// What is certain now; to be taken before a read is sent.
-    pub(crate) fn before(&self, now: i64) -> Before {
+    pub(crate) fn before(&self, now: i64) -> ReadStart {
         let made = self.writes.iter().flat_map(|(number, write)| {
             write
                 .parts
                 .iter()
-                .filter(|(_, part)| part.fate == Fate::Made)
+                .filter(|(_, part)| part.write_outcome == WriteOutcome::Made)
                 .map(|(pk, _)| (*number, *pk))
         });
         let made = made.collect();
-        Before {
+        ReadStart {
             made,
             now,
             columns: self.columns.clone(),
@@ -285,12 +288,12 @@ impl Table {
     }
 
     /// Whether some write to a partition was open, or has expired, at any time from `before` to now.
-    pub(crate) fn is_disturbed(&self, pk: i32, before: &Before, now: i64) -> bool {
+    pub(crate) fn is_disturbed(&self, pk: i32, before: &ReadStart, now: i64) -> bool {
         !self.open(pk, before).is_empty() || !self.expiring(pk, before, now).is_empty()
     }
 
     /// Writes to a partition that had expired for a read between `before` and now, or not.
-    fn expiring(&self, pk: i32, before: &Before, now: i64) -> Vec<u64> {
+    fn expiring(&self, pk: i32, before: &ReadStart, now: i64) -> Vec<u64> {
         let latest = self.latest.max(now);
         let may_expire = |write: &Write| {
             write.parts.contains_key(&pk)
@@ -305,23 +308,22 @@ impl Table {
             .collect()
     }
 
-    fn open(&self, pk: i32, before: &Before) -> Vec<u64> {
+    fn open(&self, pk: i32, before: &ReadStart) -> Vec<u64> {
         self.writes
             .iter()
             .filter(|(number, write)| {
-                write
-                    .parts
-                    .get(&pk)
-                    .is_some_and(|part| part.fate != Fate::NotMade && !before.has(**number, pk))
+                write.parts.get(&pk).is_some_and(|part| {
+                    part.write_outcome != WriteOutcome::NotMade && !before.has(**number, pk)
+                })
             })
             .map(|(number, _)| *number)
             .collect()
     }
 
-    fn answer(
+    fn response(
         &self,
         pk: i32,
-        wanted: &Wanted,
+        wanted: &Selection,
         shown: &[Column],
         made: &dyn Fn(u64) -> bool,
         has_expired: &dyn Fn(u64, Expiry) -> bool,
@@ -329,11 +331,11 @@ impl Table {
         let mut content = Content::default();
         for (number, write) in &self.writes {
             if let Some(part) = write.parts.get(&pk).filter(|_| made(*number)) {
-                let life = match write.expiry {
-                    Some(expiry) if has_expired(*number, expiry) => Life::Expired,
-                    Some(_) | None => Life::Alive,
+                let run_index = match write.expiry {
+                    Some(expiry) if has_expired(*number, expiry) => Visibility::Expired,
+                    Some(_) | None => Visibility::Alive,
                 };
-                content.apply(write.time, &part.effects, life);
+                content.apply(write.time, &part.effects, run_index);
             }
         }
         let row = |ck: Option<i32>| -> Row {
@@ -368,8 +370,8 @@ impl Table {
     pub(crate) fn compare(
         &mut self,
         pk: i32,
-        wanted: &Wanted,
-        before: &Before,
+        wanted: &Selection,
+        before: &ReadStart,
         now: i64,
         got: &[Row],
     ) -> Result<(), String> {
@@ -392,20 +394,20 @@ impl Table {
                 Some(place) => chosen_at(*chosen, open.len() + place),
                 None => expiry.last <= before.now,
             };
-            self.answer(pk, wanted, &before.columns, &made, &has_expired) == got
+            self.response(pk, wanted, &before.columns, &made, &has_expired) == got
         };
         let fitting: Vec<usize> = (0..1_usize << bits).filter(fits).collect();
         if fitting.is_empty() {
-            return Err(self.surprise(pk, wanted, before, &open, &got));
+            return Err(self.mismatch(pk, wanted, before, &open, &got));
         }
         for (place, number) in open.iter().enumerate() {
             let made = fitting.iter().filter(|chosen| *chosen >> place & 1 == 1);
-            let fate = match made.count() {
-                0 => Fate::NotMade,
-                count if count == fitting.len() => Fate::Made,
+            let write_outcome = match made.count() {
+                0 => WriteOutcome::NotMade,
+                count if count == fitting.len() => WriteOutcome::Made,
                 _ => continue,
             };
-            self.learn(*number, pk, fate);
+            self.learn(*number, pk, write_outcome);
         }
         Ok(())
     }
@@ -424,33 +426,34 @@ impl Table {
     }
 
     /// A part of an atomic batch tells of all its parts, unless they are still on their way to several shards.
-    fn learn(&mut self, number: u64, pk: i32, fate: Fate) {
+    fn learn(&mut self, number: u64, pk: i32, write_outcome: WriteOutcome) {
         let write = self.writes.get_mut(&number).unwrap();
         for (other, part) in &mut write.parts {
-            let at_once = self.has_one_shard || part.fate == Fate::Unknown;
+            let at_once = self.has_one_shard || part.write_outcome == WriteOutcome::Unknown;
             let concerned = *other == pk || (write.is_atomic && at_once);
             // What has no answer yet may still be made after this read.
-            let told = fate == Fate::Made || part.fate == Fate::Unknown;
-            if concerned && told && part.fate != Fate::Made {
-                match (part.fate, fate) {
-                    (Fate::Unknown, Fate::Made) => self.settled.made += 1,
-                    (Fate::Unknown, _) => self.settled.not_made += 1,
+            let text =
+                write_outcome == WriteOutcome::Made || part.write_outcome == WriteOutcome::Unknown;
+            if concerned && text && part.write_outcome != WriteOutcome::Made {
+                match (part.write_outcome, write_outcome) {
+                    (WriteOutcome::Unknown, WriteOutcome::Made) => self.settled.made += 1,
+                    (WriteOutcome::Unknown, _) => self.settled.not_made += 1,
                     _ => {}
                 }
-                part.fate = fate;
+                part.write_outcome = write_outcome;
             }
         }
     }
 
-    fn surprise(
+    fn mismatch(
         &self,
         pk: i32,
-        wanted: &Wanted,
-        before: &Before,
+        wanted: &Selection,
+        before: &ReadStart,
         open: &[u64],
         got: &[Row],
     ) -> String {
-        let expected = self.answer(
+        let expected = self.response(
             pk,
             wanted,
             &before.columns,
@@ -472,7 +475,7 @@ impl Table {
                 writeln!(
                     text,
                     "    {number} at {} certain={certain} {:?} {:?} {:?}",
-                    write.time, part.fate, write.expiry, part.effects
+                    write.time, part.write_outcome, write.expiry, part.effects
                 )
                 .unwrap();
             }

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use cql_protocol::{Consistency, OutgoingParameters};
-use messina_tests::client::{Answer, one};
+use messina_tests::client::{QueryResponse, one};
 use node_env::Rng;
 
 use crate::actor::{Actor, Result, Stop};
-use crate::content::{Kind, Row, Value};
-use crate::model::{Before, Table, Wanted};
-use crate::world::{KEYSPACE, PARTITIONS, TABLES, WITNESS};
+use crate::model::{ReadStart, Selection, Table};
+use crate::partition_model::{Kind, Row, Value};
+use crate::world::{KEYSPACE, PARTITIONS, SENTINEL, TABLES};
 
 impl Actor {
     pub(crate) async fn read_partition(&mut self, table: usize) -> Result<()> {
@@ -22,7 +22,7 @@ impl Actor {
         let pk = i32::try_from(self.rng.below(PARTITIONS as u64)).unwrap();
         let mut text = select(TABLES[table], &copy);
         text.push_str(&format!(" WHERE pk = ‹{pk}›"));
-        let mut wanted = Wanted::ALL;
+        let mut wanted = Selection::ALL;
         if copy.shape.has_rows && self.rng.one_in(2) {
             let first = self.row(&copy);
             let last = first + i32::try_from(self.rng.below(4)).unwrap();
@@ -54,7 +54,7 @@ impl Actor {
             text.push_str(&format!(" LIMIT ‹{limit}›"));
         }
         let before = copy.before(self.now());
-        let rows = rows_of(&self.must(&text, &one()).await?, &copy);
+        let rows = rows_of(&self.request_ok(&text, &one()).await?, &copy);
         let mut world = self.world.borrow_mut();
         let model = world.tables[table].table.as_mut().unwrap();
         let compared = model.compare(pk, &wanted, &before, self.now(), &rows);
@@ -93,7 +93,7 @@ impl Actor {
         let model = world.tables[table].table.as_mut().unwrap();
         let compared = pks.iter().try_for_each(|pk| {
             let rows = partitions.get(pk).map_or(&[][..], Vec::as_slice);
-            model.compare(*pk, &Wanted::ALL, &before, self.now(), rows)
+            model.compare(*pk, &Selection::ALL, &before, self.now(), rows)
         });
         compared.map_err(|why| Stop::Failed(format!("partitions {pks:?} of t{table}\n{why}")))?;
         match partitions.keys().find(|pk| !pks.contains(pk)) {
@@ -124,8 +124,8 @@ impl Actor {
                 paging_state: state.as_deref(),
                 ..OutgoingParameters::new(Consistency::One)
             };
-            let answer = self.must(&text, &parameters).await?;
-            for row in rows_of(&answer, table) {
+            let response = self.request_ok(&text, &parameters).await?;
+            for row in rows_of(&response, table) {
                 let Some(Value::Int(pk)) = row[0] else {
                     return Err(Stop::Failed(format!("{text}\n  a row without its key")));
                 };
@@ -137,7 +137,7 @@ impl Actor {
                 last = Some(pk);
                 partitions.entry(pk).or_default().push(row);
             }
-            state = answer.rows().unwrap().metadata.paging_state.clone();
+            state = response.rows().unwrap().metadata.paging_state.clone();
             if state.is_none() {
                 return Ok(partitions);
             }
@@ -157,7 +157,7 @@ fn select(name: &str, table: &Table) -> String {
     format!("SELECT {} FROM {KEYSPACE}.{name}", names.join(", "))
 }
 
-fn rows_of(answer: &Answer, table: &Table) -> Vec<Row> {
+fn rows_of(response: &QueryResponse, table: &Table) -> Vec<Row> {
     let keys = 1 + usize::from(table.shape.has_rows);
     let kinds = table.columns.iter().map(|column| column.kind);
     let kinds: Vec<Kind> = [Kind::Int; 2].into_iter().take(keys).chain(kinds).collect();
@@ -167,7 +167,7 @@ fn rows_of(answer: &Answer, table: &Table) -> Vec<Row> {
             .map(|(cell, kind)| Some(value_of(*kind, &cell?)))
             .collect()
     };
-    answer.cells().into_iter().map(row).collect()
+    response.cells().into_iter().map(row).collect()
 }
 
 fn value_of(kind: Kind, bytes: &[u8]) -> Value {
@@ -189,12 +189,12 @@ fn value_of(kind: Kind, bytes: &[u8]) -> Value {
 /// Compares all partitions of a table.
 pub(crate) fn compare_all(
     table: &mut Table,
-    before: &Before,
+    before: &ReadStart,
     now: i64,
     partitions: &BTreeMap<i32, Vec<Row>>,
     page: Option<i32>,
 ) -> std::result::Result<(), String> {
-    let known = (0..PARTITIONS).chain([WITNESS]);
+    let known = (0..PARTITIONS).chain([SENTINEL]);
     if let Some(foreign) = partitions
         .keys()
         .find(|pk| !known.clone().any(|known| known == **pk))
@@ -207,7 +207,7 @@ pub(crate) fn compare_all(
             continue;
         }
         let rows = partitions.get(&pk).map_or(&[][..], Vec::as_slice);
-        table.compare(pk, &Wanted::ALL, before, now, rows)?;
+        table.compare(pk, &Selection::ALL, before, now, rows)?;
     }
     Ok(())
 }

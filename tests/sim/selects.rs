@@ -1,4 +1,4 @@
-//! SELECTs by chance: each answers with those rows of the table that its WHERE means, in order and up to its limits,
+//! Random SELECTs: each answers with those rows of the table that its WHERE means, in order and up to its limits,
 //! however many shards, memtables and pages they come from.
 
 use std::cmp::Reverse;
@@ -84,7 +84,7 @@ struct Select {
 }
 
 impl Select {
-    fn by_chance(rng: &mut SeededRng) -> Self {
+    fn random(rng: &mut SeededRng) -> Self {
         let columns = (0..COLUMNS.len()).filter(|_| rng.one_in(3));
         let columns: Vec<usize> = columns.collect();
         let relations: Vec<Relation> = columns
@@ -146,7 +146,7 @@ impl Select {
     }
 }
 
-fn write_by_chance(rng: &mut SeededRng) -> String {
+fn write_random(rng: &mut SeededRng) -> String {
     let [p, c, d, v] = [5, 5, 3, 5].map(|below| small(rng, below));
     let row = format!("p = {p} AND c = {c} AND d = {d}");
     match rng.below(16) {
@@ -174,12 +174,12 @@ async fn cells(client: &mut Client, text: &str, page: Option<i32>) -> Vec<Vec<Op
         let mut parameters = one();
         parameters.page_size = page;
         parameters.paging_state = state.as_deref();
-        let answer = client.query_with(text, &parameters).await;
-        let answer = answer.unwrap_or_else(|error| panic!("{text}: {error}"));
+        let response = client.query_with(text, &parameters).await;
+        let response = response.unwrap_or_else(|error| panic!("{text}: {error}"));
         let int = |cell: Option<Vec<u8>>| Some(i32::from_be_bytes(cell?.try_into().unwrap()));
-        let cells = answer.cells().into_iter();
+        let cells = response.cells().into_iter();
         rows.extend(cells.map(|row| row.into_iter().map(int).collect::<Vec<_>>()));
-        state = answer.rows().unwrap().metadata.paging_state.clone();
+        state = response.rows().unwrap().metadata.paging_state.clone();
         if state.is_none() {
             return rows;
         }
@@ -209,14 +209,14 @@ fn selects_answer_with_the_rows_that_they_mean() {
                 client.query(text).await.unwrap();
             }
             for _ in 0..80 {
-                client.query(&write_by_chance(&mut rng)).await.unwrap();
+                client.query(&write_random(&mut rng)).await.unwrap();
                 if rng.one_in(30) {
                     flush(&node).await;
                 }
             }
             let all = rows(&mut client, "SELECT p, c, d, s, v FROM k.t", None).await;
             for _ in 0..40 {
-                let select = Select::by_chance(&mut rng);
+                let select = Select::random(&mut rng);
                 let (text, expected) = (select.text(&COLUMNS.join(", ")), select.of(&all));
                 if select.of_partition.is_none() && select.limit.is_none() {
                     let text = select.text("cast(count(*) AS int), max(v)");

@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use node_env::Rng;
 
 use crate::actor::Actor;
-use crate::content::{Column, Effect, Kind};
 use crate::model::Table;
+use crate::partition_model::{Column, Effect, Kind};
 use crate::world::KEYSPACE;
 
 /// Elements of sets and keys of maps are below this.
@@ -41,12 +41,12 @@ impl Statement {
 }
 
 /// A cell of a row, or a static one.
-struct Place<'a> {
+struct CellRef<'a> {
     column: &'a Column,
     ck: i32,
 }
 
-impl Place<'_> {
+impl CellRef<'_> {
     fn ck(&self) -> Option<i32> {
         (!self.column.is_static).then_some(self.ck)
     }
@@ -60,8 +60,8 @@ impl Place<'_> {
         }
     }
 
-    fn emptied(&self) -> Effect {
-        Effect::Emptied {
+    fn cleared(&self) -> Effect {
+        Effect::Cleared {
             ck: self.ck(),
             birth: self.column.birth,
         }
@@ -107,7 +107,7 @@ impl Actor {
                 let columns = self.some_columns(table, with_static);
                 let (mut sets, mut effects) = (Vec::new(), Vec::new());
                 for column in &columns {
-                    let (text, effect) = self.set(&Place { column, ck }, value);
+                    let (text, effect) = self.set(&CellRef { column, ck }, value);
                     sets.push(text);
                     effects.extend(effect);
                 }
@@ -119,15 +119,15 @@ impl Actor {
                 let columns = self.some_columns(table, with_static);
                 let (mut names, mut effects) = (Vec::new(), Vec::new());
                 for column in &columns {
-                    let place = Place { column, ck };
+                    let target = CellRef { column, ck };
                     let element = i32::try_from(self.rng.below(ELEMENTS)).unwrap();
                     let (text, effect) = match column.kind {
-                        Kind::Int => (column.name.to_owned(), place.cell(None, None)),
+                        Kind::Int => (column.name.to_owned(), target.cell(None, None)),
                         Kind::Set | Kind::Map if self.rng.one_in(2) => (
                             format!("{}[‹{element}›]", column.name),
-                            place.cell(Some(element), None),
+                            target.cell(Some(element), None),
                         ),
-                        _ => (column.name.to_owned(), place.emptied()),
+                        _ => (column.name.to_owned(), target.cleared()),
                     };
                     names.push(text);
                     effects.push(effect);
@@ -195,16 +195,16 @@ impl Actor {
         }
         let mut effects = vec![Effect::Marker { ck }];
         for column in &columns {
-            let place = Place { column, ck };
+            let target = CellRef { column, ck };
             names.push(column.name);
             if column.kind == Kind::Int {
                 values.push(format!("‹{value}›"));
-                effects.push(place.cell(None, Some(value)));
+                effects.push(target.cell(None, Some(value)));
             } else {
                 let elements = self.elements(column.kind, value);
                 values.push(collection(column.kind, &elements));
-                effects.push(place.emptied());
-                effects.extend(place.cells(&elements));
+                effects.push(target.cleared());
+                effects.extend(target.cells(&elements));
             }
         }
         let (names, values) = (names.join(", "), values.join(", "));
@@ -213,36 +213,36 @@ impl Actor {
     }
 
     /// A part of SET: a column gets a value, or a collection other elements.
-    fn set(&mut self, place: &Place<'_>, value: i32) -> (String, Vec<Effect>) {
-        let (name, kind) = (place.column.name, place.column.kind);
+    fn set(&mut self, target: &CellRef<'_>, value: i32) -> (String, Vec<Effect>) {
+        let (name, kind) = (target.column.name, target.column.kind);
         if kind == Kind::Int {
             return (
                 format!("{name} = ‹{value}›"),
-                vec![place.cell(None, Some(value))],
+                vec![target.cell(None, Some(value))],
             );
         }
         let elements = self.elements(kind, value);
         let literal = collection(kind, &elements);
         match self.rng.below(4) {
             0 => {
-                let mut effects = vec![place.emptied()];
-                effects.extend(place.cells(&elements));
+                let mut effects = vec![target.cleared()];
+                effects.extend(target.cells(&elements));
                 (format!("{name} = {literal}"), effects)
             }
             1 if kind != Kind::List => {
                 let keys: BTreeSet<i32> = elements.keys().copied().collect();
-                let gone = keys.iter().map(|key| place.cell(Some(*key), None));
+                let gone = keys.iter().map(|key| target.cell(Some(*key), None));
                 let text = format!("{name} = {name} - ‹{{{}}}›", joined(&keys));
                 (text, gone.collect())
             }
             2 if kind == Kind::Map => {
                 let (key, value) = elements.first_key_value().unwrap();
-                let effect = place.cell(Some(*key), Some(*value));
+                let effect = target.cell(Some(*key), Some(*value));
                 (format!("{name}[‹{key}›] = ‹{value}›"), vec![effect])
             }
             _ => (
                 format!("{name} = {name} + {literal}"),
-                place.cells(&elements),
+                target.cells(&elements),
             ),
         }
     }
@@ -250,8 +250,8 @@ impl Actor {
     /// One to three elements and what is with them. Those of lists are unlike all others, and grow.
     fn elements(&mut self, kind: Kind, value: i32) -> BTreeMap<i32, i32> {
         let count = 1 + i32::try_from(self.rng.below(3)).unwrap();
-        let element = |place: i32| match kind {
-            Kind::List => value * 4 + place,
+        let element = |target: i32| match kind {
+            Kind::List => value * 4 + target,
             Kind::Int | Kind::Set | Kind::Map => i32::try_from(self.rng.below(ELEMENTS)).unwrap(),
         };
         (0..count)
@@ -269,8 +269,8 @@ impl Actor {
             .collect();
         let certain = self.rng.index(may.len());
         let mut chosen = Vec::new();
-        for (place, column) in may.into_iter().enumerate() {
-            if place == certain || self.rng.one_in(3) {
+        for (target, column) in may.into_iter().enumerate() {
+            if target == certain || self.rng.one_in(3) {
                 chosen.push(column.clone());
             }
         }

@@ -1,4 +1,4 @@
-//! Every sync of a node has a reason: without it, some story goes wrong.
+//! Every sync of a node has a reason: without it, some scenario goes wrong.
 //!
 //! The storage's own tests show the same for its parts; here the whole node is booted, and written by clients.
 //! The others are shown there only, because they need a cut at one certain step, a full disk, or logs in a place of their own:
@@ -12,48 +12,48 @@ use node_storage::{
     SYNC_LOG_REMOVALS, SYNC_LOG_REPLAY, SYNC_LOG_SEGMENT,
 };
 
-use crate::play_or_tell;
-use crate::story::{Plot, play};
+use crate::run_scenario_or_panic;
+use crate::scenario::{ScenarioConfig, run_scenario};
 
-/// Stories that may be told until one goes wrong.
-const STORIES: u64 = 60;
+/// Scenarios that may be run until one goes wrong.
+const SCENARIOS: u64 = 60;
 
-fn something_goes_wrong_without(point: SyncPoint) {
-    let wrong = (0..STORIES).find_map(|seed| {
-        let plot = Plot {
+fn fails_without(point: SyncPoint) {
+    let wrong = (0..SCENARIOS).find_map(|seed| {
+        let config = ScenarioConfig {
             ignored: Some(point),
-            ..Plot::new(seed)
+            ..ScenarioConfig::new(seed)
         };
-        Some((seed, play(plot).err()?))
+        Some((seed, run_scenario(config).err()?))
     });
     let Some((seed, why)) = wrong else {
         panic!("{point} can be left out without harm");
     };
     assert!(
-        play(Plot::new(seed)).is_ok(),
+        run_scenario(ScenarioConfig::new(seed)).is_ok(),
         "seed {seed} goes wrong anyway"
     );
     println!("without {point}, seed {seed}: {why}");
 }
 
 #[test]
-fn without_the_sync_of_the_format_a_story_goes_wrong() {
-    something_goes_wrong_without(SYNC_FORMAT);
+fn without_the_sync_of_the_format_a_scenario_fails() {
+    fails_without(SYNC_FORMAT);
 }
 
 #[test]
-fn without_the_sync_of_directories_a_story_goes_wrong() {
-    something_goes_wrong_without(SYNC_DIRECTORY);
+fn without_the_sync_of_directories_a_scenario_fails() {
+    fails_without(SYNC_DIRECTORY);
 }
 
 #[test]
-fn without_the_sync_of_the_names_of_segments_a_story_goes_wrong() {
-    something_goes_wrong_without(SYNC_LOG_DIRECTORY);
+fn without_the_sync_of_the_names_of_segments_a_scenario_fails() {
+    fails_without(SYNC_LOG_DIRECTORY);
 }
 
 #[test]
-fn without_the_sync_of_frames_a_story_goes_wrong() {
-    something_goes_wrong_without(SYNC_LOG_FRAMES);
+fn without_the_sync_of_frames_a_scenario_fails() {
+    fails_without(SYNC_LOG_FRAMES);
 }
 
 /// A sync that is not in this list has no test anywhere.
@@ -71,7 +71,7 @@ fn every_sync_of_a_node_is_known() {
     ];
     let known: BTreeSet<&str> = known.iter().map(|point| point.0).collect();
     let used: BTreeSet<&str> = (0..4)
-        .flat_map(|seed| play_or_tell(Plot::new(seed)).syncs)
+        .flat_map(|seed| run_scenario_or_panic(ScenarioConfig::new(seed)).syncs)
         .collect();
     assert_eq!(used, known);
 }

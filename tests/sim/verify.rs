@@ -11,8 +11,8 @@ use crate::actor::{Actor, Stop};
 use crate::model::Table;
 use crate::reads::compare_all;
 use crate::world::{
-    COMMENTED, GUEST, KEYSPACE, TABLES, TYPES, TableChange, Told, World, comment_lines,
-    table_lines, type_lines,
+    COMMENTED, Coverage, KEYSPACE, TABLES, TRANSIENT_KEYSPACE, TYPES, TableChange, World,
+    comment_lines, table_lines, type_lines,
 };
 
 /// Lines of the schema that speak of one thing.
@@ -26,8 +26,8 @@ pub(crate) async fn verify_schema(actor: &mut Actor) -> Result<(), Stop> {
         .map_err(|why| Stop::Failed(format!("{why}\nthe schema is:\n{}", joined(&seen))))
 }
 
-/// The kept log of the agreed changes has no holes, and is not longer than it may be.
-pub(crate) async fn verify_agreed_log(actor: &mut Actor, length: LogRetention) -> Result<(), Stop> {
+/// The kept log of the group 0 changes has no holes, and is not longer than it may be.
+pub(crate) async fn verify_group0_log(actor: &mut Actor, length: LogRetention) -> Result<(), Stop> {
     let log = rows(actor, r#"SELECT "index", commit_idx FROM system.raft"#).await?;
     let snapshots = rows(actor, "SELECT idx FROM system.raft_snapshots").await?;
     // What is null counts as nothing.
@@ -42,7 +42,7 @@ pub(crate) async fn verify_agreed_log(actor: &mut Actor, length: LogRetention) -
     let has_no_hole = kept.iter().copied().eq(first..=applied);
     let is_short = applied <= snapshot + length.snapshot_entries;
     if has_no_hole && is_short && trails.contains(&(first - 1)) {
-        actor.world.borrow_mut().told.shortened_logs += u64::from(first > 2);
+        actor.world.borrow_mut().coverage.compacted_logs += u64::from(first > 2);
         return Ok(());
     }
     Err(Stop::Failed(format!(
@@ -52,46 +52,46 @@ pub(crate) async fn verify_agreed_log(actor: &mut Actor, length: LogRetention) -
 
 /// Reads all rows through `actor`.
 pub(crate) async fn verify_rows(actor: &mut Actor) -> Result<(), Stop> {
-    for (place, name) in TABLES.into_iter().enumerate() {
+    for (slot_index, name) in TABLES.into_iter().enumerate() {
         let (table, pending) = {
-            let slot = &mut actor.world.borrow_mut().tables[place];
+            let slot = &mut actor.world.borrow_mut().tables[slot_index];
             (slot.table.clone(), slot.pending.take())
         };
         let Some(table) = table else { continue };
         let Some(change) = pending else {
-            let rows = actor.scan(place, None).await?;
-            actor.world.borrow_mut().told.rows += rows;
-            take_settled(&actor.world, place);
+            let rows = actor.scan(slot_index, None).await?;
+            actor.world.borrow_mut().coverage.rows += rows;
+            take_settled(&actor.world, slot_index);
             continue;
         };
         // Truncated or not, but not half.
         let now = actor.now();
         let partitions = actor.fetch(name, &table, None, None).await?;
         let mut kept = table.clone();
-        let mut emptied = change.applied(Some(&table)).unwrap();
+        let mut cleared = change.applied(Some(&table)).unwrap();
         let before = kept.before(now);
         let settled = match compare_all(&mut kept, &before, actor.now(), &partitions, None) {
             Ok(()) => kept,
             Err(why) => {
-                let before = emptied.before(now);
-                compare_all(&mut emptied, &before, actor.now(), &partitions, None).map_err(
+                let before = cleared.before(now);
+                compare_all(&mut cleared, &before, actor.now(), &partitions, None).map_err(
                     |_| Stop::Failed(format!("{name} is neither truncated nor whole\n{why}")),
                 )?;
-                emptied
+                cleared
             }
         };
-        actor.world.borrow_mut().tables[place].table = Some(settled);
-        take_settled(&actor.world, place);
+        actor.world.borrow_mut().tables[slot_index].table = Some(settled);
+        take_settled(&actor.world, slot_index);
     }
     Ok(())
 }
 
-fn take_settled(world: &RefCell<World>, place: usize) {
+fn take_settled(world: &RefCell<World>, slot_index: usize) {
     let mut world = world.borrow_mut();
-    if let Some(table) = &mut world.tables[place].table {
+    if let Some(table) = &mut world.tables[slot_index].table {
         let settled = std::mem::take(&mut table.settled);
-        world.told.writes_made += settled.made;
-        world.told.writes_not_made += settled.not_made;
+        world.coverage.writes_made += settled.made;
+        world.coverage.writes_not_made += settled.not_made;
     }
 }
 
@@ -99,7 +99,7 @@ async fn schema_lines(actor: &mut Actor) -> Result<Lines, Stop> {
     let mut lines = Lines::new();
     let of = |table: &str, columns: &str| {
         format!(
-            "SELECT {columns} FROM system_schema.{table} WHERE keyspace_name IN ('{KEYSPACE}', '{GUEST}')"
+            "SELECT {columns} FROM system_schema.{table} WHERE keyspace_name IN ('{KEYSPACE}', '{TRANSIENT_KEYSPACE}')"
         )
     };
     let text = of("keyspaces", "keyspace_name");
@@ -139,8 +139,8 @@ async fn schema_lines(actor: &mut Actor) -> Result<Lines, Stop> {
 }
 
 async fn rows(actor: &mut Actor, text: &str) -> Result<Vec<Vec<Vec<u8>>>, Stop> {
-    let answer = actor.must(text, &one()).await?;
-    Ok(answer
+    let response = actor.request_ok(text, &one()).await?;
+    Ok(response
         .cells()
         .into_iter()
         .map(|row| row.into_iter().map(Option::unwrap_or_default).collect())
@@ -182,13 +182,13 @@ fn joined(lines: &Lines) -> String {
 /// Finds for each thing whether its pending change was made.
 fn settle_schema(world: &RefCell<World>, seen: &Lines) -> Result<(), String> {
     let mut world = world.borrow_mut();
-    let mut told = Told::default();
+    let mut coverage = Coverage::default();
     let home = format!("keyspace {KEYSPACE}");
     if !seen.contains(&home) {
         return Err("the keyspace of everything is gone".to_owned());
     }
     let mut explained = Lines::from([home]);
-    for (place, name) in TABLES.into_iter().enumerate() {
+    for (slot_index, name) in TABLES.into_iter().enumerate() {
         let speaks = |line: &&String| {
             line.starts_with(&format!("table {name} "))
                 || line.starts_with(&format!("column {name}."))
@@ -196,7 +196,7 @@ fn settle_schema(world: &RefCell<World>, seen: &Lines) -> Result<(), String> {
         let now: Lines = seen.iter().filter(speaks).cloned().collect();
         let lines =
             |table: Option<&Table>| table.map_or_else(Lines::new, |table| table_lines(name, table));
-        let slot = &mut world.tables[place];
+        let slot = &mut world.tables[slot_index];
         let changed = slot
             .pending
             .as_ref()
@@ -205,14 +205,14 @@ fn settle_schema(world: &RefCell<World>, seen: &Lines) -> Result<(), String> {
         {
             // The rows tell.
         } else if now == lines(slot.table.as_ref()) {
-            told.changes_not_made += u64::from(slot.pending.take().is_some());
+            coverage.changes_not_made += u64::from(slot.pending.take().is_some());
         } else if changed
             .as_ref()
             .is_some_and(|changed| now == lines(changed.as_ref()))
         {
             slot.table = changed.flatten();
             slot.pending = None;
-            told.changes_made += 1;
+            coverage.changes_made += 1;
         } else {
             return Err(format!(
                 "{name} is\n{}but should be\n{}and was being changed: {:?}",
@@ -223,34 +223,41 @@ fn settle_schema(world: &RefCell<World>, seen: &Lines) -> Result<(), String> {
         }
         explained.extend(now);
     }
-    for (place, name) in TYPES.into_iter().enumerate() {
+    for (slot_index, name) in TYPES.into_iter().enumerate() {
         let now: Lines = seen
             .iter()
             .filter(|line| line.starts_with(&format!("type {name} ")))
             .cloned()
             .collect();
-        world.types[place].settle(name, &now, |fields| type_lines(name, fields), &mut told)?;
+        world.types[slot_index].settle(
+            name,
+            &now,
+            |fields| type_lines(name, fields),
+            &mut coverage,
+        )?;
         explained.extend(now);
     }
     let now: Lines = seen
         .iter()
         .filter(|line| {
-            *line == &format!("keyspace {GUEST}") || line.contains(" g ") || line.contains(" g.")
+            *line == &format!("keyspace {TRANSIENT_KEYSPACE}")
+                || line.contains(" g ")
+                || line.contains(" g.")
         })
         .cloned()
         .collect();
-    world.guest.settle(
-        GUEST,
+    world.transient_keyspace.settle(
+        TRANSIENT_KEYSPACE,
         &now,
         |version| {
             let all = [
-                format!("keyspace {GUEST}"),
+                format!("keyspace {TRANSIENT_KEYSPACE}"),
                 "table g gc 864000".to_owned(),
                 "column g.pk partition_key int none".to_owned(),
             ];
             all.into_iter().take([0, 1, 3][version as usize]).collect()
         },
-        &mut told,
+        &mut coverage,
     )?;
     explained.extend(now);
     let now: Lines = seen
@@ -260,9 +267,9 @@ fn settle_schema(world: &RefCell<World>, seen: &Lines) -> Result<(), String> {
         .collect();
     world
         .comment
-        .settle(COMMENTED, &now, comment_lines, &mut told)?;
+        .settle(COMMENTED, &now, comment_lines, &mut coverage)?;
     explained.extend(now);
-    world.told += told;
+    world.coverage += coverage;
     match seen.difference(&explained).next() {
         None => Ok(()),
         Some(line) => Err(format!("nobody made this: {line}")),
@@ -275,16 +282,16 @@ impl crate::world::Versioned {
         name: &str,
         now: &Lines,
         lines: impl Fn(u32) -> Lines,
-        told: &mut Told,
+        coverage: &mut Coverage,
     ) -> Result<(), String> {
         let pending = self.pending.take();
         if *now == lines(self.version) {
-            told.changes_not_made += u64::from(pending.is_some());
+            coverage.changes_not_made += u64::from(pending.is_some());
             return Ok(());
         }
         match pending {
             Some(next) if *now == lines(next) => {
-                told.changes_made += 1;
+                coverage.changes_made += 1;
                 self.version = next;
                 Ok(())
             }

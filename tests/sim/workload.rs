@@ -10,10 +10,11 @@ use node_api::{AdminError, TabletMove};
 use node_env::Rng;
 
 use crate::actor::{Actor, Result, Stop};
-use crate::content::Column;
 use crate::model::{GRACE_S, LONG_GRACE_S, Shape, Table};
+use crate::partition_model::Column;
 use crate::world::{
-    COMMENTED, GUEST, KEYSPACE, PARTITIONS, TABLES, TYPES, TableChange, Versioned, World,
+    COMMENTED, KEYSPACE, PARTITIONS, TABLES, TRANSIENT_KEYSPACE, TYPES, TableChange, Versioned,
+    World,
 };
 
 /// Names of columns that come and go.
@@ -28,14 +29,14 @@ fn declared(column: &Column) -> String {
 }
 
 impl Actor {
-    /// Acts until the life ends.
+    /// Acts until the run ends.
     pub(crate) async fn run(mut self) {
         loop {
             {
                 let mut world = self.world.borrow_mut();
                 world.acts += 1;
                 if world.acts >= world.acts_max {
-                    world.life_ends.notify_one();
+                    world.run_ends.notify_one();
                     return;
                 }
             }
@@ -45,7 +46,7 @@ impl Actor {
             }
             match self.act().await {
                 Ok(()) => {}
-                Err(Stop::Unsure(_)) => self.world.borrow_mut().told.errors += 1,
+                Err(Stop::Unknown(_)) => self.world.borrow_mut().coverage.errors += 1,
                 Err(Stop::Down) => return,
                 Err(Stop::Failed(text)) => return self.world.borrow_mut().fail(text),
             }
@@ -75,7 +76,7 @@ impl Actor {
             82..92 => self.change_table(table).await,
             92..94 => self.change_type().await,
             94 => self.step_comment().await,
-            95..97 => self.step_guest().await,
+            95..97 => self.step_keyspace().await,
             _ => {
                 // Now and then long enough for tombstones to be purged.
                 let millis = if self.rng.one_in(2) {
@@ -89,15 +90,15 @@ impl Actor {
         }
     }
 
-    async fn change_table(&mut self, place: usize) -> Result<()> {
-        let changing = Rc::clone(&self.world.borrow().tables[place].changing);
+    async fn change_table(&mut self, slot_index: usize) -> Result<()> {
+        let changing = Rc::clone(&self.world.borrow().tables[slot_index].changing);
         let _changing = changing.lock().await;
-        if self.world.borrow().tables[place].is_stuck {
+        if self.world.borrow().tables[slot_index].is_stuck {
             return Ok(());
         }
-        let table = self.reading(place);
-        match self.wish(TABLES[place], table.as_ref()) {
-            Some((change, text)) => self.make(place, change, &text).await,
+        let table = self.reading(slot_index);
+        match self.random_change(TABLES[slot_index], table.as_ref()) {
+            Some((change, text)) => self.make(slot_index, change, &text).await,
             None => Ok(()),
         }
     }
@@ -105,18 +106,18 @@ impl Actor {
     /// Makes a change of a table; nobody else may change it meanwhile.
     pub(crate) async fn make(
         &mut self,
-        place: usize,
+        slot_index: usize,
         change: TableChange,
         text: &str,
     ) -> Result<()> {
-        let users = Rc::clone(&self.world.borrow().tables[place].users);
+        let users = Rc::clone(&self.world.borrow().tables[slot_index].users);
         // A new column disturbs nobody.
         let (_shared, _alone) = match change {
             TableChange::Add(_) => (Some(users.read().await), None),
             _ => (None, Some(users.write().await)),
         };
-        if let (TableChange::Truncate, Some(table)) = (&change, self.reading(place)) {
-            self.witness(place, &table).await?;
+        if let (TableChange::Truncate, Some(table)) = (&change, self.reading(slot_index)) {
+            self.write_sentinel(slot_index, &table).await?;
         }
         let text = match &change {
             // What is written with an older time stays away when the column comes back.
@@ -126,13 +127,13 @@ impl Actor {
             }
             _ => text,
         };
-        self.world.borrow_mut().tables[place].pending = Some(change);
-        let answer = self.must(text, &one()).await;
-        let slot = &mut self.world.borrow_mut().tables[place];
-        if let Err(stop) = answer {
+        self.world.borrow_mut().tables[slot_index].pending = Some(change);
+        let response = self.request_ok(text, &one()).await;
+        let slot = &mut self.world.borrow_mut().tables[slot_index];
+        if let Err(stop) = response {
             match stop {
                 // What was refused is not made, and never will be.
-                Stop::Unsure(_) => slot.pending = None,
+                Stop::Unknown(_) => slot.pending = None,
                 Stop::Down | Stop::Failed(_) => slot.is_stuck = true,
             }
             return Err(stop);
@@ -142,7 +143,11 @@ impl Actor {
         Ok(())
     }
 
-    fn wish(&mut self, name: &str, table: Option<&Table>) -> Option<(TableChange, String)> {
+    fn random_change(
+        &mut self,
+        name: &str,
+        table: Option<&Table>,
+    ) -> Option<(TableChange, String)> {
         let name = format!("{KEYSPACE}.{name}");
         let Some(table) = table else {
             let shape = Shape {
@@ -205,16 +210,16 @@ impl Actor {
     }
 
     async fn change_type(&mut self) -> Result<()> {
-        let place = self.rng.index(TYPES.len());
-        self.step_type(place).await
+        let slot_index = self.rng.index(TYPES.len());
+        self.step_type(slot_index).await
     }
 
     /// The next step of a type: made, changed, dropped.
-    pub(crate) async fn step_type(&mut self, place: usize) -> Result<()> {
-        let name = format!("{KEYSPACE}.{}", TYPES[place]);
+    pub(crate) async fn step_type(&mut self, slot_index: usize) -> Result<()> {
+        let name = format!("{KEYSPACE}.{}", TYPES[slot_index]);
         let drops = self.rng.one_in(3);
         self.change_versioned(
-            move |world| &mut world.types[place],
+            move |world| &mut world.types[slot_index],
             move |version| match version {
                 0 => (1, format!("CREATE TYPE {name} (f0 int)")),
                 _ if drops => (0, format!("DROP TYPE {name}")),
@@ -250,11 +255,11 @@ impl Actor {
     }
 
     /// The next step of the keyspace that comes and goes.
-    pub(crate) async fn step_guest(&mut self) -> Result<()> {
-        self.change_versioned(|world| &mut world.guest, |version| match version {
-            0 => (1, format!("CREATE KEYSPACE {GUEST} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}")),
-            1 => (2, format!("CREATE TABLE {GUEST}.g (pk int PRIMARY KEY)")),
-            _ => (0, format!("DROP KEYSPACE {GUEST}")),
+    pub(crate) async fn step_keyspace(&mut self) -> Result<()> {
+        self.change_versioned(|world| &mut world.transient_keyspace, |version| match version {
+            0 => (1, format!("CREATE KEYSPACE {TRANSIENT_KEYSPACE} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}")),
+            1 => (2, format!("CREATE TABLE {TRANSIENT_KEYSPACE}.g (pk int PRIMARY KEY)")),
+            _ => (0, format!("DROP KEYSPACE {TRANSIENT_KEYSPACE}")),
         })
         .await
     }
@@ -263,7 +268,7 @@ impl Actor {
     async fn change_versioned(
         &mut self,
         of: impl Fn(&mut World) -> &mut Versioned,
-        wish: impl Fn(u32) -> (u32, String),
+        random_change: impl Fn(u32) -> (u32, String),
     ) -> Result<()> {
         let changing = Rc::clone(&of(&mut self.world.borrow_mut()).changing);
         let _changing = changing.lock().await;
@@ -271,18 +276,18 @@ impl Actor {
             return Ok(());
         }
         let version = of(&mut self.world.borrow_mut()).version;
-        let (next, text) = wish(version);
+        let (next, text) = random_change(version);
         of(&mut self.world.borrow_mut()).pending = Some(next);
-        let answer = self.ask(&text, &one()).await;
+        let response = self.request(&text, &one()).await;
         let mut world = self.world.borrow_mut();
         let versioned = of(&mut world);
-        match answer {
+        match response {
             Ok(Ok(_)) => versioned.version = next,
-            Ok(Err((_, why))) if why.contains("in the Raft log") => world.told.too_large += 1,
+            Ok(Err((_, why))) if why.contains("in the Raft log") => world.coverage.too_large += 1,
             Ok(Err((code, why))) => {
                 return Err(Stop::Failed(format!("{text}\n  {code:?}: {why}")));
             }
-            Err(stop @ Stop::Unsure(_)) => {
+            Err(stop @ Stop::Unknown(_)) => {
                 versioned.pending = None;
                 return Err(stop);
             }
@@ -302,14 +307,14 @@ impl Actor {
         let moved = tokio::time::timeout(Duration::from_secs(60), moving).await;
         self.note(&text, &format!("{moved:?}"));
         match moved {
-            Ok(Ok(())) => self.world.borrow_mut().told.moves += 1,
+            Ok(Ok(())) => self.world.borrow_mut().coverage.moves += 1,
             // Another client was quicker.
             Ok(Err(AdminError::Rejected { .. } | AdminError::UnknownTable { .. })) => {}
             Ok(Err(error)) => {
                 let code = Some(ErrorCode::ServerError);
-                return Err(self.unanswered(&text, &error.to_string(), code));
+                return Err(self.no_response(&text, &error.to_string(), code));
             }
-            Err(_) => return Err(self.unanswered(&text, "no answer within a minute", None)),
+            Err(_) => return Err(self.no_response(&text, "no answer within a minute", None)),
         }
         Ok(())
     }

@@ -6,14 +6,14 @@ use std::rc::Rc;
 use tokio::sync::{Mutex, Notify, RwLock};
 use tokio::time::Instant;
 
-use crate::content::Column;
 use crate::model::Table;
+use crate::partition_model::Column;
 
 /// The keyspace of everything.
 pub(crate) const KEYSPACE: &str = "sim";
 
 /// A keyspace that comes and goes.
-pub(crate) const GUEST: &str = "guest";
+pub(crate) const TRANSIENT_KEYSPACE: &str = "guest";
 
 /// Tables by the number of their slot.
 pub(crate) const TABLES: [&str; 4] = ["t0", "t1", "t2", "t3"];
@@ -28,7 +28,7 @@ pub(crate) const TYPES: [&str; 2] = ["u0", "u1"];
 pub(crate) const PARTITIONS: i32 = 6;
 
 /// A partition that only TRUNCATE empties, so that its outcome is always seen.
-pub(crate) const WITNESS: i32 = 100;
+pub(crate) const SENTINEL: i32 = 100;
 
 /// A change of a table.
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ impl TableChange {
         match self {
             Self::Add(column) => table.columns.push(column.clone()),
             Self::Remove(name) => table.columns.retain(|column| column.name != *name),
-            Self::Truncate => table.emptied(),
+            Self::Truncate => table.cleared(),
             Self::Create(_) | Self::Drop => {}
         }
         Some(table)
@@ -86,13 +86,13 @@ pub(crate) struct Versioned {
     pub(crate) pending: Option<u32>,
 }
 
-/// Everything that clients have done to a machine, over all its lives.
+/// Everything that clients have done to a machine, over all its runs.
 #[derive(Default)]
 pub(crate) struct World {
     pub(crate) tables: [Slot; 4],
     /// Types by their number of fields.
     pub(crate) types: [Versioned; 2],
-    pub(crate) guest: Versioned,
+    pub(crate) transient_keyspace: Versioned,
     /// The table with the comment, by the comment's bytes and one.
     pub(crate) comment: Versioned,
     /// By how much the wall clock is wrong at this moment.
@@ -100,24 +100,24 @@ pub(crate) struct World {
     /// Writes, columns and values so far.
     pub(crate) next: u64,
     /// How often the node was started to act.
-    pub(crate) life: u32,
-    /// Acts of clients in this life.
+    pub(crate) run_index: u32,
+    /// Acts of clients in this run.
     pub(crate) acts: u64,
-    /// At so many acts the life ends.
+    /// At so many acts the run ends.
     pub(crate) acts_max: u64,
-    pub(crate) life_ends: Rc<Notify>,
+    pub(crate) run_ends: Rc<Notify>,
     /// Nobody acts before this moment.
     pub(crate) quiet_until: Option<Instant>,
     /// The first thing that must not be.
     pub(crate) failure: Option<String>,
     /// Statements and answers are printed.
-    pub(crate) is_loud: bool,
+    pub(crate) is_verbose: bool,
     /// Clients mostly delete things and then write them with an older time.
     pub(crate) writes_late: bool,
-    /// Answers over all lives.
+    /// Answers over all runs.
     pub(crate) answered: u64,
     pub(crate) trace: Trace,
-    pub(crate) told: Told,
+    pub(crate) coverage: Coverage,
 }
 
 /// A hash of everything that was said.
@@ -146,10 +146,10 @@ impl World {
         self.next
     }
 
-    /// Something must not be: the story ends.
+    /// Something must not be: the scenario ends.
     pub(crate) fn fail(&mut self, text: String) {
         self.failure.get_or_insert(text);
-        self.life_ends.notify_one();
+        self.run_ends.notify_one();
     }
 
     /// The node went down.
@@ -166,11 +166,11 @@ impl World {
         for versioned in self
             .types
             .iter_mut()
-            .chain([&mut self.guest, &mut self.comment])
+            .chain([&mut self.transient_keyspace, &mut self.comment])
         {
             versioned.changing = Rc::default();
         }
-        self.life_ends = Rc::default();
+        self.run_ends = Rc::default();
     }
 }
 
@@ -220,9 +220,9 @@ pub(crate) fn comment_lines(version: u32) -> BTreeSet<String> {
     ])
 }
 
-/// The events that stories covered, so that empty stories are not trusted.
+/// The events that scenarios covered, so that empty scenarios are not trusted.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Told {
+pub(crate) struct Coverage {
     /// Changes of the schema without an answer that were made.
     pub(crate) changes_made: u64,
     /// And that were not.
@@ -234,7 +234,7 @@ pub(crate) struct Told {
     /// Rows that were compared after a start.
     pub(crate) rows: u64,
     /// Starts that were cut short.
-    pub(crate) starts_cut: u64,
+    pub(crate) starts_interrupted: u64,
     /// Statements that a change of the schema made void.
     pub(crate) prepared_again: u64,
     /// Requests that failed because files or engine did.
@@ -245,34 +245,34 @@ pub(crate) struct Told {
     pub(crate) starts_failed: u64,
     /// Times that the wall clock jumped and came back.
     pub(crate) clock_jumps: u64,
-    /// Agreed logs that were found shortened after a start.
-    pub(crate) shortened_logs: u64,
+    /// Group 0 logs that were found shortened after a start.
+    pub(crate) compacted_logs: u64,
     /// How often thousands of ranges were deleted.
     pub(crate) ranges: u64,
     /// Tablets that another shard got.
     pub(crate) moves: u64,
     /// Damaged logs that a node has named, and those that it could do without.
-    pub(crate) damage_named: u64,
-    pub(crate) damage_borne: u64,
+    pub(crate) corruptions_reported: u64,
+    pub(crate) corruptions_tolerated: u64,
 }
 
-impl std::ops::AddAssign for Told {
+impl std::ops::AddAssign for Coverage {
     fn add_assign(&mut self, other: Self) {
         self.changes_made += other.changes_made;
         self.changes_not_made += other.changes_not_made;
         self.writes_made += other.writes_made;
         self.writes_not_made += other.writes_not_made;
         self.rows += other.rows;
-        self.starts_cut += other.starts_cut;
+        self.starts_interrupted += other.starts_interrupted;
         self.prepared_again += other.prepared_again;
         self.errors += other.errors;
         self.too_large += other.too_large;
         self.starts_failed += other.starts_failed;
         self.clock_jumps += other.clock_jumps;
-        self.shortened_logs += other.shortened_logs;
+        self.compacted_logs += other.compacted_logs;
         self.ranges += other.ranges;
         self.moves += other.moves;
-        self.damage_named += other.damage_named;
-        self.damage_borne += other.damage_borne;
+        self.corruptions_reported += other.corruptions_reported;
+        self.corruptions_tolerated += other.corruptions_tolerated;
     }
 }

@@ -9,10 +9,10 @@ use messina_tests::client::one;
 use node_env::Rng;
 
 use crate::actor::{Actor, ROWS, Result, Stop};
-use crate::content::Effect;
 use crate::model::{GRACE_S, Outgoing, Table, Writer};
+use crate::partition_model::Effect;
 use crate::statements::Statement;
-use crate::world::{KEYSPACE, PARTITIONS, TABLES, WITNESS, World};
+use crate::world::{KEYSPACE, PARTITIONS, SENTINEL, TABLES, World};
 
 /// Ranges that are deleted with one batch, and how many such batches come together.
 const RANGES_AT_ONCE: i32 = 300;
@@ -101,13 +101,13 @@ impl Actor {
         if copy.shape.grace_s == 0 {
             return Ok(());
         }
-        let place = (pk, self.row(&copy));
+        let slot_index = (pk, self.row(&copy));
         let (older, newer) = {
             let mut world = self.world.borrow_mut();
             (world.number(), world.number())
         };
         let begin = tokio::time::Instant::now();
-        let deletion = self.deletion(TABLES[table], &copy, place);
+        let deletion = self.deletion(TABLES[table], &copy, slot_index);
         let deletion = Sent::one(pk, deletion, time_of(newer));
         self.send(table, newer, time_of(newer), deletion).await?;
         // A flush may come between; half of the grace is for the way.
@@ -115,7 +115,7 @@ impl Actor {
         tokio::time::sleep(Duration::from_millis(millis)).await;
         if begin.elapsed() < Duration::from_secs(u64::from(GRACE_S) / 2) {
             let value = i32::try_from(older).unwrap();
-            let insert = self.insert(TABLES[table], &copy, place, value, true);
+            let insert = self.insert(TABLES[table], &copy, slot_index, value, true);
             let insert = Sent::one(pk, insert, time_of(older));
             self.send(table, older, time_of(older), insert).await?;
             if self.rng.one_in(2) {
@@ -160,7 +160,7 @@ impl Actor {
             self.send(table, number, time, sent).await?;
             first = end;
         }
-        self.world.borrow_mut().told.ranges += 1;
+        self.world.borrow_mut().coverage.ranges += 1;
         Ok(())
     }
 
@@ -171,7 +171,7 @@ impl Actor {
         Some(Table::new(table.shape, table.columns.clone()))
     }
 
-    async fn send(&mut self, place: usize, number: u64, time: i64, sent: Sent) -> Result<()> {
+    async fn send(&mut self, slot_index: usize, number: u64, time: i64, sent: Sent) -> Result<()> {
         let Sent {
             text,
             parts,
@@ -181,7 +181,7 @@ impl Actor {
         let partitions = parts.len();
         let write = Outgoing {
             writer: Writer {
-                life: self.world.borrow().life,
+                run_index: self.world.borrow().run_index,
                 client: self.number.0,
             },
             number,
@@ -190,24 +190,28 @@ impl Actor {
             is_atomic,
             ttl,
         };
-        if let Some(table) = &mut self.world.borrow_mut().tables[place].table {
+        if let Some(table) = &mut self.world.borrow_mut().tables[slot_index].table {
             table.send(write, self.now());
         }
-        let answer = match self.ask(&text, &one()).await {
+        let response = match self.request(&text, &one()).await {
             // Nothing was written.
-            Err(Stop::Unsure(ErrorCode::WriteFailure | ErrorCode::Overloaded))
+            Err(Stop::Unknown(ErrorCode::WriteFailure | ErrorCode::Overloaded))
                 if partitions == 1 =>
             {
                 let mut world = self.world.borrow_mut();
-                world.tables[place].table.as_mut().unwrap().refused(number);
-                world.told.errors += 1;
+                world.tables[slot_index]
+                    .table
+                    .as_mut()
+                    .unwrap()
+                    .refused(number);
+                world.coverage.errors += 1;
                 return Ok(());
             }
-            answer => answer?,
+            response => response?,
         };
         let mut world = self.world.borrow_mut();
-        let table = world.tables[place].table.as_mut().unwrap();
-        match answer {
+        let table = world.tables[slot_index].table.as_mut().unwrap();
+        match response {
             Ok(_) => table.acknowledged(number, self.now()),
             Err((code, why)) => return Err(Stop::Failed(format!("{text}\n  {code:?}: {why}"))),
         }
@@ -215,14 +219,19 @@ impl Actor {
     }
 
     /// Leaves a row that only TRUNCATE removes.
-    pub(crate) async fn witness(&mut self, place: usize, table: &Table) -> Result<()> {
+    pub(crate) async fn write_sentinel(&mut self, slot_index: usize, table: &Table) -> Result<()> {
         let number = self.world.borrow_mut().number();
         let time = i64::try_from(number).unwrap() * TIME_STEP + (1 << 40);
         // Without columns: their values would be younger than the drop of their column.
         let bare = Table::new(table.shape, Vec::new());
-        let witness = self.insert(TABLES[place], &bare, (WITNESS, 0), 0, false);
-        self.send(place, number, time, Sent::one(WITNESS, witness, time))
-            .await
+        let write_sentinel = self.insert(TABLES[slot_index], &bare, (SENTINEL, 0), 0, false);
+        self.send(
+            slot_index,
+            number,
+            time,
+            Sent::one(SENTINEL, write_sentinel, time),
+        )
+        .await
     }
 
     /// A statement or a batch.
@@ -258,8 +267,8 @@ impl Actor {
             vec![0]
         };
         for pk in pks.into_iter().take(if several { 3 } else { 1 }) {
-            for (place, ck) in rows.iter().enumerate() {
-                let statement = self.statement(name, table, (pk, *ck), value, place == 0);
+            for (slot_index, ck) in rows.iter().enumerate() {
+                let statement = self.statement(name, table, (pk, *ck), value, slot_index == 0);
                 text.push_str(&statement.text.replace(" $USING", ""));
                 text.push_str("; ");
                 parts

@@ -35,14 +35,14 @@ pub enum ClientError {
     /// The server sent a frame that is not a message.
     Message(ProtocolError),
     /// The server answered with an error.
-    Refused(Box<Refusal>),
+    Server(Box<ServerError>),
     /// The server answered with something that does not answer the request.
     Unexpected(Box<Response>),
 }
 
 /// An error that the server sent.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Refusal {
+pub struct ServerError {
     /// Code, fields and message.
     pub error: ErrorBody,
     /// Warnings that came with it.
@@ -54,7 +54,7 @@ impl ClientError {
     #[must_use]
     pub fn code(&self) -> Option<ErrorCode> {
         match self {
-            Self::Refused(refusal) => Some(refusal.error.kind.code()),
+            Self::Server(rejection) => Some(rejection.error.kind.code()),
             Self::Stream(_) | Self::Frame(_) | Self::Message(_) | Self::Unexpected(_) => None,
         }
     }
@@ -66,10 +66,10 @@ impl fmt::Display for ClientError {
             Self::Stream(error) => write!(f, "the connection broke: {error}"),
             Self::Frame(error) => write!(f, "the server sent no frame: {error}"),
             Self::Message(error) => write!(f, "the server sent no message: {error}"),
-            Self::Refused(refusal) => write!(
+            Self::Server(rejection) => write!(
                 f,
                 "the server refused: {:?}: {}",
-                refusal.error.kind, refusal.error.message
+                rejection.error.kind, rejection.error.message
             ),
             Self::Unexpected(response) => write!(f, "this answers no request: {response:?}"),
         }
@@ -86,14 +86,14 @@ impl From<io::Error> for ClientError {
 
 /// What a statement gave.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Answer {
+pub struct QueryResponse {
     /// Rows, nothing, or what changed.
     pub body: ResultBody,
     /// Warnings.
     pub warnings: Vec<String>,
 }
 
-impl Answer {
+impl QueryResponse {
     /// The rows; `None` if the answer is of another kind.
     #[must_use]
     pub fn rows(&self) -> Option<&Rows> {
@@ -291,7 +291,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     ///
     /// # Cancel safety
     /// None: drop the connection after cancelling; the statement may have had its effect.
-    pub async fn query(&mut self, statement: &str) -> Result<Answer, ClientError> {
+    pub async fn query(&mut self, statement: &str) -> Result<QueryResponse, ClientError> {
         self.query_with(statement, &one()).await
     }
 
@@ -306,7 +306,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         &mut self,
         statement: &str,
         parameters: &OutgoingParameters<'_>,
-    ) -> Result<Answer, ClientError> {
+    ) -> Result<QueryResponse, ClientError> {
         self.result(|encoder, out, stream| encoder.query(out, stream, statement, parameters))
             .await
     }
@@ -319,10 +319,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     /// # Cancel safety
     /// None: drop the connection after cancelling.
     pub async fn prepare(&mut self, statement: &str) -> Result<OwnedPrepared, ClientError> {
-        let answer = self
+        let result = self
             .result(|encoder, out, stream| encoder.prepare(out, stream, statement))
             .await?;
-        match answer.body {
+        match result.body {
             ResultBody::Prepared(prepared) => Ok(prepared),
             other => Err(ClientError::Unexpected(Box::new(Response::Result(other)))),
         }
@@ -339,7 +339,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         &mut self,
         id: &[u8],
         parameters: &OutgoingParameters<'_>,
-    ) -> Result<Answer, ClientError> {
+    ) -> Result<QueryResponse, ClientError> {
         self.result(|encoder, out, stream| encoder.execute(out, stream, id, parameters))
             .await
     }
@@ -351,7 +351,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     ///
     /// # Cancel safety
     /// As [`Self::query`].
-    pub async fn batch(&mut self, batch: &OutgoingBatch<'_>) -> Result<Answer, ClientError> {
+    pub async fn batch(&mut self, batch: &OutgoingBatch<'_>) -> Result<QueryResponse, ClientError> {
         self.result(|encoder, out, stream| encoder.batch(out, stream, batch))
             .await
     }
@@ -379,10 +379,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
     async fn result(
         &mut self,
         write: impl FnOnce(&RequestEncoder, &mut BytesMut, i16),
-    ) -> Result<Answer, ClientError> {
+    ) -> Result<QueryResponse, ClientError> {
         let (prelude, response) = self.request(write).await?;
         match response {
-            Response::Result(body) => Ok(Answer {
+            Response::Result(body) => Ok(QueryResponse {
                 body,
                 warnings: prelude.warnings,
             }),
@@ -418,15 +418,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<S> {
         self.stream.write_all(&self.output).await?;
         self.stream.flush().await?;
         loop {
-            let (answers, prelude, response) = self.receive().await?;
+            let (response_stream, prelude, response) = self.receive().await?;
             self.trace = prelude.tracing_id;
             match response {
                 Response::Event(event) => self.events.push_back(event),
-                other if answers != stream => {
+                other if response_stream != stream => {
                     return Err(ClientError::Unexpected(Box::new(other)));
                 }
                 Response::Error(error) => {
-                    return Err(ClientError::Refused(Box::new(Refusal {
+                    return Err(ClientError::Server(Box::new(ServerError {
                         error,
                         warnings: prelude.warnings,
                     })));

@@ -78,7 +78,7 @@ impl<'a> Literals<'a> {
             "unset" => Bound::Unset,
             "bytes" => {
                 self.expect('(')?;
-                let bytes = parse_scalar(&CqlType::Blob, self.word()).map_err(said)?;
+                let bytes = parse_scalar(&CqlType::Blob, self.word()).map_err(message)?;
                 self.expect(')')?;
                 Bound::Value(bytes)
             }
@@ -86,7 +86,7 @@ impl<'a> Literals<'a> {
                 self.expect('(')?;
                 let text = self.quoted()?;
                 self.expect(',')?;
-                let times = usize::from_str(self.word()).map_err(said)?;
+                let times = usize::from_str(self.word()).map_err(message)?;
                 self.expect(')')?;
                 Bound::Value(text.repeat(times).into_bytes())
             }
@@ -115,10 +115,10 @@ impl<'a> Literals<'a> {
                     this.expect(':')?;
                     Ok((key, this.value(value)?))
                 })?;
-                push_count(entries.len(), &mut out).map_err(said)?;
+                push_count(entries.len(), &mut out).map_err(message)?;
                 for (key, value) in &entries {
-                    push_element(Some(key), &mut out).map_err(said)?;
-                    push_element(Some(value), &mut out).map_err(said)?;
+                    push_element(Some(key), &mut out).map_err(message)?;
+                    push_element(Some(value), &mut out).map_err(message)?;
                 }
             }
             CqlType::Tuple(parts) => {
@@ -143,7 +143,7 @@ impl<'a> Literals<'a> {
                 let elements = self.sequence(('[', ']'), |this| this.value(element))?;
                 for each in &elements {
                     push_vector_element(each, element.vector_element_len(), &mut out)
-                        .map_err(said)?;
+                        .map_err(message)?;
                 }
             }
             scalar => {
@@ -152,7 +152,7 @@ impl<'a> Literals<'a> {
                 } else {
                     self.word().to_owned()
                 };
-                out = parse_scalar(scalar, &text).map_err(said)?;
+                out = parse_scalar(scalar, &text).map_err(message)?;
             }
         }
         Ok(out)
@@ -160,8 +160,8 @@ impl<'a> Literals<'a> {
 
     fn push_field(&mut self, ty: &CqlType, out: &mut Vec<u8>) -> Result<()> {
         match self.bound(ty)? {
-            Bound::Null => push_element(None, out).map_err(said),
-            Bound::Value(bytes) => push_element(Some(&bytes), out).map_err(said),
+            Bound::Null => push_element(None, out).map_err(message),
+            Bound::Value(bytes) => push_element(Some(&bytes), out).map_err(message),
             Bound::Unset => Err("a part of a value cannot be unset".to_owned()),
         }
     }
@@ -202,14 +202,14 @@ impl<'a> Literals<'a> {
 }
 
 fn push_all(elements: &[Vec<u8>], out: &mut Vec<u8>) -> Result<()> {
-    push_count(elements.len(), out).map_err(said)?;
+    push_count(elements.len(), out).map_err(message)?;
     for element in elements {
-        push_element(Some(element), out).map_err(said)?;
+        push_element(Some(element), out).map_err(message)?;
     }
     Ok(())
 }
 
-fn said(error: impl std::fmt::Display) -> String {
+fn message(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 

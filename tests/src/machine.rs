@@ -35,21 +35,21 @@ use node_storage::{LogOptions, PART_BYTES, SYNC_LOG_FRAMES, ShardStore, StorageO
 use tokio::io::DuplexStream;
 
 use crate::client::{ClientError, Connection, SUPERUSER};
-use crate::hostile::{HostileFactory, Mood};
+use crate::fault_injection::{FaultInjectingFactory, FaultPlan};
 
 /// A client's end of a connection.
 pub type Client = Connection<DuplexStream>;
 
 /// A machine: what survives a crash, more or less.
 pub struct Machine {
-    /// Clock, chance and files.
+    /// Clock, RNG and files.
     pub sim: SimMachine,
     /// What the engine has kept.
     pub disk: MemoryDisk,
-    /// What the engine makes of its calls, if it is a hostile one.
-    pub mood: Option<Arc<Mood>>,
+    /// What the engine makes of its calls, if it is a fault-injecting one.
+    pub fault_plan: Option<Arc<FaultPlan>>,
     /// How long a wall clock that has jumped must keep to its new time until its nodes follow it.
-    pub clock_patience: Duration,
+    pub clock_jump_timeout: Duration,
     /// Whether a start finishes logged batches, as it must.
     pub finishes_batches: bool,
     /// What its nodes are started with.
@@ -78,7 +78,7 @@ pub struct Node {
     last_port: Cell<u16>,
 }
 
-/// A hash of the least cost, for stories with many logins.
+/// A hash of the least cost, for scenarios with many logins.
 #[must_use]
 pub fn cheap_hash(password: &str) -> String {
     bcrypt::hash_with_salt(password, 4, [0; 16])
@@ -171,8 +171,8 @@ impl Machine {
             injections: Injections::new(),
             sim: SimMachine::new(seed, delays),
             disk: MemoryDisk::new(),
-            mood: None,
-            clock_patience: Duration::from_secs(600),
+            fault_plan: None,
+            clock_jump_timeout: Duration::from_secs(600),
             finishes_batches: true,
             options: options(seed),
             network: SimNetwork::new(SeededRng::new(seed)),
@@ -226,13 +226,13 @@ impl Machine {
         let mut env = self.sim.boot();
         env.bugs = self.bugs;
         env.injections = std::mem::take(&mut self.injections);
-        env.clock.set_jump_timeout(self.clock_patience);
+        env.clock.set_jump_timeout(self.clock_jump_timeout);
         let honest = MemoryFactory::new(self.disk.clone());
-        let factory: Box<dyn Factory> = match &self.mood {
+        let factory: Box<dyn Factory> = match &self.fault_plan {
             None => Box::new(honest),
-            Some(mood) => Box::new(HostileFactory {
+            Some(fault_plan) => Box::new(FaultInjectingFactory {
                 inner: honest,
-                mood: Arc::clone(mood),
+                fault_plan: Arc::clone(fault_plan),
             }),
         };
         let mut options = self.options.clone();
@@ -363,15 +363,15 @@ impl Node {
     /// # Cancel safety
     /// None: crash the machine.
     pub async fn stop(self) {
-        let patience = || Deadline::after(Duration::from_secs(10));
-        assert_eq!(self.connections.close(patience()).await, [""; 0]);
+        let wait_max = || Deadline::after(Duration::from_secs(10));
+        assert_eq!(self.connections.close(wait_max()).await, [""; 0]);
         for shard in &self.shards {
-            shard.replica.store().close(patience()).await.unwrap();
-            assert_eq!(shard.tasks.close(patience()).await, [""; 0]);
+            shard.replica.store().close(wait_max()).await.unwrap();
+            assert_eq!(shard.tasks.close(wait_max()).await, [""; 0]);
         }
-        self.local.close(patience()).await.unwrap();
-        assert_eq!(self.control.close(patience()).await, [""; 0]);
-        self.shared.storage.close(patience()).await.unwrap();
+        self.local.close(wait_max()).await.unwrap();
+        assert_eq!(self.control.close(wait_max()).await, [""; 0]);
+        self.shared.storage.close(wait_max()).await.unwrap();
     }
 
     /// The first panic of any of its tasks.

@@ -28,7 +28,7 @@ use tokio::time::{sleep, timeout};
 use crate::client::{Connection, SUPERUSER};
 
 /// How long a node may take until it answers, or until it has ended.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Between two questions.
 const PAUSE: Duration = Duration::from_millis(5);
@@ -371,7 +371,7 @@ impl Node {
     /// # Cancel safety
     /// Cancelling leaves the process to the destructor.
     pub async fn exit(&mut self) -> ExitStatus {
-        timeout(PATIENCE, self.ended())
+        timeout(TIMEOUT, self.ended())
             .await
             .unwrap_or_else(|_| panic!("it does not end\n{}", self.log_tail()))
     }
@@ -385,11 +385,12 @@ impl Node {
     /// Safe.
     pub async fn until_api_says(&self, path: &str, expected: &str) {
         let says = async {
-            while !matches!(self.api("GET", path).await, Ok((200, answer)) if answer == expected) {
+            while !matches!(self.api("GET", path).await, Ok((200, response)) if response == expected)
+            {
                 sleep(PAUSE).await;
             }
         };
-        timeout(PATIENCE, says)
+        timeout(TIMEOUT, says)
             .await
             .unwrap_or_else(|_| panic!("{path} never says {expected}\n{}", self.log_tail()));
     }
@@ -503,7 +504,7 @@ impl Node {
     async fn ready(&mut self) -> Started {
         let address = self.address();
         let log_before = self.log().len();
-        let answers = async {
+        let responses = async {
             loop {
                 if let Ok(mut connection) = Connection::open(address).await
                     && (connection.needs_login
@@ -518,9 +519,9 @@ impl Node {
             }
         };
         let ended = tokio::select! {
-            () = answers => return Started::Ready,
+            () = responses => return Started::Ready,
             status = self.ended() => Some(status),
-            () = sleep(PATIENCE) => None,
+            () = sleep(TIMEOUT) => None,
         };
         let log = self.log();
         let new = log.get(log_before..).unwrap_or_default().to_lowercase();
@@ -579,13 +580,13 @@ async fn http(
         "{method} {path} HTTP/1.1\r\nHost: 127.0.0.1\r\n{authorization}Connection: close\r\nContent-Length: 0\r\n\r\n"
     );
     stream.write_all(request.as_bytes()).await?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).await?;
-    let status = answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).await?;
+    let status = response
         .split_whitespace()
         .nth(1)
         .and_then(|status| status.parse().ok())
-        .ok_or_else(|| io::Error::other(format!("this is no HTTP: {answer}")))?;
-    let body = answer.split_once("\r\n\r\n").map_or("", |(_, body)| body);
+        .ok_or_else(|| io::Error::other(format!("this is no HTTP: {response}")))?;
+    let body = response.split_once("\r\n\r\n").map_or("", |(_, body)| body);
     Ok((status, body.to_owned()))
 }

@@ -6,7 +6,7 @@ use cql_protocol::{
 };
 use cql_types::to_literal;
 
-use crate::client::{Answer, ClientError, cells_of};
+use crate::client::{ClientError, QueryResponse, cells_of};
 
 /// A table wider than this is written with a line for each cell, and so is one whose cells have several lines.
 const WIDTH_MAX: usize = 110;
@@ -14,7 +14,7 @@ const WIDTH_MAX: usize = 110;
 /// What a statement came to.
 pub enum Outcome {
     /// Answers; several if there are pages.
-    Pages(Vec<Answer>),
+    Pages(Vec<QueryResponse>),
     /// A prepared statement.
     Prepared(OwnedPrepared),
     /// The server refused.
@@ -35,7 +35,7 @@ pub fn render(outcome: &Outcome, keyspace: &str) -> Vec<String> {
     }
 }
 
-fn is_rows(pages: &[Answer]) -> bool {
+fn is_rows(pages: &[QueryResponse]) -> bool {
     pages.first().is_some_and(|page| page.rows().is_some())
 }
 
@@ -53,9 +53,9 @@ fn with_names(outcome: &Outcome, named: &dyn Fn(&str) -> String) -> Vec<String> 
             lines
         }
         Outcome::Prepared(prepared) => prepare(prepared),
-        Outcome::Failed(ClientError::Refused(refusal)) => {
-            let mut lines = error(&refusal.error);
-            lines.extend(refusal.warnings.iter().map(|text| warning(text)));
+        Outcome::Failed(ClientError::Server(rejection)) => {
+            let mut lines = error(&rejection.error);
+            lines.extend(rejection.warnings.iter().map(|text| warning(text)));
             lines
         }
         Outcome::Failed(other) => vec![format!("no answer: {other}")],
@@ -68,11 +68,11 @@ pub fn response(prelude: &Prelude, response: Response) -> Vec<String> {
     let mut lines = match response {
         Response::Result(ResultBody::Prepared(prepared)) => prepare(&prepared),
         Response::Result(body) => {
-            let answer = Answer {
+            let page = QueryResponse {
                 body,
                 warnings: Vec::new(),
             };
-            with_names(&Outcome::Pages(vec![answer]), &str::to_owned)
+            with_names(&Outcome::Pages(vec![page]), &str::to_owned)
         }
         Response::Error(body) => error(&body),
         Response::Event(Event::Schema(change)) => {
@@ -188,10 +188,10 @@ struct Page {
     more: bool,
 }
 
-fn rows(pages: &[Answer], named: &dyn Fn(&str) -> String) -> Vec<String> {
+fn rows(pages: &[QueryResponse], named: &dyn Fn(&str) -> String) -> Vec<String> {
     let mut columns: &[OwnedColumn] = &[];
     let mut texts = Vec::new();
-    for rows in pages.iter().filter_map(Answer::rows) {
+    for rows in pages.iter().filter_map(QueryResponse::rows) {
         columns = &rows.metadata.columns;
         let literals = |row: Vec<Option<Vec<u8>>>| {
             row.iter()

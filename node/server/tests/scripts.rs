@@ -8,7 +8,7 @@ use std::time::Duration;
 use cql_types::{Consistency, Token, Uuid, WriteTime};
 use goldenscript::{Context, Runner};
 use messina::boot::NodeOptions;
-use messina_tests::client::{Answer, one};
+use messina_tests::client::{QueryResponse, one};
 use messina_tests::machine::{Client, Machine, Node};
 use messina_tests::render::{Outcome, render};
 use node_env::files::{Access, Crash, read_all};
@@ -182,7 +182,7 @@ impl Operator {
                     Ok(answer) => pages.push(answer),
                     Err(error) => return Outcome::Failed(error),
                 }
-                let rows = pages.last().and_then(Answer::rows);
+                let rows = pages.last().and_then(QueryResponse::rows);
                 state = rows.and_then(|rows| rows.metadata.paging_state.clone());
                 if state.is_none() {
                     return Outcome::Pages(pages);

@@ -7,10 +7,10 @@ use scylla::frame::types::Consistency;
 use scylla::statement::unprepared::Statement;
 use scylla::value::{CqlTimestamp, CqlValue, MaybeUnset};
 
-use crate::dialogue::{Dialogue, KEYSPACE, connect, rows, verdict};
+use crate::smoke_test::{KEYSPACE, SmokeTest, connect, rows, verdict};
 
-pub(crate) async fn metadata(dialogue: &Dialogue) {
-    let state = dialogue.session.get_cluster_state();
+pub(crate) async fn metadata(smoke_test: &SmokeTest) {
+    let state = smoke_test.session.get_cluster_state();
     let ([node] | [node, _, _]) = state.get_nodes_info() else {
         panic!("one node or three");
     };
@@ -18,53 +18,56 @@ pub(crate) async fn metadata(dialogue: &Dialogue) {
     assert!(!state.cluster_name().is_empty());
     assert!(state.get_keyspace("system").is_some());
     assert_eq!(
-        dialogue
+        smoke_test
             .one::<(String,)>("SELECT key FROM system.local")
             .await,
         ("local".to_owned(),)
     );
 }
 
-pub(crate) async fn keyspace(dialogue: &Dialogue) {
-    dialogue
+pub(crate) async fn keyspace(smoke_test: &SmokeTest) {
+    smoke_test
         .run(&format!("DROP KEYSPACE IF EXISTS {KEYSPACE}"))
         .await;
-    dialogue
+    smoke_test
         .run(&format!(
             "CREATE KEYSPACE {KEYSPACE} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}"
         ))
         .await;
-    dialogue
+    smoke_test
         .session
         .use_keyspace(KEYSPACE, false)
         .await
         .unwrap();
-    let state = dialogue.session.get_cluster_state();
+    let state = smoke_test.session.get_cluster_state();
     assert!(state.get_keyspace(KEYSPACE).is_some());
 }
 
-pub(crate) async fn simple_statements_with_values(dialogue: &Dialogue) {
-    dialogue
+pub(crate) async fn simple_statements_with_values(smoke_test: &SmokeTest) {
+    smoke_test
         .run("CREATE TABLE simple (id int PRIMARY KEY, name text, at timestamp)")
         .await;
     let insert = "INSERT INTO simple (id, name) VALUES (?, ?)";
     for (id, name) in [(1, "o'neil"), (2, "two")] {
-        dialogue
+        smoke_test
             .session
             .query_unpaged(insert, (id, name))
             .await
             .unwrap();
     }
     let select = "SELECT name FROM simple WHERE id IN ?";
-    let result = dialogue.session.query_unpaged(select, (vec![1, 2],)).await;
+    let result = smoke_test
+        .session
+        .query_unpaged(select, (vec![1, 2],))
+        .await;
     assert_eq!(
         rows::<(String,)>(result.unwrap()),
         [("o'neil".to_owned(),), ("two".to_owned(),)]
     );
 }
 
-pub(crate) async fn named_markers_and_unset(dialogue: &Dialogue) {
-    let session = &dialogue.session;
+pub(crate) async fn named_markers_and_unset(smoke_test: &SmokeTest) {
+    let session = &smoke_test.session;
     let insert = session
         .prepare("INSERT INTO simple (id, name, at) VALUES (:id, :name, :at)")
         .await
@@ -81,14 +84,14 @@ pub(crate) async fn named_markers_and_unset(dialogue: &Dialogue) {
         .await
         .unwrap();
     assert_eq!(
-        dialogue
+        smoke_test
             .one::<(String, Option<CqlTimestamp>)>("SELECT name, at FROM simple WHERE id = 3")
             .await,
         ("three".to_owned(), None)
     );
 }
 
-pub(crate) async fn errors(dialogue: &Dialogue) {
+pub(crate) async fn errors(smoke_test: &SmokeTest) {
     for (statement, expected) in [
         ("SELEC 1", DbError::SyntaxError),
         ("SELECT nope FROM simple", DbError::Invalid),
@@ -102,30 +105,36 @@ pub(crate) async fn errors(dialogue: &Dialogue) {
             },
         ),
     ] {
-        let error = dialogue.session.query_unpaged(statement, ()).await;
+        let error = smoke_test.session.query_unpaged(statement, ()).await;
         assert_eq!(*verdict(&error.unwrap_err()), expected, "{statement}");
     }
 }
 
-pub(crate) async fn consistency(dialogue: &Dialogue) {
+pub(crate) async fn consistency(smoke_test: &SmokeTest) {
     let three = "CREATE KEYSPACE IF NOT EXISTS dialogue_rust_three WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3}";
-    dialogue.run(three).await;
-    dialogue
+    smoke_test.run(three).await;
+    smoke_test
         .run("CREATE TABLE IF NOT EXISTS dialogue_rust_three.t (id int PRIMARY KEY)")
         .await;
     let mut insert = Statement::new("INSERT INTO dialogue_rust_three.t (id) VALUES (1)");
     insert.set_consistency(Consistency::One);
-    dialogue
+    smoke_test
         .session
         .query_unpaged(insert.clone(), ())
         .await
         .unwrap();
     insert.set_consistency(Consistency::Quorum);
-    if dialogue.session.get_cluster_state().get_nodes_info().len() == 3 {
-        dialogue.session.query_unpaged(insert, ()).await.unwrap();
+    if smoke_test
+        .session
+        .get_cluster_state()
+        .get_nodes_info()
+        .len()
+        == 3
+    {
+        smoke_test.session.query_unpaged(insert, ()).await.unwrap();
         return;
     }
-    let error = dialogue
+    let error = smoke_test
         .session
         .query_unpaged(insert, ())
         .await
@@ -141,11 +150,11 @@ pub(crate) async fn consistency(dialogue: &Dialogue) {
         ),
         "{error}"
     );
-    dialogue.run("DROP KEYSPACE dialogue_rust_three").await;
+    smoke_test.run("DROP KEYSPACE dialogue_rust_three").await;
 }
 
-pub(crate) async fn schema_changes_reach_an_open_connection(dialogue: &Dialogue) {
-    let watcher = connect(dialogue.address).await;
+pub(crate) async fn schema_changes_reach_an_open_connection(smoke_test: &SmokeTest) {
+    let watcher = connect(smoke_test.address).await;
     watcher.use_keyspace(KEYSPACE, false).await.unwrap();
     let select = watcher
         .prepare("SELECT * FROM simple WHERE id = 1")
@@ -155,10 +164,10 @@ pub(crate) async fn schema_changes_reach_an_open_connection(dialogue: &Dialogue)
     let before = before.into_rows_result().unwrap();
     assert_eq!(before.column_specs().len(), 3);
 
-    dialogue
+    smoke_test
         .run("CREATE TABLE announced (id int PRIMARY KEY, v int)")
         .await;
-    dialogue.run("ALTER TABLE announced ADD w text").await;
+    smoke_test.run("ALTER TABLE announced ADD w text").await;
     watcher.refresh_metadata().await.unwrap();
     let state = watcher.get_cluster_state();
     let announced = &state
@@ -168,10 +177,10 @@ pub(crate) async fn schema_changes_reach_an_open_connection(dialogue: &Dialogue)
         .get("announced")
         .unwrap();
     assert!(announced.columns.contains_key("w"));
-    dialogue.run("DROP TABLE announced").await;
+    smoke_test.run("DROP TABLE announced").await;
 
-    dialogue.run("ALTER TABLE simple ADD extra int").await;
-    dialogue
+    smoke_test.run("ALTER TABLE simple ADD extra int").await;
+    smoke_test
         .run("UPDATE simple SET extra = 5 WHERE id = 1")
         .await;
     let after = watcher.execute_unpaged(&select, ()).await.unwrap();

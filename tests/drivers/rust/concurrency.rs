@@ -9,7 +9,7 @@ use scylla::response::PagingState;
 use scylla::statement::unprepared::Statement;
 use tokio::task::JoinSet;
 
-use crate::dialogue::{Dialogue, KEYSPACE, connect, rows};
+use crate::smoke_test::{KEYSPACE, SmokeTest, connect, rows};
 
 /// Requests in flight while a table is filled.
 const IN_FLIGHT: usize = 200;
@@ -34,12 +34,12 @@ async fn pages(session: &Session, statement: &str, size: i32) -> (Vec<(i32, i32)
     }
 }
 
-pub(crate) async fn paging(dialogue: &Dialogue) {
-    dialogue
+pub(crate) async fn paging(smoke_test: &SmokeTest) {
+    smoke_test
         .run("CREATE TABLE paged (pk int, ck int, v text, PRIMARY KEY (pk, ck))")
         .await;
     let insert = "INSERT INTO paged (pk, ck, v) VALUES (?, ?, ?)";
-    let insert = Arc::new(dialogue.session.prepare(insert).await.unwrap());
+    let insert = Arc::new(smoke_test.session.prepare(insert).await.unwrap());
     let wanted: BTreeSet<(i32, i32)> = (0..100)
         .flat_map(|pk| (0..110).map(move |ck| (pk, ck)))
         .collect();
@@ -48,7 +48,7 @@ pub(crate) async fn paging(dialogue: &Dialogue) {
         if running.len() >= IN_FLIGHT {
             running.join_next().await.unwrap().unwrap();
         }
-        let (session, insert) = (Arc::clone(&dialogue.session), Arc::clone(&insert));
+        let (session, insert) = (Arc::clone(&smoke_test.session), Arc::clone(&insert));
         running.spawn(async move {
             session
                 .execute_unpaged(&insert, (pk, ck, "vvvvvvvvvvvvvvvvvvvv"))
@@ -58,25 +58,25 @@ pub(crate) async fn paging(dialogue: &Dialogue) {
     }
     running.join_all().await;
     for size in [97, 1_000, 5_000] {
-        let (got, pages) = pages(&dialogue.session, "SELECT pk, ck FROM paged", size).await;
+        let (got, pages) = pages(&smoke_test.session, "SELECT pk, ck FROM paged", size).await;
         assert_eq!(got.len(), wanted.len(), "pages of {size}");
         assert_eq!(got.into_iter().collect::<BTreeSet<_>>(), wanted);
         assert!(pages >= wanted.len() / usize::try_from(size).unwrap());
     }
     let reversed = "SELECT pk, ck FROM paged WHERE pk = 5 ORDER BY ck DESC";
-    let (got, _) = pages(&dialogue.session, reversed, 10).await;
+    let (got, _) = pages(&smoke_test.session, reversed, 10).await;
     assert!(got.into_iter().eq((0..110).rev().map(|ck| (5, ck))));
     let count = "SELECT count(*) FROM paged";
-    assert_eq!(dialogue.one::<(i64,)>(count).await, (11_000,));
+    assert_eq!(smoke_test.one::<(i64,)>(count).await, (11_000,));
     let distinct = "SELECT DISTINCT pk FROM paged";
-    assert_eq!(dialogue.rows::<(i32,)>(distinct).await.len(), 100);
+    assert_eq!(smoke_test.rows::<(i32,)>(distinct).await.len(), 100);
 }
 
-pub(crate) async fn many_sessions_at_once(dialogue: &Dialogue) {
-    dialogue
+pub(crate) async fn many_sessions_at_once(smoke_test: &SmokeTest) {
+    smoke_test
         .run("CREATE TABLE crowded (id int PRIMARY KEY, v int)")
         .await;
-    let address = dialogue.address;
+    let address = smoke_test.address;
     let mut running = JoinSet::new();
     for number in 0..6 {
         running.spawn(async move {
@@ -99,5 +99,5 @@ pub(crate) async fn many_sessions_at_once(dialogue: &Dialogue) {
     }
     running.join_all().await;
     let count = "SELECT count(*) FROM crowded";
-    assert_eq!(dialogue.one::<(i64,)>(count).await, (600,));
+    assert_eq!(smoke_test.one::<(i64,)>(count).await, (600,));
 }

@@ -6,16 +6,16 @@ use std::time::Duration;
 use scylla::errors::DbError;
 use scylla::statement::batch::{Batch, BatchType};
 
-use crate::dialogue::{Dialogue, rows, verdict};
+use crate::smoke_test::{SmokeTest, rows, verdict};
 
-pub(crate) async fn clustering_and_order(dialogue: &Dialogue) {
-    dialogue
+pub(crate) async fn clustering_and_order(smoke_test: &SmokeTest) {
+    smoke_test
         .run("CREATE TABLE series (pk int, ck int, v text, PRIMARY KEY (pk, ck)) WITH CLUSTERING ORDER BY (ck DESC)")
         .await;
     let insert = "INSERT INTO series (pk, ck, v) VALUES (?, ?, ?)";
-    let insert = dialogue.session.prepare(insert).await.unwrap();
+    let insert = smoke_test.session.prepare(insert).await.unwrap();
     for ck in 0..100 {
-        dialogue
+        smoke_test
             .session
             .execute_unpaged(&insert, (1, ck, ck.to_string()))
             .await
@@ -31,19 +31,19 @@ pub(crate) async fn clustering_and_order(dialogue: &Dialogue) {
             [0, 1, 2],
         ),
     ] {
-        let got = dialogue.rows::<(i32,)>(statement).await;
+        let got = smoke_test.rows::<(i32,)>(statement).await;
         assert_eq!(got, expected.map(|ck| (ck,)), "{statement}");
     }
     let count = "SELECT count(*) FROM series WHERE pk = 1";
-    assert_eq!(dialogue.one::<(i64,)>(count).await, (100,));
+    assert_eq!(smoke_test.one::<(i64,)>(count).await, (100,));
 }
 
-pub(crate) async fn batches(dialogue: &Dialogue) {
-    dialogue
+pub(crate) async fn batches(smoke_test: &SmokeTest) {
+    smoke_test
         .run("CREATE TABLE batched (pk int, ck int, v int, PRIMARY KEY (pk, ck))")
         .await;
     let insert = "INSERT INTO batched (pk, ck, v) VALUES (?, ?, ?)";
-    let insert = dialogue.session.prepare(insert).await.unwrap();
+    let insert = smoke_test.session.prepare(insert).await.unwrap();
     let delete = "DELETE FROM batched WHERE pk = ? AND ck = 7";
     for (pk, kind) in [(0, BatchType::Logged), (1, BatchType::Unlogged)] {
         let mut batch = Batch::new(kind);
@@ -53,25 +53,25 @@ pub(crate) async fn batches(dialogue: &Dialogue) {
         batch.append_statement(delete);
         let mut values: Vec<Vec<i32>> = (0..50).map(|ck| vec![pk, ck, ck]).collect();
         values.push(vec![pk]);
-        dialogue.session.batch(&batch, &values).await.unwrap();
+        smoke_test.session.batch(&batch, &values).await.unwrap();
         let select = format!("SELECT ck FROM batched WHERE pk = {pk}");
         // Equal times: the deletion wins over the insert.
         let expected: Vec<(i32,)> = (0..50).filter(|ck| *ck != 7).map(|ck| (ck,)).collect();
-        assert_eq!(dialogue.rows::<(i32,)>(&select).await, expected);
+        assert_eq!(smoke_test.rows::<(i32,)>(&select).await, expected);
     }
 }
 
-pub(crate) async fn collections(dialogue: &Dialogue) {
+pub(crate) async fn collections(smoke_test: &SmokeTest) {
     for statement in [
         "CREATE TABLE collected (id int PRIMARY KEY, l list<int>, s set<int>, m map<text, int>)",
         "INSERT INTO collected (id, l, s, m) VALUES (1, [1, 2], {1, 2}, {'a': 1})",
     ] {
-        dialogue.run(statement).await;
+        smoke_test.run(statement).await;
     }
     let append = "UPDATE collected SET l = l + ?, s = s + ?, m = m + ? WHERE id = ?";
-    let append = dialogue.session.prepare(append).await.unwrap();
+    let append = smoke_test.session.prepare(append).await.unwrap();
     let more = (vec![3], BTreeSet::from([3]), BTreeMap::from([("b", 2)]), 1);
-    dialogue
+    smoke_test
         .session
         .execute_unpaged(&append, more)
         .await
@@ -80,17 +80,17 @@ pub(crate) async fn collections(dialogue: &Dialogue) {
         "UPDATE collected SET l = [0] + l, s = s - {1}, m['a'] = 10 WHERE id = 1",
         "DELETE m['b'] FROM collected WHERE id = 1",
     ] {
-        dialogue.run(statement).await;
+        smoke_test.run(statement).await;
     }
-    collections_are_there(dialogue).await;
+    collections_are_there(smoke_test).await;
 }
 
 /// Lists changed by index and by value; each statement of a batch sees what was there before the batch.
-pub(crate) async fn list_elements(dialogue: &Dialogue) {
-    dialogue
+pub(crate) async fn list_elements(smoke_test: &SmokeTest) {
+    smoke_test
         .run("CREATE TABLE listed (id int PRIMARY KEY, l list<int>)")
         .await;
-    let prepare = async |text: &str| dialogue.session.prepare(text).await.unwrap();
+    let prepare = async |text: &str| smoke_test.session.prepare(text).await.unwrap();
     let insert = prepare("INSERT INTO listed (id, l) VALUES (?, ?)").await;
     let set = prepare("UPDATE listed SET l[?] = ? WHERE id = ?").await;
     let delete = prepare("DELETE l[?] FROM listed WHERE id = ?").await;
@@ -98,9 +98,9 @@ pub(crate) async fn list_elements(dialogue: &Dialogue) {
     for id in 0..8 {
         let whole: Vec<i32> = (0..200).collect();
         let run = async |statement: &_, values: (i32, i32, i32)| {
-            dialogue.session.execute_unpaged(statement, values).await
+            smoke_test.session.execute_unpaged(statement, values).await
         };
-        dialogue
+        smoke_test
             .session
             .execute_unpaged(&insert, (id, whole))
             .await
@@ -111,10 +111,10 @@ pub(crate) async fn list_elements(dialogue: &Dialogue) {
             batch.append_statement(delete.clone());
             indexes.push((index, id));
         }
-        dialogue.session.batch(&batch, &indexes).await.unwrap();
+        smoke_test.session.batch(&batch, &indexes).await.unwrap();
         run(&set, (99, -1, id)).await.unwrap();
         let gone: Vec<i32> = (0..195).collect();
-        dialogue
+        smoke_test
             .session
             .execute_unpaged(&remove, (gone, id))
             .await
@@ -122,15 +122,15 @@ pub(crate) async fn list_elements(dialogue: &Dialogue) {
         let error = run(&set, (3, 0, id)).await.unwrap_err();
         assert_eq!(*verdict(&error), DbError::Invalid, "{error}");
         let select = format!("SELECT l FROM listed WHERE id = {id}");
-        let (left,) = dialogue.one::<(Vec<i32>,)>(&select).await;
+        let (left,) = smoke_test.one::<(Vec<i32>,)>(&select).await;
         assert_eq!(left, [195, 197, -1]);
     }
 }
 
-pub(crate) async fn collections_are_there(dialogue: &Dialogue) {
+pub(crate) async fn collections_are_there(smoke_test: &SmokeTest) {
     type Row = (Vec<i32>, BTreeSet<i32>, BTreeMap<String, i32>);
     assert_eq!(
-        dialogue
+        smoke_test
             .one::<Row>("SELECT l, s, m FROM collected WHERE id = 1")
             .await,
         (
@@ -141,42 +141,47 @@ pub(crate) async fn collections_are_there(dialogue: &Dialogue) {
     );
 }
 
-pub(crate) async fn static_columns(dialogue: &Dialogue) {
+pub(crate) async fn static_columns(smoke_test: &SmokeTest) {
     let select = "SELECT ck, s FROM statics WHERE pk = 1";
     let both = |ck, s: &str| (ck, s.to_owned());
     for statement in [
         "CREATE TABLE statics (pk int, ck int, s text static, v int, PRIMARY KEY (pk, ck))",
         "INSERT INTO statics (pk, s) VALUES (1, 'alone')",
     ] {
-        dialogue.run(statement).await;
+        smoke_test.run(statement).await;
     }
-    let got = dialogue.rows::<(Option<i32>, String)>(select).await;
+    let got = smoke_test.rows::<(Option<i32>, String)>(select).await;
     assert_eq!(got, [both(None, "alone")]);
     for statement in [
         "INSERT INTO statics (pk, ck, v) VALUES (1, 1, 1)",
         "INSERT INTO statics (pk, ck, v, s) VALUES (1, 2, 2, 'shared')",
     ] {
-        dialogue.run(statement).await;
+        smoke_test.run(statement).await;
     }
-    let got = dialogue.rows::<(Option<i32>, String)>(select).await;
+    let got = smoke_test.rows::<(Option<i32>, String)>(select).await;
     assert_eq!(got, [both(Some(1), "shared"), both(Some(2), "shared")]);
 }
 
-pub(crate) async fn time_to_live(dialogue: &Dialogue) {
+pub(crate) async fn time_to_live(smoke_test: &SmokeTest) {
     for statement in [
         "CREATE TABLE expiring (id int PRIMARY KEY, v text, w text)",
         "INSERT INTO expiring (id, v, w) VALUES (1, 'short', 'long') USING TTL 100000",
         "UPDATE expiring USING TTL 1 SET v = 'short' WHERE id = 1",
     ] {
-        dialogue.run(statement).await;
+        smoke_test.run(statement).await;
     }
-    let (left,) = dialogue
+    let (left,) = smoke_test
         .one::<(i32,)>("SELECT ttl(w) FROM expiring WHERE id = 1")
         .await;
     assert!(left > 99_000);
     let gone = async {
         let select = "SELECT v FROM expiring WHERE id = 1";
-        while dialogue.one::<(Option<String>,)>(select).await.0.is_some() {
+        while smoke_test
+            .one::<(Option<String>,)>(select)
+            .await
+            .0
+            .is_some()
+        {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
@@ -185,21 +190,25 @@ pub(crate) async fn time_to_live(dialogue: &Dialogue) {
         .expect("a cell with a TTL of one second is gone within ten");
 }
 
-pub(crate) async fn write_timestamps(dialogue: &Dialogue) {
+pub(crate) async fn write_timestamps(smoke_test: &SmokeTest) {
     for statement in [
         "CREATE TABLE timed (id int PRIMARY KEY, v int)",
         "INSERT INTO timed (id, v) VALUES (1, 1) USING TIMESTAMP 2000",
         "INSERT INTO timed (id, v) VALUES (1, 2) USING TIMESTAMP 1000",
     ] {
-        dialogue.run(statement).await;
+        smoke_test.run(statement).await;
     }
     let select = "SELECT v, writetime(v) FROM timed WHERE id = 1";
-    assert_eq!(dialogue.one::<(i32, i64)>(select).await, (1, 2000));
+    assert_eq!(smoke_test.one::<(i32, i64)>(select).await, (1, 2000));
     let insert = "INSERT INTO timed (id, v) VALUES (2, 2)";
-    let mut insert = dialogue.session.prepare(insert).await.unwrap();
+    let mut insert = smoke_test.session.prepare(insert).await.unwrap();
     insert.set_timestamp(Some(77));
-    dialogue.session.execute_unpaged(&insert, ()).await.unwrap();
-    let select = dialogue
+    smoke_test
+        .session
+        .execute_unpaged(&insert, ())
+        .await
+        .unwrap();
+    let select = smoke_test
         .session
         .query_unpaged("SELECT writetime(v) FROM timed WHERE id = ?", (2,))
         .await;

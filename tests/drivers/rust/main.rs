@@ -1,7 +1,7 @@
 //! What an application written with the Rust driver does, step by step.
 //!
-//! The test starts a node, runs the dialogue, restarts the node with another number of shards and looks at what stayed.
-//! `MESSINA_DIALOGUE_AGAINST=host:port` runs the dialogue against a server that runs already; it speaks nothing that only one server understands.
+//! The test starts a node, runs the smoke test, restarts the node with another number of shards and looks at what stayed.
+//! `MESSINA_DIALOGUE_AGAINST=host:port` runs the smoke test against a server that runs already; it speaks nothing that only one server understands.
 #![expect(
     clippy::unwrap_used,
     clippy::print_stdout,
@@ -10,8 +10,8 @@
 
 mod basics;
 mod concurrency;
-mod dialogue;
 mod language;
+mod smoke_test;
 mod types;
 
 use std::net::SocketAddr;
@@ -19,17 +19,17 @@ use std::sync::Arc;
 
 use messina_tests::node::Node;
 
-use dialogue::{Dialogue, KEYSPACE, connect};
+use smoke_test::{KEYSPACE, SmokeTest, connect};
 
 async fn before(address: SocketAddr) {
-    let dialogue = Dialogue {
+    let smoke_test = SmokeTest {
         address,
         session: Arc::new(connect(address).await),
     };
     macro_rules! steps {
         ($($module:ident::$step:ident),* $(,)?) => {
             $(
-                $module::$step(&dialogue).await;
+                $module::$step(&smoke_test).await;
                 println!("rust: {} ok", stringify!($step));
             )*
         };
@@ -62,44 +62,46 @@ async fn before(address: SocketAddr) {
 async fn after(address: SocketAddr) {
     let session = connect(address).await;
     session.use_keyspace(KEYSPACE, false).await.unwrap();
-    let dialogue = Dialogue {
+    let smoke_test = SmokeTest {
         address,
         session: Arc::new(session),
     };
     assert_eq!(
-        dialogue.one::<(i64,)>("SELECT count(*) FROM paged").await,
+        smoke_test.one::<(i64,)>("SELECT count(*) FROM paged").await,
         (11_000,)
     );
     assert_eq!(
-        dialogue.one::<(i64,)>("SELECT count(*) FROM crowded").await,
+        smoke_test
+            .one::<(i64,)>("SELECT count(*) FROM crowded")
+            .await,
         (600,)
     );
-    language::collections_are_there(&dialogue).await;
+    language::collections_are_there(&smoke_test).await;
     assert_eq!(
-        dialogue
+        smoke_test
             .one::<(Option<String>, String)>("SELECT v, w FROM expiring WHERE id = 1")
             .await,
         (None, "long".to_owned())
     );
     assert_eq!(
-        dialogue
+        smoke_test
             .one::<(i32, i64)>("SELECT v, writetime(v) FROM timed WHERE id = 1")
             .await,
         (1, 2000)
     );
     assert_eq!(
-        dialogue
+        smoke_test
             .one::<(i32,)>("SELECT extra FROM simple WHERE id = 1")
             .await,
         (5,)
     );
-    let state = dialogue.session.get_cluster_state();
+    let state = smoke_test.session.get_cluster_state();
     assert!(state.get_keyspace(KEYSPACE).unwrap().tables.len() >= 12);
     println!("rust: after the restart ok");
 }
 
 #[tokio::test]
-async fn dialogue() {
+async fn smoke_test() {
     if let Ok(address) = std::env::var("MESSINA_DIALOGUE_AGAINST") {
         let address = tokio::net::lookup_host(address)
             .await

@@ -8,7 +8,7 @@ use scylla::value::{
 };
 use scylla::{DeserializeValue, SerializeValue};
 
-use crate::dialogue::{Dialogue, rows};
+use crate::smoke_test::{SmokeTest, rows};
 
 fn text(value: &str) -> CqlValue {
     CqlValue::Text(value.to_owned())
@@ -191,14 +191,14 @@ fn table() -> Vec<(&'static str, Vec<CqlValue>)> {
     ]
 }
 
-pub(crate) async fn all_types_prepared(dialogue: &Dialogue) {
-    let session = &dialogue.session;
+pub(crate) async fn all_types_prepared(smoke_test: &SmokeTest) {
+    let session = &smoke_test.session;
     let table = table();
     let columns: Vec<String> = (0..)
         .zip(&table)
         .map(|(n, (ty, _))| format!("c{n} {ty}"))
         .collect();
-    dialogue
+    smoke_test
         .run(&format!(
             "CREATE TABLE all_types (id int PRIMARY KEY, {})",
             columns.join(", ")
@@ -224,33 +224,33 @@ pub(crate) async fn all_types_prepared(dialogue: &Dialogue) {
     }
 }
 
-pub(crate) async fn nan(dialogue: &Dialogue) {
-    dialogue
+pub(crate) async fn nan(smoke_test: &SmokeTest) {
+    smoke_test
         .run("CREATE TABLE floats (id int PRIMARY KEY, d double, f float)")
         .await;
-    dialogue
+    smoke_test
         .run("INSERT INTO floats (id, d, f) VALUES (1, NaN, NaN)")
         .await;
-    let (d, f) = dialogue
+    let (d, f) = smoke_test
         .one::<(f64, f32)>("SELECT d, f FROM floats WHERE id = 1")
         .await;
     assert!(d.is_nan() && f.is_nan());
 }
 
 /// Values of no bytes are not null.
-pub(crate) async fn empty_values(dialogue: &Dialogue) {
-    dialogue
+pub(crate) async fn empty_values(smoke_test: &SmokeTest) {
+    smoke_test
         .run("CREATE TABLE empties (id int PRIMARY KEY, i int, t text)")
         .await;
     let insert = "INSERT INTO empties (id, i, t) VALUES (1, ?, ?)";
-    let insert = dialogue.session.prepare(insert).await.unwrap();
-    dialogue
+    let insert = smoke_test.session.prepare(insert).await.unwrap();
+    smoke_test
         .session
         .execute_unpaged(&insert, (CqlValue::Empty, ""))
         .await
         .unwrap();
     assert_eq!(
-        dialogue
+        smoke_test
             .one::<(Option<CqlValue>, Option<String>)>("SELECT i, t FROM empties WHERE id = 1")
             .await,
         (Some(CqlValue::Empty), Some(String::new()))
@@ -263,38 +263,38 @@ struct Address {
     zip: Option<i32>,
 }
 
-pub(crate) async fn user_types(dialogue: &Dialogue) {
-    dialogue
+pub(crate) async fn user_types(smoke_test: &SmokeTest) {
+    smoke_test
         .run("CREATE TYPE address (street text, zip int)")
         .await;
-    dialogue
+    smoke_test
         .run("CREATE TABLE people (id int PRIMARY KEY, home frozen<address>, work address, others list<frozen<address>>)")
         .await;
     let insert = "INSERT INTO people (id, home, work, others) VALUES (?, ?, ?, ?)";
-    let insert = dialogue.session.prepare(insert).await.unwrap();
+    let insert = smoke_test.session.prepare(insert).await.unwrap();
     let address = |street: &str, zip| Address {
         street: street.to_owned(),
         zip,
     };
     let (home, work) = (address("Main", Some(1)), address("Side", None));
-    dialogue
+    smoke_test
         .session
         .execute_unpaged(&insert, (1, &home, &work, [&home, &work].as_slice()))
         .await
         .unwrap();
-    dialogue
+    smoke_test
         .run("UPDATE people SET work.zip = 7 WHERE id = 1")
         .await;
     assert_eq!(
-        dialogue
+        smoke_test
             .one::<(Address, Address, Vec<Address>)>(
                 "SELECT home, work, others FROM people WHERE id = 1"
             )
             .await,
         (home.clone(), address("Side", Some(7)), vec![home, work])
     );
-    dialogue.session.refresh_metadata().await.unwrap();
-    let state = dialogue.session.get_cluster_state();
+    smoke_test.session.refresh_metadata().await.unwrap();
+    let state = smoke_test.session.get_cluster_state();
     let keyspace = state.get_keyspace(crate::KEYSPACE).unwrap();
     assert!(keyspace.user_defined_types.contains_key("address"));
 }

@@ -19,7 +19,7 @@ use node_rpc::simulation::SimNetwork;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, DuplexStream};
 use tokio::time::{Instant, sleep};
 
-use super::{HEALING, Member, isolate};
+use super::{HEAL_TIMEOUT, Member, isolate};
 use crate::machine::run;
 
 const INSERT: &str = "INSERT INTO k.t (p) VALUES (1)";
@@ -52,7 +52,7 @@ async fn cluster(nodes: u8) -> (SimNetwork, Vec<Member>) {
     sleep(Duration::from_secs(2)).await;
     // Each node and shard knows what the one before has answered.
     for (statement, member) in statements.iter().zip(members.iter().cycle()) {
-        member.ask(One, statement).await.unwrap();
+        member.request(One, statement).await.unwrap();
     }
     (network, members)
 }
@@ -121,9 +121,9 @@ async fn shed(member: &Member, writes: i16) -> usize {
         .read_buf(&mut input)
         .await
         .unwrap();
-    let answers = std::iter::from_fn(|| decoder.decode(&mut input).unwrap())
+    let responses = std::iter::from_fn(|| decoder.decode(&mut input).unwrap())
         .map(|frame| Response::decode(&frame).unwrap().1);
-    answers.filter(|answer| matches!(answer, Response::Error(error) if error.kind.code() == ErrorCode::Overloaded)).count()
+    responses.filter(|response| matches!(response, Response::Error(error) if error.kind.code() == ErrorCode::Overloaded)).count()
 }
 
 #[test]
@@ -131,7 +131,13 @@ fn a_node_that_was_given_the_tables_knows_all_roles_alone_and_after_a_crash() {
     run(1, async {
         let (network, members) = cluster(2).await;
         for member in &members {
-            member.node.shared.group0.snapshot(HEALING).await.unwrap();
+            member
+                .node
+                .shared
+                .group0
+                .snapshot(HEAL_TIMEOUT)
+                .await
+                .unwrap();
         }
         let mut late = member(&network, 3).await;
         isolate(&network, 3);
@@ -165,8 +171,8 @@ fn a_node_that_was_given_the_tables_knows_all_roles_alone_and_after_a_crash() {
             "CREATE SERVICE LEVEL other",
         ];
         let began = Instant::now();
-        for answer in join_all(changes.map(|change| late.ask(One, change))).await {
-            let error = answer.unwrap_err();
+        for response in join_all(changes.map(|change| late.request(One, change))).await {
+            let error = response.unwrap_err();
             assert!(
                 error.to_string().contains("no raft quorum") && began.elapsed().as_secs() <= 20,
                 "{error}"
@@ -179,14 +185,17 @@ fn a_node_that_was_given_the_tables_knows_all_roles_alone_and_after_a_crash() {
 fn a_node_that_lags_lends_no_right_to_change_anything() {
     run(1, async {
         let (network, members) = cluster(3).await;
-        members[0].ask(One, "GRANT cassandra TO ann").await.unwrap();
+        members[0]
+            .request(One, "GRANT cassandra TO ann")
+            .await
+            .unwrap();
         let [mut one, mut other] = [
             members[2].node.log_in(0, "ann").await.unwrap(),
             members[2].node.log_in(1, "ann").await.unwrap(),
         ];
         isolate(&network, 3);
         members[0]
-            .ask(One, "REVOKE cassandra FROM ann")
+            .request(One, "REVOKE cassandra FROM ann")
             .await
             .unwrap();
         let mending = async {
@@ -199,7 +208,7 @@ fn a_node_that_lags_lends_no_right_to_change_anything() {
             mending
         );
         assert_eq!(
-            [granted, dropped].map(|answer| answer.unwrap_err().code()),
+            [granted, dropped].map(|response| response.unwrap_err().code()),
             [Some(ErrorCode::Unauthorized); 2]
         );
     });
@@ -276,7 +285,7 @@ fn requests_are_shed_beyond_the_limit_and_when_an_interactive_client_would_wait(
         run(1, async {
             let (network, members) = cluster(2).await;
             members[0]
-                .ask(
+                .request(
                     One,
                     &format!("ALTER SERVICE LEVEL quick WITH workload_type = '{workload}'"),
                 )
@@ -286,7 +295,7 @@ fn requests_are_shed_beyond_the_limit_and_when_an_interactive_client_would_wait(
             isolate(&network, 2);
             let shed = shed(&members[0], 700).await;
             assert!(expected.contains(&shed), "{workload}: {shed}");
-            members[0].ask(One, INSERT).await.unwrap();
+            members[0].request(One, INSERT).await.unwrap();
         });
     }
 }
@@ -298,7 +307,7 @@ fn hanging_up_hides_nothing_from_the_audit() {
         audit(&members[0], "DML", None);
         isolate(&network, 2);
         drop(flood(&members[0], 0, 1).await);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(
             texts(
                 &mut members[0].node.connect(0).await.unwrap(),
@@ -337,11 +346,11 @@ fn nobody_prepares_a_statement_under_the_id_of_another() {
     run(1, async {
         let (_network, members) = cluster(1).await;
         let node = &members[0].node;
-        let stranger = Connection::start(node.pipe(0, 1 << 20), Version::V5, None)
+        let unknown_peer = Connection::start(node.pipe(0, 1 << 20), Version::V5, None)
             .await
             .unwrap();
         let (mut ann, mut admin) = (
-            stranger.log_in("ann", "ann").await.unwrap(),
+            unknown_peer.log_in("ann", "ann").await.unwrap(),
             node.connect(0).await.unwrap(),
         );
 
@@ -350,7 +359,7 @@ fn nobody_prepares_a_statement_under_the_id_of_another() {
             "SELECT * FROM system.local WHERE key = '",
             "GRANT cassandra TO ann --'",
         );
-        let refusal = ann
+        let rejection = ann
             .request(|encoder, out, stream| {
                 encoder.frame(out, stream, Opcode::Prepare, |out| {
                     out.put_u32(text.len().try_into().unwrap());
@@ -362,7 +371,7 @@ fn nobody_prepares_a_statement_under_the_id_of_another() {
             })
             .await
             .unwrap_err();
-        assert_eq!(refusal.code(), Some(ErrorCode::Invalid));
+        assert_eq!(rejection.code(), Some(ErrorCode::Invalid));
 
         let keyspace = "CREATE KEYSPACE explain WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}";
         admin.query(keyspace).await.unwrap();
@@ -392,11 +401,11 @@ fn a_control_connection_is_not_shed_until_it_works_also_without_logins() {
                 .await
                 .unwrap();
         }
-        let refusal = client
+        let rejection = client
             .query("SELECT * FROM system.peers")
             .await
             .unwrap_err();
-        assert_eq!(refusal.code(), Some(ErrorCode::Overloaded));
+        assert_eq!(rejection.code(), Some(ErrorCode::Overloaded));
     });
 }
 
@@ -408,22 +417,25 @@ fn nothing_runs_before_a_login_and_nothing_large_without_its_permission() {
             &members[0].node,
             format!("SELECT * FROM k.t {}", " ".repeat(70_000)),
         );
-        let stranger = async || {
+        let unknown_peer = async || {
             Connection::start(node.pipe(0, 1 << 20), Version::V5, None)
                 .await
                 .unwrap()
         };
-        let (mut client, mut silent) = (stranger().await, stranger().await);
+        let (mut client, mut silent) = (unknown_peer().await, unknown_peer().await);
         assert_eq!(
             client.query(&large).await.unwrap_err().code(),
             Some(ErrorCode::ProtocolError)
         );
         assert!(client.register(&[EventType::SchemaChange]).await.is_err());
-        let (_, answer) = client
+        let (_, response) = client
             .request(|encoder, out, stream| encoder.auth_response(out, stream, None))
             .await
             .unwrap();
-        assert!(matches!(answer, Response::AuthChallenge(_)), "{answer:?}");
+        assert!(
+            matches!(response, Response::AuthChallenge(_)),
+            "{response:?}"
+        );
         let mut ann = client.log_in("ann", "ann").await.unwrap();
         assert_eq!(
             ann.query(&large).await.unwrap_err().code(),
@@ -468,7 +480,7 @@ fn the_options_make_the_superuser_once_unless_they_reset_it() {
     run(1, async {
         let mut member = cluster(1).await.1.remove(0);
         member
-            .ask(One, "ALTER ROLE cassandra WITH PASSWORD = 'lost'")
+            .request(One, "ALTER ROLE cassandra WITH PASSWORD = 'lost'")
             .await
             .unwrap();
         for resets in [false, true] {
@@ -478,14 +490,14 @@ fn the_options_make_the_superuser_once_unless_they_reset_it() {
                 .await;
             member.machine.options.config.options.auth_superuser_reset = resets;
             member = Member::start(1, member.machine).await;
-            sleep(HEALING).await;
+            sleep(HEAL_TIMEOUT).await;
             assert_eq!(member.node.connect(0).await.is_ok(), resets);
         }
     });
 }
 
 #[test]
-fn requests_that_are_watched_get_their_own_answers_from_other_shards() {
+fn requests_that_are_watched_get_their_own_responses_from_other_shards() {
     run(1, async {
         let (_network, members) = cluster(1).await;
         let node = &members[0].node;
@@ -506,7 +518,7 @@ fn a_role_with_a_level_attaches_levels_through_every_shard() {
     run(1, async {
         let (_network, members) = cluster(3).await;
         members[0]
-            .ask(One, "GRANT ALL ON ALL SERVICE LEVELS TO ann")
+            .request(One, "GRANT ALL ON ALL SERVICE LEVELS TO ann")
             .await
             .unwrap();
         for (member, shard) in members.iter().flat_map(|member| [(member, 0), (member, 1)]) {
@@ -564,14 +576,14 @@ fn who_uses_up_the_memory_for_definitions_blocks_no_change_of_roles() {
         let mut machine = Machine::new(1).with_logins();
         machine.options.group0.schema_max = 96 << 10;
         let member = Member::start(1, machine).await;
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         for statement in [
             "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
             "CREATE USER ann WITH PASSWORD 'ann'",
             "GRANT CREATE ON KEYSPACE k TO ann",
             "GRANT CREATE ON ALL ROLES TO ann",
         ] {
-            member.ask(One, statement).await.unwrap();
+            member.request(One, statement).await.unwrap();
         }
         let mut ann = member.node.log_in(0, "ann").await.unwrap();
         fill(&mut ann, |number, text| {
@@ -585,7 +597,7 @@ fn who_uses_up_the_memory_for_definitions_blocks_no_change_of_roles() {
             "GRANT SELECT ON KEYSPACE k TO second",
             "REVOKE CREATE ON ALL ROLES FROM ann",
         ] {
-            member.ask(One, statement).await.unwrap();
+            member.request(One, statement).await.unwrap();
         }
         ann.query("DROP ROLE first").await.unwrap();
     });

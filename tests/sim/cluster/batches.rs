@@ -10,7 +10,7 @@ use node_env::files::Crash;
 use node_env::injection::Action;
 use tokio::time::sleep;
 
-use super::{HEALING, cluster};
+use super::{HEAL_TIMEOUT, cluster};
 use crate::cluster::Member;
 use crate::machine::run;
 
@@ -43,7 +43,7 @@ async fn written_without_coordinator(is_replayed: bool) -> BTreeSet<usize> {
     members[0].inject("rpc_receive_write", Action::Fail);
     first.inject("rpc_send_hints", Action::Fail);
     first
-        .ask(Quorum, &batch(0, &["pairs.t"]))
+        .request(Quorum, &batch(0, &["pairs.t"]))
         .await
         .unwrap_err();
     first
@@ -76,11 +76,14 @@ fn a_replay_leaves_out_what_was_dropped_or_truncated() {
         let (_network, members) = cluster(1, &definitions.each_ref().map(String::as_str)).await;
         members[0].inject("batch_logged", Action::Fail);
         members[0]
-            .ask(Quorum, &batch(0, &tables))
+            .request(Quorum, &batch(0, &tables))
             .await
             .unwrap_err();
-        members[0].ask(One, "DROP TABLE k.dropped").await.unwrap();
-        members[0].ask(One, "TRUNCATE k.emptied").await.unwrap();
+        members[0]
+            .request(One, "DROP TABLE k.dropped")
+            .await
+            .unwrap();
+        members[0].request(One, "TRUNCATE k.emptied").await.unwrap();
         for (member, entries) in members.iter().zip([0, 1, 1]) {
             assert_eq!(member.own_rows("batchlog_v2").await, entries);
         }
@@ -104,8 +107,8 @@ fn a_dropped_table_with_an_id_from_the_future_holds_up_no_batch() {
         let (_network, members) = cluster(1, &definitions).await;
         members[0].inject("batch_logged", Action::Fail);
         let batch = batch(0, &["k.t", "k.given"]);
-        members[0].ask(One, &batch).await.unwrap_err();
-        members[0].ask(One, "DROP TABLE k.given").await.unwrap();
+        members[0].request(One, &batch).await.unwrap_err();
+        members[0].request(One, "DROP TABLE k.given").await.unwrap();
         sleep(REPLAYED).await;
         for member in &members {
             assert_eq!(member.keys("k.t").await.len(), ROWS);
@@ -121,10 +124,13 @@ fn a_node_keeps_no_entry_with_a_table_that_it_has_yet_to_hear_of() {
         let (_network, members) = cluster(1, &[]).await;
         members[2].inject("rpc_receive_group0", Action::Fail);
         let create = "CREATE TABLE k.t (p int PRIMARY KEY)";
-        members[0].ask(One, create).await.unwrap();
+        members[0].request(One, create).await.unwrap();
         members[0].inject("batch_logged", Action::Fail);
-        members[0].ask(One, &batch(0, &["k.t"])).await.unwrap_err();
-        sleep(HEALING).await;
+        members[0]
+            .request(One, &batch(0, &["k.t"]))
+            .await
+            .unwrap_err();
+        sleep(HEAL_TIMEOUT).await;
         for (member, entries) in members.iter().zip([0, 1, 0]) {
             assert_eq!(member.own_rows("batchlog_v2").await, entries);
         }
@@ -137,21 +143,22 @@ fn an_entry_that_nobody_confirms_is_a_timeout_of_the_batch_log() {
     run(1, async {
         let (_network, members) = cluster(1, &PAIRS).await;
         for keeper in &members[1..] {
-            keeper.inject("rpc_receive_write", Action::Delay(HEALING));
+            keeper.inject("rpc_receive_write", Action::Delay(HEAL_TIMEOUT));
         }
-        let Err(ClientError::Refused(refusal)) = members[0].ask(One, &batch(0, &["pairs.t"])).await
+        let Err(ClientError::Server(rejection)) =
+            members[0].request(One, &batch(0, &["pairs.t"])).await
         else {
             panic!("it is not refused");
         };
         assert!(
             matches!(
-                refusal.error.kind,
+                rejection.error.kind,
                 ErrorKind::WriteTimeout {
                     write_type: WriteType::BatchLog,
                     ..
                 }
             ),
-            "{refusal:?}"
+            "{rejection:?}"
         );
     });
 }
@@ -159,7 +166,7 @@ fn an_entry_that_nobody_confirms_is_a_timeout_of_the_batch_log() {
 /// The stages of the entries that a node has.
 async fn stages(member: &Member) -> Vec<i32> {
     member
-        .ask(One, "SELECT CAST(stage AS int) FROM system.batchlog_v2")
+        .request(One, "SELECT CAST(stage AS int) FROM system.batchlog_v2")
         .await
         .unwrap()
 }
@@ -171,7 +178,7 @@ fn the_clean_up_spares_entries_that_are_young_have_failed_or_came_late() {
         members[0].inject("batch_logged", Action::Fail);
         let leave = async |number| {
             members[0]
-                .ask(One, &batch(number, &["pairs.t"]))
+                .request(One, &batch(number, &["pairs.t"]))
                 .await
                 .unwrap_err()
         };
@@ -181,19 +188,19 @@ fn the_clean_up_spares_entries_that_are_young_have_failed_or_came_late() {
         leave(0).await;
         sleep(Duration::from_secs(55)).await;
         leave(1).await;
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(stages(&members[1]).await, [0, 1]);
 
         // To the keepers, the clock of the coordinator is an hour behind, where they have cleaned up. It does not learn of that.
         members[0].inject("rpc_send_alive", Action::Fail);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         for keeper in &members[1..] {
             keeper.machine.sim.clock.jump_wall_micros(3_600_000_000);
             keeper.node.shared.env.clock.trust_wall();
         }
         sleep(REPLAYED).await;
         leave(2).await;
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(stages(&members[1]).await, [1, 1, 1]);
 
         members[0].machine.sim.clock.jump_wall_micros(3_600_000_000);
@@ -212,7 +219,7 @@ fn a_replay_does_not_read_the_batches_of_the_past() {
         let (_network, members) = cluster(1, &PAIRS).await;
         let count = crate::number("MESSINA_SIM_BATCHES").unwrap_or(100);
         for _ in 0..count {
-            members[0].ask(One, "BEGIN BATCH INSERT INTO pairs.t (p) VALUES (1); INSERT INTO pairs.t (p) VALUES (2) APPLY BATCH").await.unwrap();
+            members[0].request(One, "BEGIN BATCH INSERT INTO pairs.t (p) VALUES (1); INSERT INTO pairs.t (p) VALUES (2) APPLY BATCH").await.unwrap();
         }
         sleep(REPLAYED).await;
         let visited = &members[1].counters().batch_rows_visited;

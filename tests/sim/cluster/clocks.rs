@@ -10,7 +10,7 @@ use node_env::injection::Action;
 use node_rpc::simulation::SimNetwork;
 use tokio::time::sleep;
 
-use super::{HEALING, Member, address, cluster, cluster_of, isolate};
+use super::{HEAL_TIMEOUT, Member, address, cluster, cluster_of, isolate};
 use crate::machine::{Machine, run};
 
 const DAY: i64 = 86_400_000_000;
@@ -31,7 +31,7 @@ impl Member {
     }
 
     async fn is_refusing(&self) -> bool {
-        let read = self.ask(One, "SELECT p FROM k.t").await;
+        let read = self.request(One, "SELECT p FROM k.t").await;
         read.is_err_and(|error| error.code() == Some(ErrorCode::IsBootstrapping))
     }
 
@@ -46,7 +46,7 @@ async fn corrected_cluster(definitions: &[&str]) -> (SimNetwork, Vec<Member>) {
     let (network, mut members) = cluster(1, definitions).await;
     let wrong = members.remove(2).start_after_jump(DAY).await;
     members.push(wrong.start_after_jump(-DAY).await);
-    sleep(HEALING).await;
+    sleep(HEAL_TIMEOUT).await;
     (network, members)
 }
 
@@ -55,11 +55,11 @@ fn a_member_that_returns_with_a_wrong_clock_coordinates_and_purges_nothing() {
     for (nodes, jump) in [(3, DAY), (2, DAY), (3, -DAY), (2, -DAY)] {
         run(1, async {
             let (_network, mut members) = cluster_of(nodes, 1, &[TABLE]).await;
-            members[0].ask(Quorum, LIVING).await.unwrap();
+            members[0].request(Quorum, LIVING).await.unwrap();
             // A clock that is behind goes on at the last stored time, and is wrong by the downtime.
             let mut last = members.pop().unwrap();
             last.machine.crash(Some(last.node), Crash::Process, 1).await;
-            sleep(3 * HEALING).await;
+            sleep(3 * HEAL_TIMEOUT).await;
             last.machine.sim.clock.jump_wall_micros(jump);
             let wrong = Member::start(last.number, last.machine).await;
             // The second start finds stored times that fit the wrong clock.
@@ -71,15 +71,15 @@ fn a_member_that_returns_with_a_wrong_clock_coordinates_and_purges_nothing() {
                 "BEGIN BATCH INSERT INTO k.t (p) VALUES (2); DELETE FROM k.t WHERE p = 1 APPLY BATCH",
                 "ALTER TABLE k.t DROP v",
             ] {
-                let refusal = wrong.ask(One, statement).await.unwrap_err();
-                assert_eq!(refusal.code(), Some(ErrorCode::IsBootstrapping));
+                let rejection = wrong.request(One, statement).await.unwrap_err();
+                assert_eq!(rejection.code(), Some(ErrorCode::IsBootstrapping));
             }
             let own = "SELECT gossip_generation FROM system.local";
-            assert_eq!(wrong.ask(One, own).await.unwrap().len(), 1);
+            assert_eq!(wrong.request(One, own).await.unwrap().len(), 1);
             // It is a replica as before.
             let later = "INSERT INTO k.t (p) VALUES (3) USING TTL 3600";
-            members[0].ask(Quorum, later).await.unwrap();
-            sleep(HEALING).await;
+            members[0].request(Quorum, later).await.unwrap();
+            sleep(HEAL_TIMEOUT).await;
             for shard in &wrong.node.shards {
                 shard.replica.store().flush().await.unwrap();
             }
@@ -90,7 +90,7 @@ fn a_member_that_returns_with_a_wrong_clock_coordinates_and_purges_nothing() {
 
             // Nobody has to confirm a clock that has the time of the others.
             wrong.machine.sim.clock.jump_wall_micros(-jump);
-            sleep(HEALING).await;
+            sleep(HEAL_TIMEOUT).await;
             assert!(wrong.follows_wall());
             assert_eq!(wrong.keys("k.t").await, [1, 3], "{nodes} nodes, {jump}");
         });
@@ -113,13 +113,13 @@ fn a_jump_that_the_others_contradict_is_not_followed_or_stops_the_node() {
         clock(first).trust_wall();
         assert!(first.is_refusing().await);
         // It led group 0, and would have refused every change as far ahead.
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         members[1]
-            .ask(One, "ALTER TABLE k.t ADD w int")
+            .request(One, "ALTER TABLE k.t ADD w int")
             .await
             .unwrap();
         isolate(&network, 1);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert!(first.is_refusing().await, "silence acquits nobody");
 
         // When all clocks are corrected, all nodes follow.
@@ -132,12 +132,12 @@ fn a_jump_that_the_others_contradict_is_not_followed_or_stops_the_node() {
                 let wall = &member.machine.sim.clock;
                 wall.jump_wall_micros(first.machine.sim.clock.wall_micros() - wall.wall_micros());
             }
-            sleep(HEALING).await;
+            sleep(HEAL_TIMEOUT).await;
             members
                 .iter()
                 .for_each(|member| clock(member).follow_wall());
         }
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         for member in &members {
             assert!(member.follows_wall() && !member.is_refusing().await);
         }
@@ -149,21 +149,21 @@ fn a_member_that_starts_alone_serves_but_destroys_nothing() {
     run(1, async {
         let hinted = "CREATE TABLE k.hinted (p int PRIMARY KEY)";
         let (network, mut members) = cluster(1, &[TABLE, hinted]).await;
-        members[0].ask(All, LIVING).await.unwrap();
+        members[0].request(All, LIVING).await.unwrap();
         isolate(&network, 3);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         members[2].insert(One, "k.hinted", 1).await.unwrap();
-        sleep(HEALING).await;
-        members[2].machine.clock_patience = Duration::ZERO;
+        sleep(HEAL_TIMEOUT).await;
+        members[2].machine.clock_jump_timeout = Duration::ZERO;
         let alone = members.remove(2).start_after_jump(20 * DAY).await;
         alone.node.shared.env.clock.follow_wall();
         assert!(!alone.is_refusing().await);
         alone.node.shared.storage.compact().await.unwrap();
         network.heal();
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert!(alone.is_refusing().await);
         alone.machine.sim.clock.jump_wall_micros(-20 * DAY);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(alone.keys("k.t").await, [1]);
         assert_eq!(members[0].keys("k.hinted").await, [1]);
     });
@@ -174,10 +174,10 @@ fn a_corrected_member_stays_so_and_changes_the_schema() {
     run(1, async {
         let (network, mut members) = corrected_cluster(&[TABLE]).await;
         members[2]
-            .ask(One, "ALTER TABLE k.t ADD w int")
+            .request(One, "ALTER TABLE k.t ADD w int")
             .await
             .unwrap();
-        members[2].ask(One, "TRUNCATE k.t").await.unwrap();
+        members[2].request(One, "TRUNCATE k.t").await.unwrap();
         // Without the others, who would tell it the time.
         isolate(&network, 3);
         let last = members.remove(2).start_after_jump(0).await;
@@ -191,10 +191,10 @@ fn a_corrected_sole_voter_shows_the_schema_version_of_its_changes() {
         let (_network, mut members) = cluster_of(2, 1, &[]).await;
         let wrong = members.remove(0).start_after_jump(DAY).await;
         members.insert(0, wrong.start_after_jump(-DAY).await);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         for (node, name) in [(1, "a"), (0, "b")] {
             let create = format!("CREATE TYPE k.{name} (v int)");
-            members[node].ask(One, &create).await.unwrap();
+            members[node].request(One, &create).await.unwrap();
         }
         let mut versions = Vec::new();
         for member in &members {
@@ -207,13 +207,13 @@ fn a_corrected_sole_voter_shows_the_schema_version_of_its_changes() {
 }
 
 #[test]
-fn a_node_that_was_refused_for_its_clock_joins_with_a_right_one() {
+fn a_node_that_was_rejected_for_its_clock_joins_with_a_right_one() {
     run(1, async {
         let (network, _members) = cluster(1, &[]).await;
         let mut machine = Machine::in_network(&network, 4, 1);
         machine.sim.clock.jump_wall_micros(DAY);
-        let refusal = machine.boot(1).await.err().unwrap();
-        assert!(refusal.why.contains("clock"), "{refusal}");
+        let rejection = machine.boot(1).await.err().unwrap();
+        assert!(rejection.why.contains("clock"), "{rejection}");
         machine.crash(None, Crash::Process, 1).await;
         machine.sim.clock.jump_wall_micros(-DAY);
         assert!(Member::start(4, machine).await.follows_wall());
@@ -227,7 +227,7 @@ async fn leave_batch(member: &Member, first: i32) {
     let batch = format!(
         "BEGIN BATCH INSERT INTO k.t (p) VALUES ({first}); INSERT INTO k.t (p) VALUES ({second}) APPLY BATCH"
     );
-    member.ask(One, &batch).await.unwrap_err();
+    member.request(One, &batch).await.unwrap_err();
 }
 
 #[test]
@@ -242,7 +242,7 @@ fn batches_and_hints_of_a_corrected_member_have_their_true_age() {
         members[0].inject("rpc_receive_hints", Action::Fail);
         members[2].insert(Quorum, "k.brief", 1).await.unwrap();
         members[2].insert(Quorum, "k.t", 1).await.unwrap();
-        sleep(3 * HEALING).await;
+        sleep(3 * HEAL_TIMEOUT).await;
         members[0].end_injections();
         leave_batch(&members[2], 2).await;
         leave_batch(&members[0], 4).await;
@@ -262,7 +262,7 @@ fn a_batch_from_the_future_is_finished_and_moves_no_clock() {
         let (_network, mut members) = cluster(1, &["CREATE TABLE k.t (p int PRIMARY KEY)"]).await;
         // It does not learn that it is wrong, as a node of an older version.
         members[0].inject("rpc_send_alive", Action::Fail);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         members[0].machine.sim.clock.jump_wall_micros(DAY);
         members[0].node.shared.env.clock.trust_wall();
         leave_batch(&members[0], 1).await;

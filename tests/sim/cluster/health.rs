@@ -7,7 +7,7 @@ use node_env::injection::Action;
 use node_rpc::simulation::SimNetwork;
 use tokio::time::sleep;
 
-use super::{HEALING, Member, address, cluster, cluster_of, isolate};
+use super::{HEAL_TIMEOUT, Member, address, cluster, cluster_of, isolate};
 use crate::machine::{Machine, run};
 
 fn monitor(member: &Member) -> HealthMonitor {
@@ -27,7 +27,7 @@ fn a_node_that_is_cut_off_knows_it_and_the_others_name_it() {
         assert_all_well();
         // The founder leads.
         isolate(&network, 1);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         let [alone, other] = [0, 1].map(|index| monitor(&members[index]).now());
         assert!(alone.is_isolated() && alone.is_impaired() && !alone.has_leader());
         let problems = alone.problems().concat();
@@ -41,7 +41,7 @@ fn a_node_that_is_cut_off_knows_it_and_the_others_name_it() {
         for other in [2, 3] {
             network.set_cut(address(1), address(other), false);
         }
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_all_well();
     });
 }
@@ -51,17 +51,17 @@ fn a_leader_whose_raft_log_is_stalled_says_so_and_so_does_its_learner() {
     run(1, async {
         let (_network, members) = cluster_of(2, 1, &[]).await;
         let [leader, learner] = [0, 1].map(|index| monitor(&members[index]));
-        members[0].inject("group0_keep_after", Action::Delay(3 * HEALING));
-        let create = members[0].ask(One, "CREATE TYPE k.u (a int)");
+        members[0].inject("group0_keep_after", Action::Delay(3 * HEAL_TIMEOUT));
+        let create = members[0].request(One, "CREATE TYPE k.u (a int)");
         let looking = async {
-            sleep(HEALING).await;
+            sleep(HEAL_TIMEOUT).await;
             let health = leader.now();
             assert!(health.is_impaired() && health.problems().concat().contains("stalled"));
             assert!(!learner.now().has_leader());
             members[0].end_injections();
         };
         tokio::join!(create, looking).0.unwrap();
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert!(learner.now().has_leader() && !leader.now().is_impaired());
     });
 }
@@ -71,11 +71,11 @@ fn nodes_that_hear_each_other_and_elect_nobody_say_so() {
     run(1, async {
         let (_network, members) = cluster(1, &[]).await;
         let monitor = monitor(&members[1]);
-        let story = async {
+        let scenario = async {
             for member in &members {
                 member.inject("rpc_send_group0", Action::Fail);
             }
-            sleep(HEALING).await;
+            sleep(HEAL_TIMEOUT).await;
             let health = monitor.now();
             assert!(
                 health.problems().concat().contains("no leader"),
@@ -83,13 +83,13 @@ fn nodes_that_hear_each_other_and_elect_nobody_say_so() {
             );
             assert!(health.has_quorum() && health.is_impaired() && !health.is_isolated());
             members.iter().for_each(Member::end_injections);
-            sleep(HEALING).await;
+            sleep(HEAL_TIMEOUT).await;
             assert_eq!(monitor.now().problems(), [""; 0]);
         };
         tokio::select! {
             biased;
             () = monitor.clone().watch() => unreachable!("the node does not stop"),
-            () = story => {}
+            () = scenario => {}
         }
     });
 }
@@ -103,9 +103,9 @@ fn one_death_leaves_the_other_of_two_nodes_in_service() {
             let machine = Machine::in_network(&network, number, 1);
             members.push(Member::start(number, machine).await);
         }
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         isolate(&network, 1);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         // The founder has the only vote.
         let health = monitor(&members[1]).now();
         assert!(!health.has_quorum() && !health.has_leader() && !health.is_isolated());
@@ -120,24 +120,24 @@ fn a_shard_says_that_it_refuses_writes_until_there_is_space_again() {
             "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1}",
             "CREATE TABLE k.t (p int PRIMARY KEY, v text)",
         ] {
-            member.ask(One, definition).await.unwrap();
+            member.request(One, definition).await.unwrap();
         }
-        let refusal = || member.node.shards[0].replica.store().status().refusal;
+        let rejection = || member.node.shards[0].replica.store().status().refusal;
         let insert = format!(
             "INSERT INTO k.t (p, v) VALUES (1, '{}')",
             "v".repeat(10_000)
         );
         let files = &member.machine.sim.files;
         files.set_quota(Some(files.used()));
-        assert_eq!(refusal(), None);
+        assert_eq!(rejection(), None);
         for _ in 0..100 {
-            if member.ask(One, &insert).await.is_err() {
+            if member.request(One, &insert).await.is_err() {
                 break;
             }
         }
-        assert!(refusal().is_some());
+        assert!(rejection().is_some());
         files.set_quota(None);
-        sleep(HEALING).await;
-        assert_eq!(refusal(), None);
+        sleep(HEAL_TIMEOUT).await;
+        assert_eq!(rejection(), None);
     });
 }

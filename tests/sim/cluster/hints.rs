@@ -11,7 +11,7 @@ use node_env::{Rng as _, SeededRng};
 use system_tables::system::messina_hints;
 use tokio::time::{sleep, timeout};
 
-use super::{HEALING, Member, NODES, cluster, disturb, isolate};
+use super::{HEAL_TIMEOUT, Member, NODES, cluster, disturb, isolate};
 use crate::machine::run;
 
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
@@ -20,7 +20,7 @@ const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
 pub(super) async fn are_delivered(member: &Member) -> bool {
     let shared = &member.node.shared;
     timeout(
-        HEALING * 3,
+        HEAL_TIMEOUT * 3,
         shared
             .hint_backlog
             .delivered(shared.env.clock.write_time(), &[]),
@@ -31,29 +31,29 @@ pub(super) async fn are_delivered(member: &Member) -> bool {
 
 /// Writes at ONE while the network breaks and nodes die; gives whether every replica has all that was acknowledged.
 async fn converges(seed: u64, window: Duration) -> bool {
-    let mut chance = SeededRng::new(seed).fork("hints");
+    let mut rng = SeededRng::new(seed).fork("hints");
     let (network, mut members) = cluster(seed, &[TABLE]).await;
     let mut acknowledged = Vec::new();
     for key in 0..100 {
-        let member = &members[chance.index(members.len())];
+        let member = &members[rng.index(members.len())];
         member.set_hints(|hints| hints.window = window);
         acknowledged.extend(member.insert(One, "k.t", key).await.map(|()| key));
-        sleep(Duration::from_millis(chance.below(400))).await;
-        match chance.below(30) {
-            0..4 => disturb(&network, NODES, &mut chance),
+        sleep(Duration::from_millis(rng.below(400))).await;
+        match rng.below(30) {
+            0..4 => disturb(&network, NODES, &mut rng),
             4..7 => network.heal(),
             7 => {
                 // A hint is made when the time of its write is over; a coordinator that dies before promises none.
                 sleep(Duration::from_secs(3)).await;
-                let member = members.remove(chance.index(members.len()));
-                members.push(member.crash_and_start(&mut chance).await);
+                let member = members.remove(rng.index(members.len()));
+                members.push(member.crash_and_start(&mut rng).await);
             }
             _ => {}
         }
     }
     assert!(acknowledged.len() > 90, "seed {seed}");
     network.heal();
-    sleep(HEALING).await;
+    sleep(HEAL_TIMEOUT).await;
     for member in &members {
         assert!(are_delivered(member).await, "seed {seed}");
         assert_eq!(member.own_rows("messina_hints").await, 0, "seed {seed}");
@@ -85,7 +85,7 @@ fn hints_outlive_a_power_cut_and_their_shard() {
     run(1, async {
         let (network, mut members) = cluster(1, &[TABLE]).await;
         isolate(&network, 3);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         for key in 0..600 {
             members[0].insert(Quorum, "k.t", key).await.unwrap();
         }
@@ -123,10 +123,13 @@ fn hints_bring_nothing_back_that_was_truncated_dropped_or_may_be_purged() {
         for table in ["k.t", "k.dropped", "k.brief"] {
             members[0].insert(Quorum, table, 1).await.unwrap();
         }
-        members[1].ask(One, "TRUNCATE k.t").await.unwrap();
-        members[1].ask(One, "DROP TABLE k.dropped").await.unwrap();
+        members[1].request(One, "TRUNCATE k.t").await.unwrap();
+        members[1]
+            .request(One, "DROP TABLE k.dropped")
+            .await
+            .unwrap();
         members[0].insert(Quorum, "k.t", 2).await.unwrap();
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(members[0].counters().hints_written.get(), 4);
         members[2].end_injections();
         assert!(are_delivered(&members[0]).await);
@@ -156,7 +159,7 @@ fn a_hint_that_cannot_be_read_blocks_no_other() {
         coordinator.written(writing.unwrap()).await.unwrap();
         members[2].inject("rpc_receive_write", Action::Fail);
         sender.insert(Quorum, "k.t", 1).await.unwrap();
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(members[2].keys("k.t").await, [1]);
         assert_eq!(sender.counters().hints_discarded.get(), 1);
     });
@@ -171,7 +174,7 @@ fn a_hint_is_enough_at_any_as_long_as_the_window_is_open() {
         ];
         let (network, members) = cluster(1, &single).await;
         isolate(&network, 1);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         let mut elsewhere = Vec::new();
         for key in 0..10 {
             elsewhere.extend(
@@ -183,24 +186,24 @@ fn a_hint_is_enough_at_any_as_long_as_the_window_is_open() {
             );
             members[0].insert(Any, "single.t", key).await.unwrap();
         }
-        members[0].set_hints(|hints| hints.window = HEALING / 2);
+        members[0].set_hints(|hints| hints.window = HEAL_TIMEOUT / 2);
         let refused = members[0].insert(Any, "single.t", elsewhere[0]).await;
         assert_eq!(refused.unwrap_err().code(), Some(ErrorCode::Unavailable));
         network.heal();
         assert!(are_delivered(&members[0]).await);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(members[1].keys("single.t").await, Vec::from_iter(0..10));
     });
 }
 
 #[test]
-fn writes_are_refused_while_too_many_hints_wait_for_the_disk() {
+fn writes_are_rejected_while_too_many_hints_wait_for_the_disk() {
     run(1, async {
         let (network, members) = cluster(1, &[TABLE]).await;
         isolate(&network, 3);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         members[0].set_hints(|hints| hints.unstored_bytes = 3_000);
-        members[0].inject("hints_store", Action::Delay(HEALING));
+        members[0].inject("hints_store", Action::Delay(HEAL_TIMEOUT));
         let mut written = Vec::new();
         for key in 0..50 {
             match members[0].insert(One, "k.t", key).await {
@@ -226,7 +229,7 @@ fn a_replica_that_falls_silent_costs_no_write_and_no_hint() {
         for key in 0..200 {
             members[0].insert(Quorum, "k.t", key).await.unwrap();
         }
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(members[0].counters().hints_written.get(), 200);
     });
 }
@@ -235,7 +238,7 @@ fn a_replica_that_falls_silent_costs_no_write_and_no_hint() {
 fn sync_points_and_stops_wait_for_writes_that_are_no_hints_yet() {
     run(1, async {
         let (_network, members) = cluster(1, &[TABLE]).await;
-        members[2].inject("rpc_receive_write", Action::Delay(HEALING));
+        members[2].inject("rpc_receive_write", Action::Delay(HEAL_TIMEOUT));
         members[2].inject("rpc_receive_hints", Action::Fail);
         // It has one shard.
         let (member, shared) = (&members[1], &members[1].node.shared);
@@ -263,10 +266,10 @@ fn the_age_of_a_hint_counts_from_its_write_and_leaves_time_for_the_call() {
         let (_network, members) = cluster(1, &[TABLE, brief]).await;
         let coordinator = &members[0].node.shared.coordinator;
         let mut options = *coordinator.load();
-        options.write_timeout = 2 * HEALING;
+        options.write_timeout = 2 * HEAL_TIMEOUT;
         coordinator.publish(options);
         // The hints are made after 20 s, and can be sent after 35.
-        members[0].inject("rpc_send_write", Action::Delay(10 * HEALING));
+        members[0].inject("rpc_send_write", Action::Delay(10 * HEAL_TIMEOUT));
         members[0].inject("rpc_send_hints", Action::Fail);
         for table in ["k.t", "k.brief"] {
             members[0].insert(One, table, 1).await.unwrap();
@@ -279,7 +282,7 @@ fn the_age_of_a_hint_counts_from_its_write_and_leaves_time_for_the_call() {
             .injections
             .disable("rpc_send_hints")
             .unwrap();
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(members[0].counters().hints_written.get(), 4);
         assert_eq!(members[2].keys("k.t").await, [1]);
         assert_eq!(members[2].keys("k.brief").await, [0; 0]);
@@ -294,7 +297,7 @@ fn a_replica_applies_no_hint_that_has_waited_beyond_the_grace() {
         members[2].inject("rpc_receive_write", Action::Fail);
         members[2].inject("rpc_receive_hints", Action::Delay(Duration::from_secs(8)));
         members[0].insert(Quorum, "k.brief", 1).await.unwrap();
-        sleep(2 * HEALING).await;
+        sleep(2 * HEAL_TIMEOUT).await;
         assert_eq!(members[0].counters().hints_written.get(), 1);
         assert_eq!(members[2].keys("k.brief").await, [0; 0]);
     });

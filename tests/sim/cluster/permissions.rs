@@ -29,7 +29,7 @@ async fn cluster(authorizer: Authorizer, statements: &[&str]) -> (SimNetwork, [M
         .iter()
         .chain(statements)
     {
-        members[0].ask(One, statement).await.unwrap();
+        members[0].request(One, statement).await.unwrap();
     }
     (network, members)
 }
@@ -57,8 +57,12 @@ fn a_node_without_an_authorizer_lets_no_role_gain_rights() {
             "CREATE ROLE more",
             "CREATE SERVICE LEVEL own",
         ] {
-            let refusal = ann.query(statement).await.unwrap_err();
-            assert_eq!(refusal.code(), Some(ErrorCode::Unauthorized), "{statement}");
+            let rejection = ann.query(statement).await.unwrap_err();
+            assert_eq!(
+                rejection.code(),
+                Some(ErrorCode::Unauthorized),
+                "{statement}"
+            );
         }
 
         // What the other node would allow is allowed.
@@ -66,7 +70,7 @@ fn a_node_without_an_authorizer_lets_no_role_gain_rights() {
             .await
             .unwrap();
         strict
-            .ask(One, "GRANT AUTHORIZE ON ROLE readers TO ann")
+            .request(One, "GRANT AUTHORIZE ON ROLE readers TO ann")
             .await
             .unwrap();
         ann.query("GRANT readers TO ann").await.unwrap();
@@ -74,7 +78,7 @@ fn a_node_without_an_authorizer_lets_no_role_gain_rights() {
 }
 
 /// All that a client is told of a removal that changes nothing: the analysis, the steps of its trace, and the warnings of a batch.
-async fn told(client: &mut Client, guess: i32) -> [Vec<String>; 3] {
+async fn disclosed(client: &mut Client, guess: i32) -> [Vec<String>; 3] {
     let update = format!("UPDATE k.t USING TIMESTAMP 1 SET l = l - [{guess}] WHERE p = 1");
     let mut analysis = texts(client, &format!("EXPLAIN ANALYZE {update}")).await;
     for line in &mut analysis {
@@ -117,12 +121,15 @@ fn a_role_without_select_is_not_told_what_a_list_holds() {
         ];
         let (_network, [member, _other]) = cluster(Authorizer::Cassandra, &statements).await;
         let mut ann = member.node.log_in(0, "ann").await.unwrap();
-        let hit = told(&mut ann, 42).await;
-        assert_eq!(hit, told(&mut ann, 43).await);
+        let hit = disclosed(&mut ann, 42).await;
+        assert_eq!(hit, disclosed(&mut ann, 43).await);
         assert!(hit.iter().all(|lines| !lines.is_empty()), "{hit:?}");
 
-        member.ask(One, "GRANT SELECT ON k.t TO ann").await.unwrap();
-        let (hit, miss) = (told(&mut ann, 42).await, told(&mut ann, 43).await);
+        member
+            .request(One, "GRANT SELECT ON k.t TO ann")
+            .await
+            .unwrap();
+        let (hit, miss) = (disclosed(&mut ann, 42).await, disclosed(&mut ann, 43).await);
         for (hit, miss) in hit.iter().zip(&miss) {
             assert_ne!(hit, miss);
         }

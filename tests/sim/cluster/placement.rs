@@ -6,7 +6,7 @@ use std::time::Duration;
 use cql_types::Consistency::{All, One, Quorum};
 use tokio::time::sleep;
 
-use super::{HEALING, Member, cluster_of, isolate};
+use super::{HEAL_TIMEOUT, Member, cluster_of, isolate};
 use crate::machine::{Machine, run};
 
 /// Creates a table; gives its warnings, the number of its tablets, and that of its nodes.
@@ -46,14 +46,14 @@ fn new_tables_avoid_a_node_that_is_long_down_if_they_can() {
             "{nodes}: {warning}"
         );
 
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         let (warning, _, nodes) = create(&members[1], "k", "t").await;
         assert!(
             nodes == 3 && warning.contains("has no replicas on nodes that are down (127.0.0.4)"),
             "{nodes}: {warning}"
         );
-        members[0].ask(All, "SELECT p FROM k.t").await.unwrap();
-        members[0].ask(One, "TRUNCATE k.t").await.unwrap();
+        members[0].request(All, "SELECT p FROM k.t").await.unwrap();
+        members[0].request(One, "TRUNCATE k.t").await.unwrap();
         let (warning, _, nodes) = create(&members[1], "wide", "t").await;
         assert!(
             nodes == 4 && warning.contains("ALL and TRUNCATE fail"),
@@ -61,7 +61,7 @@ fn new_tables_avoid_a_node_that_is_long_down_if_they_can() {
         );
 
         network.heal();
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(
             create(&members[3], "k", "after").await,
             (String::new(), 64, 4)
@@ -88,10 +88,10 @@ fn a_table_of_a_single_node_says_that_it_keeps_one_replica() {
             members.push(Member::start(number, Machine::in_network(&network, number, 1)).await);
         }
         for member in &members {
-            let read = member.ask(Quorum, "SELECT p FROM k.t").await.map(drop);
-            for answer in [read, member.insert(Quorum, "k.t", 1).await] {
-                let refusal = answer.unwrap_err().to_string();
-                assert!(refusal.contains("has 1 of the 3 replicas"), "{refusal}");
+            let read = member.request(Quorum, "SELECT p FROM k.t").await.map(drop);
+            for response in [read, member.insert(Quorum, "k.t", 1).await] {
+                let rejection = response.unwrap_err().to_string();
+                assert!(rejection.contains("has 1 of the 3 replicas"), "{rejection}");
             }
         }
         let warning = members[0]
@@ -104,7 +104,7 @@ fn a_table_of_a_single_node_says_that_it_keeps_one_replica() {
         let alter = "ALTER KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}";
         let warning = members[0].warnings(alter).await;
         assert!(warning.contains("datacenter1 keeps 3"), "{warning}");
-        members[0].ask(One, "DROP TABLE k.t").await.unwrap();
+        members[0].request(One, "DROP TABLE k.t").await.unwrap();
         assert_eq!(create(&members[0], "k", "t").await, (String::new(), 64, 3));
         members[1].insert(Quorum, "k.t", 1).await.unwrap();
     });

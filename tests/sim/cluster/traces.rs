@@ -9,18 +9,18 @@ use node_env::Sampling;
 use node_env::injection::Action;
 use tokio::time::sleep;
 
-use super::{HEALING, Member, cluster};
+use super::{HEAL_TIMEOUT, Member, cluster};
 use crate::machine::run;
 
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY, v int)";
 
 async fn texts(member: &Member, statement: &str) -> Vec<String> {
     let mut client = member.node.connect(0).await.unwrap();
-    let answer = client
+    let response = client
         .query_with(statement, &OutgoingParameters::new(Three))
         .await
         .unwrap();
-    answer
+    response
         .cells()
         .into_iter()
         .flatten()
@@ -94,7 +94,7 @@ fn a_share_of_the_requests_is_traced() {
         for key in 0..200 {
             members[0].insert(All, "k.t", key).await.unwrap();
         }
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         let traces = texts(&members[1], "SELECT request FROM system_traces.sessions")
             .await
             .len();
@@ -113,7 +113,7 @@ fn only_slow_requests_are_logged() {
         members[2].inject("rpc_receive_traced", Action::Delay(Duration::from_secs(1)));
         members[0].insert(One, "k.t", 1).await.unwrap();
         members[0].insert(All, "k.t", 2).await.unwrap();
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         let slow = "SELECT parameters['consistency_level'], to_json(table_names) FROM system_traces.node_slow_query_log";
         assert_eq!(texts(&members[1], slow).await, ["ALL", "[\"k.t\"]"]);
     });

@@ -12,10 +12,10 @@ use node_replica::{ApplyError, Origin, Permit};
 use node_rpc::simulation::SimLink;
 use tokio::time::sleep;
 
-use super::{HEALING, Member, address, cluster, cluster_of, disturb, nodes_of};
+use super::{HEAL_TIMEOUT, Member, address, cluster, cluster_of, disturb, nodes_of};
 use crate::machine::{Machine, run};
 
-/// The seed in which a node is given the agreed tables after the next truncation was made.
+/// The seed in which a node is given the group 0 tables after the next truncation was made.
 const GETS_TABLES_LATE: u64 = 84;
 
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
@@ -31,11 +31,11 @@ fn a_write_that_reaches_a_replica_late_does_not_outlive_a_truncation() {
         members[0].insert(Quorum, "k.t", 1).await.unwrap();
         // The client of this one still waits, and is not failed.
         let (slow, truncated) = tokio::join!(
-            members[0].ask(All, "INSERT INTO k.t (p) VALUES (2) USING TIMEOUT 9s"),
-            members[1].ask(One, "TRUNCATE k.t")
+            members[0].request(All, "INSERT INTO k.t (p) VALUES (2) USING TIMEOUT 9s"),
+            members[1].request(One, "TRUNCATE k.t")
         );
         slow.and(truncated).unwrap();
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         for member in &members {
             assert_eq!(member.keys("k.t").await, [2]);
         }
@@ -59,35 +59,35 @@ fn a_replica_that_hears_of_a_truncation_late_repairs_nobody() {
         let readers = members[1..].iter().map(async |member| {
             for _ in 0..10 {
                 member
-                    .ask(Quorum, "SELECT p FROM k.t WHERE p = 1")
+                    .request(Quorum, "SELECT p FROM k.t WHERE p = 1")
                     .await
                     .unwrap();
                 sleep(Duration::from_millis(50)).await;
             }
         });
-        tokio::join!(members[0].ask(One, "TRUNCATE k.t"), join_all(readers))
+        tokio::join!(members[0].request(One, "TRUNCATE k.t"), join_all(readers))
             .0
             .unwrap();
         assert_eq!(
-            members[0].ask(All, "SELECT p FROM k.t").await.unwrap(),
+            members[0].request(All, "SELECT p FROM k.t").await.unwrap(),
             [0; 0]
         );
     });
 }
 
-async fn play(seed: u64) {
-    let mut chance = SeededRng::new(seed).fork("truncations");
+async fn run_scenario(seed: u64) {
+    let mut rng = SeededRng::new(seed).fork("truncations");
     let (network, members) = cluster_of(nodes_of(seed), seed, &[TABLE]).await;
     let written = RefCell::new(BTreeSet::new());
     let clients = members.iter().map(async |member| {
-        let mut chance = SeededRng::new(seed).fork(&format!("client {}", member.number));
+        let mut rng = SeededRng::new(seed).fork(&format!("client {}", member.number));
         for key in i32::from(member.number) << 20.. {
             if member.insert(One, "k.t", key).await.is_ok() {
                 written.borrow_mut().insert(key);
             }
-            sleep(Duration::from_millis(chance.below(500))).await;
+            sleep(Duration::from_millis(rng.below(500))).await;
             let _only_repairs = member
-                .ask(Quorum, &format!("SELECT p FROM k.t WHERE p = {key}"))
+                .request(Quorum, &format!("SELECT p FROM k.t WHERE p = {key}"))
                 .await;
         }
     });
@@ -95,16 +95,16 @@ async fn play(seed: u64) {
     let operator = async {
         for round in 0..3 {
             network.heal();
-            disturb(&network, nodes_of(seed), &mut chance);
-            sleep(Duration::from_millis(chance.below(1_500))).await;
+            disturb(&network, nodes_of(seed), &mut rng);
+            sleep(Duration::from_millis(rng.below(1_500))).await;
             let before = written.borrow().clone();
-            let member = &members[chance.index(members.len())];
+            let member = &members[rng.index(members.len())];
             let healing = async {
-                sleep(Duration::from_millis(chance.below(3_000))).await;
+                sleep(Duration::from_millis(rng.below(3_000))).await;
                 network.heal();
             };
             kept.clear();
-            if tokio::join!(member.ask(One, "TRUNCATE k.t"), healing)
+            if tokio::join!(member.request(One, "TRUNCATE k.t"), healing)
                 .0
                 .is_err()
             {
@@ -118,9 +118,9 @@ async fn play(seed: u64) {
     };
     tokio::select! {
         _ = join_all(clients) => unreachable!(),
-        () = operator => sleep(HEALING).await,
+        () = operator => sleep(HEAL_TIMEOUT).await,
     }
-    let left = BTreeSet::from_iter(members[0].ask(All, "SELECT p FROM k.t").await.unwrap());
+    let left = BTreeSet::from_iter(members[0].request(All, "SELECT p FROM k.t").await.unwrap());
     assert!(
         left.is_disjoint(&gone),
         "seed {seed}: {:?} are back",
@@ -136,7 +136,7 @@ async fn play(seed: u64) {
 #[test]
 fn truncations_take_what_was_before_and_nothing_else() {
     for seed in crate::seeds(4).chain([GETS_TABLES_LATE]) {
-        run(seed, play(seed));
+        run(seed, run_scenario(seed));
     }
 }
 
@@ -148,25 +148,25 @@ fn a_truncation_waits_for_coordinators_that_are_heard_and_fences_off_the_others(
         let deaf = Member::start(4, Machine::in_network(&network, 4, 1)).await;
         deaf.inject("rpc_receive_group0", Action::Fail);
         deaf.inject("rpc_send_group0", Action::Fail);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         deaf.insert(Quorum, "k.other", 1).await.unwrap();
 
         let began = tokio::time::Instant::now();
         members[2].inject("rpc_send_write", Action::Delay(Duration::from_secs(1)));
         members[2].insert(One, "k.other", 2).await.unwrap();
-        members[1].ask(One, "TRUNCATE k.t").await.unwrap();
+        members[1].request(One, "TRUNCATE k.t").await.unwrap();
         assert!(
             (1_000..1_200).contains(&began.elapsed().as_millis()),
             "{:?}",
             began.elapsed()
         );
         let done = "SELECT CAST(count(*) AS int) FROM system.topology_requests WHERE request_type = 'truncate_table' AND done = true ALLOW FILTERING";
-        assert_eq!(members[1].ask(One, done).await.unwrap(), [1]);
+        assert_eq!(members[1].request(One, done).await.unwrap(), [1]);
 
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         deaf.insert(One, "k.other", 3).await.unwrap_err();
         deaf.end_injections();
-        deaf.ask(All, "INSERT INTO k.other (p) VALUES (4) USING TIMEOUT 30s")
+        deaf.request(All, "INSERT INTO k.other (p) VALUES (4) USING TIMEOUT 30s")
             .await
             .unwrap();
         assert_eq!(members[0].keys("k.other").await, [1, 2, 4]);
@@ -180,23 +180,26 @@ fn tables_that_are_given_twice_empty_a_table_once() {
         let misses = async |statements: &[&str]| {
             members[2].inject("rpc_receive_group0", Action::Fail);
             for statement in statements {
-                let _may_wait_for_it = members[0].ask(One, statement).await;
+                let _may_wait_for_it = members[0].request(One, statement).await;
             }
             members[0]
                 .node
                 .shared
                 .group0
-                .snapshot(HEALING)
+                .snapshot(HEAL_TIMEOUT)
                 .await
                 .unwrap();
             members[2].end_injections();
-            sleep(2 * HEALING).await;
+            sleep(2 * HEAL_TIMEOUT).await;
         };
         misses(&[TABLE, "TRUNCATE k.t"]).await;
         members[0].insert(All, "k.t", 1).await.unwrap();
         misses(&["ALTER TABLE k.t ADD v int"]).await;
         assert_eq!(
-            members[2].ask(One, "SELECT p, v FROM k.t").await.unwrap(),
+            members[2]
+                .request(One, "SELECT p, v FROM k.t")
+                .await
+                .unwrap(),
             [1]
         );
     });
@@ -221,7 +224,7 @@ fn a_session_lasts_as_long_as_its_request() {
         members[1].insert(All, "k.t", 1).await.unwrap();
         let (undrained, _holds_nothing_up) = (replica.hold_version(), replica.state());
         let meanwhile = async {
-            sleep(HEALING).await;
+            sleep(HEAL_TIMEOUT).await;
             let session = replica.state().topology.session.unwrap();
             assert_eq!(
                 [session, cql_types::Uuid::nil()].map(write),
@@ -232,13 +235,13 @@ fn a_session_lasts_as_long_as_its_request() {
                 .node
                 .shared
                 .group0
-                .step_down(HEALING)
+                .step_down(HEAL_TIMEOUT)
                 .await
                 .unwrap();
             drop(undrained);
             session
         };
-        let (truncated, session) = tokio::join!(members[1].ask(One, "TRUNCATE k.t"), meanwhile);
+        let (truncated, session) = tokio::join!(members[1].request(One, "TRUNCATE k.t"), meanwhile);
         truncated.unwrap();
         assert_eq!(write(session), Err(ApplyError::Stale));
     });

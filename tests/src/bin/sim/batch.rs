@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use cql_types::Consistency::{All, One, Quorum};
 use node_env::{Rng as _, SeededRng};
 
-use crate::story::Workload;
+use crate::scenario::Workload;
 use crate::world::{World, ints};
 
 const ROWS: usize = 5;
@@ -16,28 +16,33 @@ pub(crate) struct Batches(RefCell<Vec<bool>>);
 
 impl Workload for Batches {
     const COLUMNS: Option<&str> = Some("p int PRIMARY KEY, number int");
-    const REST: u64 = 1_500;
+    const THINK_TIME_MS: u64 = 1_500;
 
-    async fn act(&self, world: &World, node: usize, chance: &mut SeededRng) {
+    async fn act(&self, world: &World, node: usize, rng: &mut SeededRng) {
         let number = self.0.borrow().len();
         self.0.borrow_mut().push(false);
         let inserts = (number * ROWS..)
             .take(ROWS)
             .map(|key| format!("INSERT INTO k.t (p, number) VALUES ({key}, {number});"));
         let batch = format!("BEGIN BATCH {} APPLY BATCH", String::from_iter(inserts));
-        let answer = world
-            .ask(node, [One, Quorum][chance.index(2)], &batch)
+        let response = world
+            .request(node, [One, Quorum][rng.index(2)], &batch)
             .await;
-        self.0.borrow_mut()[number] = answer.is_ok();
+        self.0.borrow_mut()[number] = response.is_ok();
     }
 
     async fn check(&self, world: &World) {
-        let numbers: Vec<i32> = ints(world.ask(0, All, "SELECT number FROM k.t").await.unwrap());
+        let numbers: Vec<i32> = ints(
+            world
+                .request(0, All, "SELECT number FROM k.t")
+                .await
+                .unwrap(),
+        );
         for (number, is_acknowledged) in (0..).zip(self.0.take()) {
             let rows = numbers.iter().filter(|of| **of == number).count();
             assert!(
                 rows == ROWS || rows == 0 && !is_acknowledged,
-                "batch {number} has {rows} rows"
+                "batch {number} was partially applied: {rows} rows"
             );
         }
     }

@@ -9,12 +9,12 @@ use cql_types::Consistency::One;
 use node_env::{Rng as _, SeededRng};
 use todc_utils::Specification;
 
-use crate::story::{Workload, assert_linearizable};
-use crate::world::{World, ints, may_be_made, until};
+use crate::scenario::{Workload, assert_linearizable};
+use crate::world::{World, ints, may_have_applied, until};
 
 /// The history of each table.
 #[derive(Default)]
-pub(crate) struct Definitions {
+pub(crate) struct Ddl {
     time: Cell<i32>,
     tables: [RefCell<Vec<(i32, i32, Operation)>>; 4],
 }
@@ -25,7 +25,7 @@ enum Operation {
     Create(i32, Option<bool>),
     Alter(i32, Option<bool>),
     Drop(Option<bool>),
-    Saw(Option<i32>),
+    Observed(Option<i32>),
 }
 
 struct Table;
@@ -43,7 +43,7 @@ impl Specification for Table {
             Operation::Create(grace, told) => (before.is_none(), Some(grace), told),
             Operation::Alter(grace, told) => (before.is_some(), Some(grace), told),
             Operation::Drop(told) => (before.is_some(), None, told),
-            Operation::Saw(seen) => return (seen == *before, *before),
+            Operation::Observed(seen) => return (seen == *before, *before),
         };
         (
             told.is_none_or(|told| told == works),
@@ -52,40 +52,40 @@ impl Specification for Table {
     }
 }
 
-impl Definitions {
+impl Ddl {
     fn now(&self) -> i32 {
         self.time.replace(self.time.get() + 1)
     }
 
-    async fn look(&self, world: &World, node: usize, table: usize) -> Option<()> {
+    async fn observe(&self, world: &World, node: usize, table: usize) -> Option<()> {
         let began = self.now();
         let group0 = world.hosts[node].shared()?.group0;
         group0.read_barrier(Duration::from_secs(2)).await.ok()?;
         let select = format!(
             "SELECT gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = 'k' AND table_name = 't{table}'"
         );
-        let seen = ints::<Vec<_>>(world.ask(node, One, &select).await.ok()?).pop();
+        let seen = ints::<Vec<_>>(world.request(node, One, &select).await.ok()?).pop();
         self.tables[table]
             .borrow_mut()
-            .push((began, self.now(), Operation::Saw(seen)));
+            .push((began, self.now(), Operation::Observed(seen)));
         Some(())
     }
 }
 
-impl Workload for Definitions {
+impl Workload for Ddl {
     const COLUMNS: Option<&str> = None;
-    const REST: u64 = 1_200;
+    const THINK_TIME_MS: u64 = 1_200;
 
-    async fn act(&self, world: &World, node: usize, chance: &mut SeededRng) {
-        let (table, began) = (chance.index(self.tables.len()), self.now());
+    async fn act(&self, world: &World, node: usize, rng: &mut SeededRng) {
+        let (table, began) = (rng.index(self.tables.len()), self.now());
         // A frame takes none of the longest, and the tables need several frames with two of the next.
-        let comment = "c".repeat(match chance.below(20) {
+        let comment = "c".repeat(match rng.below(20) {
             0 => 140_000,
             1..8 => 35_000,
             _ => 0,
         });
         let with = format!("WITH gc_grace_seconds = {began} AND comment = '{comment}'");
-        let (statement, operation): (_, fn(_, _) -> _) = match chance.below(7) {
+        let (statement, operation): (_, fn(_, _) -> _) = match rng.below(7) {
             0..2 => (
                 format!("CREATE TABLE k.t{table} (p int PRIMARY KEY) {with}"),
                 Operation::Create,
@@ -95,13 +95,13 @@ impl Workload for Definitions {
                 Operation::Drop(told)
             }),
             _ => {
-                self.look(world, node, table).await;
+                self.observe(world, node, table).await;
                 return;
             }
         };
-        let told = match world.ask(node, One, &statement).await {
+        let told = match world.request(node, One, &statement).await {
             Ok(_) => Some(true),
-            Err(error) if may_be_made(&error) => None,
+            Err(error) if may_have_applied(&error) => None,
             Err(error)
                 if ["exist", "unconfigured"]
                     .iter()
@@ -122,9 +122,11 @@ impl Workload for Definitions {
         for (table, history) in self.tables.iter().enumerate() {
             for node in 0..world.hosts.len() {
                 // It may wait behind a change that nobody takes, of a node whose clock is wrong.
-                until("a barrier passes", Duration::from_secs(1), async || {
-                    self.look(world, node, table).await.is_some()
-                })
+                until(
+                    "a read barrier succeeds",
+                    Duration::from_secs(1),
+                    async || self.observe(world, node, table).await.is_some(),
+                )
                 .await;
             }
             assert_linearizable::<Table>(&history.take());

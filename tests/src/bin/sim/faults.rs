@@ -1,4 +1,4 @@
-//! What goes wrong in a story.
+//! What goes wrong in a scenario.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use node_rpc::simulation::SimLink;
 use node_rpc::verb;
 use tokio::time::{sleep, timeout};
 
-use crate::world::{Host, World, some_time};
+use crate::world::{Host, World, random_duration};
 
 pub(crate) const ALL: [&str; 7] = [
     "crash",
@@ -22,20 +22,15 @@ pub(crate) const ALL: [&str; 7] = [
 ];
 
 /// How long a fault that lies in wait is given.
-const FUSE: Duration = Duration::from_secs(1);
+const TRIGGER_TIMEOUT: Duration = Duration::from_secs(1);
 
 const HOUR_MICROS: i64 = 3_600_000_000;
 
-/// Causes one fault of a kind. Those of the network stay until they are mended, which happens now and then.
-pub(crate) async fn cause(
-    kind: &str,
-    world: &World,
-    any_day_will_do: bool,
-    chance: &mut SeededRng,
-) {
+/// Causes one fault of a kind. Those of the network stay until they are healed, which happens now and then.
+pub(crate) async fn inject(kind: &str, world: &World, allows_day_jumps: bool, rng: &mut SeededRng) {
     // Crashes and partitions have most forms, and come twice as often.
     let kind = if kind == "all" {
-        ALL[chance.index(ALL.len() + 2) % ALL.len()]
+        ALL[rng.index(ALL.len() + 2) % ALL.len()]
     } else {
         kind
     };
@@ -44,25 +39,21 @@ pub(crate) async fn cause(
         host.shared()
             .is_some_and(|node| node.group0.leader() == node.published.load().local.host_id)
     };
-    let leader = world
-        .hosts
-        .iter()
-        .position(leads)
-        .filter(|_| chance.one_in(3));
-    let (victim, form, mends) = (
-        leader.unwrap_or_else(|| chance.index(count)),
-        chance.below(4),
-        chance.one_in(3),
+    let leader = world.hosts.iter().position(leads).filter(|_| rng.one_in(3));
+    let (victim, form, heals) = (
+        leader.unwrap_or_else(|| rng.index(count)),
+        rng.below(4),
+        rng.one_in(3),
     );
-    tracing::info!(kind, victim, form, mends, "a fault");
-    if mends {
+    tracing::info!(kind, victim, form, heals, "injecting fault");
+    if heals {
         world.network.heal();
     }
 
     let host = &world.hosts[victim];
     // Nodes are counted from the victim.
     let change = |way: SimLink, is_hit: &dyn Fn(usize, usize) -> bool| {
-        world.set_ways(|from, to| {
+        world.set_links(|from, to| {
             is_hit(
                 (from + count - victim) % count,
                 (to + count - victim) % count,
@@ -81,11 +72,11 @@ pub(crate) async fn cause(
     match (kind, form) {
         ("crash", 0) => host.kill(),
         ("crash", 1) => {
-            host.files.go_down_after(chance.below(12));
+            host.files.go_down_after(rng.below(12));
             die_soon(host).await;
         }
-        ("crash", 2) if chance.one_in(2) => die_before_applying(host, chance).await,
-        ("crash", _) => die_at_a_verb(host, chance).await,
+        ("crash", 2) if rng.one_in(2) => die_before_applying(host, rng).await,
+        ("crash", _) => die_at_a_verb(host, rng).await,
         // Alone, halves, a ring, and halves with the victim as their bridge.
         ("partition", 0) => change(cut, &|from, to| from == 0 || to == 0),
         ("partition", 1) => change(cut, &|from, to| from % 2 != to % 2),
@@ -100,16 +91,16 @@ pub(crate) async fn cause(
         ("delay", _) => world
             .network
             .reset(host.address, world.hosts[(victim + 1) % count].address),
-        ("clock", 0) if any_day_will_do => {
-            // One clock is outvoted. Only those of a majority get their time into the agreed tables.
-            let wrong = if chance.one_in(3) { 1 } else { count / 2 + 1 };
+        ("clock", 0) if allows_day_jumps => {
+            // One clock is outvoted. Only those of a majority get their time into the group 0 tables.
+            let wrong = if rng.one_in(3) { 1 } else { count / 2 + 1 };
             for host in world.hosts.iter().cycle().skip(victim).take(wrong) {
                 host.clock.jump_wall_micros(24 * HOUR_MICROS);
                 host.shared().inspect(|node| node.env.clock.trust_wall());
             }
         }
         ("clock", 1) => {
-            let jump = if chance.one_in(2) {
+            let jump = if rng.one_in(2) {
                 HOUR_MICROS
             } else {
                 -HOUR_MICROS
@@ -117,22 +108,22 @@ pub(crate) async fn cause(
             move_clock(host, jump);
             move_clock(host, -jump);
         }
-        // What a drift of a tenth adds up to in a story.
-        ("clock", _) => move_clock(host, chance.below(4_000_000).cast_signed() - 2_000_000),
+        // What a drift of a tenth adds up to in a scenario.
+        ("clock", _) => move_clock(host, rng.below(4_000_000).cast_signed() - 2_000_000),
         ("disk", 0) => {
             host.files.inject(
                 Fault::Write(
                     "/log/".to_owned(),
                     WriteFault::Torn {
-                        bytes: chance.index(200),
+                        bytes: rng.index(200),
                     },
                 ),
-                chance.below(3),
+                rng.below(3),
             );
             die_soon(host).await;
         }
-        ("disk", _) => host.stall.hold(some_time(chance, 4_000)),
-        ("pause", _) => host.pause.hold(some_time(chance, 4_000)),
+        ("disk", _) => host.stall.hold(random_duration(rng, 4_000)),
+        ("pause", _) => host.pause.hold(random_duration(rng, 4_000)),
         _ => {}
     }
 }
@@ -144,16 +135,16 @@ fn move_clock(host: &Host, micros: i64) {
 
 /// Its disk is about to fail; if the node does not notice, it dies all the same.
 async fn die_soon(host: &Host) {
-    host.doom();
-    sleep(FUSE).await;
+    host.expect_crash();
+    sleep(TRIGGER_TIMEOUT).await;
     host.kill();
 }
 
 /// Dies when a frame of group 0 is durable, before anything follows from it.
-pub(crate) async fn die_before_applying(host: &Host, chance: &mut SeededRng) {
+pub(crate) async fn die_before_applying(host: &Host, rng: &mut SeededRng) {
     if let Some(env) = host.shared().map(|node| node.env) {
-        let skip = if chance.one_in(3) { chance.below(4) } else { 0 };
-        host.doom();
+        let skip = if rng.one_in(3) { rng.below(4) } else { 0 };
+        host.expect_crash();
         env.injections
             .enable(
                 "group0_keep_after",
@@ -163,21 +154,24 @@ pub(crate) async fn die_before_applying(host: &Host, chance: &mut SeededRng) {
             )
             .unwrap();
         // Connections that were cut take some seconds to come back.
-        if timeout(4 * FUSE, env.fail_stop.ended()).await.is_ok() {
+        if timeout(4 * TRIGGER_TIMEOUT, env.fail_stop.ended())
+            .await
+            .is_ok()
+        {
             return;
         }
     }
     host.kill();
 }
 
-async fn die_at_a_verb(host: &Host, chance: &mut SeededRng) {
+async fn die_at_a_verb(host: &Host, rng: &mut SeededRng) {
     if let Some(injections) = host.shared().map(|node| node.env.injections) {
         let verb = [
             &verb::GROUP0,
             &verb::WRITE,
-            verb::VERBS[chance.index(verb::VERBS.len())],
-        ][chance.index(3)];
-        let point = if chance.one_in(2) {
+            verb::VERBS[rng.index(verb::VERBS.len())],
+        ][rng.index(3)];
+        let point = if rng.one_in(2) {
             verb.send_point
         } else {
             verb.receive_point
@@ -185,7 +179,11 @@ async fn die_at_a_verb(host: &Host, chance: &mut SeededRng) {
         injections
             .enable(point.name, Action::Custom, Times::Always, Parameters::new())
             .unwrap();
-        let _in_time = timeout(FUSE, injections.reached(point, chance.between(1, 8))).await;
+        let _in_time = timeout(
+            TRIGGER_TIMEOUT,
+            injections.reached(point, rng.between(1, 8)),
+        )
+        .await;
     }
     host.kill();
 }

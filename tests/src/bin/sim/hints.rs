@@ -9,26 +9,26 @@ use cql_types::Consistency::One;
 use node_env::SeededRng;
 use tokio::time::Instant;
 
-use crate::story::Workload;
+use crate::scenario::Workload;
 use crate::world::{World, ints};
 
 /// The time of a write, and of a pause or a disk that hangs before and behind it.
 const STORED: Duration = Duration::from_secs(12);
 
 #[derive(Default)]
-pub(crate) struct Hinted {
+pub(crate) struct Hints {
     last: Cell<i32>,
     /// Keys, their coordinators, and the time in which these had to live.
     acknowledged: RefCell<Vec<(i32, usize, Range<Instant>)>>,
 }
 
-impl Workload for Hinted {
+impl Workload for Hints {
     const COLUMNS: Option<&str> = Some("p int PRIMARY KEY");
 
     async fn act(&self, world: &World, node: usize, _: &mut SeededRng) {
         let (key, began) = (self.last.replace(self.last.get() + 1), Instant::now());
         if world
-            .ask(node, One, &format!("INSERT INTO k.t (p) VALUES ({key})"))
+            .request(node, One, &format!("INSERT INTO k.t (p) VALUES ({key})"))
             .await
             .is_ok()
         {
@@ -40,7 +40,7 @@ impl Workload for Hinted {
 
     async fn check(&self, world: &World) {
         let each: Vec<BTreeSet<i32>> = world
-            .ask_each("SELECT p FROM k.t")
+            .request_each("SELECT p FROM k.t")
             .await
             .into_iter()
             .map(ints)
@@ -54,7 +54,7 @@ impl Workload for Hinted {
             let found = each.iter().filter(|keys| keys.contains(&key)).count();
             assert!(
                 found == each.len() || has_died && found > 0,
-                "{found} nodes find {key}"
+                "key {key} was found on {found} nodes"
             );
         }
     }

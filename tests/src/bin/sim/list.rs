@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use cql_types::Consistency::{All, One, Quorum};
 use node_env::{Rng as _, SeededRng};
 
-use crate::story::Workload;
+use crate::scenario::Workload;
 use crate::world::{World, ints};
 
 #[derive(Default)]
@@ -26,7 +26,7 @@ impl Lists {
     ) -> Option<Vec<i32>> {
         let least = self.known.borrow().clone();
         let lists = world
-            .ask(node, level, "SELECT l FROM k.t WHERE p IN (0, 1, 2)")
+            .request(node, level, "SELECT l FROM k.t WHERE p IN (0, 1, 2)")
             .await
             .ok()?;
         // A count, and a length before each element.
@@ -40,12 +40,12 @@ impl Lists {
         let elements = BTreeSet::from_iter(read.clone());
         assert!(
             elements.is_superset(&least),
-            "{:?} are lost",
+            "lost acknowledged writes: {:?}",
             &least - &elements
         );
         assert!(
             elements.len() == read.len() && elements.last() <= Some(&self.last.get()),
-            "nobody has appended {read:?}"
+            "read elements that were never appended: {read:?}"
         );
         self.known.borrow_mut().extend(elements);
         Some(read)
@@ -55,19 +55,19 @@ impl Lists {
 impl Workload for Lists {
     const COLUMNS: Option<&str> = Some("p int PRIMARY KEY, l list<int>");
 
-    async fn act(&self, world: &World, node: usize, chance: &mut SeededRng) {
-        if chance.one_in(2) {
+    async fn act(&self, world: &World, node: usize, rng: &mut SeededRng) {
+        if rng.one_in(2) {
             let read = self.read(world, node, Quorum).await;
             return self.reads.borrow_mut().extend(read);
         }
         let element = self.last.replace(self.last.get() + 1);
         // Those at ONE promise nothing, and make replicas differ.
-        let level = if chance.one_in(3) { One } else { Quorum };
+        let level = if rng.one_in(3) { One } else { Quorum };
         let append = format!(
             "UPDATE k.t SET l = l + [{element}] WHERE p = {}",
             element % 3
         );
-        if world.ask(node, level, &append).await.is_ok() && level == Quorum {
+        if world.request(node, level, &append).await.is_ok() && level == Quorum {
             self.known.borrow_mut().insert(element);
         }
     }

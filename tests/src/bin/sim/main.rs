@@ -2,17 +2,17 @@
 //!
 //! ```text
 //!  faults ─► world: machines that die and come back, and what must hold of every state ◄─ clients of a workload
-//!            then everything is mended, and the workload looks at what is left
+//!            then everything is healed, and the workload looks at what is left
 //! ```
 //!
-//! `cargo run -p messina-tests --bin sim -- --help` says how to choose stories. `RUST_LOG=sim=info` prints faults, statements
+//! `cargo run -p messina-tests --bin sim -- --help` says how to choose scenarios. `RUST_LOG=sim=info` prints faults, statements
 //! and answers, and `RUST_LOG=debug` what the nodes say, too.
 
 #![expect(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     clippy::print_stdout,
-    reason = "a story stops at the first surprise, and the program talks to who started it"
+    reason = "a scenario stops at the first violation, and the program prints its results"
 )]
 
 mod batch;
@@ -22,7 +22,7 @@ mod hints;
 mod list;
 mod register;
 mod roles;
-mod story;
+mod scenario;
 mod truncate;
 mod voters;
 mod world;
@@ -32,7 +32,7 @@ use std::process::ExitCode;
 use clap::{Command, arg, value_parser};
 use node_env::{InjectedBug, InjectedBugs};
 
-use story::{Plot, play};
+use scenario::{ScenarioConfig, run_scenario};
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -62,51 +62,53 @@ const RULES: [(InjectedBug, &str); 16] = [
 ];
 
 /// Gives how many statements went well, or what went wrong and how to see it again.
-fn run(workload: &str, plot: &Plot) -> Result<u64, String> {
-    let played = match workload {
-        "ddl" => play::<ddl::Definitions>(plot),
-        "register" => play::<register::Registers>(plot),
-        "list" => play::<list::Lists>(plot),
-        "batch" => play::<batch::Batches>(plot),
-        "hints" => play::<hints::Hinted>(plot),
-        "truncate" => play::<truncate::Truncations>(plot),
-        "roles" => play::<roles::Rights>(plot),
-        "voters" => play::<voters::Voters>(plot),
-        "join" => play::<story::Idle<4>>(plot),
-        _ => play::<story::Idle<0>>(plot),
+fn run(workload: &str, config: &ScenarioConfig) -> Result<u64, String> {
+    let scenario_result = match workload {
+        "ddl" => run_scenario::<ddl::Ddl>(config),
+        "register" => run_scenario::<register::Registers>(config),
+        "list" => run_scenario::<list::Lists>(config),
+        "batch" => run_scenario::<batch::Batches>(config),
+        "hints" => run_scenario::<hints::Hints>(config),
+        "truncate" => run_scenario::<truncate::Truncations>(config),
+        "roles" => run_scenario::<roles::Permissions>(config),
+        "voters" => run_scenario::<voters::Voters>(config),
+        "join" => run_scenario::<scenario::Idle<4>>(config),
+        _ => run_scenario::<scenario::Idle<0>>(config),
     };
-    let Plot {
+    let ScenarioConfig {
         seed,
         nodes,
         faults,
         ..
-    } = plot;
-    played.map_err(|why| format!("{why}\n  cargo run -p messina-tests --bin sim -- --workload {workload} --nodes {nodes} --seed {seed} --faults {}", faults.join(",")))
+    } = config;
+    scenario_result.map_err(|why| format!("{why}\n  cargo run -p messina-tests --bin sim -- --workload {workload} --nodes {nodes} --seed {seed} --faults {}", faults.join(",")))
 }
 
 /// The first seed that misses a rule.
-fn first_to_miss(rule: InjectedBug, workload: &str) -> Option<u64> {
+fn first_failing_seed(rule: InjectedBug, workload: &str) -> Option<u64> {
     let seed = (0..1_000).find(|seed| {
         run(
             workload,
-            &Plot {
+            &ScenarioConfig {
                 bugs: InjectedBugs::only(rule),
-                ..Plot::new(*seed)
+                ..ScenarioConfig::new(*seed)
             },
         )
         .is_err()
     })?;
-    run(workload, &Plot::new(seed)).is_ok().then_some(seed)
+    run(workload, &ScenarioConfig::new(seed))
+        .is_ok()
+        .then_some(seed)
 }
 
 fn main() -> ExitCode {
-    let arguments = Command::new("sim").about("Plays clusters under faults").args([
-        arg!(--nodes <NUMBER> "By default three for even seeds and five for odd ones; `voters` adds one").value_parser(value_parser!(u8).range(1..255)),
-        arg!(--seed <NUMBER> "The first seed").value_parser(value_parser!(u64)).default_value("0"),
-        arg!(--seeds <NUMBER> "How many seeds each workload plays").value_parser(value_parser!(u64)).default_value("1"),
-        arg!(--workload <NAMES> "All but idle need three nodes").value_delimiter(',').value_parser([&WORKLOADS[..], &["idle"]].concat()).default_values(WORKLOADS),
-        arg!(--faults <NAMES>).value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
-        arg!(--rules "Instead, breaks one rule of these workloads after the other, and counts the seeds until a story goes wrong"),
+    let arguments = Command::new("sim").about("Deterministic simulation of clusters under injected faults").args([
+        arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
+        arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
+        arg!(--seeds <NUMBER> "Number of seeds to run per workload").value_parser(value_parser!(u64)).default_value("1"),
+        arg!(--workload <NAMES> "Comma-separated workloads; all except `idle` need at least three nodes").value_delimiter(',').value_parser([&WORKLOADS[..], &["idle"]].concat()).default_values(WORKLOADS),
+        arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
+        arg!(--rules "Inject each known bug of the selected workloads in turn, and report how many seeds it takes to detect it"),
     ]).get_matches();
     let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned());
     tracing_subscriber::fmt()
@@ -120,31 +122,31 @@ fn main() -> ExitCode {
     if arguments.get_flag("rules") {
         let is_wanted = |name: &str| workloads.iter().any(|workload| *workload == name);
         for (rule, workload) in RULES.into_iter().filter(|(_, name)| is_wanted(name)) {
-            let found = first_to_miss(rule, workload);
+            let found = first_failing_seed(rule, workload);
             violations += u64::from(found.is_none());
             println!(
                 "| `{rule:?}` | {workload} | {} |",
-                found.map_or("not found".to_owned(), |seed| (seed + 1).to_string())
+                found.map_or("not detected".to_owned(), |seed| (seed + 1).to_string())
             );
         }
     } else {
         let [first, count]: [u64; 2] =
             ["seed", "seeds"].map(|name| *arguments.get_one(name).unwrap());
         for workload in workloads {
-            let mut answers = 0;
+            let mut responses = 0;
             for seed in first..first + count {
-                let mut plot = Plot::new(seed);
-                plot.nodes = *arguments.get_one("nodes").unwrap_or(&plot.nodes);
-                plot.faults = arguments.get_many("faults").unwrap().cloned().collect();
-                match run(workload, &plot) {
-                    Ok(more) => answers += more,
+                let mut config = ScenarioConfig::new(seed);
+                config.nodes = *arguments.get_one("nodes").unwrap_or(&config.nodes);
+                config.faults = arguments.get_many("faults").unwrap().cloned().collect();
+                match run(workload, &config) {
+                    Ok(more) => responses += more,
                     Err(why) => {
                         violations += 1;
                         println!("{why}");
                     }
                 }
             }
-            println!("{workload}: {count} seeds, {answers} statements went well");
+            println!("{workload}: {count} seeds, {responses} statements succeeded");
         }
     }
     println!("{violations} violations");
@@ -157,29 +159,30 @@ mod tests {
 
     use super::*;
 
-    /// With seven workloads, some 240 stories.
+    /// With seven workloads, some 240 scenarios.
     const SEEDS: u64 = 34;
 
     #[rstest]
-    fn nothing_goes_wrong(
+    fn no_invariant_is_violated(
         #[values("ddl", "register", "list", "batch", "hints", "truncate", "roles")] workload: &str,
     ) {
-        let answers = (0..SEEDS)
-            .map(|seed| run(workload, &Plot::new(seed)).unwrap_or_else(|why| panic!("{why}")));
-        assert!(answers.sum::<u64>() > 15 * SEEDS, "stories of nothing");
+        let responses = (0..SEEDS).map(|seed| {
+            run(workload, &ScenarioConfig::new(seed)).unwrap_or_else(|why| panic!("{why}"))
+        });
+        assert!(responses.sum::<u64>() > 15 * SEEDS, "stories of nothing");
     }
 
     #[test]
     fn nodes_join_under_faults() {
         for seed in 0..SEEDS {
-            run("join", &Plot::new(seed)).unwrap();
+            run("join", &ScenarioConfig::new(seed)).unwrap();
         }
     }
 
     #[test]
     fn voters_change_under_faults() {
         for seed in 0..SEEDS / 4 {
-            run("voters", &Plot::new(seed)).unwrap();
+            run("voters", &ScenarioConfig::new(seed)).unwrap();
         }
     }
 
@@ -191,22 +194,22 @@ mod tests {
     #[case("hints", 1114)]
     #[case("join", 161)]
     #[case("join", 1063)]
-    fn stories_that_went_wrong_once(#[case] workload: &str, #[case] seed: u64) {
-        run(workload, &Plot::new(seed)).unwrap();
+    fn regression_seeds(#[case] workload: &str, #[case] seed: u64) {
+        run(workload, &ScenarioConfig::new(seed)).unwrap();
     }
 
     #[test]
-    fn every_rule_is_missed() {
+    fn every_injected_bug_is_detected() {
         for (rule, workload) in RULES {
-            assert!(first_to_miss(rule, workload).is_some(), "{rule:?}");
+            assert!(first_failing_seed(rule, workload).is_some(), "{rule:?}");
         }
     }
 
     #[test]
-    fn the_same_seed_tells_the_same_story() {
+    fn the_same_seed_gives_the_same_result() {
         assert_eq!(
-            run("register", &Plot::new(1)),
-            run("register", &Plot::new(1))
+            run("register", &ScenarioConfig::new(1)),
+            run("register", &ScenarioConfig::new(1))
         );
     }
 }

@@ -7,7 +7,7 @@ use std::cell::{Cell, RefCell};
 use cql_types::Consistency::Quorum;
 use node_env::{Rng as _, SeededRng};
 
-use crate::story::Workload;
+use crate::scenario::Workload;
 use crate::world::{World, ints};
 
 #[derive(Default)]
@@ -26,7 +26,7 @@ impl Registers {
         let Register { deletions, known } = &self.0[key];
         let least = known.get();
         let Ok(cells) = world
-            .ask(node, Quorum, &format!("SELECT v FROM k.t WHERE p = {key}"))
+            .request(node, Quorum, &format!("SELECT v FROM k.t WHERE p = {key}"))
             .await
         else {
             return false;
@@ -35,7 +35,7 @@ impl Registers {
         let value_at =
             |time: usize| (time > 0 && !deletions[time - 1]).then(|| i32::try_from(time).unwrap());
         let Some(time) = (least..=deletions.len()).find(|time| value_at(*time) == value) else {
-            panic!("register {key} was at {least}, and a later read gives {value:?}");
+            panic!("register {key} was at {least}, but a later read returned {value:?}");
         };
         // Replicas that agree that nothing is there need not have the same tombstone.
         if value.is_some() {
@@ -48,13 +48,13 @@ impl Registers {
 impl Workload for Registers {
     const COLUMNS: Option<&str> = Some("p int PRIMARY KEY, v int");
 
-    async fn act(&self, world: &World, node: usize, chance: &mut SeededRng) {
-        let key = chance.index(self.0.len());
-        if chance.one_in(2) {
+    async fn act(&self, world: &World, node: usize, rng: &mut SeededRng) {
+        let key = rng.index(self.0.len());
+        if rng.one_in(2) {
             self.read(world, node, key).await;
             return;
         }
-        let (Register { deletions, known }, deletes) = (&self.0[key], chance.one_in(4));
+        let (Register { deletions, known }, deletes) = (&self.0[key], rng.one_in(4));
         deletions.borrow_mut().push(deletes);
         let time = deletions.borrow().len();
         let statement = if deletes {
@@ -62,7 +62,7 @@ impl Workload for Registers {
         } else {
             format!("INSERT INTO k.t (p, v) VALUES ({key}, {time}) USING TIMESTAMP {time}")
         };
-        if world.ask(node, Quorum, &statement).await.is_ok() {
+        if world.request(node, Quorum, &statement).await.is_ok() {
             known.update(|known| known.max(time));
         }
     }
@@ -72,7 +72,7 @@ impl Workload for Registers {
             for key in 0..self.0.len() {
                 assert!(
                     self.read(world, node, key).await,
-                    "node {node} does not read again"
+                    "node {node} did not resume serving reads"
                 );
             }
         }

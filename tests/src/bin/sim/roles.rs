@@ -12,8 +12,8 @@ use messina_tests::machine::{Client, cheap_hash};
 use node_env::{Rng as _, SeededRng};
 use todc_utils::Specification;
 
-use crate::story::{Workload, assert_linearizable};
-use crate::world::{World, may_be_made, until};
+use crate::scenario::{Workload, assert_linearizable};
+use crate::world::{World, may_have_applied, until};
 
 /// What turns each off, what turns it on, and what `ann` can do only while it is on.
 const SWITCHES: [[&str; 3]; 3] = [
@@ -35,7 +35,7 @@ const SWITCHES: [[&str; 3]; 3] = [
 ];
 
 #[derive(Default)]
-pub(crate) struct Rights {
+pub(crate) struct Permissions {
     time: Cell<i32>,
     histories: [RefCell<Vec<(i32, i32, Operation)>>; SWITCHES.len()],
     /// Those of `ann` that nobody uses now, by node.
@@ -47,10 +47,10 @@ pub(crate) enum Operation {
     /// With a number of its own.
     Set(bool, i32),
     /// With that of the change that the node had answered before.
-    Saw(bool, Option<i32>),
+    Observed(bool, Option<i32>),
 }
 
-impl Specification for Rights {
+impl Specification for Permissions {
     /// Whether it is on, and the changes that are made.
     type State = (bool, BTreeSet<i32>);
     type Operation = Operation;
@@ -62,7 +62,7 @@ impl Specification for Rights {
     fn apply(operation: &Operation, state @ (is_on, made): &Self::State) -> (bool, Self::State) {
         match *operation {
             Operation::Set(new, number) => (true, (new, made | &[number].into())),
-            Operation::Saw(seen, after) => (
+            Operation::Observed(seen, after) => (
                 seen == *is_on && after.is_none_or(|number| made.contains(&number)),
                 state.clone(),
             ),
@@ -70,12 +70,12 @@ impl Specification for Rights {
     }
 }
 
-impl Rights {
+impl Permissions {
     fn now(&self) -> i32 {
         self.time.replace(self.time.get() + 1)
     }
 
-    async fn change_and_look(
+    async fn change_and_observe(
         &self,
         world: &World,
         node: usize,
@@ -94,18 +94,20 @@ impl Rights {
         let began = self.now();
         if let Some(new) = change {
             match world
-                .ask(node, One, SWITCHES[switch][usize::from(new)])
+                .request(node, One, SWITCHES[switch][usize::from(new)])
                 .await
             {
                 Ok(_) => history
                     .borrow_mut()
                     .push((began, self.now(), Operation::Set(new, began))),
                 Err(error) => {
-                    history.borrow_mut().extend(may_be_made(&error).then_some((
-                        began,
-                        i32::MAX,
-                        Operation::Set(new, began),
-                    )));
+                    history
+                        .borrow_mut()
+                        .extend(may_have_applied(&error).then_some((
+                            began,
+                            i32::MAX,
+                            Operation::Set(new, began),
+                        )));
                     return None;
                 }
             }
@@ -128,17 +130,17 @@ impl Rights {
         history.borrow_mut().push((
             began,
             self.now(),
-            Operation::Saw(is_on, change.map(|_| began)),
+            Operation::Observed(is_on, change.map(|_| began)),
         ));
         self.sessions.borrow_mut().insert(node, session);
         Some(())
     }
 }
 
-impl Workload for Rights {
+impl Workload for Permissions {
     const COLUMNS: Option<&str> = None;
     const HAS_LOGINS: bool = true;
-    const REST: u64 = 1_200;
+    const THINK_TIME_MS: u64 = 1_200;
 
     async fn prepare(&self, world: &World) {
         let ann = format!(
@@ -151,16 +153,16 @@ impl Workload for Rights {
             "GRANT SELECT ON system.role_members TO staff",
             "GRANT DESCRIBE ON ALL SERVICE LEVELS TO ann",
         ] {
-            world.ask(0, One, statement).await.unwrap();
+            world.request(0, One, statement).await.unwrap();
         }
     }
 
-    async fn act(&self, world: &World, node: usize, chance: &mut SeededRng) {
-        self.change_and_look(
+    async fn act(&self, world: &World, node: usize, rng: &mut SeededRng) {
+        self.change_and_observe(
             world,
             node,
-            chance.index(SWITCHES.len()),
-            [Some(false), Some(true), None][chance.index(3)],
+            rng.index(SWITCHES.len()),
+            [Some(false), Some(true), None][rng.index(3)],
         )
         .await;
     }
@@ -168,11 +170,15 @@ impl Workload for Rights {
     async fn check(&self, world: &World) {
         for (switch, history) in self.histories.iter().enumerate() {
             for node in 0..world.hosts.len() {
-                until("a look passes", Duration::from_secs(1), async || {
-                    self.change_and_look(world, node, switch, None)
-                        .await
-                        .is_some()
-                })
+                until(
+                    "a permission check completes",
+                    Duration::from_secs(1),
+                    async || {
+                        self.change_and_observe(world, node, switch, None)
+                            .await
+                            .is_some()
+                    },
+                )
                 .await;
             }
             assert_linearizable::<Self>(&history.take());

@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use cql_types::Consistency::{All, One, Quorum};
 use node_env::{Rng as _, SeededRng};
 
-use crate::story::Workload;
-use crate::world::{World, ints, may_be_made};
+use crate::scenario::Workload;
+use crate::world::{World, ints, may_have_applied};
 
 #[derive(Default)]
 pub(crate) struct Truncations {
@@ -29,37 +29,41 @@ impl Truncations {
         let gone = self.gone.borrow().clone();
         let keys: BTreeSet<i32> = ints(
             world
-                .ask(node, level, "SELECT c FROM k.t WHERE p IN (0, 1, 2)")
+                .request(node, level, "SELECT c FROM k.t WHERE p IN (0, 1, 2)")
                 .await
                 .ok()?,
         );
-        assert!(keys.is_disjoint(&gone), "{:?} are back", &keys & &gone);
+        assert!(
+            keys.is_disjoint(&gone),
+            "truncated rows reappeared: {:?}",
+            &keys & &gone
+        );
         Some(keys)
     }
 }
 
 impl Workload for Truncations {
     const COLUMNS: Option<&str> = Some("p int, c int, PRIMARY KEY (p, c)");
-    const REST: u64 = 400;
+    const THINK_TIME_MS: u64 = 400;
 
-    async fn act(&self, world: &World, node: usize, chance: &mut SeededRng) {
-        if chance.one_in(15) && !self.is_truncating.replace(true) {
+    async fn act(&self, world: &World, node: usize, rng: &mut SeededRng) {
+        if rng.one_in(15) && !self.is_truncating.replace(true) {
             let before = self.acknowledged.borrow().clone();
-            match world.ask(node, One, "TRUNCATE k.t").await {
+            match world.request(node, One, "TRUNCATE k.t").await {
                 Ok(_) => {
                     self.gone.replace(before);
                     self.first_kept.set(self.last.get());
                 }
-                Err(error) if may_be_made(&error) => self.first_kept.set(i32::MAX),
+                Err(error) if may_have_applied(&error) => self.first_kept.set(i32::MAX),
                 Err(_) => {}
             }
             self.is_truncating.set(false);
-        } else if chance.one_in(3) {
+        } else if rng.one_in(3) {
             self.read(world, node, Quorum).await;
         } else {
             let key = self.last.replace(self.last.get() + 1);
             if world
-                .ask(
+                .request(
                     node,
                     One,
                     &format!("INSERT INTO k.t (p, c) VALUES ({}, {key})", key % 3),
@@ -75,9 +79,13 @@ impl Workload for Truncations {
     async fn check(&self, world: &World) {
         let left = self.read(world, 0, All).await.unwrap();
         let kept = self.acknowledged.take().split_off(&self.first_kept.get());
-        assert!(left.is_superset(&kept), "{:?} are lost", &kept - &left);
+        assert!(
+            left.is_superset(&kept),
+            "lost acknowledged writes: {:?}",
+            &kept - &left
+        );
         for node in 0..world.hosts.len() {
-            world.ask(node, One, "TRUNCATE k.t").await.unwrap();
+            world.request(node, One, "TRUNCATE k.t").await.unwrap();
         }
     }
 }

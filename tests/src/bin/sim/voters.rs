@@ -15,8 +15,8 @@ use system_tables::system::raft_snapshot_config;
 use tokio::time::sleep;
 
 use crate::faults::{self, die_before_applying};
-use crate::story::Workload;
-use crate::world::{World, some_time};
+use crate::scenario::Workload;
+use crate::world::{World, random_duration};
 
 /// The leader replaces a voter that has been silent for ten seconds.
 const REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -29,31 +29,31 @@ pub(crate) struct Voters {
 
 impl Workload for Voters {
     const COLUMNS: Option<&str> = None;
-    const REST: u64 = 8_000;
+    const THINK_TIME_MS: u64 = 8_000;
     // The number of voters is odd, so one node is left to take over a vote.
     const SPARE_NODES: u8 = 1;
     const FAULTS: usize = 5;
     const LONG_RAFT_LOG: bool = true;
 
-    async fn cause_fault(&self, kind: &str, world: &World, chance: &mut SeededRng) {
-        if kind == "all" && chance.one_in(2) {
-            replace_voter(world, chance).await;
+    async fn inject_fault(&self, kind: &str, world: &World, rng: &mut SeededRng) {
+        if kind == "all" && rng.one_in(2) {
+            replace_voter(world, rng).await;
         } else {
-            faults::cause(kind, world, false, chance).await;
+            faults::inject(kind, world, false, rng).await;
         }
     }
 
     async fn act(&self, world: &World, node: usize, _: &mut SeededRng) {
         let name = format!("u{}", self.next.replace(self.next.get() + 1));
         let create = format!("CREATE TYPE k.{name} (a int)");
-        if world.ask(node, One, &create).await.is_ok() {
+        if world.request(node, One, &create).await.is_ok() {
             self.acknowledged.borrow_mut().push(name);
         }
     }
 
     async fn check(&self, world: &World) {
         let select = "SELECT type_name FROM system_schema.types WHERE keyspace_name = 'k'";
-        for (node, types) in world.ask_each(select).await.iter().enumerate() {
+        for (node, types) in world.request_each(select).await.iter().enumerate() {
             for name in self.acknowledged.borrow().iter() {
                 let is_there = types.iter().any(|found| found == name.as_bytes());
                 assert!(is_there, "node {node} has lost type {name}");
@@ -74,9 +74,9 @@ fn voters_at(world: &World, node: usize) -> BTreeSet<Uuid> {
 }
 
 /// Isolates a voter until another node has its vote, lets it crash while it catches up, and splits the network in halves.
-async fn replace_voter(world: &World, chance: &mut SeededRng) {
+async fn replace_voter(world: &World, rng: &mut SeededRng) {
     let count = world.hosts.len();
-    let victim = chance.index(count);
+    let victim = rng.index(count);
     let witness = (victim + 1) % count;
     let host = &world.hosts[victim];
     let id = host
@@ -85,27 +85,27 @@ async fn replace_voter(world: &World, chance: &mut SeededRng) {
     let Some(id) = id.filter(|id| voters_at(world, witness).contains(id)) else {
         return;
     };
-    tracing::info!(victim, "a voter is replaced");
+    tracing::info!(victim, "voter replaced");
     let cut = || SimLink {
         is_cut: true,
         ..SimLink::default()
     };
     world.network.heal();
-    world.set_ways(|from, to| (from == victim || to == victim).then(cut));
+    world.set_links(|from, to| (from == victim || to == victim).then(cut));
     let deadline = Deadline::after(REPLACEMENT_TIMEOUT);
     while voters_at(world, witness).contains(&id) && !deadline.has_passed() {
         sleep(Duration::from_millis(100)).await;
     }
-    sleep(some_time(chance, 500)).await;
+    sleep(random_duration(rng, 500)).await;
     // Or it would get the entries one by one, from what the links have held back.
     for other in &world.hosts {
         world.network.reset(host.address, other.address);
     }
     world.network.heal();
-    die_before_applying(host, chance).await;
+    die_before_applying(host, rng).await;
     let mut half = Vec::from_iter(0..count);
-    shuffle(chance, &mut half);
+    shuffle(rng, &mut half);
     half.truncate(count / 2);
-    world.set_ways(|from, to| (half.contains(&from) != half.contains(&to)).then(cut));
-    sleep(some_time(chance, 12_000)).await;
+    world.set_links(|from, to| (half.contains(&from) != half.contains(&to)).then(cut));
+    sleep(random_duration(rng, 12_000)).await;
 }

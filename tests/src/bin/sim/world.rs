@@ -1,4 +1,4 @@
-//! The machines of a story, which start their nodes again whenever those die, and what must hold of every state.
+//! The machines of a scenario, which start their nodes again whenever those die, and what must hold of every state.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
 /// Whatever takes longer hangs: three rounds of the batch log, and a little.
-const PATIENCE: Duration = Duration::from_secs(200);
+const TIMEOUT: Duration = Duration::from_secs(200);
 
 /// A machine, as faults and clients reach it.
 pub(crate) struct Host {
@@ -32,8 +32,8 @@ pub(crate) struct Host {
     pub(crate) pause: Pause,
     /// When it was killed, or its disk began to fail.
     pub(crate) deaths: RefCell<Vec<Instant>>,
-    /// Until its next life, the node may end by itself.
-    is_doomed: Cell<bool>,
+    /// Until its next run, the node may end by itself.
+    expects_crash: Cell<bool>,
     killed: Notify,
     node: RefCell<Option<Node>>,
     /// The version of the topology and the fence that it has had.
@@ -43,21 +43,21 @@ pub(crate) struct Host {
 pub(crate) struct World {
     pub(crate) network: SimNetwork,
     pub(crate) hosts: Vec<Host>,
-    pub(crate) answers: Cell<u64>,
-    /// Of the agreed tables, by the id of their state.
+    pub(crate) responses: Cell<u64>,
+    /// Of the group 0 tables, by the id of their state.
     digests: RefCell<BTreeMap<Uuid, u128>>,
     /// The term of each committed entry of the Raft log, by its index.
     committed: RefCell<BTreeMap<i64, i64>>,
 }
 
-pub(crate) fn some_time(chance: &mut SeededRng, most_millis: u64) -> Duration {
-    Duration::from_millis(chance.between(1, most_millis))
+pub(crate) fn random_duration(rng: &mut SeededRng, most_millis: u64) -> Duration {
+    Duration::from_millis(rng.between(1, most_millis))
 }
 
 pub(crate) async fn until(what: &str, every: Duration, holds: impl AsyncFn() -> bool) {
-    let deadline = Deadline::after(PATIENCE);
+    let deadline = Deadline::after(TIMEOUT);
     while !holds().await {
-        assert!(!deadline.has_passed(), "it never comes true that {what}");
+        assert!(!deadline.has_passed(), "timed out waiting until {what}");
         sleep(every).await;
     }
 }
@@ -96,14 +96,14 @@ impl Host {
         .await
     }
 
-    pub(crate) fn doom(&self) {
-        self.is_doomed.set(true);
+    pub(crate) fn expect_crash(&self) {
+        self.expects_crash.set(true);
         self.deaths.borrow_mut().push(Instant::now());
     }
 
     /// Also while it starts.
     pub(crate) fn kill(&self) {
-        self.doom();
+        self.expect_crash();
         self.killed.notify_waiters();
     }
 }
@@ -116,8 +116,8 @@ impl World {
         set_up: impl Fn(Machine) -> Machine,
         tasks: &TaskGroup,
     ) -> Rc<Self> {
-        let chance = SeededRng::new(seed);
-        let network = SimNetwork::new(chance.fork("network"));
+        let rng = SeededRng::new(seed);
+        let network = SimNetwork::new(rng.fork("network"));
         let machines = (1..=nodes).map(|number| Machine::in_network(&network, number, seed));
         let machines = Vec::from_iter(machines.map(set_up));
         let hosts = machines.iter().map(|machine| Host {
@@ -127,7 +127,7 @@ impl World {
             stall: machine.stall.clone(),
             pause: Pause::default(),
             deaths: RefCell::default(),
-            is_doomed: Cell::new(false),
+            expects_crash: Cell::new(false),
             killed: Notify::new(),
             node: RefCell::default(),
             versions: Cell::default(),
@@ -135,55 +135,55 @@ impl World {
         let world = Rc::new(Self {
             network,
             hosts: hosts.collect(),
-            answers: Cell::new(0),
+            responses: Cell::new(0),
             digests: RefCell::default(),
             committed: RefCell::default(),
         });
         for (number, machine) in machines.into_iter().enumerate() {
-            let (world, chance) = (Rc::clone(&world), chance.fork(&format!("machine {number}")));
+            let (world, rng) = (Rc::clone(&world), rng.fork(&format!("machine {number}")));
             tasks
                 .spawn("machine", async move {
-                    world.keep_running(number, machine, chance).await
+                    world.keep_running(number, machine, rng).await
                 })
                 .unwrap();
         }
         world
     }
 
-    async fn keep_running(&self, number: usize, mut machine: Machine, mut chance: SeededRng) {
+    async fn keep_running(&self, number: usize, mut machine: Machine, mut rng: SeededRng) {
         let host = &self.hosts[number];
         machine.options.group0.timeouts.change = Duration::from_secs(5);
         machine.options.group0.timeouts.truncate = Duration::from_secs(5);
-        // Parts of a few bytes take long, and the stories of one node have them.
-        if !chance.one_in(8) {
+        // Parts of a few bytes take long, and the scenarios of one node have them.
+        if !rng.one_in(8) {
             machine.options.storage.part_bytes = node_storage::PART_BYTES;
         }
         let mut is_cut_short = false;
         loop {
-            // Faults of the disk were meant for the life before.
+            // Faults of the disk were meant for the run before.
             host.files.crash(Crash::Process);
             if is_cut_short {
-                host.files.go_down_after(chance.below(50));
+                host.files.go_down_after(rng.below(50));
             }
-            host.is_doomed.set(is_cut_short);
-            let shards = 1 + u32::from(chance.one_in(3));
+            host.expects_crash.set(is_cut_short);
+            let shards = 1 + u32::from(rng.one_in(3));
             tokio::select! {
                 biased;
                 () = host.killed.notified() => {}
-                () = sleep(Duration::from_secs(2)), if is_cut_short => host.doom(),
-                why = self.live(host, &mut machine, shards) => {
+                () = sleep(Duration::from_secs(2)), if is_cut_short => host.expect_crash(),
+                why = self.run_node(host, &mut machine, shards) => {
                     // One that founds or joins waits for no longer than a change may take.
                     let gave_up = host.shared().is_none() && why.contains("] timed out");
-                    assert!(host.is_doomed.get() || gave_up, "node {number} ends: {why}");
-                    host.doom();
+                    assert!(host.expects_crash.get() || gave_up, "node {number} exited unexpectedly: {why}");
+                    host.expect_crash();
                 }
             }
-            tracing::info!(number, "a node dies");
-            let seed = chance.next_u64();
+            tracing::info!(number, "node crashed");
+            let seed = rng.next_u64();
             machine
                 .crash(
                     host.node.take(),
-                    if chance.one_in(2) {
+                    if rng.one_in(2) {
                         Crash::Process
                     } else {
                         Crash::Power { seed }
@@ -191,14 +191,14 @@ impl World {
                     seed,
                 )
                 .await;
-            let longest = if chance.one_in(2) { 20 } else { 6_000 };
-            sleep(some_time(&mut chance, longest)).await;
-            is_cut_short = chance.one_in(4);
+            let longest = if rng.one_in(2) { 20 } else { 6_000 };
+            sleep(random_duration(&mut rng, longest)).await;
+            is_cut_short = rng.one_in(4);
         }
     }
 
-    /// One life of a node; gives why it has ended by itself.
-    async fn live(&self, host: &Host, machine: &mut Machine, shards: u32) -> String {
+    /// One run of a node; gives why it has ended by itself.
+    async fn run_node(&self, host: &Host, machine: &mut Machine, shards: u32) -> String {
         let node = match host.pause.clone().scope(machine.boot(shards)).await {
             Ok(node) => node,
             Err(error) => return error.to_string(),
@@ -207,7 +207,7 @@ impl World {
         host.node.replace(Some(node));
         assert!(
             env.clock.newest_time().0 < host.clock.wall_micros() + 60_000_000,
-            "{} writes in the future",
+            "{} has a write timestamp in the future",
             host.address
         );
         loop {
@@ -225,7 +225,7 @@ impl World {
             let known = *self.committed.borrow_mut().entry(index).or_insert(term);
             assert_eq!(
                 known, term,
-                "{} has committed index {index} with another term",
+                "{} has committed index {index} with a different term",
                 host.address
             );
         }
@@ -236,25 +236,25 @@ impl World {
             .map(|row| row.state_id);
         let newest = ids
             .max_by_key(timeuuid_micros)
-            .unwrap_or_else(|| panic!("{} serves without the agreed tables", host.address));
+            .unwrap_or_else(|| panic!("{} is serving without the group 0 tables", host.address));
         let digest = state.system_cache.group0_part().digest();
         assert_eq!(
             *self.digests.borrow_mut().entry(newest).or_insert(digest),
             digest,
-            "{} has other tables in state {newest}",
+            "{} has diverging group 0 tables in state {newest}",
             host.address
         );
         let now = (state.topology.version, state.topology.fence_version);
         let before = host.versions.replace(now);
         assert!(
             before.0 <= now.0 && before.1 <= now.1,
-            "{} goes back from {before:?} to {now:?}",
+            "{} regressed from {before:?} to {now:?}",
             host.address
         );
     }
 
     /// Runs a statement on a new connection.
-    pub(crate) async fn ask(
+    pub(crate) async fn request(
         &self,
         node: usize,
         level: Consistency,
@@ -268,29 +268,34 @@ impl World {
                 .await
         };
         tracing::info!(node, %level, "{statement:.100} ...");
-        let answer = Deadline::after(PATIENCE)
+        let response = Deadline::after(TIMEOUT)
             .run(asking)
             .await
-            .unwrap_or_else(|_| panic!("node {node} hangs at {statement:.100}"));
-        let answer = answer.map(|answer| answer.cells().into_iter().flatten().flatten().collect());
-        tracing::info!(node, answer = ?answer.as_ref().map_err(ToString::to_string), "{statement:.100}");
-        self.answers
-            .set(self.answers.get() + u64::from(answer.is_ok()));
-        answer
+            .unwrap_or_else(|_| panic!("node {node} timed out on {statement:.100}"));
+        let response =
+            response.map(|response| response.cells().into_iter().flatten().flatten().collect());
+        tracing::info!(node, response = ?response.as_ref().map_err(ToString::to_string), "{statement:.100}");
+        self.responses
+            .set(self.responses.get() + u64::from(response.is_ok()));
+        response
     }
 
     /// What each node answers at ONE: its own rows, where it is a replica.
-    pub(crate) async fn ask_each(&self, statement: &str) -> Vec<Cells> {
-        let mut answers = Vec::new();
+    pub(crate) async fn request_each(&self, statement: &str) -> Vec<Cells> {
+        let mut responses = Vec::new();
         for node in 0..self.hosts.len() {
-            answers.push(self.ask(node, Consistency::One, statement).await.unwrap());
+            responses.push(
+                self.request(node, Consistency::One, statement)
+                    .await
+                    .unwrap(),
+            );
         }
-        answers
+        responses
     }
 
     pub(crate) fn all_serve(&self) -> bool {
         self.hosts.iter().all(|host| {
-            !host.is_doomed.get()
+            !host.expects_crash.get()
                 && host
                     .shared()
                     .is_some_and(|node| node.down.load().is_empty())
@@ -298,7 +303,7 @@ impl World {
     }
 
     /// Gives each way between two nodes what `way` says of their numbers, if anything.
-    pub(crate) fn set_ways(&self, way: impl Fn(usize, usize) -> Option<SimLink>) {
+    pub(crate) fn set_links(&self, way: impl Fn(usize, usize) -> Option<SimLink>) {
         for (from, sender) in self.hosts.iter().enumerate() {
             for (to, receiver) in self.hosts.iter().enumerate() {
                 if let Some(way) = way(from, to) {
@@ -313,11 +318,11 @@ impl World {
         let second = Duration::from_secs(1);
         // Pauses end, and connections that are stuck are given up.
         sleep(5 * second).await;
-        until("all are back", second, async || self.all_serve()).await;
+        until("all nodes are back up", second, async || self.all_serve()).await;
         sleep(3 * second).await;
         for node in self.hosts.iter().filter_map(Host::shared) {
             node.group0.read_barrier(60 * second).await.unwrap();
-            until("requests are done", second, async || {
+            until("all topology requests are done", second, async || {
                 node.published.load().topology.requests.is_empty()
             })
             .await;
@@ -325,24 +330,28 @@ impl World {
         for table in ["batchlog_v2", "messina_hints"] {
             let select = format!("SELECT shard FROM system.{table}");
             until(&format!("{table} is empty"), 10 * second, async || {
-                self.ask_each(&select).await.concat().is_empty()
+                self.request_each(&select).await.concat().is_empty()
             })
             .await;
         }
         // Peers are shown with what their last heartbeat has said.
-        until("all show one version of the schema", second, async || {
-            let mut versions = Vec::new();
-            for table in ["local", "peers"] {
-                let select = format!("SELECT schema_version FROM system.{table}");
-                versions.extend(self.ask_each(&select).await.concat());
-            }
-            versions == vec![versions[0].clone(); self.hosts.len().pow(2)]
-        })
+        until(
+            "all nodes agree on the schema version",
+            second,
+            async || {
+                let mut versions = Vec::new();
+                for table in ["local", "peers"] {
+                    let select = format!("SELECT schema_version FROM system.{table}");
+                    versions.extend(self.request_each(&select).await.concat());
+                }
+                versions == vec![versions[0].clone(); self.hosts.len().pow(2)]
+            },
+        )
         .await;
     }
 }
 
-/// Whether an agreed change that has failed may be made all the same: a node is taken at its word.
-pub(crate) fn may_be_made(error: &ClientError) -> bool {
+/// Whether a group 0 change that has failed may be made all the same: a node is taken at its word.
+pub(crate) fn may_have_applied(error: &ClientError) -> bool {
     error.code().is_none() || error.to_string().contains("the change may")
 }

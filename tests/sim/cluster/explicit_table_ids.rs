@@ -12,7 +12,7 @@ use node_rpc::simulation::SimNetwork;
 use system_tables::system::truncated;
 use tokio::time::sleep;
 
-use super::{HEALING, Member, cluster, cluster_of};
+use super::{HEAL_TIMEOUT, Member, cluster, cluster_of};
 use crate::machine::{Machine, run};
 
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
@@ -36,13 +36,19 @@ async fn replace(member: &Member) {
         "CREATE TABLE k.mine (p int PRIMARY KEY) WITH ID = '{}'",
         id(member)
     );
-    member.ask(One, "DROP TABLE k.t").await.unwrap();
-    member.ask(One, &create).await.unwrap();
+    member.request(One, "DROP TABLE k.t").await.unwrap();
+    member.request(One, &create).await.unwrap();
 }
 
 async fn shorten_logs(members: &[Member]) {
     for member in members {
-        member.node.shared.group0.snapshot(HEALING).await.unwrap();
+        member
+            .node
+            .shared
+            .group0
+            .snapshot(HEAL_TIMEOUT)
+            .await
+            .unwrap();
     }
 }
 
@@ -55,13 +61,13 @@ fn hints_and_snapshots_bring_no_former_rows() {
             mut machine, node, ..
         } = members.remove(2);
         machine.crash(Some(node), Crash::Process, 1).await;
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         members[0].insert(Quorum, "k.t", 2).await.unwrap();
         replace(&members[0]).await;
         members[0].insert(Quorum, "k.mine", 3).await.unwrap();
         shorten_logs(&members).await;
         let third = Member::start(3, machine).await;
-        sleep(2 * HEALING).await;
+        sleep(2 * HEAL_TIMEOUT).await;
         assert_eq!(third.keys("k.mine").await, [3]);
     });
 }
@@ -74,13 +80,13 @@ fn a_later_snapshot_and_a_restart_leave_the_new_rows() {
         replace(&members[0]).await;
         members[0].insert(All, "k.mine", 2).await.unwrap();
         members[2].inject("rpc_receive_group0", Action::Fail);
-        members[0].ask(One, TABLE).await.unwrap();
+        members[0].request(One, TABLE).await.unwrap();
         shorten_logs(&members[..2]).await;
         members[2].end_injections();
-        sleep(2 * HEALING).await;
+        sleep(2 * HEAL_TIMEOUT).await;
         assert_eq!(members[2].keys("k.t").await, NO_ROWS);
-        let mut chance = SeededRng::new(1);
-        let third = members.remove(2).crash_and_start(&mut chance).await;
+        let mut rng = SeededRng::new(1);
+        let third = members.remove(2).crash_and_start(&mut rng).await;
         assert_eq!(third.keys("k.mine").await, [2]);
     });
 }
@@ -93,25 +99,28 @@ fn writes_under_way_and_left_batches_do_not_continue_in_the_new_table() {
         let (_network, members) = cluster(1, &[TABLE]).await;
         let late = Action::Delay(Duration::from_secs(1));
         members[0].inject("batch_logged", Action::Fail);
-        members[0].ask(Quorum, BATCH).await.unwrap_err();
+        members[0].request(Quorum, BATCH).await.unwrap_err();
         members[1].inject("batch_logged", late);
         members[2].inject("rpc_receive_write", late);
         let replacing = async {
             sleep(Duration::from_millis(100)).await;
             replace(&members[0]).await;
             // The time of the creation outlasts a truncation.
-            members[0].ask(One, "TRUNCATE k.mine").await.unwrap();
+            members[0].request(One, "TRUNCATE k.mine").await.unwrap();
         };
         let (write, batch, ()) = tokio::join!(
-            members[0].ask(All, "INSERT INTO k.t (p) VALUES (1) USING TIMEOUT 9s"),
-            members[1].ask(Quorum, BATCH),
+            members[0].request(All, "INSERT INTO k.t (p) VALUES (1) USING TIMEOUT 9s"),
+            members[1].request(Quorum, BATCH),
             replacing
         );
         assert!(write.is_err() && batch.is_err(), "{write:?}, {batch:?}");
         members.iter().for_each(Member::end_injections);
         sleep(Duration::from_secs(125)).await;
         assert_eq!(
-            members[0].ask(All, "SELECT p FROM k.mine").await.unwrap(),
+            members[0]
+                .request(All, "SELECT p FROM k.mine")
+                .await
+                .unwrap(),
             NO_ROWS
         );
     });
@@ -125,18 +134,21 @@ fn a_coordinator_that_is_behind_neither_reads_nor_writes_the_new_table() {
         replace(&members[0]).await;
         members[0].insert(Quorum, "k.mine", 1).await.unwrap();
         members[2]
-            .ask(Quorum, "SELECT p FROM k.t")
+            .request(Quorum, "SELECT p FROM k.t")
             .await
             .unwrap_err();
         let healing = async {
             sleep(Duration::from_secs(1)).await;
             members[2].end_injections();
         };
-        let write = members[2].ask(Quorum, "INSERT INTO k.t (p) VALUES (2) USING TIMEOUT 30s");
+        let write = members[2].request(Quorum, "INSERT INTO k.t (p) VALUES (2) USING TIMEOUT 30s");
         tokio::join!(write, healing).0.unwrap_err();
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(
-            members[0].ask(All, "SELECT p FROM k.mine").await.unwrap(),
+            members[0]
+                .request(All, "SELECT p FROM k.mine")
+                .await
+                .unwrap(),
             [1]
         );
     });
@@ -164,7 +176,7 @@ fn a_single_node_refuses_a_write_that_was_planned_for_the_former_table() {
 }
 
 #[test]
-fn an_id_is_refused_while_an_older_node_is_there() {
+fn an_id_is_rejected_while_an_older_node_is_there() {
     run(1, async {
         let (network, mut members) = (SimNetwork::new(SeededRng::new(1)), Vec::new());
         for number in 1..=2 {
@@ -182,11 +194,15 @@ fn an_id_is_refused_while_an_older_node_is_there() {
             members.push(Member::start(number, machine).await);
         }
         let keyspace = "CREATE KEYSPACE k WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2}";
-        members[1].ask(One, keyspace).await.unwrap();
+        members[1].request(One, keyspace).await.unwrap();
         let with_id = "CREATE TABLE IF NOT EXISTS k.t (p int PRIMARY KEY) WITH ID = 5a1c395e-b41f-11e5-9f22-ba0be0483c18";
-        let refusal = members[1].ask(One, with_id).await.unwrap_err().to_string();
-        assert!(refusal.contains("table_incarnations"), "{refusal}");
-        members[1].ask(One, TABLE).await.unwrap();
-        members[1].ask(One, with_id).await.unwrap();
+        let rejection = members[1]
+            .request(One, with_id)
+            .await
+            .unwrap_err()
+            .to_string();
+        assert!(rejection.contains("table_incarnations"), "{rejection}");
+        members[1].request(One, TABLE).await.unwrap();
+        members[1].request(One, with_id).await.unwrap();
     });
 }

@@ -20,13 +20,13 @@ fn each_node_estimates_the_tablets_that_it_holds() {
                 "BEGIN UNLOGGED BATCH {} APPLY BATCH",
                 String::from_iter(inserts)
             );
-            members[0].ask(One, &batch).await.unwrap();
+            members[0].request(One, &batch).await.unwrap();
         }
         for member in &members {
             for shard in &member.node.shared.requests {
                 shard.flush().await.unwrap();
             }
-            let number = async |select: &str| member.ask(One, select).await.unwrap()[0];
+            let number = async |select: &str| member.request(One, select).await.unwrap()[0];
             let held = number(&format!(
                 "SELECT CAST(count(*) AS int) FROM system.token_ring WHERE keyspace_name = 's' AND endpoint = '127.0.0.{}' ALLOW FILTERING",
                 member.number

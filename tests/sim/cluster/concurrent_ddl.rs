@@ -9,7 +9,7 @@ use futures_util::future::join_all;
 use node_env::{Rng as _, SeededRng};
 use tokio::time::{sleep, timeout};
 
-use super::{HEALING, Member, cluster_of, disturb, nodes_of};
+use super::{HEAL_TIMEOUT, Member, cluster_of, disturb, nodes_of};
 use crate::machine::run;
 
 /// The seed in which a node gets more entries at once than a frame of its log takes.
@@ -25,7 +25,7 @@ struct Race {
     others: Vec<String>,
 }
 
-async fn race(members: &[Member], table: usize, patience: Duration) -> Race {
+async fn race(members: &[Member], table: usize, wait_max: Duration) -> Race {
     let tries = members.iter().map(async |member| {
         let create = format!(
             "CREATE TABLE k.t{table} (p int PRIMARY KEY) WITH gc_grace_seconds = {}",
@@ -33,12 +33,12 @@ async fn race(members: &[Member], table: usize, patience: Duration) -> Race {
         );
         (
             member.number.into(),
-            timeout(patience, member.ask(One, &create)).await,
+            timeout(wait_max, member.request(One, &create)).await,
         )
     });
     let mut race = Race::default();
-    for (number, answer) in join_all(tries).await {
-        match answer {
+    for (number, response) in join_all(tries).await {
+        match response {
             Ok(Ok(_)) => race.winners.push(number),
             Ok(Err(error)) if error.code() == Some(ErrorCode::AlreadyExists) => {
                 race.losers.push(number)
@@ -49,34 +49,34 @@ async fn race(members: &[Member], table: usize, patience: Duration) -> Race {
     race
 }
 
-async fn play(seed: u64) {
-    let mut chance = SeededRng::new(seed).fork("definitions");
+async fn run_scenario(seed: u64) {
+    let mut rng = SeededRng::new(seed).fork("definitions");
     let (network, mut members) = cluster_of(nodes_of(seed), seed, &[]).await;
     let mut races = Vec::new();
     for table in 0..8 {
-        let is_cut_short = chance.one_in(3);
-        let patience = if is_cut_short {
-            Duration::from_millis(chance.below(30))
+        let is_cut_short = rng.one_in(3);
+        let wait_max = if is_cut_short {
+            Duration::from_millis(rng.below(30))
         } else {
-            HEALING / 2
+            HEAL_TIMEOUT / 2
         };
         let fault = async {
-            sleep(Duration::from_millis(chance.below(20))).await;
-            disturb(&network, nodes_of(seed), &mut chance);
+            sleep(Duration::from_millis(rng.below(20))).await;
+            disturb(&network, nodes_of(seed), &mut rng);
         };
-        races.push(tokio::join!(race(&members, table, patience), fault).0);
+        races.push(tokio::join!(race(&members, table, wait_max), fault).0);
         if is_cut_short {
-            let member = members.remove(chance.index(members.len()));
-            members.push(member.crash_and_start(&mut chance).await);
+            let member = members.remove(rng.index(members.len()));
+            members.push(member.crash_and_start(&mut rng).await);
         }
-        if chance.one_in(2) {
+        if rng.one_in(2) {
             network.heal();
         }
     }
     network.heal();
-    sleep(HEALING).await;
+    sleep(HEAL_TIMEOUT).await;
     // Behind this one, no node has a change waiting.
-    let last = race(&members, races.len(), HEALING * 6).await;
+    let last = race(&members, races.len(), HEAL_TIMEOUT * 6).await;
     assert_eq!(
         (last.winners.len(), last.losers.len()),
         (1, members.len() - 1),
@@ -87,10 +87,10 @@ async fn play(seed: u64) {
         let select = format!(
             "SELECT gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = 'k' AND table_name = 't{table}'"
         );
-        let maker = members[0].ask(One, &select).await.unwrap();
+        let maker = members[0].request(One, &select).await.unwrap();
         for member in &members {
             assert_eq!(
-                member.ask(One, &select).await.unwrap(),
+                member.request(One, &select).await.unwrap(),
                 maker,
                 "seed {seed}"
             );
@@ -106,6 +106,6 @@ async fn play(seed: u64) {
 #[test]
 fn of_all_that_define_a_table_one_wins() {
     for seed in crate::seeds(4).chain([CATCHES_UP_AT_ONCE]) {
-        run(seed, play(seed));
+        run(seed, run_scenario(seed));
     }
 }

@@ -1,4 +1,4 @@
-//! One seed: a machine, several lives of a node on it, clients, crashes, and what every life must find.
+//! One seed: a machine, several runs of a node on it, clients, crashes, and what every run must find.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,61 +12,61 @@ use node_env::{Clock as _, InjectedBugs, Rng, SeededRng, SyncPoint, TaskGroup};
 
 use crate::actor::{Actor, Faults, Stop};
 use crate::machine::{Machine, Node, run};
-use crate::verify::{verify_agreed_log, verify_rows, verify_schema};
-use crate::world::{KEYSPACE, Told, World};
+use crate::verify::{verify_group0_log, verify_rows, verify_schema};
+use crate::world::{Coverage, KEYSPACE, World};
 
-/// What is played.
+/// The parameters of a scenario.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Plot {
+pub(crate) struct ScenarioConfig {
     pub(crate) seed: u64,
-    pub(crate) lives: u32,
+    pub(crate) runs: u32,
     /// A sync that does nothing.
     pub(crate) ignored: Option<SyncPoint>,
     /// Rules that the storage does not keep.
     pub(crate) bugs: InjectedBugs,
     /// How long a wall clock that has jumped must keep to its new time until the node follows it.
-    pub(crate) clock_patience: Duration,
+    pub(crate) clock_jump_timeout: Duration,
     /// Whether clients mostly delete things and then write them with an older time.
     pub(crate) writes_late: bool,
     /// Whether files of the logs are damaged while the node is down.
-    pub(crate) logs_rot: bool,
-    /// Whether statements, answers and the ends of lives are printed.
-    pub(crate) is_loud: bool,
+    pub(crate) corrupts_logs: bool,
+    /// Whether statements, answers and the ends of runs are printed.
+    pub(crate) is_verbose: bool,
 }
 
-impl Plot {
+impl ScenarioConfig {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             seed,
-            lives: 7,
+            runs: 7,
             ignored: None,
             bugs: InjectedBugs::NONE,
-            clock_patience: Duration::from_secs(600),
+            clock_jump_timeout: Duration::from_secs(600),
             writes_late: false,
-            logs_rot: false,
-            is_loud: false,
+            corrupts_logs: false,
+            is_verbose: false,
         }
     }
 }
 
-/// What was played.
+/// The result of a scenario.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Played {
+pub(crate) struct ScenarioResult {
     /// A hash of every statement, answer and byte on the disk.
     pub(crate) trace: u64,
     /// Answers that clients got.
-    pub(crate) answers: u64,
+    pub(crate) responses: u64,
     /// What it was about.
-    pub(crate) told: Told,
+    pub(crate) coverage: Coverage,
     /// Names of the syncs that were asked for.
     pub(crate) syncs: BTreeSet<&'static str>,
 }
 
-/// How a life ends.
+/// How a run ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum End {
     /// As soon as everything was read: what was read must have been durable.
-    AtOnce,
+    Immediately,
     /// At some moment.
     Moment,
     /// At some change of a file.
@@ -74,18 +74,18 @@ enum End {
     /// At some operation of the engine.
     EngineOperation(Operation, u64),
     /// At some moment, after something has failed.
-    Trouble(Trouble),
+    TransientFault(TransientFault),
     /// By a stop in good order.
     Stop,
 }
 
 /// What fails once while the machine stays up, after so many others of its kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trouble {
+enum TransientFault {
     Sync(u64),
     /// A write to a log, after so many bytes.
     Write(u64, usize),
-    /// So many more bytes fit into the files, until the end of the life.
+    /// So many more bytes fit into the files, until the end of the run.
     FullFiles(u64),
     EngineIo(Operation, u64),
     EngineFull(Operation, u64),
@@ -94,78 +94,84 @@ enum Trouble {
 /// By how much the time of a node may be wrong: wall clocks are set back and forth by some seconds while it is down.
 const CLOCK_ERROR_S: i64 = 30;
 
-pub(crate) struct Story {
+pub(crate) struct Scenario {
     pub(crate) machine: Machine,
     pub(crate) world: Rc<RefCell<World>>,
     pub(crate) rng: SeededRng,
-    /// In which life the logs of a generation were written.
-    pub(crate) lives: BTreeMap<u32, u32>,
-    logs_rot: bool,
+    /// In which run the logs of a generation were written.
+    pub(crate) runs: BTreeMap<u32, u32>,
+    corrupts_logs: bool,
 }
 
-/// Plays a story.
+/// Runs a scenario.
 ///
 /// # Errors
 /// What must not be, in words.
-pub(crate) fn play(plot: Plot) -> Result<Played, String> {
-    run(plot.seed, async {
-        let mut story = Story {
-            machine: Machine::new(plot.seed),
+pub(crate) fn run_scenario(config: ScenarioConfig) -> Result<ScenarioResult, String> {
+    run(config.seed, async {
+        let mut scenario = Scenario {
+            machine: Machine::new(config.seed),
             world: Rc::default(),
-            rng: SeededRng::new(plot.seed).fork("story"),
-            lives: BTreeMap::new(),
-            logs_rot: plot.logs_rot,
+            rng: SeededRng::new(config.seed).fork("story"),
+            runs: BTreeMap::new(),
+            corrupts_logs: config.corrupts_logs,
         };
         {
-            let mut world = story.world.borrow_mut();
-            world.is_loud = plot.is_loud;
-            world.writes_late = plot.writes_late;
+            let mut world = scenario.world.borrow_mut();
+            world.is_verbose = config.is_verbose;
+            world.writes_late = config.writes_late;
         }
-        story.machine.bugs = plot.bugs;
-        story.machine.clock_patience = plot.clock_patience;
-        if let Some(point) = plot.ignored {
-            story.machine.sim.files.ignore_sync(point);
+        scenario.machine.bugs = config.bugs;
+        scenario.machine.clock_jump_timeout = config.clock_jump_timeout;
+        if let Some(point) = config.ignored {
+            scenario.machine.sim.files.ignore_sync(point);
         }
-        for life in 0..plot.lives {
-            story
-                .live(life)
+        for run_index in 0..config.runs {
+            scenario
+                .run_node(run_index)
                 .await
-                .map_err(|why| format!("life {life}: {why}"))?;
+                .map_err(|why| format!("run {run_index}: {why}"))?;
         }
-        story
-            .last_look()
+        scenario
+            .verify_final()
             .await
             .map_err(|why| format!("at the end: {why}"))?;
-        let mut world = story.world.borrow_mut();
-        let files = story.machine.sim.files.trace_hash();
+        let mut world = scenario.world.borrow_mut();
+        let files = scenario.machine.sim.files.trace_hash();
         world.trace.add(&format!("{files:x}"));
-        Ok(Played {
+        Ok(ScenarioResult {
             trace: world.trace.0,
-            answers: world.answered,
-            told: world.told,
-            syncs: story.machine.sim.files.sync_counts().into_keys().collect(),
+            responses: world.answered,
+            coverage: world.coverage,
+            syncs: scenario
+                .machine
+                .sim
+                .files
+                .sync_counts()
+                .into_keys()
+                .collect(),
         })
     })
 }
 
-impl Story {
+impl Scenario {
     /// Boots a node, looks whether everything is there, lets clients act, and ends it.
-    async fn live(&mut self, life: u32) -> Result<(), String> {
-        self.world.borrow_mut().life = life;
+    async fn run_node(&mut self, run_index: u32) -> Result<(), String> {
+        self.world.borrow_mut().run_index = run_index;
         self.interrupted_boots().await;
-        while life > 0 && self.rng.one_in(4) {
-            self.boot_in_trouble().await?;
+        while run_index > 0 && self.rng.one_in(4) {
+            self.boot_with_fault().await?;
         }
-        let node = if self.logs_rot {
-            self.boot_on_damaged_logs().await?
+        let node = if self.corrupts_logs {
+            self.boot_on_corrupt_logs().await?
         } else {
             self.boot().await?
         };
         let end = match self.rng.below(10) {
-            0 if life > 0 => End::AtOnce,
+            0 if run_index > 0 => End::Immediately,
             0..4 => End::Moment,
             4..7 => End::FileChange(self.rng.below(250)),
-            7 => End::Trouble(self.trouble()),
+            7 => End::TransientFault(self.transient_fault()),
             8 => {
                 let operations = [Operation::Put, Operation::Install, Operation::Compact];
                 let operation = operations[self.rng.index(operations.len())];
@@ -173,44 +179,51 @@ impl Story {
             }
             _ => End::Stop,
         };
-        if self.world.borrow().is_loud {
-            println!("life {life}: {} shards, ends {end:?}", node.shards.len());
+        if self.world.borrow().is_verbose {
+            println!(
+                "run {run_index}: {} shards, ends {end:?}",
+                node.shards.len()
+            );
         }
         for slot in &mut self.world.borrow_mut().tables {
             if let Some(table) = &mut slot.table {
                 table.has_one_shard = node.shards.len() == 1;
             }
         }
-        self.look(&node, life == 0).await?;
-        if end != End::AtOnce {
+        self.verify_node(&node, run_index == 0).await?;
+        if end != End::Immediately {
             self.act(&node, end).await?;
         }
         self.end(node, end).await
     }
 
-    fn trouble(&mut self) -> Trouble {
+    fn transient_fault(&mut self) -> TransientFault {
         let operations = [Operation::Put, Operation::Install, Operation::Compact];
         let operation = operations[self.rng.index(operations.len())];
         match self.rng.below(6) {
-            0 | 1 => Trouble::Sync(self.rng.below(40)),
-            2 => Trouble::Write(self.rng.below(40), self.rng.index(600)),
-            3 => Trouble::FullFiles(self.rng.below(100_000)),
-            4 => Trouble::EngineIo(operation, self.rng.below(12)),
-            _ => Trouble::EngineFull(operation, self.rng.below(12)),
+            0 | 1 => TransientFault::Sync(self.rng.below(40)),
+            2 => TransientFault::Write(self.rng.below(40), self.rng.index(600)),
+            3 => TransientFault::FullFiles(self.rng.below(100_000)),
+            4 => TransientFault::EngineIo(operation, self.rng.below(12)),
+            _ => TransientFault::EngineFull(operation, self.rng.below(12)),
         }
     }
 
-    fn begin_trouble(&self, trouble: Trouble) {
+    fn inject_fault(&self, transient_fault: TransientFault) {
         let (files, disk) = (&self.machine.sim.files, &self.machine.disk);
-        match trouble {
-            Trouble::Sync(skip) => files.inject(FileFault::Sync(None, SyncFault::Fail), skip),
-            Trouble::Write(skip, bytes) => {
+        match transient_fault {
+            TransientFault::Sync(skip) => {
+                files.inject(FileFault::Sync(None, SyncFault::Fail), skip)
+            }
+            TransientFault::Write(skip, bytes) => {
                 let torn = FileFault::Write("/log/".to_owned(), WriteFault::Torn { bytes });
                 files.inject(torn, skip);
             }
-            Trouble::FullFiles(more) => files.set_quota(Some(files.used() + more)),
-            Trouble::EngineIo(operation, skip) => disk.inject(operation, skip, Fault::Io),
-            Trouble::EngineFull(operation, skip) => disk.inject(operation, skip, Fault::NoSpace),
+            TransientFault::FullFiles(more) => files.set_quota(Some(files.used() + more)),
+            TransientFault::EngineIo(operation, skip) => disk.inject(operation, skip, Fault::Io),
+            TransientFault::EngineFull(operation, skip) => {
+                disk.inject(operation, skip, Fault::NoSpace)
+            }
         }
     }
 
@@ -236,7 +249,7 @@ impl Story {
             let shards = u32::try_from(1 + self.rng.below(4)).unwrap();
             let booted = tokio::time::timeout(Duration::from_secs(120), self.machine.boot(shards));
             let node = booted.await.ok().and_then(Result::ok);
-            self.world.borrow_mut().told.starts_cut += u64::from(node.is_none());
+            self.world.borrow_mut().coverage.starts_interrupted += u64::from(node.is_none());
             if node.is_some() {
                 // What was replayed is on its way to the engine.
                 tokio::time::sleep(Duration::from_micros(self.rng.below(15_000))).await;
@@ -246,26 +259,26 @@ impl Story {
     }
 
     /// Files or engine fail while the node starts: it starts all the same, or it ends with a reason.
-    async fn boot_in_trouble(&mut self) -> Result<(), String> {
-        let trouble = match self.trouble() {
+    async fn boot_with_fault(&mut self) -> Result<(), String> {
+        let transient_fault = match self.transient_fault() {
             // A start makes few changes.
-            Trouble::Sync(skip) => Trouble::Sync(skip % 12),
-            Trouble::Write(skip, bytes) => Trouble::Write(skip % 4, bytes),
-            Trouble::FullFiles(more) => Trouble::FullFiles(more / 2),
+            TransientFault::Sync(skip) => TransientFault::Sync(skip % 12),
+            TransientFault::Write(skip, bytes) => TransientFault::Write(skip % 4, bytes),
+            TransientFault::FullFiles(more) => TransientFault::FullFiles(more / 2),
             other => other,
         };
-        self.begin_trouble(trouble);
+        self.inject_fault(transient_fault);
         let shards = u32::try_from(1 + self.rng.below(4)).unwrap();
         let booted = tokio::time::timeout(Duration::from_secs(120), self.machine.boot(shards));
         let node = match booted.await {
             Ok(booted) => booted.ok(),
-            Err(_) => return Err(format!("a start hangs after {trouble:?}")),
+            Err(_) => return Err(format!("a start hangs after {transient_fault:?}")),
         };
-        self.world.borrow_mut().told.starts_failed += u64::from(node.is_none());
+        self.world.borrow_mut().coverage.starts_failed += u64::from(node.is_none());
         if let Some(node) = &node {
             tokio::time::sleep(Duration::from_micros(self.rng.below(15_000))).await;
             if let Some(panic) = node.panicked().await {
-                return Err(format!("{trouble:?} at a start: {panic}"));
+                return Err(format!("{transient_fault:?} at a start: {panic}"));
             }
         }
         self.machine.sim.files.set_quota(None);
@@ -309,11 +322,11 @@ impl Story {
     }
 
     /// What must be there is there, on every shard.
-    async fn look(&mut self, node: &Node, is_first: bool) -> Result<(), String> {
-        let told = |stop: Stop| match stop {
+    async fn verify_node(&mut self, node: &Node, is_first: bool) -> Result<(), String> {
+        let describe = |stop: Stop| match stop {
             Stop::Failed(text) => text,
             Stop::Down => "no answer".to_owned(),
-            Stop::Unsure(code) => format!("{code:?}"),
+            Stop::Unknown(code) => format!("{code:?}"),
         };
         let mut actor = self.actor(node, "look").await?;
         if is_first {
@@ -321,30 +334,32 @@ impl Story {
                 "CREATE KEYSPACE {KEYSPACE} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}"
             );
             actor
-                .must(&text, &messina_tests::client::one())
+                .request_ok(&text, &messina_tests::client::one())
                 .await
-                .map_err(told)?;
+                .map_err(describe)?;
         }
         for shard in 0..node.shards.len() {
             actor.client = node
                 .connect(shard)
                 .await
                 .map_err(|error| error.to_string())?;
-            verify_schema(&mut actor).await.map_err(told)?;
+            verify_schema(&mut actor).await.map_err(describe)?;
         }
         let length = self.machine.options.group0.log_retention;
-        verify_agreed_log(&mut actor, length).await.map_err(told)?;
-        verify_rows(&mut actor).await.map_err(told)
+        verify_group0_log(&mut actor, length)
+            .await
+            .map_err(describe)?;
+        verify_rows(&mut actor).await.map_err(describe)
     }
 
-    /// Clients act, the storage flushes, until the life ends.
+    /// Clients act, the storage flushes, until the run ends.
     async fn act(&mut self, node: &Node, end: End) -> Result<(), String> {
         let clients = i32::try_from(1 + self.rng.below(6)).unwrap();
-        let life_ends = {
+        let run_ends = {
             let mut world = self.world.borrow_mut();
             world.acts = 0;
             world.acts_max = 10 + self.rng.below(80);
-            Rc::clone(&world.life_ends)
+            Rc::clone(&world.run_ends)
         };
         let acting = TaskGroup::new("clients");
         for number in 0..clients {
@@ -352,15 +367,15 @@ impl Story {
             let mut actor = self.actor(node, &name).await?;
             actor.number = (number, clients);
             actor.faults = match end {
-                End::AtOnce | End::Moment | End::Stop => Faults::None,
+                End::Immediately | End::Moment | End::Stop => Faults::None,
                 End::FileChange(_) | End::EngineOperation(..) => Faults::Planned,
-                End::Trouble(_) => Faults::Errors,
+                End::TransientFault(_) => Faults::Errors,
             };
             acting.spawn(name, actor.run()).unwrap();
         }
         match end {
-            End::AtOnce | End::Moment | End::Stop => {}
-            End::Trouble(trouble) => self.begin_trouble(trouble),
+            End::Immediately | End::Moment | End::Stop => {}
+            End::TransientFault(transient_fault) => self.inject_fault(transient_fault),
             End::FileChange(changes) => self.machine.sim.files.go_down_after(changes),
             End::EngineOperation(operation, skip) => {
                 let seed = self.rng.next_u64();
@@ -369,20 +384,20 @@ impl Story {
                     .inject(operation, skip, Fault::Crash { seed });
             }
         }
-        let _upkeep = upkeep(node, &self.world, &mut self.rng);
+        let _maintenance = maintenance(node, &self.world, &mut self.rng);
         let watch = watch_clock(node, &self.machine, &self.world, self.rng.fork("clock"));
         let clock = TaskGroup::new("clock");
         clock.spawn("clock", watch).unwrap();
         tokio::select! {
             biased;
-            () = life_ends.notified() => {}
+            () = run_ends.notified() => {}
             () = all_stopped(&acting) => {}
             () = node.shared.env.fail_stop.ended() => {}
         }
         if let End::Stop = end {
             // Everybody gets the answer that is still due.
-            let patience = Duration::from_secs(120);
-            if tokio::time::timeout(patience, all_stopped(&acting))
+            let wait_max = Duration::from_secs(120);
+            if tokio::time::timeout(wait_max, all_stopped(&acting))
                 .await
                 .is_err()
             {
@@ -392,7 +407,7 @@ impl Story {
             tokio::time::sleep(Duration::from_micros(self.rng.below(600))).await;
         }
         if let Ok(panic) = tokio::time::timeout(Duration::ZERO, acting.panicked()).await {
-            return Err(format!("the story itself is wrong: {}", panic.text));
+            return Err(format!("bug in the scenario itself: {}", panic.text));
         }
         if let Some(panic) = node.panicked().await {
             return Err(format!("a task of the node panicked: {panic}"));
@@ -406,9 +421,9 @@ impl Story {
         self.machine.sim.clock.jump_wall_micros(-jump);
         match end {
             End::Stop => node.stop().await,
-            End::AtOnce
+            End::Immediately
             | End::Moment
-            | End::Trouble(_)
+            | End::TransientFault(_)
             | End::FileChange(_)
             | End::EngineOperation(..) => {
                 self.machine.sim.files.set_quota(None);
@@ -420,9 +435,9 @@ impl Story {
         Ok(())
     }
 
-    async fn last_look(&mut self) -> Result<(), String> {
+    async fn verify_final(&mut self) -> Result<(), String> {
         let node = self.boot().await?;
-        self.look(&node, false).await?;
+        self.verify_node(&node, false).await?;
         node.stop().await;
         Ok(())
     }
@@ -465,7 +480,7 @@ fn watch_clock(
                 }
                 0 => 0,
                 _ if rng.one_in(3) => {
-                    world.borrow_mut().told.clock_jumps += 1;
+                    world.borrow_mut().coverage.clock_jumps += 1;
                     0
                 }
                 jump => jump,
@@ -483,7 +498,7 @@ async fn all_stopped(clients: &TaskGroup) {
 }
 
 /// Soon, and now and then late.
-async fn odd_moment(rng: &mut SeededRng, late: Duration) {
+async fn random_delay(rng: &mut SeededRng, late: Duration) {
     let micros = if rng.one_in(30) {
         rng.between(60_000, u64::try_from(late.as_micros()).unwrap())
     } else {
@@ -493,15 +508,15 @@ async fn odd_moment(rng: &mut SeededRng, late: Duration) {
 }
 
 /// Flushes and cleans up at odd moments, all at once, until it is dropped.
-fn upkeep(node: &Node, world: &Rc<RefCell<World>>, rng: &mut SeededRng) -> TaskGroup {
-    let upkeep = TaskGroup::new("upkeep");
+fn maintenance(node: &Node, world: &Rc<RefCell<World>>, rng: &mut SeededRng) -> TaskGroup {
+    let maintenance = TaskGroup::new("upkeep");
     let stores = node.shards.iter().map(|shard| shard.replica.store());
-    for (place, store) in stores.chain([&node.local]).enumerate() {
-        let (store, mut rng) = (store.clone(), rng.fork(&format!("flushes {place}")));
+    for (slot_index, store) in stores.chain([&node.local]).enumerate() {
+        let (store, mut rng) = (store.clone(), rng.fork(&format!("flushes {slot_index}")));
         let world = Rc::clone(world);
         let flushes = async move {
             loop {
-                odd_moment(&mut rng, Duration::from_secs(20)).await;
+                random_delay(&mut rng, Duration::from_secs(20)).await;
                 let quiet_until = world.borrow().quiet_until;
                 if let Some(moment) = quiet_until
                     && !rng.one_in(4)
@@ -512,15 +527,17 @@ fn upkeep(node: &Node, world: &Rc<RefCell<World>>, rng: &mut SeededRng) -> TaskG
                 drop(store.flush().await);
             }
         };
-        upkeep.spawn(format!("flushes {place}"), flushes).unwrap();
+        maintenance
+            .spawn(format!("flushes {slot_index}"), flushes)
+            .unwrap();
     }
     let (storage, mut rng) = (node.shared.storage.clone(), rng.fork("clean-ups"));
     let clean_ups = async move {
         loop {
-            odd_moment(&mut rng, Duration::from_millis(500)).await;
+            random_delay(&mut rng, Duration::from_millis(500)).await;
             drop(storage.purge_tombstones().await);
         }
     };
-    upkeep.spawn("clean-ups", clean_ups).unwrap();
-    upkeep
+    maintenance.spawn("clean-ups", clean_ups).unwrap();
+    maintenance
 }

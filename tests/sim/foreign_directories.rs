@@ -65,7 +65,7 @@ async fn refused(machine: &mut Machine) -> String {
 }
 
 #[test]
-fn logs_without_their_data_are_refused_and_kept() {
+fn logs_without_their_data_are_rejected_and_kept() {
     run(2, async {
         let mut machine = machine_with_rows(2).await;
         machine.disk = MemoryDisk::new();
@@ -79,7 +79,7 @@ fn logs_without_their_data_are_refused_and_kept() {
 }
 
 #[test]
-fn the_logs_of_another_node_are_refused_and_kept() {
+fn the_logs_of_another_node_are_rejected_and_kept() {
     run(3, async {
         let (mut ours, theirs) = (machine_with_rows(3).await, machine_with_rows(4).await);
         let format = Path::new("/node/log/FORMAT");

@@ -36,8 +36,8 @@ async fn work(client: &mut Client, rows: std::ops::Range<i32>, round: i32) {
 
 async fn value(client: &mut Client, key: i32) -> Option<i32> {
     let select = format!("SELECT v FROM k.t WHERE p = {key}");
-    let answer = client.query(&select).await.unwrap();
-    let rows = answer.cells();
+    let response = client.query(&select).await.unwrap();
+    let rows = response.cells();
     let cell: &[u8] = rows.first()?.first()?.as_ref()?;
     Some(i32::from_be_bytes(cell.try_into().unwrap()))
 }
@@ -104,17 +104,17 @@ fn every_shard_of_every_start_has_rows_and_work() {
     });
 }
 
-/// What happens while a hand-over is held up.
+/// What happens while a migration is held up.
 #[derive(Clone, Copy, Debug)]
-enum Meanwhile {
+enum ConcurrentEvent {
     Flush,
     /// The tablet is sent on, to the shard so many places behind its first one.
     Move(u32),
     PowerCut,
 }
 
-/// Moves the tablet of row 0 while clients on all shards write and read, and holds the hand-over up at a point.
-async fn hold_hand_over(point: InjectionPoint, meanwhile: Meanwhile) {
+/// Moves the tablet of row 0 while clients on all shards write and read, and holds the migration up at a point.
+async fn hold_migration(point: InjectionPoint, meanwhile: ConcurrentEvent) {
     let mut machine = Machine::new(1);
     let mut node = machine.boot(3).await.unwrap();
     create_table(&node).await;
@@ -129,7 +129,7 @@ async fn hold_hand_over(point: InjectionPoint, meanwhile: Meanwhile) {
         .enable(point.name, delay, Times::Always, Parameters::new())
         .unwrap();
     let moving = node.move_tablet(token, shard(0), shard(1));
-    if let Meanwhile::PowerCut = meanwhile {
+    if let ConcurrentEvent::PowerCut = meanwhile {
         tokio::select! {
             moved = moving => panic!("{} was not passed: {moved:?}", point.name),
             () = injections.reached(point, 1) => {}
@@ -144,7 +144,7 @@ async fn hold_hand_over(point: InjectionPoint, meanwhile: Meanwhile) {
     };
     let disturbing = async {
         injections.reached(point, 1).await;
-        if let Meanwhile::Move(behind) = meanwhile {
+        if let ConcurrentEvent::Move(behind) = meanwhile {
             return node
                 .move_tablet(token, shard(1), shard(behind))
                 .await
@@ -166,16 +166,16 @@ async fn hold_hand_over(point: InjectionPoint, meanwhile: Meanwhile) {
 }
 
 #[test]
-fn a_hand_over_may_be_held_up_at_every_wait() {
+fn a_migration_may_be_held_up_at_every_wait() {
     for point in HAND_OVER_POINTS {
         for meanwhile in [
-            Meanwhile::Flush,
-            Meanwhile::Move(0),
-            Meanwhile::Move(2),
-            Meanwhile::PowerCut,
+            ConcurrentEvent::Flush,
+            ConcurrentEvent::Move(0),
+            ConcurrentEvent::Move(2),
+            ConcurrentEvent::PowerCut,
         ] {
             println!("{}: {meanwhile:?}", point.name);
-            run(1, hold_hand_over(point, meanwhile));
+            run(1, hold_migration(point, meanwhile));
         }
     }
 }

@@ -19,7 +19,7 @@ use tokio::time::{Instant, sleep};
 use crate::machine::{Machine, Node, run};
 
 /// So many of them fit into memory.
-const ROOMS: usize = 4;
+const RESERVATIONS: usize = 4;
 const CLIENTS: usize = 12;
 
 /// What became of some large requests.
@@ -28,7 +28,7 @@ struct Sent {
     /// How many are there but for their last byte.
     almost_there: usize,
     /// The codes of their answers, as far as they are errors.
-    answers: Vec<Option<ErrorCode>>,
+    responses: Vec<Option<ErrorCode>>,
 }
 
 /// Clients that pause before the last byte of their requests.
@@ -52,10 +52,10 @@ impl Clients {
         self.sent.borrow().almost_there
     }
 
-    async fn answers(self) -> Vec<Option<ErrorCode>> {
-        let patience = Deadline::after(Duration::from_secs(100));
-        assert_eq!(self.tasks.close(patience).await, [""; 0]);
-        self.sent.take().answers
+    async fn responses(self) -> Vec<Option<ErrorCode>> {
+        let wait_max = Deadline::after(Duration::from_secs(100));
+        assert_eq!(self.tasks.close(wait_max).await, [""; 0]);
+        self.sent.take().responses
     }
 }
 
@@ -75,19 +75,19 @@ async fn send_large(mut pipe: DuplexStream, pause: Duration, sent: Rc<RefCell<Se
     sleep(pause).await;
     pipe.write_all(&last).await.unwrap();
     let mut decoder = FrameDecoder::new(Peer::Server, Limits::default());
-    let mut answers = BytesMut::new();
-    let answer = loop {
-        match decoder.decode(&mut answers).unwrap() {
+    let mut responses = BytesMut::new();
+    let response = loop {
+        match decoder.decode(&mut responses).unwrap() {
             Some(frame) if frame.stream == 7 => break Response::decode(&frame).unwrap().1,
             Some(_) => {}
-            None => assert_ne!(pipe.read_buf(&mut answers).await.unwrap(), 0),
+            None => assert_ne!(pipe.read_buf(&mut responses).await.unwrap(), 0),
         }
     };
-    let code = match answer {
+    let code = match response {
         Response::Error(error) => Some(error.kind.code()),
         _ => None,
     };
-    sent.borrow_mut().answers.push(code);
+    sent.borrow_mut().responses.push(code);
 }
 
 #[test]
@@ -103,10 +103,10 @@ fn large_requests_share_their_memory() {
         let pause = Duration::from_secs(2);
         let clients = Clients::new(&node, CLIENTS, pause);
         sleep(pause / 2).await;
-        assert_eq!(clients.almost_there(), ROOMS);
+        assert_eq!(clients.almost_there(), RESERVATIONS);
         modest.options().await.unwrap();
         assert_eq!(begun.elapsed(), pause / 2, "small ones do not wait");
-        assert_eq!(clients.answers().await, [None; CLIENTS]);
+        assert_eq!(clients.responses().await, [None; CLIENTS]);
         assert_eq!(service.taken_bytes(), 0);
         assert_eq!(service.counters.given_up.get(), 0);
 
@@ -114,15 +114,15 @@ fn large_requests_share_their_memory() {
         let pause = Duration::from_secs(60);
         let clients = Clients::new(&node, CLIENTS, pause);
         sleep(pause / 10).await;
-        assert_eq!(clients.almost_there(), ROOMS);
+        assert_eq!(clients.almost_there(), RESERVATIONS);
         sleep(pause / 10).await;
         assert_eq!(clients.almost_there(), CLIENTS);
         sleep(pause / 2).await;
         assert_eq!(service.taken_bytes(), 0);
         let another = Clients::new(&node, 1, Duration::ZERO);
-        assert_eq!(another.answers().await, [None]);
+        assert_eq!(another.responses().await, [None]);
         let refused = [Some(ErrorCode::Overloaded); CLIENTS];
-        assert_eq!(clients.answers().await, refused);
+        assert_eq!(clients.responses().await, refused);
         assert_eq!(service.counters.given_up.get(), CLIENTS as u64);
         drop(modest);
         node.stop().await;
@@ -211,11 +211,11 @@ fn many_large_requests_are_all_answered() {
         let mut connection = node.pipe(0, requests.len());
         connection.write_all(&requests).await.unwrap();
         let mut decoder = FrameDecoder::new(Peer::Server, Limits::default());
-        let mut answers = BytesMut::new();
+        let mut responses = BytesMut::new();
         let mut refused = 0;
         while refused < REQUESTS {
-            let Some(frame) = decoder.decode(&mut answers).unwrap() else {
-                connection.read_buf(&mut answers).await.unwrap();
+            let Some(frame) = decoder.decode(&mut responses).unwrap() else {
+                connection.read_buf(&mut responses).await.unwrap();
                 continue;
             };
             if let Response::Error(error) = Response::decode(&frame).unwrap().1 {

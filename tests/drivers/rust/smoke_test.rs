@@ -1,4 +1,4 @@
-//! A server, a session, and short ways to ask and to read.
+//! The context of the smoke test: a server, a session, and query helpers.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -14,8 +14,8 @@ use scylla::response::query_result::QueryResult;
 
 pub(crate) const KEYSPACE: &str = "dialogue_rust";
 
-/// A server, and a session that uses the dialogue's keyspace.
-pub(crate) struct Dialogue {
+/// A server, and a session that uses the smoke test's keyspace.
+pub(crate) struct SmokeTest {
     pub(crate) address: SocketAddr,
     pub(crate) session: Arc<Session>,
 }
@@ -33,7 +33,7 @@ pub(crate) async fn connect(address: SocketAddr) -> Session {
         .unwrap()
 }
 
-impl Dialogue {
+impl SmokeTest {
     pub(crate) async fn run(&self, statement: &str) -> QueryResult {
         self.session
             .query_unpaged(statement, ())

@@ -14,8 +14,8 @@ use node_rpc::simulation::SimNetwork;
 use node_storage::SyncMode;
 use tokio::time::{sleep, timeout};
 
-use super::members::{kill, start_at};
-use super::{HEALING, Member, address, cluster, cluster_of, isolate};
+use super::membership::{kill, start_at};
+use super::{HEAL_TIMEOUT, Member, address, cluster, cluster_of, isolate};
 use crate::machine::{Machine, run};
 
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
@@ -36,8 +36,8 @@ impl Backup {
 }
 
 /// Why a node ends, at its start or soon after.
-async fn refusal(machine: &mut Machine) -> String {
-    let (node, why) = match timeout(HEALING, machine.boot(1)).await.unwrap() {
+async fn rejection(machine: &mut Machine) -> String {
+    let (node, why) = match timeout(HEAL_TIMEOUT, machine.boot(1)).await.unwrap() {
         Ok(node) => {
             let fail_stop = node.shared.env.fail_stop.clone();
             timeout(2 * SECOND, fail_stop.ended()).await.unwrap();
@@ -62,7 +62,7 @@ async fn start_all(machines: Vec<Machine>) -> Vec<Member> {
 }
 
 async fn assert_all_go_on(members: &[Member]) {
-    sleep(HEALING).await;
+    sleep(HEAL_TIMEOUT).await;
     for member in members {
         assert_eq!(member.node.shared.env.fail_stop.reason(), None);
         assert_eq!(*member.node.shared.down.load(), [].into());
@@ -70,7 +70,7 @@ async fn assert_all_go_on(members: &[Member]) {
 }
 
 /// A machine whose node founds a cluster, at the address with this number.
-fn founder(network: &SimNetwork, number: u8, seed: u64) -> Machine {
+fn first_node(network: &SimNetwork, number: u8, seed: u64) -> Machine {
     let mut machine = Machine::in_network(network, number, seed);
     machine.options.config.options.seeds = Seeds(vec![Seed {
         host: Host::Address(address(number)),
@@ -84,9 +84,9 @@ fn a_wiped_first_node_ends_and_stays_down_until_it_is_forced() {
     run(1, async {
         let (network, mut members) = cluster(1, &[]).await;
         kill(members.remove(0)).await;
-        sleep(HEALING).await;
-        let mut wiped = founder(&network, 1, 2);
-        let why = refusal(&mut wiped).await;
+        sleep(HEAL_TIMEOUT).await;
+        let mut wiped = first_node(&network, 1, 2);
+        let why = rejection(&mut wiped).await;
         assert!(why.contains("has created a second cluster"), "{why}");
         assert_eq!(wiped.boot(1).await.err().unwrap().why, why);
         wiped.crash(None, Crash::Process, 1).await;
@@ -103,12 +103,12 @@ fn a_first_node_that_was_wiped_while_all_were_down_ends_when_they_are_back() {
     run(1, async {
         let (network, members) = cluster(1, &[]).await;
         let mut machines = join_all(members.into_iter().map(kill)).await;
-        let wiped = founder(&network, 1, 2);
+        let wiped = first_node(&network, 1, 2);
         // The clock of each new machine begins at the same time.
         wiped.sim.clock.jump_wall_micros(5_000_000);
         let mut wiped = kill(Member::start(1, wiped).await).await;
         let _second = Member::start(2, machines.remove(1)).await;
-        let why = refusal(&mut wiped).await;
+        let why = rejection(&mut wiped).await;
         assert!(why.contains("has created a second cluster"), "{why}");
     });
 }
@@ -120,7 +120,7 @@ fn a_stray_caller_ends_no_established_node() {
         kill(strays.remove(0)).await;
         let mut strays = join_all(strays.into_iter().map(kill)).await;
         // A newer cluster of the same name has two of their addresses.
-        let first = Member::start(1, founder(&network, 1, 2)).await;
+        let first = Member::start(1, first_node(&network, 1, 2)).await;
         let second = Member::start(2, Machine::in_network(&network, 2, 2)).await;
         let stray = Member::start(3, strays.remove(1)).await;
         assert_all_go_on(&[first, second]).await;
@@ -130,8 +130,8 @@ fn a_stray_caller_ends_no_established_node() {
     });
     run(1, async {
         let network = SimNetwork::new(SeededRng::new(1));
-        let older = kill(Member::start(9, founder(&network, 9, 2)).await).await;
-        let first = founder(&network, 1, 1);
+        let older = kill(Member::start(9, first_node(&network, 9, 2)).await).await;
+        let first = first_node(&network, 1, 1);
         first.sim.clock.jump_wall_micros(5_000_000);
         let _first = Member::start(1, first).await;
         kill(Member::start(2, Machine::in_network(&network, 2, 1)).await).await;
@@ -140,11 +140,11 @@ fn a_stray_caller_ends_no_established_node() {
 }
 
 #[test]
-fn a_lone_node_is_refused_by_seeds_of_another_cluster() {
+fn a_lone_node_is_rejected_by_seeds_of_another_cluster() {
     run(1, async {
         let network = SimNetwork::new(SeededRng::new(1));
-        let seed = Member::start(1, founder(&network, 1, 1)).await;
-        let mut machine = kill(Member::start(2, founder(&network, 2, 1)).await).await;
+        let seed = Member::start(1, first_node(&network, 1, 1)).await;
+        let mut machine = kill(Member::start(2, first_node(&network, 2, 1)).await).await;
         machine.options.config.options.seeds = seed.machine.options.config.options.seeds.clone();
         let both = [seed, Member::start(2, machine).await];
         assert_all_go_on(&both).await;
@@ -166,11 +166,11 @@ fn a_copy_from_before_the_others_joined_can_be_forced() {
         for number in [2, 3] {
             members.push(Member::start(number, Machine::in_network(&network, number, 1)).await);
         }
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         let mut machine = kill(first).await;
         backup.restore(&mut machine);
-        sleep(HEALING).await;
-        let why = refusal(&mut machine).await;
+        sleep(HEAL_TIMEOUT).await;
+        let why = rejection(&mut machine).await;
         force(&mut machine, &why);
         // It knows no member to ask for a snapshot until one calls.
         isolate(&network, 1);
@@ -184,7 +184,7 @@ fn a_copy_from_before_the_others_joined_can_be_forced() {
 }
 
 #[test]
-fn an_older_copy_is_refused_after_all_have_restarted_and_can_be_forced() {
+fn an_older_copy_is_rejected_after_all_have_restarted_and_can_be_forced() {
     // Of two nodes, the first is the only voter.
     for (nodes, victim) in [(3, 3), (3, 1), (2, 1)] {
         run(1, async {
@@ -207,29 +207,29 @@ fn an_older_copy_is_refused_after_all_have_restarted_and_can_be_forced() {
                 join_all(others.map(|(number, machine)| Member::start(number, machine))).await;
 
             backup.restore(&mut machine);
-            let why = refusal(&mut machine).await;
+            let why = rejection(&mut machine).await;
             assert!(why.contains("older copy of its data directory"), "{why}");
             force(&mut machine, "--force-start copy-0");
-            assert_eq!(refusal(&mut machine).await, why);
+            assert_eq!(rejection(&mut machine).await, why);
             force(&mut machine, &why);
             members.push(
-                timeout(HEALING, Member::start(victim, machine))
+                timeout(HEAL_TIMEOUT, Member::start(victim, machine))
                     .await
                     .unwrap(),
             );
             assert_all_go_on(&members).await;
             let forced = members.pop().unwrap();
             assert_eq!(forced.keys("r.t").await, [1]);
-            forced.ask(All, "SELECT p FROM r.t").await.unwrap();
+            forced.request(All, "SELECT p FROM r.t").await.unwrap();
             assert_eq!(forced.keys("r.t").await, [1, 2]);
-            forced.ask(One, "DROP TABLE r.t").await.unwrap();
+            forced.request(One, "DROP TABLE r.t").await.unwrap();
 
             // The option that was left behind does not cover the next restore.
             let mut machine = kill(forced).await;
             backup.restore(&mut machine);
-            let again = refusal(&mut machine).await;
+            let again = rejection(&mut machine).await;
             assert_ne!(again, why);
-            assert_eq!(refusal(&mut machine).await, again);
+            assert_eq!(rejection(&mut machine).await, again);
         });
     }
 }
@@ -240,12 +240,12 @@ fn a_forced_copy_gets_the_schema_that_it_has_forgotten() {
         let (_network, mut members) = cluster(1, &[TABLE]).await;
         let backup = Backup::of(&members[2].machine);
         for change in ["DROP TABLE k.t", "CREATE TABLE k.u (p int PRIMARY KEY)"] {
-            members[0].ask(One, change).await.unwrap();
+            members[0].request(One, change).await.unwrap();
         }
         sleep(SECOND).await;
         let mut machine = kill(members.remove(2)).await;
         backup.restore(&mut machine);
-        let why = refusal(&mut machine).await;
+        let why = rejection(&mut machine).await;
         assert!(why.contains("of the Raft log"), "{why}");
         force(&mut machine, &why);
         members.push(Member::start(3, machine).await);
@@ -253,12 +253,12 @@ fn a_forced_copy_gets_the_schema_that_it_has_forgotten() {
         members[2].insert(All, "k.u", 1).await.unwrap();
         // Its vote counts again.
         kill(members.remove(0)).await;
-        members[1].ask(One, TABLE).await.unwrap();
+        members[1].request(One, TABLE).await.unwrap();
     });
 }
 
 #[test]
-fn a_copy_of_a_running_node_is_refused_after_a_while_or_a_stop() {
+fn a_copy_of_a_running_node_is_rejected_after_a_while_or_a_stop() {
     for is_stopped in [false, true] {
         run(1, async {
             let (_network, mut members) = cluster(1, &[]).await;
@@ -270,7 +270,7 @@ fn a_copy_of_a_running_node_is_refused_after_a_while_or_a_stop() {
             sleep(if is_stopped { SECOND / 10 } else { 11 * SECOND }).await;
             let mut machine = kill(member).await;
             backup.restore(&mut machine);
-            let why = refusal(&mut machine).await;
+            let why = rejection(&mut machine).await;
             assert!(why.contains("has seen its generation"), "{why}");
         });
     }
@@ -284,11 +284,11 @@ fn power_cuts_and_a_restore_of_all_nodes_are_no_reason_to_refuse() {
         let mut machines = join_all(members.into_iter().map(kill)).await;
         let backups = Vec::from_iter(machines.iter().map(Backup::of));
         machines[0].options.storage.log.sync = SyncMode::Periodic(60 * SECOND);
-        let (mut members, mut chance) = (start_all(machines).await, SeededRng::new(1));
+        let (mut members, mut rng) = (start_all(machines).await, SeededRng::new(1));
         // More runs than a lineage keeps, of which one peer hears nothing.
         let absent = kill(members.remove(2)).await;
         for _ in 0..20 {
-            let member = members.remove(0).crash_and_start(&mut chance).await;
+            let member = members.remove(0).crash_and_start(&mut rng).await;
             members.insert(0, member);
         }
         members.push(Member::start(3, absent).await);
@@ -300,7 +300,10 @@ fn power_cuts_and_a_restore_of_all_nodes_are_no_reason_to_refuse() {
         }
         let members = start_all(machines).await;
         assert_all_go_on(&members).await;
-        assert_eq!(members[0].ask(All, "SELECT p FROM k.t").await.unwrap(), [1]);
+        assert_eq!(
+            members[0].request(All, "SELECT p FROM k.t").await.unwrap(),
+            [1]
+        );
     });
 }
 
@@ -334,16 +337,16 @@ fn a_node_that_died_while_it_joined_holds_nothing_back() {
             joiner.crash(None, Crash::Process, 1).await;
             let keyspace = "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}";
             for definition in [keyspace, TABLE] {
-                members[0].ask(One, definition).await.unwrap();
+                members[0].request(One, definition).await.unwrap();
             }
             members[0].insert(All, "k.t", 1).await.unwrap();
 
             let members = start_all(join_all(members.into_iter().map(kill)).await).await;
-            sleep(HEALING).await;
+            sleep(HEAL_TIMEOUT).await;
             assert_all_go_on(&members).await;
             let state = members[0].node.shared.published.load();
             assert!(state.topology.features.contains("traces"));
-            let why = refusal(&mut joiner).await;
+            let why = rejection(&mut joiner).await;
             assert!(why.contains("rejected or removed earlier"), "{why}");
         });
     }

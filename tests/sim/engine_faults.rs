@@ -1,26 +1,26 @@
-//! A hostile engine: it panics, fails and is slow at every call, and no acknowledged write is lost by it. The node goes on.
+//! A fault-injecting engine panics, fails or is slow at every call: no acknowledged write is lost, and the node keeps running.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use messina_tests::hostile::{Misdeed, Mood};
+use messina_tests::fault_injection::{EngineFault, FaultPlan};
 use node_env::files::Crash;
 use node_env::spawn::SimSpawnOptions;
 
 use crate::machine::{Client, Machine, Node, run};
 
-/// Calls of the engine between two places where it turns hostile; a prime, so that rounds of calls are met in all places.
-/// `MESSINA_SIM_EVERY=1` plays every call.
-const EVERY: u64 = 37;
+/// Calls of the engine between two places where a fault is injected; a prime, so that rounds of calls are met in all places.
+/// `MESSINA_SIM_EVERY=1` runs every call.
+const CALL_STRIDE: u64 = 37;
 
 /// Longer than anything may take.
-const PATIENCE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Rows that a client tries to write.
 const ROWS: i32 = 60;
 
-/// A machine with an engine of this mood, a node on it and a table.
+/// A machine with an engine of this fault plan, a node on it and a table.
 async fn begin(machine: &mut Machine) -> Node {
     let node = machine.boot(1).await.unwrap();
     let mut client = node.connect(0).await.unwrap();
@@ -85,25 +85,25 @@ async fn rows(node: &Node) -> BTreeSet<i32> {
         .collect()
 }
 
-/// Plays one misdeed; false if the engine was not called so often.
-async fn play(misdeed: Misdeed, first: u64, count: u64) -> bool {
-    let what = format!("{misdeed:?} at call {first}, {count} times");
+/// Runs one fault; false if the engine was not called so often.
+async fn run_scenario(fault: EngineFault, first: u64, count: u64) -> bool {
+    let what = format!("{fault:?} at call {first}, {count} times");
     let mut machine = Machine::new(first);
-    let mood = Arc::new(Mood::default());
-    machine.mood = Some(Arc::clone(&mood));
+    let fault_plan = Arc::new(FaultPlan::default());
+    machine.fault_plan = Some(Arc::clone(&fault_plan));
     let node = begin(&mut machine).await;
-    mood.turn(misdeed, first, count);
+    fault_plan.inject(fault, first, count);
     let acknowledged = tokio::select! {
         acknowledged = work(&node) => Some(acknowledged),
-        () = tokio::time::sleep(PATIENCE) => panic!("{what}: the node hangs"),
+        () = tokio::time::sleep(TIMEOUT) => panic!("{what}: the node hangs"),
     };
-    let was_hostile = mood.calm();
+    let was_injected = fault_plan.clear();
     let serves = async {
         let mut client = node.connect(0).await.unwrap();
         client.query("SELECT v FROM k.t WHERE p = 1").await.unwrap();
         node.shards[0].replica.store().flush().await.unwrap();
     };
-    let serves = tokio::time::timeout(PATIENCE, serves).await;
+    let serves = tokio::time::timeout(TIMEOUT, serves).await;
     assert_eq!(node.shared.env.fail_stop.reason(), None, "{what}");
     assert_eq!(node.panicked().await, None, "{what}");
     assert!(serves.is_ok(), "{what}: the node does not serve");
@@ -118,42 +118,42 @@ async fn play(misdeed: Misdeed, first: u64, count: u64) -> bool {
         "{what}: {lost:?} were acknowledged and are gone"
     );
     machine.crash(Some(node), Crash::Process, first).await;
-    was_hostile
+    was_injected
 }
 
 #[test]
 fn an_engine_that_panics_or_fails_at_any_call_loses_nothing() {
-    for misdeed in Misdeed::ALL {
+    for fault in EngineFault::ALL {
         for count in [1, u64::MAX] {
-            let every = crate::number("MESSINA_SIM_EVERY").unwrap_or(EVERY);
+            let every = crate::number("MESSINA_SIM_EVERY").unwrap_or(CALL_STRIDE);
             let places = (0..).map(|place| place * every);
-            let places = places.take_while(|first| run(*first, play(misdeed, *first, count)));
+            let places = places.take_while(|first| run(*first, run_scenario(fault, *first, count)));
             let places = places.count();
-            println!("{misdeed:?}, {count} times: {places} places");
-            assert!(places > 5, "{misdeed:?}: the engine is hardly ever called");
+            println!("{fault:?}, {count} times: {places} places");
+            assert!(places > 5, "{fault:?}: the engine is hardly ever called");
         }
     }
 }
 
 #[test]
 fn a_start_on_a_failing_engine_fails_or_works_and_loses_nothing() {
-    for misdeed in Misdeed::ALL {
+    for fault in EngineFault::ALL {
         for first in 0..20 {
             run(first, async {
                 let mut machine = Machine::new(first);
-                let mood = Arc::new(Mood::default());
-                machine.mood = Some(Arc::clone(&mood));
+                let fault_plan = Arc::new(FaultPlan::default());
+                machine.fault_plan = Some(Arc::clone(&fault_plan));
                 let node = begin(&mut machine).await;
                 let acknowledged = work(&node).await;
                 assert_eq!(acknowledged.len(), usize::try_from(ROWS).unwrap() - 1);
                 machine.crash(Some(node), Crash::Process, first).await;
-                mood.turn(misdeed, first, 1);
-                let node = match tokio::time::timeout(PATIENCE, machine.boot(1)).await {
+                fault_plan.inject(fault, first, 1);
+                let node = match tokio::time::timeout(TIMEOUT, machine.boot(1)).await {
                     Ok(booted) => booted.ok(),
-                    Err(_) => panic!("{misdeed:?} at call {first}: the start hangs"),
+                    Err(_) => panic!("{fault:?} at call {first}: the start hangs"),
                 };
                 machine.crash(node, Crash::Process, first).await;
-                mood.calm();
+                fault_plan.clear();
                 let node = machine.boot(1).await.unwrap();
                 assert!(rows(&node).await.is_superset(&acknowledged));
                 machine.crash(Some(node), Crash::Process, first).await;

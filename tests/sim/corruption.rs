@@ -1,4 +1,4 @@
-//! Damage that nobody made: files of the logs rot while the node is down, and values in the engine.
+//! Corruption of commit log files while the node is down, and of values in the engine.
 //!
 //! What damage has taken must be named, with the log that it was in, and the node must not start without it unless an
 //! operator says so. An operator who has a copy of the file loses nothing.
@@ -13,25 +13,30 @@ use messina_tests::client::one;
 use node_env::files::Crash;
 
 use crate::machine::{Client, Machine, Node, run};
-use crate::story::Plot;
-use crate::world::Told;
-use crate::{play_or_tell, seeds};
+use crate::scenario::ScenarioConfig;
+use crate::world::Coverage;
+use crate::{run_scenario_or_panic, seeds};
 
 #[test]
-fn nothing_is_lost_without_a_word_when_logs_rot() {
+fn nothing_is_lost_silently_when_logs_are_corrupted() {
     const SEEDS: u64 = 25;
-    let (mut told, seeds) = (Told::default(), seeds(SEEDS));
+    let (mut coverage, seeds) = (Coverage::default(), seeds(SEEDS));
     for seed in seeds.clone() {
-        let plot = Plot {
-            logs_rot: true,
-            ..Plot::new(seed)
+        let config = ScenarioConfig {
+            corrupts_logs: true,
+            ..ScenarioConfig::new(seed)
         };
-        told += play_or_tell(plot).told;
+        coverage += run_scenario_or_panic(config).coverage;
     }
-    println!("{told:?}");
+    println!("{coverage:?}");
     if seeds.end - seeds.start >= SEEDS {
-        let least = told.damage_named.min(told.damage_borne);
-        assert!(least > 10, "stories of nothing: {told:?}");
+        let least = coverage
+            .corruptions_reported
+            .min(coverage.corruptions_tolerated);
+        assert!(
+            least > 10,
+            "the scenarios exercised too little: {coverage:?}"
+        );
     }
 }
 
@@ -40,9 +45,9 @@ const PARTITIONS: i32 = 20;
 
 async fn rows(client: &mut Client, pk: i32) -> Result<BTreeSet<Vec<u8>>, ErrorCode> {
     let text = format!("SELECT ck FROM k.t WHERE pk = {pk}");
-    let answer = client.query_with(&text, &one()).await;
-    let answer = answer.map_err(|error| error.code().unwrap())?;
-    let cells = answer.cells().into_iter().flatten();
+    let response = client.query_with(&text, &one()).await;
+    let response = response.map_err(|error| error.code().unwrap())?;
+    let cells = response.cells().into_iter().flatten();
     Ok(cells.flatten().collect())
 }
 
@@ -79,7 +84,7 @@ async fn fill(machine: &mut Machine) {
 }
 
 /// One stored value is damaged. Whether a read has reported it; `None` if it was one that the node cannot do without.
-async fn live_with_damage(seed: u64) -> Option<bool> {
+async fn run_with_corruption(seed: u64) -> Option<bool> {
     let mut machine = Machine::new(seed);
     fill(&mut machine).await;
     machine.crash(None, Crash::Process, seed).await;
@@ -127,7 +132,7 @@ async fn live_with_damage(seed: u64) -> Option<bool> {
 
 #[test]
 fn a_damaged_value_costs_one_partition_and_stops_nobody() {
-    let lives = (0..36).map(|seed| run(seed, live_with_damage(seed)));
-    let told = lives.filter(|told| *told == Some(true)).count();
-    assert!(told > 10, "{told} of 36");
+    let runs = (0..36).map(|seed| run(seed, run_with_corruption(seed)));
+    let reported = runs.filter(|reported| *reported == Some(true)).count();
+    assert!(reported > 10, "{reported} of 36");
 }

@@ -12,11 +12,11 @@ use node_env::files::{Crash, Fault, SyncFault};
 use node_env::{Rng, SeededRng, TaskGroup};
 
 use crate::actor::{Actor, Faults, Stop};
-use crate::content::Column;
 use crate::machine::{Machine, Node, run};
 use crate::model::{LONG_GRACE_S, Shape};
-use crate::verify::{verify_agreed_log, verify_rows, verify_schema};
-use crate::world::{GUEST, KEYSPACE, TableChange, World};
+use crate::partition_model::Column;
+use crate::verify::{verify_group0_log, verify_rows, verify_schema};
+use crate::world::{KEYSPACE, TRANSIENT_KEYSPACE, TableChange, World};
 
 /// Steps of a change that are cut, at most.
 const STEPS: u64 = 40;
@@ -39,7 +39,7 @@ fn text(stop: Stop) -> String {
     match stop {
         Stop::Failed(text) => text,
         Stop::Down => "the node is down".to_owned(),
-        Stop::Unsure(code) => format!("{code:?}"),
+        Stop::Unknown(code) => format!("{code:?}"),
     }
 }
 
@@ -59,7 +59,7 @@ async fn make_keyspace(actor: &mut Actor) {
     let text = format!(
         "CREATE KEYSPACE {KEYSPACE} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}"
     );
-    assert!(actor.must(&text, &one()).await.is_ok());
+    assert!(actor.request_ok(&text, &one()).await.is_ok());
 }
 
 /// Makes what the change needs: a table with rows, or none; with a third column, or without.
@@ -132,7 +132,7 @@ async fn change(actor: &mut Actor, kind: Kind) -> Result<(), Stop> {
                 .await
         }
         Kind::Type => actor.step_type(0).await,
-        Kind::Keyspace => actor.step_guest().await,
+        Kind::Keyspace => actor.step_keyspace().await,
     }
 }
 
@@ -146,10 +146,10 @@ fn cut_at_every_step(kind: Kind, seed: u64) {
         let mut whole = 0;
         for step in 0..STEPS {
             let shards = u32::try_from(1 + rng.below(3)).unwrap();
-            let told = |why: String| panic!("{kind:?} cut at step {step}, seed {seed}: {why}");
+            let describe = |why: String| panic!("{kind:?} cut at step {step}, seed {seed}: {why}");
             let node = match machine.boot(shards).await {
                 Ok(node) => node,
-                Err(error) => return told(error.to_string()),
+                Err(error) => return describe(error.to_string()),
             };
             let mut actor = actor(&world, &node, 0, seed ^ step).await;
             if is_first {
@@ -158,12 +158,12 @@ fn cut_at_every_step(kind: Kind, seed: u64) {
             }
             let verified = async {
                 verify_schema(&mut actor).await?;
-                verify_agreed_log(&mut actor, machine.options.group0.log_retention).await?;
+                verify_group0_log(&mut actor, machine.options.group0.log_retention).await?;
                 verify_rows(&mut actor).await?;
                 prepare(&mut actor, kind).await
             };
             if let Err(stop) = verified.await {
-                return told(text(stop));
+                return describe(text(stop));
             }
             let files = machine.sim.files.clone();
             files.go_down_after(step);
@@ -171,7 +171,7 @@ fn cut_at_every_step(kind: Kind, seed: u64) {
             match change(&mut actor, kind).await {
                 Ok(()) => whole += 1,
                 Err(Stop::Down) => {}
-                Err(stop) => return told(text(stop)),
+                Err(stop) => return describe(text(stop)),
             }
             drop(actor);
             let power = rng.next_u64();
@@ -185,11 +185,11 @@ fn cut_at_every_step(kind: Kind, seed: u64) {
             world.borrow_mut().node_down(now.0);
         }
         assert!(whole > 0, "{STEPS} steps were not enough for {kind:?}");
-        let told = world.borrow().told;
-        let cut = told.changes_not_made;
+        let coverage = world.borrow().coverage;
+        let cut = coverage.changes_not_made;
         assert!(
             cut > 0 || kind == Kind::Truncate,
-            "{kind:?} was never cut: {told:?}"
+            "{kind:?} was never cut: {coverage:?}"
         );
     });
 }
@@ -231,25 +231,30 @@ fn changing_a_keyspace_may_be_cut_at_any_step() {
 
 /// What goes wrong while a change is made, and not for good.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Trouble {
+enum TransientFault {
     /// A sync fails, after so many others.
     Sync(u64),
     /// Neither files nor engine get more room, with a log that so many changes have filled.
     Full(u64),
 }
 
-/// Makes changes beside trouble. One that is refused must not come back, not with what is written afterwards and not with the
+/// Makes changes under a transient fault. One that is refused must not come back, not with what is written afterwards and not with the
 /// next start; one without an answer is made or not made, but the node has ended.
-fn make_in_trouble(kind: Kind, seed: u64, troubles: &[Trouble]) {
+fn change_with_fault(kind: Kind, seed: u64, troubles: &[TransientFault]) {
     run(seed, async {
         let mut machine = Machine::new(seed);
         let world: Rc<RefCell<World>> = Rc::default();
         let mut without = 0;
-        for (round, trouble) in troubles.iter().enumerate() {
-            let told = |stop| panic!("{kind:?} with {trouble:?}, seed {seed}: {}", text(stop));
+        for (round, transient_fault) in troubles.iter().enumerate() {
+            let describe = |stop| {
+                panic!(
+                    "{kind:?} with {transient_fault:?}, seed {seed}: {}",
+                    text(stop)
+                )
+            };
             let node = match machine.boot(2).await {
                 Ok(node) => node,
-                Err(error) => panic!("{kind:?} before {trouble:?}, seed {seed}: {error}"),
+                Err(error) => panic!("{kind:?} before {transient_fault:?}, seed {seed}: {error}"),
             };
             let mut actor = actor(&world, &node, 0, seed ^ round as u64).await;
             if round == 0 {
@@ -260,13 +265,15 @@ fn make_in_trouble(kind: Kind, seed: u64, troubles: &[Trouble]) {
                 verify_rows(&mut actor).await?;
                 prepare(&mut actor, kind).await
             };
-            prepared.await.unwrap_or_else(told);
+            prepared.await.unwrap_or_else(describe);
             let files = machine.sim.files.clone();
-            match *trouble {
-                Trouble::Sync(skip) => files.inject(Fault::Sync(None, SyncFault::Fail), skip),
-                Trouble::Full(changes) => {
+            match *transient_fault {
+                TransientFault::Sync(skip) => {
+                    files.inject(Fault::Sync(None, SyncFault::Fail), skip)
+                }
+                TransientFault::Full(changes) => {
                     for _ in 0..changes {
-                        actor.step_comment().await.unwrap_or_else(told);
+                        actor.step_comment().await.unwrap_or_else(describe);
                     }
                     files.set_quota(Some(files.used()));
                     machine.disk.refuse_writes(Some(EngineFault::NoSpace));
@@ -275,19 +282,19 @@ fn make_in_trouble(kind: Kind, seed: u64, troubles: &[Trouble]) {
             actor.faults = Faults::Errors;
             match change(&mut actor, kind).await {
                 Ok(()) => {}
-                Err(Stop::Down | Stop::Unsure(_)) => without += 1,
-                Err(stop) => told(stop),
+                Err(Stop::Down | Stop::Unknown(_)) => without += 1,
+                Err(stop) => describe(stop),
             }
             files.set_quota(None);
             machine.disk.refuse_writes(None);
             if !node.shared.env.fail_stop.is_ended() {
                 tokio::time::sleep(Duration::from_secs(2)).await;
                 for _ in 0..4 {
-                    match (actor.write(0).await, trouble) {
+                    match (actor.write(0).await, transient_fault) {
                         (Ok(()), _) => {}
                         // The sync that fails is that of a row.
-                        (Err(Stop::Down | Stop::Unsure(_)), Trouble::Sync(_)) => break,
-                        (Err(stop), _) => told(stop),
+                        (Err(Stop::Down | Stop::Unknown(_)), TransientFault::Sync(_)) => break,
+                        (Err(stop), _) => describe(stop),
                     }
                 }
             }
@@ -312,17 +319,17 @@ const KINDS: [Kind; 7] = [
 
 #[test]
 fn a_change_whose_sync_fails_is_made_or_not_and_the_node_ends() {
-    let troubles: Vec<Trouble> = (0..4).map(Trouble::Sync).collect();
+    let troubles: Vec<TransientFault> = (0..4).map(TransientFault::Sync).collect();
     for (kind, seed) in KINDS.into_iter().zip(10..) {
-        make_in_trouble(kind, seed, &troubles);
+        change_with_fault(kind, seed, &troubles);
     }
 }
 
 #[test]
 fn a_change_that_a_full_disk_refuses_is_never_made() {
-    let troubles: Vec<Trouble> = (0..6).map(Trouble::Full).collect();
+    let troubles: Vec<TransientFault> = (0..6).map(TransientFault::Full).collect();
     for (kind, seed) in KINDS.into_iter().zip(20..) {
-        make_in_trouble(kind, seed, &troubles);
+        change_with_fault(kind, seed, &troubles);
     }
 }
 
@@ -333,15 +340,15 @@ fn a_clock_that_was_set_back_takes_no_change_back() {
     run(8, async {
         let mut machine = Machine::new(8);
         let world: Rc<RefCell<World>> = Rc::default();
-        for life in 0..6_usize {
+        for run_index in 0..6_usize {
             let node = machine.boot(2).await.unwrap();
-            let mut actor = actor(&world, &node, life, 8).await;
-            if life == 0 {
+            let mut actor = actor(&world, &node, run_index, 8).await;
+            if run_index == 0 {
                 make_keyspace(&mut actor).await;
             }
             assert_eq!(verify_schema(&mut actor).await.map_err(text), Ok(()));
             assert_eq!(actor.step_type(0).await.map_err(text), Ok(()));
-            assert_eq!(actor.step_guest().await.map_err(text), Ok(()));
+            assert_eq!(actor.step_keyspace().await.map_err(text), Ok(()));
             drop(actor);
             machine.crash(Some(node), Crash::Process, 8).await;
             machine.sim.clock.jump_wall_micros(-3_600_000_000);
@@ -362,12 +369,12 @@ async fn at_once(
         let (text, results) = (text.clone(), Rc::clone(&results));
         clients
             .spawn(format!("client {place}"), async move {
-                let answer = actor.ask(&text, &one()).await;
-                let Ok(answer) = answer else {
+                let response = actor.request(&text, &one()).await;
+                let Ok(response) = response else {
                     panic!("{text} has no answer");
                 };
                 // A client that has an answer finds the change on every shard.
-                results.borrow_mut()[place] = answer.map(drop).map_err(|(code, _)| code);
+                results.borrow_mut()[place] = response.map(drop).map_err(|(code, _)| code);
             })
             .unwrap();
     }
@@ -379,10 +386,10 @@ async fn at_once(
     results.take()
 }
 
-fn refusals(answers: &[Result<(), ErrorCode>], code: ErrorCode) -> usize {
-    answers
+fn rejections(responses: &[Result<(), ErrorCode>], code: ErrorCode) -> usize {
+    responses
         .iter()
-        .filter(|answer| **answer == Err(code))
+        .filter(|response| **response == Err(code))
         .count()
 }
 
@@ -398,44 +405,50 @@ fn changes_of_many_connections_are_one_after_another() {
 
             // The same table: one wins.
             let create = format!("CREATE TABLE {KEYSPACE}.race (pk int PRIMARY KEY, v int)");
-            let answers = at_once(&world, &node, &vec![create; 7]).await;
+            let responses = at_once(&world, &node, &vec![create; 7]).await;
             assert_eq!(
-                refusals(&answers, ErrorCode::AlreadyExists),
+                rejections(&responses, ErrorCode::AlreadyExists),
                 6,
-                "{answers:?}"
+                "{responses:?}"
             );
 
             // Different columns: all are there. The same column: one wins.
             let add = |name: String| format!("ALTER TABLE {KEYSPACE}.race ADD {name} int");
             let texts: Vec<String> = (0..8).map(|place| add(format!("c{place}"))).collect();
             assert_eq!(at_once(&world, &node, &texts).await, vec![Ok(()); 8]);
-            let answers = at_once(&world, &node, &vec![add("d".to_owned()); 5]).await;
-            assert_eq!(refusals(&answers, ErrorCode::Invalid), 4, "{answers:?}");
+            let responses = at_once(&world, &node, &vec![add("d".to_owned()); 5]).await;
+            assert_eq!(
+                rejections(&responses, ErrorCode::Invalid),
+                4,
+                "{responses:?}"
+            );
 
             // One drops while others write: every write is made or refused, and nobody gets anything else.
             let mut texts = vec![format!("DROP TABLE {KEYSPACE}.race")];
             texts.extend((0..6).map(|pk| {
                 format!("INSERT INTO {KEYSPACE}.race (pk, v, c0, d) VALUES ({pk}, 1, 1, 1)")
             }));
-            let answers = at_once(&world, &node, &texts).await;
-            assert_eq!(answers[0], Ok(()));
-            let refused = refusals(&answers, ErrorCode::Invalid);
+            let responses = at_once(&world, &node, &texts).await;
+            assert_eq!(responses[0], Ok(()));
+            let refused = rejections(&responses, ErrorCode::Invalid);
             assert_eq!(
-                refused + answers.iter().filter(|answer| answer.is_ok()).count(),
+                refused + responses.iter().filter(|response| response.is_ok()).count(),
                 7
             );
 
             // A keyspace goes while tables are made in it: it is gone with all of them.
             let make = format!(
-                "CREATE KEYSPACE {GUEST} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}"
+                "CREATE KEYSPACE {TRANSIENT_KEYSPACE} WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': 1}}"
             );
             assert_eq!(at_once(&world, &node, &[make]).await, [Ok(())]);
             let mut texts: Vec<String> = (0..5)
-                .map(|table| format!("CREATE TABLE {GUEST}.g{table} (pk int PRIMARY KEY)"))
+                .map(|table| {
+                    format!("CREATE TABLE {TRANSIENT_KEYSPACE}.g{table} (pk int PRIMARY KEY)")
+                })
                 .collect();
-            texts.insert(2, format!("DROP KEYSPACE {GUEST}"));
-            let answers = at_once(&world, &node, &texts).await;
-            assert_eq!(answers[2], Ok(()), "{answers:?}");
+            texts.insert(2, format!("DROP KEYSPACE {TRANSIENT_KEYSPACE}"));
+            let responses = at_once(&world, &node, &texts).await;
+            assert_eq!(responses[2], Ok(()), "{responses:?}");
             for shard in 0..3 {
                 let mut actor = actor(&world, &node, shard, 0).await;
                 assert_eq!(verify_schema(&mut actor).await.map_err(text), Ok(()));

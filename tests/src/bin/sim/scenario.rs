@@ -1,4 +1,4 @@
-//! One seed, from empty machines to the verdict.
+//! Runs one seed, from empty machines to the final check.
 
 use std::cell::{Cell, RefCell};
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,19 +13,19 @@ use todc_utils::{Action, History, Specification, WGLChecker};
 use tokio::time::{Instant, sleep};
 
 use crate::faults;
-use crate::world::{World, some_time, until};
+use crate::world::{World, random_duration, until};
 
 const CLIENTS: usize = 4;
 
-/// What a story is made of.
-pub(crate) struct Plot {
+/// What a scenario is made of.
+pub(crate) struct ScenarioConfig {
     pub(crate) seed: u64,
     pub(crate) nodes: u8,
     pub(crate) faults: Vec<String>,
     pub(crate) bugs: InjectedBugs,
 }
 
-impl Plot {
+impl ScenarioConfig {
     pub(crate) fn new(seed: u64) -> Self {
         Self {
             seed,
@@ -42,12 +42,12 @@ pub(crate) trait Workload: Default {
     const COLUMNS: Option<&str>;
 
     /// The most milliseconds between two acts of a client.
-    const REST: u64 = 600;
+    const THINK_TIME_MS: u64 = 600;
     /// Faults while the nodes find each other and join.
     const EARLY_FAULTS: usize = 0;
     /// Faults while the clients work.
     const FAULTS: usize = 12;
-    /// Nodes beyond those of the plot.
+    /// Nodes beyond those of the config.
     const SPARE_NODES: u8 = 0;
     /// Whether a node that was away for some seconds mostly gets entries, and no snapshot.
     const LONG_RAFT_LOG: bool = false;
@@ -58,14 +58,14 @@ pub(crate) trait Workload: Default {
     async fn prepare(&self, _: &World) {}
 
     /// One of the faults while the clients work.
-    async fn cause_fault(&self, kind: &str, world: &World, chance: &mut SeededRng) {
-        faults::cause(kind, world, Self::COLUMNS.is_none(), chance).await;
+    async fn inject_fault(&self, kind: &str, world: &World, rng: &mut SeededRng) {
+        faults::inject(kind, world, Self::COLUMNS.is_none(), rng).await;
     }
 
     /// One act of a client, through this node.
-    async fn act(&self, world: &World, node: usize, chance: &mut SeededRng);
+    async fn act(&self, world: &World, node: usize, rng: &mut SeededRng);
 
-    /// After everything is mended, and hints and batches are delivered.
+    /// After everything is healed, and hints and batches are delivered.
     async fn check(&self, world: &World);
 }
 
@@ -83,12 +83,12 @@ impl<const EARLY_FAULTS: usize> Workload for Idle<EARLY_FAULTS> {
 }
 
 thread_local! {
-    /// The first panic of the story on this thread, also of a task whose panics a node survives.
+    /// The first panic of the scenario on this thread, also of a task whose panics a node survives.
     static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// Gives how many statements went well, or the first thing that went wrong.
-pub(crate) fn play<W: Workload>(plot: &Plot) -> Result<u64, String> {
+pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<u64, String> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let usual = std::panic::take_hook();
@@ -99,12 +99,12 @@ pub(crate) fn play<W: Workload>(plot: &Plot) -> Result<u64, String> {
             }
         }));
     });
-    let played = catch_unwind(AssertUnwindSafe(|| {
-        node_env::simulation::runtime(plot.seed).block_on(async {
+    let scenario_result = catch_unwind(AssertUnwindSafe(|| {
+        node_env::simulation::runtime(config.seed).block_on(async {
             let machines = TaskGroup::new("machines");
             let set_up = |mut machine: Machine| {
-                machine.bugs = plot.bugs;
-                if W::LONG_RAFT_LOG && !plot.seed.is_multiple_of(5) {
+                machine.bugs = config.bugs;
+                if W::LONG_RAFT_LOG && !config.seed.is_multiple_of(5) {
                     machine.options.group0.log_retention.trailing_entries = 100;
                 }
                 if W::HAS_LOGINS {
@@ -113,48 +113,57 @@ pub(crate) fn play<W: Workload>(plot: &Plot) -> Result<u64, String> {
                     machine
                 }
             };
-            let world = World::start(plot.seed, plot.nodes + W::SPARE_NODES, set_up, &machines);
+            let world = World::start(
+                config.seed,
+                config.nodes + W::SPARE_NODES,
+                set_up,
+                &machines,
+            );
             tokio::select! {
                 biased;
                 _ = machines.panicked() => {}
-                () = tell::<W>(&world, plot) => {}
+                () = drive::<W>(&world, config) => {}
             }
-            world.answers.get()
+            world.responses.get()
         })
     }));
-    PANIC.take().map_or_else(|| Ok(played.unwrap()), Err)
+    PANIC
+        .take()
+        .map_or_else(|| Ok(scenario_result.unwrap()), Err)
 }
 
-async fn tell<W: Workload>(world: &World, plot: &Plot) {
-    let (chance, began) = (SeededRng::new(plot.seed), Instant::now());
+async fn drive<W: Workload>(world: &World, config: &ScenarioConfig) {
+    let (rng, began) = (SeededRng::new(config.seed), Instant::now());
     let (workload, is_over) = (W::default(), Cell::new(false));
-    let cause_faults = async |name, count, rest, is_early| {
-        let mut chance = chance.fork(name);
+    let inject_faults = async |name, count, pause_ms, is_early| {
+        let mut rng = rng.fork(name);
         for _ in 0..count {
-            sleep(some_time(&mut chance, rest)).await;
-            let wanted = &plot.faults[chance.index(plot.faults.len())];
+            sleep(random_duration(&mut rng, pause_ms)).await;
+            let wanted = &config.faults[rng.index(config.faults.len())];
             if is_early {
-                faults::cause(wanted, world, false, &mut chance).await;
+                faults::inject(wanted, world, false, &mut rng).await;
             } else {
-                workload.cause_fault(wanted, world, &mut chance).await;
+                workload.inject_fault(wanted, world, &mut rng).await;
             }
         }
         world.network.heal();
     };
     if W::EARLY_FAULTS > 0 {
-        cause_faults("early faults", W::EARLY_FAULTS, 150, true).await;
+        inject_faults("early faults", W::EARLY_FAULTS, 150, true).await;
         world.settle().await;
     }
-    until("all have joined", Duration::from_millis(5), async || {
-        world.all_serve()
-    })
+    until(
+        "all nodes have joined",
+        Duration::from_millis(5),
+        async || world.all_serve(),
+    )
     .await;
-    tracing::info!(after = ?began.elapsed(), "all nodes serve");
+    tracing::info!(after = ?began.elapsed(), "all nodes are serving");
     let keyspace = "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}";
-    world.ask(0, Consistency::One, keyspace).await.unwrap();
+    world.request(0, Consistency::One, keyspace).await.unwrap();
     if let Some(columns) = W::COLUMNS {
         world
-            .ask(
+            .request(
                 0,
                 Consistency::One,
                 &format!("CREATE TABLE k.t ({columns})"),
@@ -165,20 +174,20 @@ async fn tell<W: Workload>(world: &World, plot: &Plot) {
 
     workload.prepare(world).await;
     let clients = (0..CLIENTS).map(async |number| {
-        let mut chance = chance.fork(&format!("client {number}"));
+        let mut rng = rng.fork(&format!("client {number}"));
         while !is_over.get() {
-            let node = chance.index(world.hosts.len());
+            let node = rng.index(world.hosts.len());
             if world.hosts[node].shared().is_some() {
-                workload.act(world, node, &mut chance).await;
+                workload.act(world, node, &mut rng).await;
             }
-            sleep(some_time(&mut chance, W::REST)).await;
+            sleep(random_duration(&mut rng, W::THINK_TIME_MS)).await;
         }
     });
-    let trouble = async {
-        cause_faults("faults", W::FAULTS, 1_500, false).await;
+    let transient_fault = async {
+        inject_faults("faults", W::FAULTS, 1_500, false).await;
         is_over.set(true);
     };
-    tokio::join!(join_all(clients), trouble);
+    tokio::join!(join_all(clients), transient_fault);
     world.settle().await;
     workload.check(world).await;
 }
@@ -196,6 +205,6 @@ pub(crate) fn assert_linearizable<S: Specification>(history: &[(i32, i32, S::Ope
     let actions = History::from_actions(actions.into_iter().map(|(_, action)| action).collect());
     assert!(
         WGLChecker::<S>::is_linearizable(actions),
-        "no order explains {history:?}"
+        "history is not linearizable: {history:?}"
     );
 }

@@ -1,4 +1,4 @@
-//! Agreed changes beside full disks, failing syncs and limits: a change is refused and never comes back, or it is made, or
+//! Group 0 changes beside full disks, failing syncs and limits: a change is refused and never comes back, or it is made, or
 //! the node ends.
 
 use std::time::Duration;
@@ -32,12 +32,12 @@ async fn insert(client: &mut Client, keys: std::ops::Range<i32>) {
 }
 
 async fn count(client: &mut Client) -> usize {
-    let answer = client.query_with("SELECT p FROM k.t", &one()).await;
-    answer.unwrap().cells().len()
+    let response = client.query_with("SELECT p FROM k.t", &one()).await;
+    response.unwrap().cells().len()
 }
 
 /// What a statement is refused with.
-async fn refusal(client: &mut Client, text: &str) -> Option<ErrorCode> {
+async fn rejection(client: &mut Client, text: &str) -> Option<ErrorCode> {
     client
         .query(text)
         .await
@@ -53,7 +53,7 @@ fn a_truncation_that_a_full_disk_refused_takes_nothing_later() {
         machine.disk.refuse_writes(Some(Fault::NoSpace));
         let mut refused = None;
         for _ in 0..100 {
-            refused = refusal(&mut client, "TRUNCATE k.t").await;
+            refused = rejection(&mut client, "TRUNCATE k.t").await;
             if refused.is_some() {
                 break;
             }
@@ -63,7 +63,7 @@ fn a_truncation_that_a_full_disk_refused_takes_nothing_later() {
         machine.disk.refuse_writes(None);
         insert(&mut client, 0..100).await;
         assert_eq!(count(&mut client).await, 100);
-        // The agreed log goes on, and the next change does not bring the refused one along.
+        // The group 0 log goes on, and the next change does not bring the refused one along.
         client
             .query("CREATE TABLE k.u (p int PRIMARY KEY)")
             .await
@@ -86,8 +86,8 @@ fn a_truncation_whose_sync_failed_ends_the_node() {
             let fails = FileFault::Sync(Some(SYNC_LOG_FRAMES), SyncFault::Fail);
             machine.sim.files.inject(fails, 0);
             // Nobody can say what has become of it, so nothing is said.
-            let answer = client.query("TRUNCATE k.t").await;
-            assert_eq!(answer.unwrap_err().code(), None);
+            let response = client.query("TRUNCATE k.t").await;
+            assert_eq!(response.unwrap_err().code(), None);
             let reason = node.shared.env.fail_stop.reason().unwrap();
             assert!(
                 reason.contains("failed to persist group 0 entry"),
@@ -112,7 +112,7 @@ fn a_truncation_whose_sync_failed_ends_the_node() {
 }
 
 #[test]
-fn a_change_that_is_some_bytes_too_long_is_refused_and_harms_nothing() {
+fn a_change_that_is_some_bytes_too_long_is_rejected_and_harms_nothing() {
     run(1, async {
         let (mut machine, node, mut client) = machine_with_table(1).await;
         let comment = |bytes| format!("ALTER TABLE k.t WITH comment = '{}'", "x".repeat(bytes));
@@ -120,7 +120,7 @@ fn a_change_that_is_some_bytes_too_long_is_refused_and_harms_nothing() {
         let (mut fits, mut is_too_long) = (1, 40_000);
         while is_too_long - fits > 1 {
             let bytes = usize::midpoint(fits, is_too_long);
-            match refusal(&mut client, &comment(bytes)).await {
+            match rejection(&mut client, &comment(bytes)).await {
                 None => fits = bytes,
                 Some(code) => {
                     assert_eq!(code, ErrorCode::Invalid);
@@ -131,7 +131,7 @@ fn a_change_that_is_some_bytes_too_long_is_refused_and_harms_nothing() {
         assert!(fits > 10_000, "{fits}");
         // The edge moves by some bytes with what waits for the next frame.
         for bytes in fits - 150..fits + 150 {
-            match refusal(&mut client, &comment(bytes)).await {
+            match rejection(&mut client, &comment(bytes)).await {
                 None => fits = bytes,
                 Some(code) => assert_eq!(code, ErrorCode::Invalid),
             }
@@ -172,7 +172,7 @@ fn tablets_are_spread_in_commands_that_fit() {
 }
 
 #[test]
-fn what_the_agreed_log_remembers_is_bounded_by_bytes() {
+fn what_the_group0_log_remembers_is_bounded_by_bytes() {
     run(1, async {
         let (_machine, _node, mut client) = machine_with_table(1).await;
         for round in 0..400 {

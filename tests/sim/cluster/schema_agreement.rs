@@ -11,7 +11,7 @@ use node_env::injection::{Action, Parameters, Times};
 use node_rpc::simulation::SimNetwork;
 use tokio::time::sleep;
 
-use super::{HEALING, Member, address, cluster, isolate};
+use super::{HEAL_TIMEOUT, Member, address, cluster, isolate};
 use crate::machine::{Machine, run};
 
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
@@ -71,7 +71,7 @@ fn peers_are_shown_with_the_schema_that_they_have() {
             [shown(&members[0], 3).await, shown(&members[1], 3).await],
             [old; 2]
         );
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(shown(&members[1], 3).await, new);
 
         // The coordinator shows agreement as soon as it answers.
@@ -80,7 +80,7 @@ fn peers_are_shown_with_the_schema_that_they_have() {
 
         // A node that is down is no news, and does not catch up by the restart of another one.
         isolate(&network, 3);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(members[0].warnings("DROP TABLE k.t").await, "");
         let second = members
             .remove(1)
@@ -97,7 +97,7 @@ fn a_node_that_is_behind_catches_up_before_it_answers_invalid() {
         let (_network, members) = cluster(1, &["CREATE TYPE k.u (a int)"]).await;
         let late = &members[2];
         let change = async |statement| {
-            sleep(HEALING).await;
+            sleep(HEAL_TIMEOUT).await;
             delay_next_change(late);
             assert_ne!(members[0].warnings(statement).await, "");
             assert_ne!(version(late), version(&members[0]));
@@ -120,26 +120,26 @@ fn a_node_that_is_behind_catches_up_before_it_answers_invalid() {
             late.node.connect(0).await?.batch(&batch).await.map(drop)
         };
         let large = format!("{INSERT}{}", " ".repeat(100_000));
-        let queries = [INSERT, &large, "SELECT p FROM k.t"].map(|text| late.ask(All, text));
+        let queries = [INSERT, &large, "SELECT p FROM k.t"].map(|text| late.request(All, text));
         let prepare = async { late.node.connect(0).await?.prepare(INSERT).await.map(drop) };
         let (queries, batches, prepared) =
             tokio::join!(join_all(queries), join_all([1, 200].map(batch)), prepare);
-        for answer in queries
+        for response in queries
             .into_iter()
             .map(|rows| rows.map(drop))
             .chain(batches)
             .chain([prepared])
         {
-            answer.unwrap();
+            response.unwrap();
         }
 
         change("ALTER TABLE k.t ADD v int").await;
-        late.ask(One, "UPDATE k.t SET v = 1 WHERE p = 1")
+        late.request(One, "UPDATE k.t SET v = 1 WHERE p = 1")
             .await
             .unwrap();
 
         change("ALTER TYPE k.u ADD b int").await;
-        late.ask(One, "UPDATE k.t SET u = {b: 1} WHERE p = 1")
+        late.request(One, "UPDATE k.t SET u = {b: 1} WHERE p = 1")
             .await
             .unwrap();
 
@@ -150,8 +150,8 @@ fn a_node_that_is_behind_catches_up_before_it_answers_invalid() {
             .query("CREATE TABLE here (p int PRIMARY KEY)")
             .await
             .unwrap();
-        let refusal = client.query("SELECT * FROM t").await.unwrap_err();
-        assert_eq!(refusal.code(), Some(ErrorCode::Invalid));
+        let rejection = client.query("SELECT * FROM t").await.unwrap_err();
+        assert_eq!(rejection.code(), Some(ErrorCode::Invalid));
     });
 }
 
@@ -162,7 +162,7 @@ fn a_node_that_cannot_catch_up_sends_clients_on_only_if_it_knows_that_it_is_behi
         let code =
             async |member: &Member, table| member.insert(One, table, 1).await.unwrap_err().code();
         members[2].inject("rpc_receive_group0", Action::Fail);
-        members[0].ask(One, TABLE).await.unwrap();
+        members[0].request(One, TABLE).await.unwrap();
         assert_eq!(code(&members[2], "k.t").await, Some(ErrorCode::Overloaded));
         isolate(&network, 1);
         assert_eq!(code(&members[0], "k.typo").await, Some(ErrorCode::Invalid));
@@ -182,7 +182,7 @@ fn a_revocation_warns_of_a_node_that_has_not_confirmed_it() {
                 .await,
             );
         }
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         for statement in ["CREATE ROLE ann", "GRANT SELECT ON ALL KEYSPACES TO ann"] {
             assert_eq!(members[0].warnings(statement).await, "");
         }

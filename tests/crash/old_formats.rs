@@ -44,7 +44,7 @@ async fn check(connection: &mut Connection) {
     }
 }
 
-/// Its agreed log ends with a change that the version that wrote it could never carry out: it did not start any more.
+/// Its group 0 log ends with a change that the version that wrote it could never carry out: it did not start any more.
 #[tokio::test]
 async fn a_directory_whose_node_did_not_start_any_more_opens_with_every_row() {
     let mut node = Node::start_on(unpack("first"), PROGRAM, 3).await;

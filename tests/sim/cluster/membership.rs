@@ -11,7 +11,7 @@ use node_env::files::Crash;
 use node_env::injection::{Action, Parameters, Times};
 use tokio::time::{sleep, timeout};
 
-use super::{HEALING, Member, address, cluster, isolate};
+use super::{HEAL_TIMEOUT, Member, address, cluster, isolate};
 use crate::machine::{Machine, run};
 
 pub(super) async fn start_at(number: u8, mut machine: Machine) -> Member {
@@ -38,9 +38,9 @@ fn a_node_that_is_down_is_known_after_all_have_started_again() {
             Member::start(2, machines.remove(0))
         );
         let new = Member::start(4, Machine::in_network(&network, 4, 1)).await;
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         let down = "SELECT CAST(count(*) AS int) FROM system.cluster_status WHERE peer = '127.0.0.3' AND dc = 'datacenter1' AND up = false ALLOW FILTERING";
-        assert_eq!(new.ask(One, down).await.unwrap(), [1]);
+        assert_eq!(new.request(One, down).await.unwrap(), [1]);
     });
 }
 
@@ -51,7 +51,7 @@ fn a_node_that_asks_a_minority_is_told_so() {
         isolate(&network, 2);
         isolate(&network, 3);
         let mut machine = Machine::in_network(&network, 4, 1);
-        let refused = timeout(3 * HEALING, machine.boot(1))
+        let refused = timeout(3 * HEAL_TIMEOUT, machine.boot(1))
             .await
             .unwrap()
             .err()
@@ -82,9 +82,9 @@ fn clients_of_every_node_hear_of_one_that_has_moved() {
             clients.push(client);
         }
         let moved = start_at(9, machine).await;
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         moved
-            .ask(One, "CREATE TABLE k.t (p int PRIMARY KEY)")
+            .request(One, "CREATE TABLE k.t (p int PRIMARY KEY)")
             .await
             .unwrap();
         moved.node.shared.phase.publish(Phase::Serving);
@@ -96,7 +96,7 @@ fn clients_of_every_node_hear_of_one_that_has_moved() {
                 "Created",
                 "Up, node: 127.0.0.9",
             ] {
-                let event = format!("{:?}", timeout(HEALING, client.event()).await);
+                let event = format!("{:?}", timeout(HEAL_TIMEOUT, client.event()).await);
                 assert!(event.contains(expected), "{event} instead of {expected}");
             }
         }
@@ -116,7 +116,7 @@ fn nodes_that_have_all_moved_find_each_other_by_their_seed() {
                     .map(|(number, machine)| start_at(number, machine)),
             )
             .await;
-            sleep(2 * HEALING).await;
+            sleep(2 * HEAL_TIMEOUT).await;
             for member in &members {
                 member.insert(All, "k.t", 1).await.unwrap();
             }
@@ -132,7 +132,7 @@ fn nobody_founds_a_cluster_while_the_name_of_a_seed_is_unknown() {
             host: Host::Name("later".to_owned()),
             port: None,
         }]);
-        assert!(timeout(HEALING, machine.boot(1)).await.is_err());
+        assert!(timeout(HEAL_TIMEOUT, machine.boot(1)).await.is_err());
     });
 }
 
@@ -149,7 +149,7 @@ fn a_node_that_loses_the_majority_while_it_joins_says_so() {
             isolate(&network, 2);
             isolate(&network, 3);
         };
-        let (started, ()) = tokio::join!(timeout(6 * HEALING, machine.boot(1)), lose);
+        let (started, ()) = tokio::join!(timeout(6 * HEAL_TIMEOUT, machine.boot(1)), lose);
         let why = started.unwrap().err().unwrap().to_string();
         assert!(why.contains("timed out, there is no raft quorum"), "{why}");
         network.heal();
@@ -159,7 +159,7 @@ fn a_node_that_loses_the_majority_while_it_joins_says_so() {
 }
 
 #[test]
-fn a_founder_does_not_wait_for_its_disk_for_ever() {
+fn a_first_node_does_not_wait_for_its_disk_for_ever() {
     run(1, async {
         let mut machine = Machine::new(1);
         machine.injections.enable_early(
@@ -209,7 +209,7 @@ fn clients_hear_of_a_silent_node_later_than_coordinators() {
     run(1, async {
         let (network, members) = cluster(1, &[]).await;
         members[2].node.shared.phase.publish(Phase::Serving);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         let mut client = members[0].node.connect(0).await.unwrap();
         client.register(&[EventType::StatusChange]).await.unwrap();
         isolate(&network, 3);

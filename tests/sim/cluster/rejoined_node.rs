@@ -7,7 +7,7 @@ use cql_types::Consistency;
 use node_env::files::Crash;
 use tokio::time::{Instant, sleep};
 
-use super::{HEALING, Member, cluster, isolate};
+use super::{HEAL_TIMEOUT, Member, cluster, isolate};
 use crate::machine::{Client, run};
 
 /// Rows that were deleted while one node was away.
@@ -21,13 +21,13 @@ const LONG: usize = 20_000;
 const SOON: Duration = Duration::from_millis(100);
 
 /// Runs a statement at QUORUM; gives the cells.
-async fn ask(client: &mut Client, statement: &str) -> Vec<Vec<Option<Vec<u8>>>> {
+async fn request(client: &mut Client, statement: &str) -> Vec<Vec<Option<Vec<u8>>>> {
     let parameters = OutgoingParameters::new(Consistency::Quorum);
-    let answer = client.query_with(statement, &parameters).await.unwrap();
-    answer.cells()
+    let response = client.query_with(statement, &parameters).await.unwrap();
+    response.cells()
 }
 
-async fn play(seed: u64) {
+async fn run_scenario(seed: u64) {
     let tables = [
         "CREATE TABLE k.repaired (p int, c int, v map<int, text>, PRIMARY KEY (p, c))",
         "CREATE TABLE k.left (p int, c int, v map<int, text>, PRIMARY KEY (p, c)) WITH read_repair = 'NONE'",
@@ -38,33 +38,33 @@ async fn play(seed: u64) {
     for table in ["repaired", "left"] {
         for row in 0..=DELETED {
             let insert = format!("INSERT INTO k.{table} (p, c, v) VALUES (1, {row}, {{1: 'v'}})");
-            ask(&mut first, &insert).await;
+            request(&mut first, &insert).await;
         }
     }
-    sleep(HEALING).await;
+    sleep(HEAL_TIMEOUT).await;
     isolate(&network, 3);
-    sleep(HEALING).await;
+    sleep(HEAL_TIMEOUT).await;
     for table in ["repaired", "left"] {
         let delete = format!("DELETE FROM k.{table} WHERE p = 1 AND c < {DELETED}");
-        ask(&mut first, &delete).await;
+        request(&mut first, &delete).await;
     }
     let long = "l".repeat(LONG);
     for table in ["repaired", "left"] {
         for value in 0..VALUES {
             let add =
                 format!("UPDATE k.{table} SET v = v + {{{value}: '{long}'}} WHERE p = 2 AND c = 0");
-            ask(&mut first, &add).await;
+            request(&mut first, &add).await;
         }
     }
     // Nothing is on its way to it any more.
-    sleep(HEALING).await;
+    sleep(HEAL_TIMEOUT).await;
     network.heal();
     isolate(&network, 2);
-    sleep(HEALING).await;
+    sleep(HEAL_TIMEOUT).await;
     let mut third = members[2].node.connect(0).await.unwrap();
     for table in ["left", "repaired"] {
         let begun = Instant::now();
-        let rows = ask(
+        let rows = request(
             &mut third,
             &format!("SELECT c FROM k.{table} WHERE p = 1 LIMIT 1"),
         )
@@ -73,7 +73,7 @@ async fn play(seed: u64) {
         assert_eq!(rows, [[Some(last)]], "seed {seed}, {table}");
         let taken = begun.elapsed();
         assert!(taken < SOON, "seed {seed}, {table}: {taken:?}");
-        let rows = ask(&mut third, &format!("SELECT v FROM k.{table} WHERE p = 2")).await;
+        let rows = request(&mut third, &format!("SELECT v FROM k.{table} WHERE p = 2")).await;
         let bytes = rows[0][0].as_ref().map_or(0, Vec::len);
         assert!(bytes > VALUES * LONG, "seed {seed}, {table}: {bytes} bytes");
     }
@@ -83,7 +83,7 @@ async fn play(seed: u64) {
 #[test]
 fn a_node_that_was_away_hides_nothing() {
     for seed in crate::seeds(1) {
-        run(seed, play(seed));
+        run(seed, run_scenario(seed));
     }
 }
 

@@ -5,7 +5,7 @@ use cql_types::Consistency::One;
 use messina_tests::client::{Connection, one};
 use node_env::SeededRng;
 
-use super::{HEALING, cluster};
+use super::{HEAL_TIMEOUT, cluster};
 use crate::machine::run;
 
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY, v text)";
@@ -33,7 +33,10 @@ fn every_client_hears_of_a_new_column() {
                     .len(),
                 0
             );
-            member.ask(One, "ALTER TABLE k.t ADD a int").await.unwrap();
+            member
+                .request(One, "ALTER TABLE k.t ADD a int")
+                .await
+                .unwrap();
             member
                 .node
                 .connect(0)
@@ -42,13 +45,13 @@ fn every_client_hears_of_a_new_column() {
                 .prepare(select)
                 .await
                 .unwrap();
-            let answer = late.execute(&old.id, &parameters).await;
+            let response = late.execute(&old.id, &parameters).await;
             if version == Version::V4 {
-                assert_eq!(answer.unwrap_err().code(), Some(ErrorCode::Unprepared));
+                assert_eq!(response.unwrap_err().code(), Some(ErrorCode::Unprepared));
                 late.execute(&old.id, &parameters).await.unwrap();
             } else {
                 assert_eq!(
-                    answer.unwrap().rows().unwrap().metadata,
+                    response.unwrap().rows().unwrap().metadata,
                     late.prepare(select).await.unwrap().result
                 );
             }
@@ -98,11 +101,11 @@ fn long_frames_go_both_ways() {
                     .unwrap();
             for numbers in [10, 20_000, 90_000, 10] {
                 let text: String = (0..numbers).map(|number| number.to_string()).collect();
-                let answer = client
+                let response = client
                     .query(&format!("SELECT '{text}' AS a FROM system.local"))
                     .await
                     .unwrap();
-                assert!(answer.cells() == [[Some(text.into_bytes())]]);
+                assert!(response.cells() == [[Some(text.into_bytes())]]);
             }
         });
     }
@@ -147,16 +150,16 @@ fn a_partition_gets_no_more_than_its_rate() {
         ]
         .repeat(2)
         {
-            let ask = async |key| members[1].ask(One, &format!("{statement} {key}")).await;
+            let request = async |key| members[1].request(One, &format!("{statement} {key}")).await;
             for _ in 0..most {
-                ask(1).await.unwrap();
+                request(1).await.unwrap();
             }
             assert_eq!(
-                ask(1).await.unwrap_err().code(),
+                request(1).await.unwrap_err().code(),
                 Some(ErrorCode::ConfigError)
             );
-            ask(2).await.unwrap();
-            tokio::time::sleep(HEALING).await;
+            request(2).await.unwrap();
+            tokio::time::sleep(HEAL_TIMEOUT).await;
         }
     });
 }

@@ -33,7 +33,7 @@ async fn move_first(at: &Member, from: &Member, to: &Member) -> Result<(), Admin
 }
 
 #[test]
-fn a_move_that_involves_another_node_is_refused() {
+fn a_move_that_involves_another_node_is_rejected() {
     run(1, async {
         let (_network, members) = cluster(1, &["CREATE TABLE k.t (p int PRIMARY KEY)"]).await;
         let before = tablets(&members[0]);
@@ -66,7 +66,7 @@ fn a_move_between_shards_leaves_the_shards_of_other_nodes() {
         });
         let first = &members[0];
         let create = "CREATE TABLE k.t (p int PRIMARY KEY)";
-        first.ask(Consistency::One, create).await.unwrap();
+        first.request(Consistency::One, create).await.unwrap();
         let of_others = |mut tablets: Vec<Tablet>| {
             for tablet in &mut tablets {
                 tablet.replicas.retain(|one| one.host != host(first));

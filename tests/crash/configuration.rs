@@ -67,13 +67,13 @@ async fn clients_do_not_take_the_files_that_storage_needs() {
         first.query(statement).await.unwrap();
     }
     let mut served = Vec::new();
-    let refusal = loop {
+    let rejection = loop {
         match Connection::open(node.address()).await {
             Ok(connection) => served.push(connection),
             Err(error) => break error.to_string(),
         }
     };
-    assert!(refusal.contains("open file limit"), "{refusal}");
+    assert!(rejection.contains("open file limit"), "{rejection}");
     // More than the limit, and none says a word.
     let mut silent = Vec::new();
     for _ in 0..260 {

@@ -8,81 +8,81 @@ use node_rpc::simulation::SimNetwork;
 use node_rpc::verb::{ECHO, SHARD_ECHO, Verb};
 use node_rpc::{CallError, Peer, Peers};
 
-use super::{HEALING, Member, NODES, address, disturb};
+use super::{HEAL_TIMEOUT, Member, NODES, address, disturb};
 use crate::machine::{Machine, run};
 
-/// Things that go wrong in a story.
+/// Things that go wrong in a scenario.
 const FAULTS: u32 = 12;
 
 /// A node, and what it says to others.
-struct Speaker {
+struct Caller {
     member: Member,
     peers: Peers,
 }
 
-impl From<Member> for Speaker {
+impl From<Member> for Caller {
     fn from(member: Member) -> Self {
         let peers = Peers::new(member.node.shared.endpoint.clone(), ShardId(1));
         Self { member, peers }
     }
 }
 
-impl Speaker {
-    async fn ask(&self, other: u8, verb: &'static Verb, body: &[u8]) -> Result<(), CallError> {
+impl Caller {
+    async fn request(&self, other: u8, verb: &'static Verb, body: &[u8]) -> Result<(), CallError> {
         let peer = Peer {
             address: (address(other), 7000).into(),
             host_id: None,
         };
         let deadline = Deadline::after(Duration::from_secs(1));
-        let answer = self.peers.call(peer, verb, body, deadline).await?;
-        assert_eq!(answer, body, "the answer to something else");
+        let response = self.peers.call(peer, verb, body, deadline).await?;
+        assert_eq!(response, body, "the answer to something else");
         Ok(())
     }
 }
 
 /// Everybody asks everybody; gives how many had no answer.
-async fn failures(speakers: &[Speaker], chance: &mut SeededRng) -> usize {
+async fn failures(speakers: &[Caller], rng: &mut SeededRng) -> usize {
     let mut failures = 0;
     for speaker in speakers {
         for other in (1..=NODES).filter(|other| *other != speaker.member.number) {
-            let mut body = vec![0; chance.index(3_000)];
-            chance.fill(&mut body);
+            let mut body = vec![0; rng.index(3_000)];
+            rng.fill(&mut body);
             for verb in [&ECHO, &SHARD_ECHO] {
-                failures += usize::from(speaker.ask(other, verb, &body).await.is_err());
+                failures += usize::from(speaker.request(other, verb, &body).await.is_err());
             }
         }
     }
     failures
 }
 
-/// Plays the story of a seed; gives how many questions had no answer while something was wrong.
-async fn play(seed: u64) -> usize {
-    let mut chance = SeededRng::new(seed).fork("echoes");
-    let network = SimNetwork::new(chance.fork("network"));
-    let mut speakers: Vec<Speaker> = Vec::new();
+/// Runs the scenario of a seed; gives how many questions had no answer while something was wrong.
+async fn run_scenario(seed: u64) -> usize {
+    let mut rng = SeededRng::new(seed).fork("echoes");
+    let network = SimNetwork::new(rng.fork("network"));
+    let mut speakers: Vec<Caller> = Vec::new();
     for number in 1..=NODES {
         let machine = Machine::in_network(&network, number, seed);
         speakers.push(Member::start(number, machine).await.into());
     }
-    assert_eq!(failures(&speakers, &mut chance).await, 0);
+    assert_eq!(failures(&speakers, &mut rng).await, 0);
     let mut failed = 0;
     for _ in 0..FAULTS {
-        if chance.one_in(4) {
-            let Speaker { member, peers } = speakers.remove(chance.index(speakers.len()));
+        if rng.one_in(4) {
+            let Caller { member, peers } = speakers.remove(rng.index(speakers.len()));
             drop(peers);
-            speakers.push(member.crash_and_start(&mut chance).await.into());
+            speakers.push(member.crash_and_start(&mut rng).await.into());
         } else {
-            disturb(&network, NODES, &mut chance);
+            disturb(&network, NODES, &mut rng);
         }
-        failed += failures(&speakers, &mut chance).await;
-        if chance.one_in(2) {
+        failed += failures(&speakers, &mut rng).await;
+        if rng.one_in(2) {
             network.heal();
         }
     }
     network.heal();
-    tokio::time::sleep(HEALING).await;
+    tokio::time::sleep(HEAL_TIMEOUT).await;
     assert_eq!(
-        failures(&speakers, &mut chance).await,
+        failures(&speakers, &mut rng).await,
         0,
         "seed {seed}: not healed"
     );
@@ -91,6 +91,8 @@ async fn play(seed: u64) -> usize {
 
 #[test]
 fn nodes_reach_each_other_again() {
-    let failed: usize = crate::seeds(4).map(|seed| run(seed, play(seed))).sum();
+    let failed: usize = crate::seeds(4)
+        .map(|seed| run(seed, run_scenario(seed)))
+        .sum();
     assert!(failed > 0, "nothing ever went wrong");
 }

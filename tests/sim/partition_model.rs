@@ -79,7 +79,7 @@ pub(crate) enum Effect {
         value: Option<i32>,
     },
     /// Everything older in a collection goes.
-    Emptied { ck: Option<i32>, birth: u64 },
+    Cleared { ck: Option<i32>, birth: u64 },
     /// Rows from `first` to `last`, both taken along.
     Rows { first: i32, last: i32 },
     /// Everything.
@@ -88,7 +88,7 @@ pub(crate) enum Effect {
 
 /// Whether what a write with a time to live has left is still there.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Life {
+pub(crate) enum Visibility {
     Alive,
     Expired,
 }
@@ -98,22 +98,22 @@ type Cells = BTreeMap<Option<i32>, (i64, Option<i32>)>;
 /// A partition.
 #[derive(Default)]
 pub(crate) struct Content {
-    markers: BTreeMap<i32, (i64, Life)>,
+    markers: BTreeMap<i32, (i64, Visibility)>,
     cells: BTreeMap<(Option<i32>, u64), Cells>,
-    emptied: BTreeMap<(Option<i32>, u64), i64>,
+    cleared: BTreeMap<(Option<i32>, u64), i64>,
     deleted_rows: Vec<(i64, i32, i32)>,
     deleted: Option<i64>,
 }
 
 impl Content {
     /// A write is made.
-    pub(crate) fn apply(&mut self, time: i64, effects: &[Effect], life: Life) {
+    pub(crate) fn apply(&mut self, time: i64, effects: &[Effect], run_index: Visibility) {
         for effect in effects {
             match effect {
                 Effect::Marker { ck } => {
-                    let marker = self.markers.entry(*ck).or_insert((time, life));
+                    let marker = self.markers.entry(*ck).or_insert((time, run_index));
                     if time > marker.0 {
-                        *marker = (time, life);
+                        *marker = (time, run_index);
                     }
                 }
                 Effect::Cell {
@@ -122,16 +122,16 @@ impl Content {
                     element,
                     value,
                 } => {
-                    let value = value.filter(|_| life == Life::Alive);
+                    let value = value.filter(|_| run_index == Visibility::Alive);
                     let cells = self.cells.entry((*ck, *birth)).or_default();
                     let cell = cells.entry(*element).or_insert((time, value));
                     if time > cell.0 {
                         *cell = (time, value);
                     }
                 }
-                Effect::Emptied { ck, birth } => {
-                    let emptied = self.emptied.entry((*ck, *birth)).or_insert(time);
-                    *emptied = time.max(*emptied);
+                Effect::Cleared { ck, birth } => {
+                    let cleared = self.cleared.entry((*ck, *birth)).or_insert(time);
+                    *cleared = time.max(*cleared);
                 }
                 Effect::Rows { first, last } => self.deleted_rows.push((time, *first, *last)),
                 Effect::Partition => self.deleted = self.deleted.max(Some(time)),
@@ -151,12 +151,12 @@ impl Content {
     pub(crate) fn value(&self, ck: Option<i32>, column: &Column) -> Option<Value> {
         let ck = if column.is_static { None } else { ck };
         let place = (ck, column.birth);
-        let emptied = self.emptied.get(&place).copied().unwrap_or(i64::MIN);
+        let cleared = self.cleared.get(&place).copied().unwrap_or(i64::MIN);
         let parts: Vec<(Option<i32>, i32)> = self
             .cells
             .get(&place)?
             .iter()
-            .filter(|(_, (time, _))| *time >= emptied && self.stands(ck, *time))
+            .filter(|(_, (time, _))| *time >= cleared && self.stands(ck, *time))
             .filter_map(|(element, (_, value))| Some((*element, (*value)?)))
             .collect();
         let (_, first) = parts.first()?;
@@ -178,9 +178,9 @@ impl Content {
                 .any(|column| !column.is_static && self.value(Some(ck), column).is_some())
         };
         let is_marked = |ck: i32| {
-            self.markers
-                .get(&ck)
-                .is_some_and(|(time, life)| *life == Life::Alive && self.stands(Some(ck), *time))
+            self.markers.get(&ck).is_some_and(|(time, run_index)| {
+                *run_index == Visibility::Alive && self.stands(Some(ck), *time)
+            })
         };
         self.markers
             .keys()

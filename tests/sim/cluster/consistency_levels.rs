@@ -10,7 +10,7 @@ use node_env::files::Crash;
 use node_env::injection::Action;
 use tokio::time::{Instant, sleep};
 
-use super::{HEALING, Member, cluster, isolate};
+use super::{HEAL_TIMEOUT, Member, cluster, isolate};
 use crate::machine::{Machine, run};
 
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
@@ -28,15 +28,18 @@ fn replicas_send_digests_and_rows_only_if_they_differ() {
         members[0].set_hints(|hints| hints.window = Duration::ZERO);
         members[2].inject("rpc_receive_write", Action::Fail);
         members[0].insert(Quorum, "k.t", 1).await.unwrap();
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(members[2].keys("k.t").await, [0; 0]);
-        assert_eq!(members[2].ask(Quorum, SELECT).await.unwrap(), [1]);
+        assert_eq!(members[2].request(Quorum, SELECT).await.unwrap(), [1]);
         members[2].inject("rpc_send_read", Action::Fail);
         members[2].inject("rpc_send_versions", Action::Fail);
         for level in [Quorum, EachQuorum, All] {
-            assert_eq!(members[2].ask(level, SELECT).await.unwrap(), [1]);
+            assert_eq!(members[2].request(level, SELECT).await.unwrap(), [1]);
             assert_eq!(
-                members[2].ask(level, "SELECT p FROM k.t").await.unwrap(),
+                members[2]
+                    .request(level, "SELECT p FROM k.t")
+                    .await
+                    .unwrap(),
                 [1]
             );
         }
@@ -64,14 +67,14 @@ fn a_read_waits_for_a_slow_replica_as_long_as_its_table_says() {
             ("NEVER", 1_000..1_030),
         ] {
             members[0]
-                .ask(
+                .request(
                     One,
                     &format!("ALTER TABLE k.t WITH speculative_retry = '{policy}'"),
                 )
                 .await
                 .unwrap();
             let began = Instant::now();
-            assert_eq!(members[0].ask(Quorum, SELECT).await.unwrap(), [1]);
+            assert_eq!(members[0].request(Quorum, SELECT).await.unwrap(), [1]);
             assert!(
                 millis.contains(&began.elapsed().as_millis()),
                 "{policy}: {:?}",
@@ -85,12 +88,12 @@ fn a_read_waits_for_a_slow_replica_as_long_as_its_table_says() {
 fn errors_count_the_replicas_that_have_answered() {
     run(1, async {
         let (network, members) = cluster(1, &[TABLE, SINGLE[0], SINGLE[1]]).await;
-        members[2].inject("rpc_receive_digest", Action::Delay(HEALING));
-        let Err(ClientError::Refused(refusal)) = members[0].ask(All, SELECT).await else {
+        members[2].inject("rpc_receive_digest", Action::Delay(HEAL_TIMEOUT));
+        let Err(ClientError::Server(rejection)) = members[0].request(All, SELECT).await else {
             panic!("it is not refused");
         };
         assert_eq!(
-            refusal.error.kind,
+            rejection.error.kind,
             ErrorKind::ReadTimeout {
                 consistency: All,
                 received: 2,
@@ -110,9 +113,9 @@ fn errors_count_the_replicas_that_have_answered() {
         );
 
         isolate(&network, 1);
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         let refused = members[0]
-            .ask(One, "SELECT p FROM single.t")
+            .request(One, "SELECT p FROM single.t")
             .await
             .unwrap_err();
         assert_eq!(refused.code(), Some(ErrorCode::Unavailable));
@@ -125,12 +128,12 @@ fn a_replica_that_is_not_reached_is_a_timeout() {
     run(1, async {
         let (_network, mut members) = cluster(1, &[TABLE, SINGLE[0], SINGLE[1]]).await;
         let timed_out = async |member: &Member, level, statement: &str| {
-            let Err(ClientError::Refused(refusal)) = member.ask(level, statement).await else {
+            let Err(ClientError::Server(rejection)) = member.request(level, statement).await else {
                 return None;
             };
-            match refusal.error.kind {
+            match rejection.error.kind {
                 ErrorKind::WriteTimeout { write_type, .. } => Some(write_type),
-                _ => panic!("{statement}: {refusal:?}"),
+                _ => panic!("{statement}: {rejection:?}"),
             }
         };
         let insert = |table, key| format!("INSERT INTO {table} (p) VALUES ({key});");
@@ -195,10 +198,10 @@ fn a_node_without_a_replica_truncates_a_table() {
         let (network, members) = cluster(1, &[TABLE]).await;
         members[0].insert(All, "k.t", 1).await.unwrap();
         let late = Member::start(4, Machine::in_network(&network, 4, 1)).await;
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert_eq!(late.keys("k.t").await, [1]);
-        late.ask(One, "TRUNCATE k.t").await.unwrap();
-        assert_eq!(late.ask(All, SELECT).await.unwrap(), [0; 0]);
+        late.request(One, "TRUNCATE k.t").await.unwrap();
+        assert_eq!(late.request(All, SELECT).await.unwrap(), [0; 0]);
     });
 }
 
@@ -207,7 +210,7 @@ fn a_statement_says_how_long_it_may_take() {
     run(1, async {
         let (_network, members) = cluster(1, &[TABLE]).await;
         for point in ["rpc_receive_write", "rpc_receive_digest"] {
-            members[2].inject(point, Action::Delay(HEALING));
+            members[2].inject(point, Action::Delay(HEAL_TIMEOUT));
         }
         for (statement, code) in [
             (
@@ -223,7 +226,11 @@ fn a_statement_says_how_long_it_may_take() {
                 ErrorCode::ReadTimeout,
             ),
         ] {
-            let with = async |timeout| members[0].ask(All, &statement.replace('$', timeout)).await;
+            let with = async |timeout| {
+                members[0]
+                    .request(All, &statement.replace('$', timeout))
+                    .await
+            };
             let began = Instant::now();
             assert_eq!(with("100ms").await.unwrap_err().code(), Some(code));
             assert!(
@@ -266,7 +273,7 @@ fn reads_of_short_rows_do_not_wait_for_each_other() {
             cluster(1, &["CREATE TABLE k.t (p int PRIMARY KEY, v text)"]).await;
         members[0].insert(All, "k.t", 1).await.unwrap();
         members[0]
-            .ask(
+            .request(
                 All,
                 &format!(
                     "INSERT INTO k.t (p, v) VALUES (2, '{}')",
@@ -278,14 +285,14 @@ fn reads_of_short_rows_do_not_wait_for_each_other() {
         for member in &members {
             assert_eq!(
                 member
-                    .ask(All, "SELECT CAST(ttl(v) AS int), p FROM k.t WHERE p = 2")
+                    .request(All, "SELECT CAST(ttl(v) AS int), p FROM k.t WHERE p = 2")
                     .await
                     .unwrap(),
                 [2]
             );
         }
         members[2].inject("rpc_receive_digest", Action::Delay(Duration::from_secs(3)));
-        for rows in join_all((0..100).map(|_| members[0].ask(All, SELECT))).await {
+        for rows in join_all((0..100).map(|_| members[0].request(All, SELECT))).await {
             assert_eq!(rows.unwrap(), [1]);
         }
     });

@@ -11,7 +11,7 @@ use crate::machine::{Machine, run};
 /// Fits into a segment of the simulated log.
 const VALUE_BYTES: usize = 30_000;
 
-async fn assert_refused(client: &mut Client, text: &str, parameters: &OutgoingParameters<'_>) {
+async fn assert_rejected(client: &mut Client, text: &str, parameters: &OutgoingParameters<'_>) {
     let refused = client.query_with(text, parameters).await.unwrap_err();
     assert_eq!(refused.code(), Some(ErrorCode::Invalid), "{refused}");
 }
@@ -36,29 +36,29 @@ fn a_large_value_is_not_multiplied_by_naming_it_often() {
         let select = |what, count| format!("SELECT {} FROM k.t WHERE p = 1", many(what, count));
         client.query(&select("v", 100)).await.unwrap();
         client.query(&select("max(v)", 100)).await.unwrap();
-        assert_refused(&mut client, &select("v", 1_200), &one()).await;
-        assert_refused(&mut client, &select("max(v)", 1_200), &one()).await;
+        assert_rejected(&mut client, &select("v", 1_200), &one()).await;
+        assert_rejected(&mut client, &select("max(v)", 1_200), &one()).await;
 
         let keys: Vec<String> = (0..1_200).map(|key| key.to_string()).collect();
         let update = format!(
             "UPDATE k.t SET v = '{value}' WHERE p IN ({})",
             keys.join(", ")
         );
-        assert_refused(&mut client, &update, &one()).await;
+        assert_rejected(&mut client, &update, &one()).await;
 
         let named = OutgoingParameters {
             values: OutgoingValues::Named(&[("a", Bound::Value(value.as_bytes()))]),
             ..one()
         };
         let update = format!("UPDATE k.t SET l = [{}] WHERE p = 1", many(":a", 600));
-        assert_refused(&mut client, &update, &named).await;
+        assert_rejected(&mut client, &update, &named).await;
         drop(client);
         node.stop().await;
     });
 }
 
 #[test]
-fn user_types_that_double_with_every_level_are_refused() {
+fn user_types_that_double_with_every_level_are_rejected() {
     run(1, async {
         let mut machine = Machine::new(1);
         let node = machine.boot(1).await.unwrap();
@@ -81,15 +81,15 @@ fn user_types_that_double_with_every_level_are_refused() {
         assert!((10..16).contains(&made), "{made} types");
         let table =
             format!("CREATE TABLE k.t (p int PRIMARY KEY, v tuple<u{made}, u{made}, u{made}>)");
-        assert_refused(&mut client, &table, &one()).await;
+        assert_rejected(&mut client, &table, &one()).await;
         // What may be stored may not be described to the client any number of times.
         let table = format!("CREATE TABLE k.t (p int PRIMARY KEY, v frozen<u{made}>)");
         client.query(&table).await.unwrap();
         client.query("SELECT v FROM k.t").await.unwrap();
         let select = format!("SELECT {} FROM k.t", vec!["v"; 100].join(", "));
-        assert_refused(&mut client, &select, &one()).await;
+        assert_rejected(&mut client, &select, &one()).await;
         client.query("ALTER TYPE k.u0 ADD b int").await.unwrap();
-        assert_refused(&mut client, "ALTER TYPE k.u0 ADD c int", &one()).await;
+        assert_rejected(&mut client, "ALTER TYPE k.u0 ADD c int", &one()).await;
         drop(client);
         node.stop().await;
     });
@@ -133,7 +133,7 @@ fn a_short_statement_does_not_grow_into_much() {
             // The first of these groups are behind those that fit.
             "SELECT v FROM k.t WHERE p = '' AND q IN (1, 2) GROUP BY p, q, c ORDER BY c LIMIT 2",
         ] {
-            assert_refused(&mut client, text, &one()).await;
+            assert_rejected(&mut client, text, &one()).await;
         }
         let class = format!(
             "ALTER TABLE k.t ADD w 'CompositeType({})'",

@@ -9,7 +9,7 @@ use cql_protocol::{
     Consistency, ErrorCode, FrameDecoder, Limits, OutgoingParameters, Peer, RequestEncoder,
     Response, ResultBody, Version,
 };
-use messina_tests::client::Answer;
+use messina_tests::client::QueryResponse;
 use node_query::QueryLimits;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::time::sleep;
@@ -49,8 +49,8 @@ fn paged(rows: i32) -> OutgoingParameters<'static> {
     }
 }
 
-fn count(answer: &Answer) -> i64 {
-    let cell = answer.cells()[0][0].clone().unwrap();
+fn count(response: &QueryResponse) -> i64 {
+    let cell = response.cells()[0][0].clone().unwrap();
     i64::from_be_bytes(cell.try_into().unwrap())
 }
 
@@ -74,9 +74,9 @@ fn collections_that_were_only_written_are_no_tombstones() {
             "SELECT count(*) FROM ks.c",
             "SELECT id FROM ks.c WHERE n = 5 ALLOW FILTERING",
         ] {
-            let answer = client.query(statement).await.unwrap();
-            let told = answer.warnings.join("");
-            assert!(!told.contains("tombstone"), "{told}");
+            let response = client.query(statement).await.unwrap();
+            let text = response.warnings.join("");
+            assert!(!text.contains("tombstone"), "{text}");
         }
         // Neither are the elements that an overwritten collection leaves in memory, however large its row is.
         for step in 0..8 {
@@ -91,16 +91,16 @@ fn collections_that_were_only_written_are_no_tombstones() {
         let overwrite = "UPDATE ks.c SET s = {7} WHERE id = 1";
         client.query(overwrite).await.unwrap();
         let read = "SELECT s, m FROM ks.c WHERE id = 1";
-        let answer = client.query(read).await.unwrap();
-        assert_eq!((answer.cells().len(), answer.warnings.len()), (1, 0));
+        let response = client.query(read).await.unwrap();
+        assert_eq!((response.cells().len(), response.warnings.len()), (1, 0));
         // A null for each of 300 rows: too many for one page, and an aggregate has the pages that its client asks for.
         let null = |id| format!("INSERT INTO ks.c (id, n) VALUES ({id}, null)");
         write(&mut client, (0..300).map(null)).await;
         let total = "SELECT count(*) FROM ks.c";
         let refused = client.query(total).await.unwrap_err();
         assert_eq!(refused.code(), Some(ErrorCode::ReadFailure), "{refused}");
-        let answer = client.query_with(total, &paged(150)).await.unwrap();
-        assert_eq!(count(&answer), 300);
+        let response = client.query_with(total, &paged(150)).await.unwrap();
+        assert_eq!(count(&response), 300);
         drop(client);
         node.stop().await;
     });
@@ -123,11 +123,11 @@ fn rows_behind_tombstones_come_with_the_first_page() {
         let total = "SELECT count(*) FROM ks.t WHERE pk = 1";
 
         let first = format!("{partition} LIMIT 1");
-        let answer = client.query_with(&first, &paged(10)).await.unwrap();
-        assert_eq!(answer.cells().len(), 1);
-        assert_eq!(answer.warnings.len(), 1, "{:?}", answer.warnings);
-        let answer = client.query_with(total, &paged(10)).await.unwrap();
-        assert_eq!((count(&answer), answer.warnings.len()), (1, 1));
+        let response = client.query_with(&first, &paged(10)).await.unwrap();
+        assert_eq!(response.cells().len(), 1);
+        assert_eq!(response.warnings.len(), 1, "{:?}", response.warnings);
+        let response = client.query_with(total, &paged(10)).await.unwrap();
+        assert_eq!((count(&response), response.warnings.len()), (1, 1));
 
         // Too many are an error, with pages or without.
         write(&mut client, (900..1_100).map(delete)).await;
@@ -138,14 +138,14 @@ fn rows_behind_tombstones_come_with_the_first_page() {
             }
         }
         let row = format!("{partition} AND ck = 5000");
-        let answer = client.query_with(&row, &paged(10)).await.unwrap();
-        assert_eq!((answer.cells().len(), answer.warnings.len()), (1, 0));
+        let response = client.query_with(&row, &paged(10)).await.unwrap();
+        assert_eq!((response.cells().len(), response.warnings.len()), (1, 0));
 
         // What a deletion of the partition shadows is no tombstone.
         client.query("DELETE FROM ks.t WHERE pk = 1").await.unwrap();
         write(&mut client, [insert(7)].into_iter()).await;
-        let answer = client.query(partition).await.unwrap();
-        assert_eq!((answer.cells().len(), answer.warnings.len()), (1, 0));
+        let response = client.query(partition).await.unwrap();
+        assert_eq!((response.cells().len(), response.warnings.len()), (1, 0));
         drop(client);
         node.stop().await;
     });
@@ -212,11 +212,11 @@ fn a_thousand_scans_share_the_memory_of_reads() {
         let mut connection = node.pipe(0, 1 << 20);
         connection.write_all(&requests).await.unwrap();
         let mut decoder = FrameDecoder::new(Peer::Server, Limits::default());
-        let mut answers = BytesMut::with_capacity(1 << 20);
+        let mut responses = BytesMut::with_capacity(1 << 20);
         let mut whole = 0;
         while whole < SCANS {
-            let Some(frame) = decoder.decode(&mut answers).unwrap() else {
-                connection.read_buf(&mut answers).await.unwrap();
+            let Some(frame) = decoder.decode(&mut responses).unwrap() else {
+                connection.read_buf(&mut responses).await.unwrap();
                 continue;
             };
             match Response::decode(&frame).unwrap().1 {
@@ -237,7 +237,7 @@ fn a_thousand_scans_share_the_memory_of_reads() {
 }
 
 #[test]
-fn an_answer_takes_memory_until_its_client_has_it() {
+fn a_response_takes_memory_until_its_client_has_it() {
     const ROWS: i32 = 1_000;
     run(4, async {
         let mut machine = Machine::new(4);
@@ -258,8 +258,8 @@ fn an_answer_takes_memory_until_its_client_has_it() {
             let taken = memory.taken_bytes();
             assert!((20_000..100_000).contains(&taken), "{taken} bytes");
             if reads {
-                let mut answers = Vec::new();
-                while connection.read_buf(&mut answers).await.unwrap() > 0
+                let mut responses = Vec::new();
+                while connection.read_buf(&mut responses).await.unwrap() > 0
                     && memory.taken_bytes() > 0
                 {}
             }

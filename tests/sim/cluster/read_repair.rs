@@ -8,7 +8,7 @@ use messina_tests::client::ClientError;
 use node_env::injection::Action;
 use tokio::time::sleep;
 
-use super::{HEALING, cluster};
+use super::{HEAL_TIMEOUT, cluster};
 use crate::machine::run;
 
 const TABLE: &str = "CREATE TABLE k.t (p int PRIMARY KEY)";
@@ -28,15 +28,15 @@ fn another_replica_stands_in_for_one_that_is_not_repaired() {
             }
             let (all, repairs) = (Vec::from_iter(0..KEYS), &reader.counters().read_repairs);
             for level in [Quorum, LocalQuorum, EachQuorum] {
-                sleep(2 * HEALING).await;
+                sleep(2 * HEAL_TIMEOUT).await;
                 let before = repairs.get();
                 for key in 0..KEYS {
                     let select = format!("SELECT p FROM k.t WHERE p = {key}");
-                    assert_eq!(reader.ask(level, &select).await.unwrap(), [key]);
+                    assert_eq!(reader.request(level, &select).await.unwrap(), [key]);
                 }
                 assert_eq!(repairs.get(), before + 1, "it is asked last from then on");
                 for scan in ["SELECT p FROM k.t", "SELECT DISTINCT p FROM k.t"] {
-                    sleep(2 * HEALING).await;
+                    sleep(2 * HEAL_TIMEOUT).await;
                     let before = repairs.get();
                     let mut client = reader.node.connect(0).await.unwrap();
                     let level = cql_protocol::OutgoingParameters::new(level);
@@ -60,14 +60,14 @@ fn a_row_is_not_shown_before_a_quorum_has_it() {
             member.inject("rpc_receive_write", Action::Fail);
         }
         members[0].insert(One, "k.t", 1).await.unwrap();
-        let counts = async |level| match members[0].ask(level, select).await {
-            Err(ClientError::Refused(refusal)) => match refusal.error.kind {
+        let counts = async |level| match members[0].request(level, select).await {
+            Err(ClientError::Server(rejection)) => match rejection.error.kind {
                 ErrorKind::ReadTimeout {
                     received,
                     block_for,
                     ..
                 } => (received, block_for),
-                _ => panic!("{refusal:?}"),
+                _ => panic!("{rejection:?}"),
             },
             other => panic!("{other:?}"),
         };
@@ -76,14 +76,14 @@ fn a_row_is_not_shown_before_a_quorum_has_it() {
         // Such a table promises nothing of later reads.
         let alter = async |to| {
             let alter = format!("ALTER TABLE k.t WITH read_repair = '{to}'");
-            members[0].ask(One, &alter).await.unwrap()
+            members[0].request(One, &alter).await.unwrap()
         };
         alter("NONE").await;
-        assert_eq!(members[0].ask(All, select).await.unwrap(), [1]);
+        assert_eq!(members[0].request(All, select).await.unwrap(), [1]);
         alter("BLOCKING").await;
 
         members[1].end_injections();
-        assert_eq!(members[0].ask(Quorum, select).await.unwrap(), [1]);
+        assert_eq!(members[0].request(Quorum, select).await.unwrap(), [1]);
         assert_eq!(members[1].keys("k.t").await, [1]);
         assert_eq!(counts(All).await, (2, 3));
     });

@@ -12,7 +12,7 @@ use node_storage::{LogOptions, PART_BYTES};
 use tokio::time::sleep;
 
 use super::hints::are_delivered;
-use super::{HEALING, Member, NODES, cluster_with};
+use super::{HEAL_TIMEOUT, Member, NODES, cluster_with};
 use crate::machine::{Machine, run};
 
 /// Runs a statement with a value of so many bytes.
@@ -42,8 +42,8 @@ async fn length(member: &Member, level: Consistency, select: &str) -> Result<usi
 async fn missed(members: &[Member], statement: &str) {
     members[0].set_hints(|hints| hints.window = Duration::ZERO);
     members[2].inject("rpc_receive_write", Action::Fail);
-    members[0].ask(Quorum, statement).await.unwrap();
-    sleep(HEALING).await;
+    members[0].request(Quorum, statement).await.unwrap();
+    sleep(HEAL_TIMEOUT).await;
     members[2].end_injections();
 }
 
@@ -70,7 +70,7 @@ fn small_columns_of_a_row_that_no_answer_holds_are_compared() {
         let count = "SELECT CAST(count(*) AS int) FROM k.t";
         assert_eq!(
             reader
-                .ask(Quorum, "SELECT DISTINCT p FROM k.t")
+                .request(Quorum, "SELECT DISTINCT p FROM k.t")
                 .await
                 .unwrap(),
             [1]
@@ -90,7 +90,7 @@ fn small_columns_of_a_row_that_no_answer_holds_are_compared() {
             .await;
             for level in [Quorum, One] {
                 assert_eq!(
-                    reader.ask(level, &select).await.unwrap(),
+                    reader.request(level, &select).await.unwrap(),
                     [value],
                     "{select}"
                 );
@@ -103,24 +103,27 @@ fn small_columns_of_a_row_that_no_answer_holds_are_compared() {
         )
         .await;
         let element = format!("SELECT m[3] FROM k.t {row}");
-        assert_eq!(reader.ask(Quorum, &element).await.unwrap(), [9]);
+        assert_eq!(reader.request(Quorum, &element).await.unwrap(), [9]);
         let by_index = format!("UPDATE k.t SET l[1] = 5 {row}");
-        reader.ask(Quorum, &by_index).await.unwrap();
+        reader.request(Quorum, &by_index).await.unwrap();
 
-        let whole = reader.ask(Quorum, "SELECT m FROM k.t").await.unwrap_err();
+        let whole = reader
+            .request(Quorum, "SELECT m FROM k.t")
+            .await
+            .unwrap_err();
         assert_eq!(whole.code(), Some(ErrorCode::Invalid), "{whole}");
 
         // Every cell that the reader has is dead, which it takes several rounds to find out without repairs.
         let unrepaired = "ALTER TABLE k.t WITH read_repair = 'NONE'";
-        reader.ask(One, unrepaired).await.unwrap();
+        reader.request(One, unrepaired).await.unwrap();
         missed(&members, "DELETE FROM k.t WHERE p = 1").await;
-        assert_eq!(reader.ask(One, count).await.unwrap(), [1]);
-        assert_eq!(reader.ask(Quorum, count).await.unwrap(), [0]);
+        assert_eq!(reader.request(One, count).await.unwrap(), [1]);
+        assert_eq!(reader.request(Quorum, count).await.unwrap(), [0]);
     });
 }
 
 #[test]
-fn a_comparison_holds_a_long_row_only_with_room_for_it() {
+fn a_comparison_holds_a_long_row_only_with_a_reservation() {
     run(1, async {
         let table = "CREATE TABLE k.t (p int PRIMARY KEY, v int, body blob)";
         let (_network, members) = cluster_with(NODES, 1, &[table], |_, machine| {
@@ -155,7 +158,7 @@ fn a_comparison_holds_a_long_row_only_with_room_for_it() {
         .await;
         assert_eq!(
             members[2]
-                .ask(Quorum, "SELECT v FROM k.t WHERE p = 2")
+                .request(Quorum, "SELECT v FROM k.t WHERE p = 2")
                 .await
                 .unwrap(),
             [2]
@@ -194,9 +197,9 @@ fn a_value_that_a_node_does_not_take_blocks_no_hint_and_is_read_through_it() {
         members[0].insert(Quorum, "k.t", 1).await.unwrap();
         let insert = "INSERT INTO k.files (p, v) VALUES (1, ?)";
         write(&members[0], One, insert, VALUE_BYTES).await.unwrap();
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         members[0].insert(Quorum, "k.t", 2).await.unwrap();
-        sleep(HEALING).await;
+        sleep(HEAL_TIMEOUT).await;
         assert!(are_delivered(&members[0]).await);
         assert_eq!(members[2].keys("k.t").await, [1, 2]);
         assert_eq!(members[0].counters().hints_discarded.get(), 2);

@@ -1,4 +1,4 @@
-//! Turns: a connection with much to do does not keep the others of its shard waiting.
+//! Fairness: a busy connection does not starve the others on its shard.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -30,18 +30,18 @@ async fn answered_meanwhile(flood: &[u8]) -> usize {
     flooding.write_all(flood).await.unwrap();
     modest.options().await.unwrap();
 
-    let mut answers = BytesMut::with_capacity(1 << 20);
-    flooding.read_buf(&mut answers).await.unwrap();
-    let answered = frames(&mut answers);
+    let mut responses = BytesMut::with_capacity(1 << 20);
+    flooding.read_buf(&mut responses).await.unwrap();
+    let answered = frames(&mut responses);
     drop(flooding);
     node.stop().await;
     answered
 }
 
 /// How many whole frames there are.
-fn frames(answers: &mut BytesMut) -> usize {
+fn frames(responses: &mut BytesMut) -> usize {
     let mut decoder = FrameDecoder::new(Peer::Server, Limits::default());
-    std::iter::from_fn(|| decoder.decode(answers).unwrap()).count()
+    std::iter::from_fn(|| decoder.decode(responses).unwrap()).count()
 }
 
 fn flood(of: impl Fn(&RequestEncoder, &mut BytesMut)) -> BytesMut {
@@ -93,13 +93,13 @@ fn a_flood_of_requests_does_not_keep_the_reads_of_its_connection_waiting() {
         connection.write_all(&requests).await.unwrap();
 
         let mut decoder = FrameDecoder::new(Peer::Server, Limits::default());
-        let mut answers = BytesMut::with_capacity(1 << 20);
+        let mut responses = BytesMut::with_capacity(1 << 20);
         let mut before = 0;
         loop {
-            match decoder.decode(&mut answers).unwrap() {
+            match decoder.decode(&mut responses).unwrap() {
                 Some(frame) if frame.stream == 7 => break,
                 Some(_) => before += 1,
-                None => drop(connection.read_buf(&mut answers).await.unwrap()),
+                None => drop(connection.read_buf(&mut responses).await.unwrap()),
             }
         }
         assert!(
@@ -225,8 +225,8 @@ fn large_values_do_not_keep_others_waiting() {
         // It is bound on another thread, which takes time.
         assert_eq!(answered, QUESTIONS_MAX);
         let read = async {
-            let answer = connection.query("SELECT v FROM ks.t").await.unwrap();
-            assert!(answer.cells()[0][0].as_ref() == Some(&value));
+            let response = connection.query("SELECT v FROM ks.t").await.unwrap();
+            assert!(response.cells()[0][0].as_ref() == Some(&value));
         };
         let answered = answered_until(&mut modest, read).await;
         // It is encoded there.
@@ -300,7 +300,7 @@ fn long_selections_do_not_keep_others_waiting() {
 
 /// What one turn leaves is executed in the next, although that one begins in the middle of a write.
 #[test]
-fn a_client_that_reads_slowly_gets_all_of_its_answers() {
+fn a_client_that_reads_slowly_gets_all_of_its_responses() {
     const REQUESTS: usize = TURN + 1;
     run(1, async {
         let mut machine = Machine::new(1);
@@ -310,13 +310,13 @@ fn a_client_that_reads_slowly_gets_all_of_its_answers() {
         // The answers of a turn do not fit into the pipe.
         let mut connection = node.pipe(0, flood.len());
         connection.write_all(&flood).await.unwrap();
-        let mut answers = BytesMut::new();
+        let mut responses = BytesMut::new();
         let mut answered = 0;
         while answered < REQUESTS {
-            let read = connection.read_buf(&mut answers);
+            let read = connection.read_buf(&mut responses);
             let read = tokio::time::timeout(Duration::from_secs(1), read).await;
             assert!(read.is_ok(), "{answered} of {REQUESTS}, and then silence");
-            answered += frames(&mut answers);
+            answered += frames(&mut responses);
         }
         drop(connection);
         node.stop().await;
@@ -334,9 +334,9 @@ fn a_flood_of_requests_does_not_keep_the_node_from_stopping() {
         connection.write_all(&flood).await.unwrap();
         modest.options().await.unwrap();
         node.stop().await;
-        let mut answers = Vec::new();
-        connection.read_to_end(&mut answers).await.unwrap();
-        let answered = frames(&mut BytesMut::from(&answers[..]));
+        let mut responses = Vec::new();
+        connection.read_to_end(&mut responses).await.unwrap();
+        let answered = frames(&mut BytesMut::from(&responses[..]));
         assert!((1..FLOOD / 2).contains(&answered), "{answered} of {FLOOD}");
     });
 }

@@ -1,0 +1,66 @@
+//! Safety rules that look like overhead: with the bug injected that disables one, some scenario fails.
+//!
+//! The storage's own tests show the same step by step; here the whole node is booted, and nobody aims at the rule.
+
+use std::time::Duration;
+
+use node_env::{InjectedBug, InjectedBugs};
+
+use crate::scenario::{ScenarioConfig, run_scenario};
+
+/// Scenarios that may be run until one goes wrong; one in ten or twenty does.
+const SCENARIOS: u64 = 200;
+
+/// Some scenario goes wrong with the config that `breaks` makes, and not otherwise.
+fn some_scenario_fails(config: ScenarioConfig, breaks: impl Fn(ScenarioConfig) -> ScenarioConfig) {
+    let broken = |seed| breaks(ScenarioConfig { seed, ..config });
+    let wrong = (0..SCENARIOS).find_map(|seed| Some((seed, run_scenario(broken(seed)).err()?)));
+    let Some((seed, why)) = wrong else {
+        panic!("{:?} does no harm", broken(0));
+    };
+    let kept = run_scenario(ScenarioConfig { seed, ..config });
+    assert!(kept.is_ok(), "seed {seed} goes wrong anyway");
+    println!("with {:?}: {why}", broken(seed));
+}
+
+/// A flush beside a slice of the clean-up, which then deletes what it has not seen.
+#[test]
+fn with_two_merges_at_once_a_scenario_fails() {
+    let config = ScenarioConfig {
+        writes_late: true,
+        ..ScenarioConfig::new(0)
+    };
+    some_scenario_fails(config, |config| ScenarioConfig {
+        bugs: InjectedBugs::only(InjectedBug::ConcurrentFlushes),
+        ..config
+    });
+}
+
+#[test]
+fn without_the_purge_watermark_a_scenario_fails() {
+    let config = ScenarioConfig {
+        writes_late: true,
+        ..ScenarioConfig::new(0)
+    };
+    some_scenario_fails(config, |config| ScenarioConfig {
+        bugs: InjectedBugs::only(InjectedBug::IgnorePurgeWatermark),
+        ..config
+    });
+}
+
+/// A tablet comes to another shard, which answers before it can read what the first one has not flushed.
+#[test]
+fn without_waiting_for_the_shard_before_a_scenario_fails() {
+    some_scenario_fails(ScenarioConfig::new(0), |config| ScenarioConfig {
+        bugs: InjectedBugs::only(InjectedBug::SkipMigrationWait),
+        ..config
+    });
+}
+
+#[test]
+fn without_the_clock_jump_timeout_a_scenario_fails() {
+    some_scenario_fails(ScenarioConfig::new(0), |config| ScenarioConfig {
+        clock_jump_timeout: Duration::ZERO,
+        ..config
+    });
+}
