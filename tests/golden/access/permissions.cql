@@ -69,7 +69,7 @@ GRANT SELECT ON missing TO ann;
 GRANT SELECT ON a TO nobody;
 -- error INVALID: Role nobody doesn't exist (line 1:21 'nobody') [errors#definition]
 GRANT EXECUTE ON a TO ann;
--- differs from Cassandra: A permission that its resource does not have is INVALID, not a SYNTAX_ERROR.
+-- differs from Cassandra: A permission that does not apply to its resource returns INVALID, not SYNTAX_ERROR.
 -- error INVALID: Resource <table $KS.a> does not support any of the requested permissions; it has ALTER, DROP, SELECT, MODIFY, AUTHORIZE, UNMASK, SELECT_MASKED [errors#definition]
 
 # What was prepared, by whomever, is checked whenever it runs; a batch as a whole.
@@ -234,7 +234,7 @@ GRANT MODIFY ON lists TO writer;
 @as writer DELETE l[5] FROM lists WHERE p = 2;
 -- error INVALID: List index 5 out of bound (line 1:9 '5'); list indexes start at 0 [errors#invalid]
 @as writer UPDATE lists USING TIMESTAMP 1 SET l = l - [9], l[1] = 0 WHERE p = 1;
--- differs from Cassandra: Without `SELECT`, a statement cannot both remove by value from a list and name an index of it: its error would tell whether the value was there.
+-- differs from Cassandra: Without `SELECT`, a statement cannot both remove a list value and use a list index: the error would reveal the value.
 -- error UNAUTHORIZED: removing elements by value and by index from the same list requires the SELECT permission (line 1:50 '1'); use two statements [errors#unauthorized]
 SELECT l FROM lists;
 -- l list<int>

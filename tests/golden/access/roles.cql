@@ -143,13 +143,13 @@ GRANT ALL ON ALL ROLES TO ann;
 @as ann DROP ROLE 'Head Office';
 -- error UNAUTHORIZED: Only superusers can alter, drop, grant or revoke a role with superuser status [errors#unauthorized]
 @as ann GRANT 'Head Office' TO ann;
--- differs from Cassandra: Only a superuser alters or grants a superuser, or sets a hashed password.
+-- differs from Cassandra: Only a superuser can alter or grant a superuser, or set a hashed password.
 -- error UNAUTHORIZED: Only superusers can alter, drop, grant or revoke a role with superuser status [errors#unauthorized]
 @as ann ALTER ROLE cassandra WITH PASSWORD = '$PASSWORD';
--- differs from Cassandra: Only a superuser alters or grants a superuser, or sets a hashed password.
+-- differs from Cassandra: Only a superuser can alter or grant a superuser, or set a hashed password.
 -- error UNAUTHORIZED: Only superusers can alter, drop, grant or revoke a role with superuser status [errors#unauthorized]
 @as ann ALTER ROLE moved WITH HASHED PASSWORD = '$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW';
--- differs from Cassandra: Only a superuser alters or grants a superuser, or sets a hashed password.
+-- differs from Cassandra: Only a superuser can alter or grant a superuser, or set a hashed password.
 -- error UNAUTHORIZED: Only superusers can set a hashed password [errors#unauthorized]
 GRANT 'Head Office' TO staff;
 -- ok
@@ -181,7 +181,7 @@ DROP IDENTITY IF EXISTS 'spiffe://example.com/ann';
 DROP ROLE ann;
 -- ok
 @as ann SELECT key FROM system.local;
--- differs from Cassandra: The open sessions of a role that was dropped or has lost `LOGIN` may do nothing.
+-- differs from Cassandra: Open sessions lose all access when their role is dropped or loses `LOGIN`.
 -- error UNAUTHORIZED: User ann is not permitted to log in any more [errors#unauthorized]
 CREATE ROLE ann;
 -- ok
@@ -192,13 +192,13 @@ LIST ALL OF ann;
 -- ok
 
 ALTER ROLE ann WITH OPTIONS = {'desk': 12, 'team': 'shop'};
--- differs from Cassandra: `OPTIONS` of a role are kept and listed.
+-- differs from Cassandra: Role `OPTIONS` are stored and listed.
 -- ok
 ALTER ROLE ann WITH OPTIONS = {'team': 'bank'};
--- differs from Cassandra: `OPTIONS` of a role are kept and listed.
+-- differs from Cassandra: Role `OPTIONS` are stored and listed.
 -- ok
 LIST ROLES OF ann;
--- differs from Cassandra: `OPTIONS` of a role are kept and listed.
+-- differs from Cassandra: Role `OPTIONS` are stored and listed.
 -- role text | super boolean | login boolean | options map<text, text> | datacenters text
 -- 'ann'     | false         | false         | {'team': 'bank'}        | 'ALL'
 CREATE ROLE near WITH ACCESS TO DATACENTERS {'datacenter1'};

@@ -113,7 +113,7 @@ SELECT CAST(x AS ascii) FROM t;
 SELECT CAST(dt AS int) FROM t;
 -- error INVALID: dt of type date cannot be cast to int (line 1:7 'CAST(dt AS int)') [errors#selection]
 SELECT CAST(5 AS text) FROM t;
--- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and constants without a type in a selection.
+-- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and untyped literals as selectors.
 -- cast(5 as text) text
 -- '5'
 SELECT CAST((double) 1e7 AS text), CAST((double) 1e-4 AS text), CAST((decimal) 1e7 AS text) FROM t;

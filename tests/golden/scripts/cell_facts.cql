@@ -155,7 +155,7 @@ SELECT collection_max(writetime(m)) FROM t;
 -- null
 -- null
 SELECT writetime(l[0]) FROM t;
--- differs from Cassandra: Any relation on an element of a list or map, or on a field; and an element of a list in a selection.
+-- differs from Cassandra: Any relation on a list element, map element or UDT field; list elements as selectors.
 -- writetime(l[0]) bigint
 -- 1000
 -- null

@@ -95,7 +95,7 @@ DROP KEYSPACE system;
 DROP TABLE system.local;
 -- error UNAUTHORIZED: system keyspace is not user-modifiable. (line 1:11 'system') [errors#unauthorized]
 INSERT INTO system.local (key) VALUES ('x');
--- differs from Cassandra: System tables are not written by statements.
+-- differs from Cassandra: System tables are read-only.
 -- error UNAUTHORIZED: system.local is a system table and is not user-modifiable (line 1:12 'system.local') [errors#write]
 USE nosuchkeyspace;
 -- error INVALID: Keyspace 'nosuchkeyspace' does not exist (line 1:4 'nosuchkeyspace') [errors#unknown-keyspace]

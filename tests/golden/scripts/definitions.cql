@@ -43,7 +43,7 @@ CREATE TYPE text (a int);
 CREATE TYPE vector (a int);
 -- created type $KS.vector
 CREATE TYPE "int" (a int);
--- differs from Cassandra: A user type cannot have the name of a type of the language, not even in quotes.
+-- differs from Cassandra: A UDT cannot be named after a built-in type, even in quotes.
 -- error INVALID: int is a built-in type (line 1:21 'int') [errors#definition]
 CREATE TYPE "interval" (a int);
 -- created type $KS.interval

@@ -43,7 +43,7 @@ SELECT m FROM t WHERE k = 2;
 INSERT INTO t (k, s, m) VALUES (3, {1.0, 1.00, 2}, {1.0: 'a', 3.10: 'b'});
 -- ok
 SELECT s, m FROM t WHERE k = 3;
--- differs from Cassandra: Of equal elements in one set constant, such as `{1.0, 1.00}`, the first stays; in Cassandra any.
+-- differs from Cassandra: A set literal keeps the first of equal elements, as in `{1.0, 1.00}`.
 -- s set<decimal> | m map<decimal, text>
 -- {1.0, 2}       | {1.0: 'a', 3.10: 'b'}
 UPDATE t SET d = {NaN, 1.5, -0.0, 0.0} WHERE k = 4;

@@ -56,7 +56,7 @@ CREATE TYPE brief (a int);
 CREATE TABLE whole (k int PRIMARY KEY, v brief);
 -- created table $KS.whole
 ALTER TYPE brief ADD l list<int>;
--- differs from Cassandra: A user type that is a column without `frozen` gets no field that is a collection without it: CREATE TABLE would refuse the table's own description.
+-- differs from Cassandra: A non-frozen collection cannot be added to a UDT that is used non-frozen.
 -- error INVALID: Non-frozen UDTs with nested non-frozen collections are not supported for column v; write frozen<brief> [errors#definition]
 
 # Values in keys, lists and maps, and whole ones, also when the type lies deep.
@@ -84,7 +84,7 @@ UPDATE kept SET l = l + [{a: 1}, {a: 1, b: 1}] WHERE k = 1 AND c = {a: 1};
 UPDATE kept SET l = l - [{a: 1}], h = h - [{p: {a: 1}, n: 1}], deep = deep - [{1: ({a: 1}, 1)}], d = d - [1.0] WHERE k = 1 AND c = {a: 1};
 -- ok
 SELECT to_json(l) AS l, to_json(h) AS h, to_json(deep) AS deep FROM kept;
--- differs from Cassandra: `l = l - [...]` also removes elements that were written before their user type got a field; Cassandra misses them.
+-- differs from Cassandra: `l = l - [...]` also removes elements written before their UDT gained a field.
 -- each row:
 --   l text
 --   h text

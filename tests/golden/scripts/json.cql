@@ -49,7 +49,7 @@ SELECT JSON f, b FROM t WHERE id = 3;
 INSERT INTO t JSON '{"id": 2, "d": 0.12345678901234567890}';
 -- ok
 SELECT d FROM t WHERE id = 2;
--- differs from Cassandra: A decimal in JSON keeps all its digits; Cassandra rounds it to a double first.
+-- differs from Cassandra: JSON decimals keep all their digits; Cassandra rounds them to a double.
 -- d decimal
 -- 0.12345678901234567890
 

@@ -103,7 +103,7 @@ PREPARE p36 AS BEGIN BATCH UPDATE kv SET v = ? WHERE k = ?; DELETE FROM kv WHERE
 PREPARE p37 AS INSERT INTO t (p, c, d, x) VALUES (?, ?, ?, {a: ?, b: ?});
 -- prepared (p int [key 0], c int, d int, x.a int, x.b text)
 PREPARE p38 AS INSERT INTO t (p, c, d, l) VALUES (?, ?, ?, [?, ?]);
--- differs from Cassandra: Markers may stand inside collection literals.
+-- differs from Cassandra: Bind markers inside collection literals.
 -- prepared (p int [key 0], c int, d int, value(l) int, value(l) int)
 PREPARE p39 AS SELECT * FROM t;
 -- prepared ()

@@ -45,11 +45,11 @@ SELECT m FROM t WHERE m NOT CONTAINS KEY 'y' ALLOW FILTERING;
 -- m map<text, int>
 -- {'x': 1}
 SELECT l[1], m FROM t WHERE m['x'] <= 2 AND l[0] != 2 ALLOW FILTERING;
--- differs from Cassandra: Any relation on an element of a list or map, or on a field; and an element of a list in a selection.
+-- differs from Cassandra: Any relation on a list element, map element or UDT field; list elements as selectors.
 -- l[1] int | m map<text, int>
 -- 2        | {'x': 1}
 SELECT u FROM t WHERE u.zip IN (2, 3) ALLOW FILTERING;
--- differs from Cassandra: Any relation on an element of a list or map, or on a field; and an element of a list in a selection.
+-- differs from Cassandra: Any relation on a list element, map element or UDT field; list elements as selectors.
 -- u place
 -- {city: null, zip: 2}
 SELECT name FROM t WHERE name LIKE 'Citt_' ALLOW FILTERING;
@@ -73,11 +73,11 @@ SELECT name FROM t WHERE name LIKE 'a%';
 SELECT name FROM t WHERE name = 'a' AND a > 1;
 -- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:25 'name = 'a''); or store the rows in a table with PRIMARY KEY ((name), a, p, b) [errors#filtering]
 SELECT length(name), octet_length(name), 1, 'a' FROM t WHERE p = 1 AND a = 1;
--- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and constants without a type in a selection.
+-- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and untyped literals as selectors.
 -- system.length(name) int | system.octet_length(name) int | 1 int | 'a' text
 -- 5                       | 6                             | 1     | 'a'
 SELECT dateOf(min_timeuuid(0)), unixTimestampOf(min_timeuuid(5)) FROM t LIMIT 1;
--- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and constants without a type in a selection.
+-- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and untyped literals as selectors.
 -- system.dateof(system.min_timeuuid(0)) timestamp | system.unixtimestampof(system.min_timeuuid(5)) bigint
 -- '1970-01-01T00:00:00.000Z'                      | 5
 UPDATE t SET name = 'x' WHERE p = 1 AND a = 1 AND b != 1;

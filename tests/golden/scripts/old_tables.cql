@@ -1,6 +1,6 @@
 # What the schemas of older applications have, and tables that are made of others.
 CREATE TABLE wide (key blob, column1 blob, value blob, PRIMARY KEY (key, column1)) WITH COMPACT STORAGE AND CLUSTERING ORDER BY (column1 DESC) AND comment = 'old';
--- differs from Cassandra: A table `WITH COMPACT STORAGE` is an ordinary one, and a warning says so.
+-- differs from Cassandra: `WITH COMPACT STORAGE` creates a regular table, with a warning.
 -- created table $KS.wide
 -- warning: COMPACT STORAGE has no effect: the table is created as a regular table with the same columns
 INSERT INTO wide (key, column1, value) VALUES (0x01, 0x02, 0x03);
@@ -9,7 +9,7 @@ SELECT * FROM wide;
 -- key blob | column1 blob | value blob
 -- 0x01     | 0x02         | 0x03
 ALTER TABLE wide DROP COMPACT STORAGE;
--- differs from Cassandra: A table `WITH COMPACT STORAGE` is an ordinary one, and a warning says so.
+-- differs from Cassandra: `WITH COMPACT STORAGE` creates a regular table, with a warning.
 -- ok
 -- warning: COMPACT STORAGE has no effect: the table is created as a regular table with the same columns
 CREATE TABLE classes (id 'Int32Type' PRIMARY KEY, c 'org.apache.cassandra.db.marshal.CompositeType(UTF8Type, ReversedType(Int32Type))', d 'DynamicCompositeType(s => UTF8Type)', u 'LexicalUUIDType');

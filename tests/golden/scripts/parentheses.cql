@@ -78,11 +78,11 @@ SELECT k, l, s, m FROM t;
 -- k int | l list<frozen<box>> | s set<frozen<box>> | m map<frozen<box>, frozen<box>>
 -- 1     | null                | null               | null
 SELECT k FROM t WHERE k = 1 AND b = ({n: 7});
--- differs from Cassandra: A whole value of a user type may stand in parentheses, as `({n: 7})`, unless it fits the first field.
+-- differs from Cassandra: A UDT literal may be parenthesized, as in `({n: 7})`, unless it matches the first field.
 -- k int
 -- 1
 SELECT k FROM t WHERE k = 1 AND b = ((box){n: 7});
--- differs from Cassandra: A whole value of a user type may stand in parentheses, as `({n: 7})`, unless it fits the first field.
+-- differs from Cassandra: A UDT literal may be parenthesized, as in `({n: 7})`, unless it matches the first field.
 -- k int
 -- 1
 

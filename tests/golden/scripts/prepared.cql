@@ -71,7 +71,7 @@ EXECUTE by_partition {a: 1, b: 'x', low: 0, most: 2};
 EXECUTE by_partition {a: 1, b: 'x', low: 0, most: 0};
 -- error INVALID: LIMIT must be strictly positive [errors#invalid]
 EXECUTE by_partition {a: 1, b: 'x', low: null, most: 2};
--- differs from Cassandra: A range with null on a clustering column (`a > null`) is refused
+-- differs from Cassandra: A null bound on a clustering column (`a > null`) is rejected.
 -- error INVALID: Invalid null value in condition for column c [errors#invalid]
 EXECUTE by_partition {a: 1, b: 'x', low: unset, most: 2};
 -- error INVALID: Invalid unset value for column c [errors#invalid]
@@ -158,15 +158,15 @@ PREPARE use_it AS USE $KS;
 PREPARE ddl AS CREATE TABLE other (id int PRIMARY KEY);
 -- prepared ()
 PREPARE inside AS INSERT INTO t (a, b, c, s) VALUES (9, 'in', 1, {?, 5});
--- differs from Cassandra: Markers may stand inside collection literals.
+-- differs from Cassandra: Bind markers inside collection literals.
 -- prepared (value(s) int)
 EXECUTE inside (4);
--- differs from Cassandra: Markers may stand inside collection literals.
+-- differs from Cassandra: Bind markers inside collection literals.
 -- ok
 EXECUTE inside (null);
--- differs from Cassandra: Markers may stand inside collection literals.
+-- differs from Cassandra: Bind markers inside collection literals.
 -- error INVALID: null is not supported inside collections [errors#invalid]
 SELECT s FROM t WHERE a = 9 AND b = 'in';
--- differs from Cassandra: Markers may stand inside collection literals.
+-- differs from Cassandra: Bind markers inside collection literals.
 -- s set<int>
 -- {4, 5}

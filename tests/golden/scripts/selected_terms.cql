@@ -23,17 +23,17 @@ SELECT (int) 5, (text) 'it''s', (list<int>) [1, 2], (map<text, int>) {'a': 1}, (
 --   (1, null)
 --   null
 SELECT 5 FROM t;
--- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and constants without a type in a selection.
+-- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and untyped literals as selectors.
 -- 5 int
 -- 5
 SELECT 'a' FROM t;
--- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and constants without a type in a selection.
+-- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and untyped literals as selectors.
 -- 'a' text
 -- 'a'
 SELECT null FROM t;
 -- error INVALID: Cannot infer type for term NULL in selection clause (line 1:7 'null'); add a type hint, such as (int) 5 [errors#selection]
 SELECT [1, 2] FROM t;
--- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and constants without a type in a selection.
+-- differs from Cassandra: `length`, `octet_length`, `dateOf`, `unixTimestampOf`, and untyped literals as selectors.
 -- [1, 2] list<int>
 -- [1, 2]
 SELECT (text) 5 FROM t;
@@ -53,7 +53,7 @@ SELECT se[5..6], se[..6], m['b'..], m['x'..'z'] FROM t;
 -- se[5..6] set<int> | se[..6] set<int> | m['b'..] map<text, int> | m['x'..'z'] map<text, int>
 -- {5, 6}            | {5, 6}           | {'b': 2, 'c': 3}        | null
 SELECT l[0] FROM t;
--- differs from Cassandra: Any relation on an element of a list or map, or on a field; and an element of a list in a selection.
+-- differs from Cassandra: Any relation on a list element, map element or UDT field; list elements as selectors.
 -- l[0] int
 -- 1
 SELECT count(2), count('a'), count(*) FROM t;

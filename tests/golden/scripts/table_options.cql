@@ -118,17 +118,17 @@ ALTER TABLE t WITH allow_auto_snapshot = 'foo';
 ALTER TABLE t WITH incremental_backups = 'x';
 -- error SYNTAX_ERROR: Invalid boolean value x for 'incremental_backups': true or false is expected (line 1:19 'incremental_backups') [errors#definition]
 ALTER TABLE t WITH read_repair_chance = 0;
--- differs from Cassandra: Options that older versions and relatives of Cassandra print are accepted.
+-- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- ok
 ALTER TABLE t WITH read_repair_chance = 0.1;
--- differs from Cassandra: Options that older versions and relatives of Cassandra print are accepted.
+-- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- ok
 -- warning: the property 'read_repair_chance' is accepted but has no effect
 ALTER TABLE t WITH dclocal_read_repair_chance = 0;
--- differs from Cassandra: Options that older versions and relatives of Cassandra print are accepted.
+-- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- ok
 ALTER TABLE t WITH dclocal_read_repair_chance = 0.1;
--- differs from Cassandra: Options that older versions and relatives of Cassandra print are accepted.
+-- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- ok
 -- warning: the property 'dclocal_read_repair_chance' is accepted but has no effect
 ALTER TABLE t WITH nope = 1;
@@ -136,11 +136,11 @@ ALTER TABLE t WITH nope = 1;
 ALTER TABLE t WITH extensions = {};
 -- ok
 ALTER TABLE t WITH extensions = {'a': 0x00};
--- differs from Cassandra: A table option without effect is accepted with a warning.
+-- differs from Cassandra: Ignored table options return a warning.
 -- ok
 -- warning: the property 'extensions' is accepted but has no effect
 ALTER TABLE t WITH extensions = {'a': 'b'};
--- differs from Cassandra: A table option without effect is accepted with a warning.
+-- differs from Cassandra: Ignored table options return a warning.
 -- ok
 -- warning: the property 'extensions' is accepted but has no effect
 ALTER TABLE t WITH compact_storage = true;
@@ -164,7 +164,7 @@ ALTER TABLE t WITH caching = {'rows_per_partition': 'ALL'};
 ALTER TABLE t WITH caching = {'foo': '1'};
 -- error CONFIG_ERROR: Invalid caching sub-options [foo]: only 'keys' and 'rows_per_partition' are allowed. (line 1:19 'caching') [errors#definition]
 ALTER TABLE t WITH caching = {'enabled': 'true'};
--- differs from Cassandra: Options that older versions and relatives of Cassandra print are accepted.
+-- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
 ALTER TABLE t WITH caching = 'all';
 -- error SYNTAX_ERROR: Invalid value for property 'caching'. It should be a map, not all (line 1:19 'caching') [errors#definition]
@@ -183,10 +183,10 @@ ALTER TABLE t WITH compression = {'class': 'Foo'};
 ALTER TABLE t WITH compression = {'class': ''};
 -- error CONFIG_ERROR: The 'class' option must not be empty (line 1:19 'compression'); to disable compression write {'enabled': false} [errors#definition]
 ALTER TABLE t WITH compression = {'sstable_compression': ''};
--- differs from Cassandra: Options that older versions and relatives of Cassandra print are accepted.
+-- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
 ALTER TABLE t WITH compression = {'sstable_compression': 'LZ4Compressor'};
--- differs from Cassandra: Options that older versions and relatives of Cassandra print are accepted.
+-- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'enabled': false};
 -- error CONFIG_ERROR: If the 'enabled' option is set to false no other options must be specified (line 1:19 'compression') [errors#definition]
@@ -199,7 +199,7 @@ ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'chunk_length_in_kb'
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'chunk_length_in_kb': 'x'};
 -- error CONFIG_ERROR: chunk_length_in_kb must be a power of 2 (line 1:19 'compression') [errors#definition]
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'chunk_length_kb': 64};
--- differs from Cassandra: Options that older versions and relatives of Cassandra print are accepted.
+-- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'chunk_length_in_kb': 2097152};
 -- error CONFIG_ERROR: chunk_length_in_kb must be a power of 2 (line 1:19 'compression') [errors#definition]
@@ -222,7 +222,7 @@ ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'min_compress_ratio'
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'min_compress_ratio': 0};
 -- updated table $KS.t
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'crc_check_chance': 0.5};
--- differs from Cassandra: Options that older versions and relatives of Cassandra print are accepted.
+-- differs from Cassandra: Table options of ScyllaDB and older Cassandra versions are accepted.
 -- updated table $KS.t
 ALTER TABLE t WITH compression = {'class': 'LZ4Compressor', 'crc_check_chance': 2};
 -- error CONFIG_ERROR: Invalid value '2' for 'crc_check_chance' of compression (line 1:19 'compression'); expected a number from 0 to 1 [errors#definition]

@@ -137,7 +137,7 @@ SELECT * FROM t WHERE id = 3;
 --   null
 --   null
 INSERT INTO t (id, da) VALUES (4, '+5881580-07-11');
--- differs from Cassandra: Dates reach to the last day of the type
+-- differs from Cassandra: Dates cover the type's full range
 -- ok
 INSERT INTO t (id, da) VALUES (4, 4294967295);
 -- ok

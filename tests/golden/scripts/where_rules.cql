@@ -267,7 +267,7 @@ SELECT p FROM t WHERE p = null;
 SELECT p FROM t WHERE p = 1 AND c = null;
 -- error INVALID: Invalid null value in condition for column c [errors#invalid]
 SELECT p FROM t WHERE p = 1 AND c > null;
--- differs from Cassandra: A range with null on a clustering column (`a > null`) is refused
+-- differs from Cassandra: A null bound on a clustering column (`a > null`) is rejected.
 -- error INVALID: Invalid null value in condition for column c [errors#invalid]
 SELECT p FROM t WHERE p = 1 AND (c, d) > (1, null);
 -- error INVALID: Invalid null value in condition for column c [errors#invalid]
@@ -294,7 +294,7 @@ SELECT p FROM t WHERE token(p) > null;
 SELECT p FROM t WHERE p > null ALLOW FILTERING;
 -- error INVALID: Invalid null value in condition for column p [errors#invalid]
 DELETE FROM t WHERE p = 1 AND c > null;
--- differs from Cassandra: A range with null on a clustering column (`a > null`) is refused
+-- differs from Cassandra: A null bound on a clustering column (`a > null`) is rejected.
 -- error INVALID: Invalid null value in condition for column c [errors#invalid]
 DELETE FROM t WHERE p = 1 AND c = null;
 -- error INVALID: Invalid null value in condition for column c [errors#invalid]
@@ -309,25 +309,25 @@ SELECT p FROM t WHERE m['x'] = 1 ALLOW FILTERING;
 SELECT p FROM t WHERE fm['x'] = 1 ALLOW FILTERING;
 -- error INVALID: Map-entry equality predicates on frozen map column fm are not supported (line 1:22 'fm['x'] = 1'); compare the whole map, or use CONTAINS for its keys and values [errors#where]
 SELECT p FROM t WHERE l[0] = 1 ALLOW FILTERING;
--- differs from Cassandra: Any relation on an element of a list or map, or on a field; and an element of a list in a selection.
+-- differs from Cassandra: Any relation on a list element, map element or UDT field; list elements as selectors.
 -- p int
 -- 1
 SELECT p FROM t WHERE m['x'] > 0 ALLOW FILTERING;
--- differs from Cassandra: Any relation on an element of a list or map, or on a field; and an element of a list in a selection.
+-- differs from Cassandra: Any relation on a list element, map element or UDT field; list elements as selectors.
 -- p int
 -- 1
 SELECT p FROM t WHERE m['x'] IN (1) ALLOW FILTERING;
--- differs from Cassandra: Any relation on an element of a list or map, or on a field; and an element of a list in a selection.
+-- differs from Cassandra: Any relation on a list element, map element or UDT field; list elements as selectors.
 -- p int
 -- 1
 SELECT p FROM t WHERE w['x'] = 1 ALLOW FILTERING;
 -- error INVALID: Column w of type text has no entries to compare (line 1:22 'w['x'] = 1') [errors#where]
 SELECT p FROM t WHERE fu.a = 1 ALLOW FILTERING;
--- differs from Cassandra: Any relation on an element of a list or map, or on a field; and an element of a list in a selection.
+-- differs from Cassandra: Any relation on a list element, map element or UDT field; list elements as selectors.
 -- p int
 -- 1
 SELECT p FROM t WHERE nu.a = 1 ALLOW FILTERING;
--- differs from Cassandra: Any relation on an element of a list or map, or on a field; and an element of a list in a selection.
+-- differs from Cassandra: Any relation on a list element, map element or UDT field; list elements as selectors.
 -- p int
 -- (no rows)
 SELECT p FROM t WHERE m = {'x': 1} ALLOW FILTERING;
