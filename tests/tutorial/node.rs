@@ -1,4 +1,4 @@
-//! The tutorial of `docs/internals/backends.md`, as it stands there: its files are these files, and its node keeps what it is told.
+//! The tutorial of `docs/internals/backends.md`, as written: the page shows or links these files, and the node persists its rows.
 
 use messina_tests::node::Node;
 
@@ -7,7 +7,6 @@ const PAGE: &str = include_str!("../../docs/internals/backends.md");
 #[test]
 fn the_page_shows_these_files() {
     for (name, text) in [
-        ("src/engine.rs", include_str!("src/engine.rs")),
         ("src/main.rs", include_str!("src/main.rs")),
         ("tests/conformance.rs", include_str!("tests/conformance.rs")),
     ] {
@@ -17,6 +16,9 @@ fn the_page_shows_these_files() {
             "docs/internals/backends.md shows another {name}; copy tests/tutorial/{name} into it"
         );
     }
+    // The engine is too long to show: the page links it, and has the reader copy it.
+    assert!(PAGE.contains("](../../tests/tutorial/src/engine.rs)"));
+    assert!(PAGE.contains("cp $MESSINA/tests/tutorial/src/engine.rs src/\n"));
 }
 
 #[tokio::test]

@@ -186,7 +186,9 @@ mod tests {
         }
     }
 
-    /// `docs/internals/testing.md` says how.
+    /// Seeds that found a bug, in order: a node served without tables after a crash during a snapshot install; a snapshot
+    /// chunk exceeded a small commit log frame; one node's clock moved the others'; a stalled disk dropped hints; the leader
+    /// ignored a member that crashed after its snapshot; a member that was still starting denied having a cluster.
     #[rstest]
     #[case("ddl", 55)]
     #[case("ddl", 67)]
