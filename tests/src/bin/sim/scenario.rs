@@ -1,0 +1,210 @@
+//! Runs one seed, from empty machines to the final check.
+
+use std::cell::{Cell, RefCell};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Once;
+use std::time::Duration;
+
+use cql_types::Consistency;
+use futures_util::future::join_all;
+use messina_tests::machine::Machine;
+use node_env::{InjectedBugs, Rng as _, SeededRng, TaskGroup};
+use todc_utils::{Action, History, Specification, WGLChecker};
+use tokio::time::{Instant, sleep};
+
+use crate::faults;
+use crate::world::{World, random_duration, until};
+
+const CLIENTS: usize = 4;
+
+/// What a scenario is made of.
+pub(crate) struct ScenarioConfig {
+    pub(crate) seed: u64,
+    pub(crate) nodes: u8,
+    pub(crate) faults: Vec<String>,
+    pub(crate) bugs: InjectedBugs,
+}
+
+impl ScenarioConfig {
+    pub(crate) fn new(seed: u64) -> Self {
+        Self {
+            seed,
+            nodes: if seed.is_multiple_of(2) { 3 } else { 5 },
+            faults: vec!["all".to_owned()],
+            bugs: InjectedBugs::NONE,
+        }
+    }
+}
+
+/// What clients do, and what they may expect. A violation is a panic.
+pub(crate) trait Workload: Default {
+    /// The columns of `k.t`, which has three replicas. Without rows to expire, a node may believe in a wrong day.
+    const COLUMNS: Option<&str>;
+
+    /// The most milliseconds between two acts of a client.
+    const THINK_TIME_MS: u64 = 600;
+    /// Faults while the nodes find each other and join.
+    const EARLY_FAULTS: usize = 0;
+    /// Faults while the clients work.
+    const FAULTS: usize = 12;
+    /// Nodes beyond those of the config.
+    const SPARE_NODES: u8 = 0;
+    /// Whether a node that was away for some seconds mostly gets entries, and no snapshot.
+    const LONG_RAFT_LOG: bool = false;
+    /// Whether the nodes ask for passwords.
+    const HAS_LOGINS: bool = false;
+
+    /// Before the faults.
+    async fn prepare(&self, _: &World) {}
+
+    /// One of the faults while the clients work.
+    async fn inject_fault(&self, kind: &str, world: &World, rng: &mut SeededRng) {
+        faults::inject(kind, world, Self::COLUMNS.is_none(), rng).await;
+    }
+
+    /// One act of a client, through this node.
+    async fn act(&self, world: &World, node: usize, rng: &mut SeededRng);
+
+    /// After everything is healed, and hints and batches are delivered.
+    async fn check(&self, world: &World);
+}
+
+/// Nodes find each other, and stay together.
+#[derive(Default)]
+pub(crate) struct Idle<const EARLY_FAULTS: usize>;
+
+impl<const EARLY_FAULTS: usize> Workload for Idle<EARLY_FAULTS> {
+    const EARLY_FAULTS: usize = EARLY_FAULTS;
+    const COLUMNS: Option<&str> = None;
+
+    async fn act(&self, _: &World, _: usize, _: &mut SeededRng) {}
+
+    async fn check(&self, _: &World) {}
+}
+
+thread_local! {
+    /// The first panic of the scenario on this thread, also of a task whose panics a node survives.
+    static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+/// Gives how many statements went well, or the first thing that went wrong.
+pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<u64, String> {
+    static HOOK: Once = Once::new();
+    HOOK.call_once(|| {
+        let usual = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            PANIC.set(PANIC.take().or_else(|| Some(panic.to_string())));
+            if cfg!(test) {
+                usual(panic);
+            }
+        }));
+    });
+    let scenario_result = catch_unwind(AssertUnwindSafe(|| {
+        node_env::simulation::runtime(config.seed).block_on(async {
+            let machines = TaskGroup::new("machines");
+            let set_up = |mut machine: Machine| {
+                machine.bugs = config.bugs;
+                if W::LONG_RAFT_LOG && !config.seed.is_multiple_of(5) {
+                    machine.options.group0.log_retention.trailing_entries = 100;
+                }
+                if W::HAS_LOGINS {
+                    machine.with_logins()
+                } else {
+                    machine
+                }
+            };
+            let world = World::start(
+                config.seed,
+                config.nodes + W::SPARE_NODES,
+                set_up,
+                &machines,
+            );
+            tokio::select! {
+                biased;
+                _ = machines.panicked() => {}
+                () = drive::<W>(&world, config) => {}
+            }
+            world.responses.get()
+        })
+    }));
+    PANIC
+        .take()
+        .map_or_else(|| Ok(scenario_result.unwrap()), Err)
+}
+
+async fn drive<W: Workload>(world: &World, config: &ScenarioConfig) {
+    let (rng, began) = (SeededRng::new(config.seed), Instant::now());
+    let (workload, is_over) = (W::default(), Cell::new(false));
+    let inject_faults = async |name, count, pause_ms, is_early| {
+        let mut rng = rng.fork(name);
+        for _ in 0..count {
+            sleep(random_duration(&mut rng, pause_ms)).await;
+            let wanted = &config.faults[rng.index(config.faults.len())];
+            if is_early {
+                faults::inject(wanted, world, false, &mut rng).await;
+            } else {
+                workload.inject_fault(wanted, world, &mut rng).await;
+            }
+        }
+        world.network.heal();
+    };
+    if W::EARLY_FAULTS > 0 {
+        inject_faults("early faults", W::EARLY_FAULTS, 150, true).await;
+        world.settle().await;
+    }
+    until(
+        "all nodes have joined",
+        Duration::from_millis(5),
+        async || world.all_serve(),
+    )
+    .await;
+    tracing::info!(after = ?began.elapsed(), "all nodes are serving");
+    let keyspace = "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}";
+    world.request(0, Consistency::One, keyspace).await.unwrap();
+    if let Some(columns) = W::COLUMNS {
+        world
+            .request(
+                0,
+                Consistency::One,
+                &format!("CREATE TABLE k.t ({columns})"),
+            )
+            .await
+            .unwrap();
+    }
+
+    workload.prepare(world).await;
+    let clients = (0..CLIENTS).map(async |number| {
+        let mut rng = rng.fork(&format!("client {number}"));
+        while !is_over.get() {
+            let node = rng.index(world.hosts.len());
+            if world.hosts[node].shared().is_some() {
+                workload.act(world, node, &mut rng).await;
+            }
+            sleep(random_duration(&mut rng, W::THINK_TIME_MS)).await;
+        }
+    });
+    let transient_fault = async {
+        inject_faults("faults", W::FAULTS, 1_500, false).await;
+        is_over.set(true);
+    };
+    tokio::join!(join_all(clients), transient_fault);
+    world.settle().await;
+    workload.check(world).await;
+}
+
+/// Some order must explain these operations, each with the times at which it began and ended.
+pub(crate) fn assert_linearizable<S: Specification>(history: &[(i32, i32, S::Operation)]) {
+    let mut actions = Vec::new();
+    for (client, (began, ended, operation)) in history.iter().enumerate() {
+        actions.extend([
+            (began, (client, Action::Call(operation.clone()))),
+            (ended, (client, Action::Response(operation.clone()))),
+        ]);
+    }
+    actions.sort_by_key(|(time, _)| *time);
+    let actions = History::from_actions(actions.into_iter().map(|(_, action)| action).collect());
+    assert!(
+        WGLChecker::<S>::is_linearizable(actions),
+        "history is not linearizable: {history:?}"
+    );
+}
