@@ -4,7 +4,7 @@ use cql_protocol::{ErrorCode, OutgoingParameters, OutgoingValues};
 use cql_types::Bound;
 use messina_tests::client::one;
 use messina_tests::machine::Client;
-use node_coordinator::LargeAnswers;
+use node_coordinator::LargeResponses;
 
 use crate::machine::{Machine, run};
 
@@ -21,7 +21,7 @@ fn a_large_value_is_not_multiplied_by_naming_it_often() {
     run(1, async {
         let mut machine = Machine::new(1);
         machine.options.query.limits.unpaged_bytes = 1 << 20;
-        machine.options.large_answers = LargeAnswers::new(1, 1 << 20);
+        machine.options.large_answers = LargeResponses::new(1, 1 << 20);
         let node = machine.boot(1).await.unwrap();
         let mut client = node.connect(0).await.unwrap();
         let value = "x".repeat(VALUE_BYTES);

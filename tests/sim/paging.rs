@@ -230,7 +230,7 @@ fn a_thousand_scans_share_the_memory_of_reads() {
         }
         let memory = node.shards[0].service.executor.coordinator().read_memory();
         // All of it was used, so that most of them had to wait.
-        assert_eq!(memory.most_bytes(), memory.limit_bytes());
+        assert_eq!(memory.peak_bytes(), memory.limit_bytes());
         drop((client, connection));
         node.stop().await;
     });
@@ -255,17 +255,17 @@ fn a_response_takes_memory_until_its_client_has_it() {
             let mut connection = node.pipe(0, 1 << 10);
             connection.write_all(&requests).await.unwrap();
             sleep(Duration::from_secs(1)).await;
-            let taken = memory.taken_bytes();
+            let taken = memory.used_bytes();
             assert!((20_000..100_000).contains(&taken), "{taken} bytes");
             if reads {
                 let mut responses = Vec::new();
                 while connection.read_buf(&mut responses).await.unwrap() > 0
-                    && memory.taken_bytes() > 0
+                    && memory.used_bytes() > 0
                 {}
             }
             // A client that reads nothing is disconnected.
             sleep(Duration::from_secs(if reads { 0 } else { 30 })).await;
-            assert_eq!(memory.taken_bytes(), 0);
+            assert_eq!(memory.used_bytes(), 0);
         }
         drop(client);
         node.stop().await;

@@ -7,7 +7,7 @@ use cql_types::PartitionKey;
 use node_env::InjectionPoint;
 use node_env::files::Crash;
 use node_env::injection::{Action, Parameters, Times};
-use node_replica::HAND_OVER_POINTS;
+use node_replica::MIGRATION_POINTS;
 
 use crate::machine::{Client, Machine, Node, run};
 
@@ -167,7 +167,7 @@ async fn hold_migration(point: InjectionPoint, meanwhile: ConcurrentEvent) {
 
 #[test]
 fn a_migration_may_be_held_up_at_every_wait() {
-    for point in HAND_OVER_POINTS {
+    for point in MIGRATION_POINTS {
         for meanwhile in [
             ConcurrentEvent::Flush,
             ConcurrentEvent::Move(0),

@@ -24,7 +24,7 @@ use messina::boot::{
 };
 use node_api::{AdminError, TabletMove};
 use node_config::{Authenticator, Authorizer, Config, Host, Secret, Seed, Seeds};
-use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
+use node_coordinator::{CoordinatorOptions, HintOptions, LargeResponses};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
 use node_env::{Deadline, InjectedBugs, Injections, Pause, SeededRng, SimMachine, TaskGroup};
@@ -139,7 +139,7 @@ fn options(seed: u64) -> NodeOptions {
             replays_per_cleanup: 1,
             hints: HintOptions::default(),
         },
-        large_answers: LargeAnswers::new(1, 64 << 20),
+        large_answers: LargeResponses::new(1, 64 << 20),
         query: QueryOptions {
             policy: Default::default(),
             snitch: "SimpleSnitch".to_owned(),

@@ -1,14 +1,19 @@
-//! Keeps the audit trail of this node in `system.audit_log`.
+//! Stores the audit trail of this node in `system.audit_log`.
 
 use std::net::IpAddr;
 use std::rc::Rc;
+use std::sync::Arc;
 
 use cql_types::Consistency;
+use node_env::NodeClock;
+use node_replica::LocalShards;
 use system_tables::system::audit_log;
 use system_tables::{Stamp, Timestamp};
 use tokio::sync::oneshot;
 
-use crate::coordinator::Coordinator;
+use crate::background::BackgroundTasks;
+use crate::system_tables::SystemTableStore;
+use crate::unique_ids::UniqueIds;
 
 /// The logger of the audit trail, which no level silences.
 pub const AUDIT_LOGGER: &str = "audit";
@@ -30,7 +35,7 @@ pub struct AuditRecord {
     pub table: Option<String>,
     /// Its text, without passwords.
     pub operation: String,
-    /// Whether it was answered with an error; `None` if the client went away before.
+    /// Whether it failed; `None` if the client went away before.
     pub error: Option<bool>,
 }
 
@@ -52,23 +57,31 @@ impl AuditRecord {
     }
 }
 
-impl Coordinator {
+/// Writes the audit records of one shard.
+pub struct AuditStore {
+    pub(crate) local: Rc<LocalShards>,
+    pub(crate) tables: Rc<SystemTableStore>,
+    pub(crate) tasks: Rc<BackgroundTasks>,
+    pub(crate) ids: Rc<UniqueIds>,
+    pub(crate) clock: Arc<NodeClock>,
+}
+
+impl AuditStore {
     /// Stores records for so many seconds, whether or not anybody waits for the future, which ends when they are durable.
     /// Those that cannot be stored go to the log.
-    pub fn keep_audit(
+    pub fn store(
         self: &Rc<Self>,
         records: Vec<AuditRecord>,
         ttl: u32,
     ) -> impl Future<Output = ()> + use<> {
         const DAY_MILLIS: i64 = 86_400_000;
-        let (coordinator, (busy, done)) = (Rc::clone(self), oneshot::channel::<()>());
-        self.nodes
-            .in_background("keep the audit trail", async move {
-                let node = coordinator.state().local.listen_address;
+        let (audit, (busy, done)) = (Rc::clone(self), oneshot::channel::<()>());
+        self.tasks.spawn("store audit records", async move {
+                let node = audit.local.state().local.listen_address;
                 let rows = records.iter().cloned().map(|record| {
-                    let at = coordinator.clock().request_time();
+                    let at = audit.clock.request_time();
                     let row = audit_log::Row {
-                        event_time: coordinator.timeuuid(at.0),
+                        event_time: audit.ids.timeuuid(at.0),
                         category: record.category.to_owned(),
                         consistency: record.consistency.map(|level| level.to_string()),
                         error: record.error,
@@ -90,8 +103,8 @@ impl Coordinator {
                         },
                     )
                 });
-                if let Err(error) = coordinator.write_own(rows).await {
-                    tracing::error!(%error, "system.audit_log may lack the following lines");
+                if let Err(error) = audit.tables.write(rows).await {
+                    tracing::error!(%error, "failed to write to system.audit_log; it may lack the following records");
                     records.iter().for_each(AuditRecord::log);
                 }
                 drop(busy);

@@ -1,62 +1,70 @@
-//! Asks the shards that own the data, and answers when enough replicas have done their part.
-//!
-//! A consistency level that the live replicas cannot reach is refused before anything is sent.
-//! What this shard owns is done in the caller's turn; what others own becomes a future with a deadline.
+//! One shard's coordinator: creates its components, and is the interface of the query layer to them.
 
-use std::cell::Cell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
-use cql_schema::{Replication, Table};
-use cql_types::{Consistency, ShardId};
+use cql_types::{HostId, ShardId, TableId, Token};
 use node_cluster::ClusterState;
 use node_env::scheduler::Scheduler;
-use node_env::{InjectedBugs, Injections, NodeClock, Rng, SeededRng, Setting};
-use node_replica::{Answer, LogError, LogPosition, Mailbox, Replica, ShardView, Siblings, Ticket};
+use node_env::{
+    Deadline, InjectedBugs, Injections, NodeClock, Published, Reader, Rng, SeededRng, Setting,
+};
+use node_replica::{
+    LargeResponses, LocalShards, LogError, LogPosition, Mailbox, ReadMemory, Recording, Replica,
+    ReplicaService, RequestId, ShardClient, ShardResult, ShardView, Trace,
+};
+use node_rpc::{Handlers, Peers};
 
-use crate::batch_log::BatchLog;
+use crate::audit::AuditStore;
+use crate::background::BackgroundTasks;
+use crate::batchlog::{BatchlogManager, EntryQueues};
+use crate::clock_check::{ClockOutvoted, check_clock};
 use crate::counters::CoordinatorCounters;
-use crate::hints::{HintBacklog, HintOptions, Hints};
-use crate::memory::{LargeAnswers, ReadMemory};
-use crate::nodes::Nodes;
-use crate::points;
-use crate::quorum::{Quorum, Unavailable};
+use crate::hints::{HintBacklog, HintManager, HintQueues};
+use crate::injection_points;
+use crate::options::CoordinatorOptions;
+use crate::peer_schemas::PeerSchemas;
+use crate::placement::replica_shards;
+use crate::read::{PagedReader, ReplicatedReader};
+use crate::remote_replicas::RemoteReplicas;
+use crate::schema_agreement::SchemaAgreement;
+use crate::system_tables::{SystemTableReader, SystemTableStore};
+use crate::trace_store::TraceStore;
+use crate::unique_ids::UniqueIds;
 use crate::virtual_tables::VirtualTables;
+use crate::write::{InFlightWrites, ReplicatedWriter};
 
-/// How long requests may take, and how much memory.
-#[derive(Debug, Clone, Copy)]
-pub struct CoordinatorOptions {
-    /// How long a write may take.
-    pub write_timeout: Duration,
-    /// How long a page of named partitions may take.
-    pub read_timeout: Duration,
-    /// How long a page of a token range may take.
-    pub range_timeout: Duration,
-    /// Bytes for the answers and copies of all reads that one shard has under way; fixed when it starts.
-    pub read_bytes: u64,
-    /// Whether hints are kept, how long, and how fast they are sent.
-    pub hints: HintOptions,
-    /// The batch log is cleaned up after so many rounds of replays.
-    pub replays_per_cleanup: u32,
-}
+/// Virtual tables get this part of the read memory: one of sixteen.
+const VIRTUAL_PART: u64 = 16;
+
+/// Reads for coordinators get this much on top of it: a quarter.
+const REPLICA_PART: u64 = 4;
 
 /// What a coordinator is made of.
 pub struct CoordinatorParts {
-    /// What its shard keeps.
+    /// The replica of its shard.
     pub replica: Rc<Replica>,
     /// The other shards of the node.
-    pub siblings: Rc<Siblings>,
-    /// The other nodes of the cluster.
-    pub nodes: Nodes,
+    pub shard_client: Rc<ShardClient>,
+    /// The shard's connections to other nodes.
+    pub peers: Peers,
+    /// The nodes that are marked down.
+    pub down: Reader<BTreeSet<HostId>>,
+    /// The schema versions of other nodes.
+    pub peer_schemas: PeerSchemas,
+    /// The states of the cluster.
+    pub states: Arc<Published<ClusterState>>,
     /// The node's clock.
     pub clock: Arc<NodeClock>,
-    /// Chance of its own.
+    /// Seeds its unique ids.
     pub rng: SeededRng,
     /// How long requests may take, and how much memory.
     pub options: Setting<CoordinatorOptions>,
-    /// Places for answers that outgrow their part of the memory.
-    pub large: LargeAnswers,
+    /// The node's slots for responses that exceed their permit.
+    pub large: LargeResponses,
     /// The rows of virtual tables.
     pub virtual_tables: Box<dyn VirtualTables>,
     /// How far the hints of all shards are delivered.
@@ -71,41 +79,34 @@ pub struct CoordinatorParts {
 
 /// Coordinates the requests that arrive on one shard.
 pub struct Coordinator {
-    pub(crate) replica: Rc<Replica>,
-    pub(crate) siblings: Rc<Siblings>,
+    pub(crate) local: Rc<LocalShards>,
+    pub(crate) reader: Rc<PagedReader>,
+    pub(crate) writer: Rc<ReplicatedWriter>,
+    pub(crate) batchlog: Rc<BatchlogManager>,
+    pub(crate) virtual_tables: Rc<dyn VirtualTables>,
     pub(crate) clock: Arc<NodeClock>,
-    unique: Cell<u64>,
     pub(crate) options: Setting<CoordinatorOptions>,
-    pub(crate) memory: ReadMemory,
-    /// For the reads of virtual tables, which never take that of others.
-    pub(crate) virtual_memory: ReadMemory,
-    /// For reads that a coordinator waits for. With one budget for both, two nodes would fill it waiting for each other.
-    pub(crate) served_memory: ReadMemory,
-    pub(crate) batches: BatchLog,
-    pub(crate) hints: Hints,
-    pub(crate) counters: Arc<CoordinatorCounters>,
-    pub(crate) injections: Injections,
-    pub(crate) bugs: InjectedBugs,
-    pub(crate) virtual_tables: Box<dyn VirtualTables>,
-    pub(crate) nodes: Nodes,
-    /// Each trace that is being stored in the background holds a clone.
-    pub(crate) unstored_traces: Rc<()>,
+    hints: Rc<HintManager>,
+    traces: Rc<TraceStore>,
+    audit: Rc<AuditStore>,
+    schema_agreement: SchemaAgreement,
+    replica_service: Rc<ReplicaService>,
+    ids: Rc<UniqueIds>,
 }
 
-/// Virtual tables get this part of the memory of reads: one of sixteen.
-const VIRTUAL_PART: u64 = 16;
-
-/// Reads for other coordinators get this much on top of it: a quarter.
-const SERVED_PART: u64 = 4;
-
 impl Coordinator {
-    /// A coordinator on the shard of its replica.
+    /// A coordinator on the shard of its replica; created inside that shard's runtime.
+    ///
+    /// One thing: the wiring, with each component after those that it uses.
     #[must_use]
     pub fn new(parts: CoordinatorParts) -> Self {
         let CoordinatorParts {
             replica,
-            siblings,
-            nodes,
+            shard_client,
+            peers,
+            down,
+            peer_schemas,
+            states,
             clock,
             mut rng,
             options,
@@ -116,39 +117,197 @@ impl Coordinator {
             injections,
             bugs,
         } = parts;
-        injections.register(&points::ALL);
+        injections.register(&injection_points::ALL);
         let read_bytes = options.get().read_bytes;
         let virtual_bytes = read_bytes / VIRTUAL_PART;
-        Self {
+        let virtual_tables: Rc<dyn VirtualTables> = virtual_tables.into();
+        let ids = Rc::new(UniqueIds::new(rng.next_u64()));
+
+        let replica_memory = ReadMemory::new(read_bytes / REPLICA_PART, large.for_replica_reads());
+        let local = Rc::new(LocalShards::new(
             replica,
-            siblings,
-            clock,
-            unique: Cell::new(rng.next_u64()),
-            memory: ReadMemory::new(read_bytes - virtual_bytes, large.clone()),
-            served_memory: ReadMemory::new(read_bytes / SERVED_PART, large.served()),
-            hints: Hints::new(hint_backlog),
-            counters,
-            injections,
+            shard_client,
+            states,
+            replica_memory,
+        ));
+        let hint_counters = Arc::clone(&counters);
+        let replica_service = Rc::new(ReplicaService {
+            local: Rc::clone(&local),
+            clock: Arc::clone(&clock),
+            on_hint_discarded: Box::new(move || hint_counters.hints_discarded.add(1)),
             bugs,
-            virtual_memory: ReadMemory::new(virtual_bytes, large),
-            batches: BatchLog::default(),
-            unstored_traces: Rc::default(),
-            options,
+        });
+        let remote = Rc::new(RemoteReplicas::new(
+            Rc::clone(&local),
+            peers,
+            down,
+            Arc::clone(&counters),
+        ));
+        let tasks = Rc::new(BackgroundTasks::new(local.tracer().clone()));
+
+        let reader = Rc::new(PagedReader {
+            local: Rc::clone(&local),
+            replicated: ReplicatedReader::new(
+                Rc::clone(&local),
+                Rc::clone(&remote),
+                Arc::clone(&clock),
+                Arc::clone(&counters),
+                bugs,
+            ),
+            system: Rc::new(SystemTableReader {
+                local: Rc::clone(&local),
+                schemas: peer_schemas.clone(),
+                virtual_tables: Rc::clone(&virtual_tables),
+                virtual_memory: ReadMemory::new(virtual_bytes, large.clone()),
+                options: options.clone(),
+            }),
+            memory: ReadMemory::new(read_bytes - virtual_bytes, large),
+            options: options.clone(),
+        });
+        let tables = Rc::new(SystemTableStore {
+            local: Rc::clone(&local),
+            reader: Rc::clone(&reader),
+            clock: Arc::clone(&clock),
+            options: options.clone(),
+        });
+        let hints = Rc::new(HintManager {
+            local: Rc::clone(&local),
+            remote: Rc::clone(&remote),
+            replica_service: Rc::clone(&replica_service),
+            tables: Rc::clone(&tables),
+            clock: Arc::clone(&clock),
+            options: options.clone(),
+            counters: Arc::clone(&counters),
+            injections: injections.clone(),
+            queues: HintQueues::new(hint_backlog),
+        });
+        let writer = Rc::new(ReplicatedWriter {
+            local: Rc::clone(&local),
+            remote: Rc::clone(&remote),
+            hints: Rc::clone(&hints),
+            in_flight: Rc::new(InFlightWrites::new(
+                Rc::clone(&local),
+                Rc::clone(&remote),
+                Rc::clone(&hints),
+                Rc::clone(&tasks),
+                Arc::clone(&clock),
+                options.clone(),
+                bugs,
+            )),
+        });
+        let batchlog = Rc::new(BatchlogManager {
+            local: Rc::clone(&local),
+            remote: Rc::clone(&remote),
+            writer: Rc::clone(&writer),
+            tables: Rc::clone(&tables),
+            ids: Rc::clone(&ids),
+            clock: Arc::clone(&clock),
+            options: options.clone(),
+            counters: Arc::clone(&counters),
+            injections,
+            queues: EntryQueues::default(),
+        });
+        let traces = Rc::new(TraceStore {
+            local: Rc::clone(&local),
+            remote: Rc::clone(&remote),
+            tasks: Rc::clone(&tasks),
+            ids: Rc::clone(&ids),
+            counters,
+            in_flight: Rc::default(),
+        });
+        let audit = Rc::new(AuditStore {
+            local: Rc::clone(&local),
+            tables,
+            tasks,
+            ids: Rc::clone(&ids),
+            clock: Arc::clone(&clock),
+        });
+        let schema_agreement = SchemaAgreement {
+            local: Rc::clone(&local),
+            remote,
+            schemas: peer_schemas,
+        };
+        Self {
+            local,
+            reader,
+            writer,
+            batchlog,
             virtual_tables,
-            nodes,
+            clock,
+            options,
+            hints,
+            traces,
+            audit,
+            schema_agreement,
+            replica_service,
+            ids,
         }
+    }
+
+    /// Hinted handoff.
+    #[must_use]
+    pub fn hints(&self) -> &Rc<HintManager> {
+        &self.hints
+    }
+
+    /// Logged batches.
+    #[must_use]
+    pub fn batchlog(&self) -> &Rc<BatchlogManager> {
+        &self.batchlog
+    }
+
+    /// Stores traces.
+    #[must_use]
+    pub fn traces(&self) -> &Rc<TraceStore> {
+        &self.traces
+    }
+
+    /// Stores audit records.
+    #[must_use]
+    pub fn audit(&self) -> &Rc<AuditStore> {
+        &self.audit
+    }
+
+    /// Compares this node's schema with those of the others.
+    #[must_use]
+    pub fn schema_agreement(&self) -> &SchemaAgreement {
+        &self.schema_agreement
+    }
+
+    /// Adds the verbs that other coordinators send to the handlers of this shard.
+    #[must_use]
+    pub fn register_handlers(&self, handlers: Handlers) -> Handlers {
+        self.replica_service.register_handlers(handlers)
+    }
+
+    /// Counts this node's responses to replicated writes, and times these out; never ends.
+    ///
+    /// # Cancel safety
+    /// Writes in flight get no response.
+    pub async fn run_write_handlers(self: Rc<Self>) {
+        Rc::clone(&self.writer.in_flight).run().await;
+    }
+
+    /// For a shard that stops, after its clients: what other replicas have not acknowledged becomes hints on its disk.
+    ///
+    /// # Cancel safety
+    /// As a crash.
+    pub async fn flush_hints(&self) {
+        self.hints.await_stragglers().await;
+        self.writer.in_flight.expire(Deadline::never());
+        self.hints.await_all_stored().await;
     }
 
     /// The newest state of the cluster; a request loads it once.
     #[must_use]
     pub fn state(&self) -> Rc<ShardView> {
-        self.replica.state()
+        self.local.state()
     }
 
     /// The state that this shard has loaded last.
     #[must_use]
     pub fn state_seen(&self) -> Rc<ShardView> {
-        self.replica.state_seen()
+        self.local.replica().state_seen()
     }
 
     /// The node's clock.
@@ -160,45 +319,18 @@ impl Coordinator {
     /// The shard.
     #[must_use]
     pub fn shard(&self) -> ShardId {
-        self.replica.shard()
+        self.local.shard()
     }
 
     /// A number that differs from request to request.
     pub fn unique(&self) -> u64 {
-        let next = self.unique.get().wrapping_add(0x9e37_79b9_7f4a_7c15);
-        self.unique.set(next);
-        next
+        self.ids.next()
     }
 
-    /// Whether an answer that depends on a position may leave.
+    /// Whether a response that depends on a position may leave.
     #[must_use]
     pub fn is_durable(&self, position: LogPosition) -> bool {
-        position == LogPosition::NONE || self.replica.store().is_durable(position)
-    }
-
-    /// Sends the answer of another shard to a mailbox, under a number of its owner's choice.
-    pub fn deliver(&self, ticket: Ticket, mailbox: Rc<Mailbox>, tag: usize) {
-        self.siblings.deliver(ticket, mailbox, tag);
-    }
-
-    /// Waits for the answer of another shard.
-    ///
-    /// # Cancel safety
-    /// The answer is lost; the request goes on.
-    pub fn answer_to(&self, ticket: Ticket) -> impl Future<Output = Answer> + use<> {
-        self.siblings.answer(ticket)
-    }
-
-    /// Divides the time of this shard among service levels.
-    #[must_use]
-    pub fn scheduler(&self) -> &Rc<Scheduler> {
-        &self.siblings.scheduler
-    }
-
-    /// The memory of the reads under way.
-    #[must_use]
-    pub fn read_memory(&self) -> &ReadMemory {
-        &self.memory
+        self.local.is_durable(position)
     }
 
     /// Waits until a position is durable.
@@ -209,36 +341,73 @@ impl Coordinator {
     /// # Cancel safety
     /// Safe.
     pub async fn durable_at(&self, position: LogPosition) -> Result<(), LogError> {
-        self.replica.store().durable(position).await
+        self.local.durable_at(position).await
     }
-}
 
-/// Whether one replica is enough, whatever the keyspace has.
-pub(crate) fn wants_one(level: Consistency) -> bool {
-    matches!(
-        level,
-        Consistency::One | Consistency::LocalOne | Consistency::Any
-    )
-}
+    /// Sends the response of another shard to a mailbox, under a number of its owner's choice.
+    pub fn deliver(&self, request_id: RequestId, mailbox: Rc<Mailbox>, tag: usize) {
+        self.local.shard_client().deliver(request_id, mailbox, tag);
+    }
 
-/// Refuses a level that a table cannot reach whose only replica is this node.
-pub(crate) fn check_alive(
-    state: &ClusterState,
-    table: &Table,
-    level: Consistency,
-) -> Result<(), Unavailable> {
-    // The keyspace need not be looked up for most requests.
-    if wants_one(level) {
-        return Ok(());
+    /// Waits for the response of another shard.
+    ///
+    /// # Cancel safety
+    /// The response is lost; the request goes on.
+    pub fn shard_response(
+        &self,
+        request_id: RequestId,
+    ) -> impl Future<Output = ShardResult> + use<> {
+        self.local.shard_client().response(request_id)
     }
-    let Some(keyspace) = state.schema.keyspace(&table.keyspace) else {
-        // It is gone, which the replica finds out next.
-        return Ok(());
-    };
-    if keyspace.replication == Replication::Local {
-        // There is nobody else to ask.
-        return Ok(());
+
+    /// Divides the time of this shard among service levels.
+    #[must_use]
+    pub fn scheduler(&self) -> &Rc<Scheduler> {
+        &self.local.shard_client().scheduler
     }
-    let (host, here) = (state.local.host_id, &*state.local.data_center);
-    Quorum::new(level, &keyspace.replication, here, [(host, here)]).check_alive(|_| true)
+
+    /// The memory of the reads in flight.
+    #[must_use]
+    pub fn read_memory(&self) -> &ReadMemory {
+        &self.reader.memory
+    }
+
+    /// Whether the node's clock allows it to coordinate a request to these tables. Its local system tables stay open for drivers and operators.
+    ///
+    /// # Errors
+    /// It does not.
+    #[inline]
+    pub fn check_clock(
+        &self,
+        tables: impl IntoIterator<Item = TableId>,
+    ) -> Result<(), ClockOutvoted> {
+        check_clock(&self.clock, tables)
+    }
+
+    /// The nodes that keep some of these tokens, each with its shards that do. None keeps a table that is in memory only.
+    pub fn replica_shards(
+        &self,
+        ranges: impl Iterator<Item = (TableId, RangeInclusive<Token>)>,
+    ) -> BTreeMap<IpAddr, BTreeSet<ShardId>> {
+        replica_shards(&self.state(), ranges)
+    }
+
+    /// Begins to record a request.
+    #[must_use]
+    pub fn begin_trace(&self) -> (Trace, Recording) {
+        self.local.begin_trace()
+    }
+
+    /// Adds a step to the trace of the current request, if that has one.
+    #[inline]
+    pub fn note(&self, activity: impl FnOnce() -> String) {
+        self.local.note(activity);
+    }
+
+    /// Ends the steps of the current request with this one: the rest would tell of data that its client may not read.
+    pub fn conceal_trace(&self, why: &str) {
+        if let Some(trace) = self.local.tracer().current() {
+            trace.conceal(why);
+        }
+    }
 }

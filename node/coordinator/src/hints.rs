@@ -1,7 +1,7 @@
-//! Hints: writes that a replica has missed are kept by their coordinator until it takes them.
+//! Hinted handoff: the coordinator stores the writes that a replica has missed, and replays them when it is back.
 //!
 //! ```text
-//!  miss ─► unstored, in memory ─► store ─► system.messina_hints ─► deliver ─► the replica
+//!  miss ─► unstored, in memory ─► store ─► system.messina_hints ─► replay ─► the replica
 //!          (bounded)              one writer   a queue per shard      a page at a time, then
 //!                                              and target             one range tombstone
 //! ```
@@ -21,123 +21,26 @@
 //! * It could bring back a row of a truncated table. So it names the last truncation, and the replica compares.
 
 mod backlog;
-mod deliver;
+mod manager;
+mod replay;
 mod store;
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, VecDeque};
-use std::time::Duration;
-
-use cql_schema::Table;
-use cql_types::{HostId, WriteTime};
-use system_tables::Stamp;
-use system_tables::system::messina_hints;
-use tokio::sync::{Notify, oneshot};
-
-use backlog::Queue;
+use std::rc::Rc;
 
 pub use backlog::HintBacklog;
+pub use manager::HintManager;
+pub(crate) use manager::{HintQueues, HintReceipt};
 
-/// How long a node may take for a page with hints of this table, in seconds; no client waits.
-fn send_timeout_s(table: &Table) -> u32 {
-    table.options.gc_grace_seconds.div_ceil(2).min(10)
-}
-
-/// For how many seconds after its write a hint may be sent: it must have arrived before a later tombstone can be purged.
-fn lifetime_s(table: &Table) -> u32 {
-    table.options.gc_grace_seconds - send_timeout_s(table)
-}
-
-/// The options of hints.
-#[derive(Debug, Clone, Copy)]
-pub struct HintOptions {
-    /// How long a hint is kept, and for how long a node that is down gets new ones; zero for no hints.
-    pub window: Duration,
-    /// Bytes that a shard sends to one node in a second; 0 for no limit.
-    pub bytes_per_second: u64,
-    /// Bytes of one shard's hints that may wait for the disk. Beyond them, writes to their targets are refused.
-    /// Half as much may be on its way to replicas after the clients were answered.
-    pub unstored_bytes: usize,
-}
-
-impl Default for HintOptions {
-    fn default() -> Self {
-        Self {
-            window: Duration::from_secs(3 * 3_600),
-            bytes_per_second: 0,
-            unstored_bytes: 10 << 20,
-        }
+impl HintManager {
+    /// Stores and replays the hints of this shard; never ends.
+    ///
+    /// # Cancel safety
+    /// Hints that are not stored yet are lost; the next start replays the others.
+    pub async fn run(self: Rc<Self>) {
+        tokio::join!(
+            self.store_hints(),
+            self.track_downtimes(),
+            self.replay_queues()
+        );
     }
 }
-
-/// The hints of one shard.
-pub(crate) struct Hints {
-    /// Oldest first.
-    unstored: RefCell<VecDeque<UnstoredHint>>,
-    has_unstored: Notify,
-    /// Of those, and of the ones that are being written, by target.
-    unstored_bytes: RefCell<BTreeMap<HostId, usize>>,
-    /// The queues that are being delivered, each with the time of its newest hint of this run.
-    queues: RefCell<BTreeMap<Queue, WriteTime>>,
-    /// Those among them whose delivery has yet to begin.
-    opened: RefCell<Vec<Queue>>,
-    has_opened: Notify,
-    /// By the clock that never jumps.
-    down_since: RefCell<BTreeMap<HostId, Duration>>,
-    pub(crate) backlog: HintBacklog,
-}
-
-/// A hint on its way to the disk.
-struct UnstoredHint {
-    queue: Queue,
-    row: messina_hints::Row,
-    /// When its write began, and for how long it is kept from then.
-    stamp: Stamp,
-    /// Dropped if it cannot be stored.
-    stored: oneshot::Sender<()>,
-}
-
-impl UnstoredHint {
-    /// Its memory, and no less than it takes in the log.
-    fn bytes(&self) -> usize {
-        const AROUND: usize = 256;
-        self.row.mutation.len() + AROUND
-    }
-}
-
-impl Hints {
-    pub(crate) fn new(backlog: HintBacklog) -> Self {
-        Self {
-            unstored: RefCell::default(),
-            has_unstored: Notify::new(),
-            unstored_bytes: RefCell::default(),
-            queues: RefCell::default(),
-            opened: RefCell::default(),
-            has_opened: Notify::new(),
-            down_since: RefCell::default(),
-            backlog,
-        }
-    }
-
-    /// Notes a hint of that time in a queue, and has the queue delivered.
-    fn open(&self, queue: Queue, time: WriteTime) {
-        if self.queues.borrow_mut().insert(queue, time).is_none() {
-            self.backlog.set(queue, Some(WriteTime::MIN));
-            self.opened.borrow_mut().push(queue);
-            self.has_opened.notify_one();
-        }
-    }
-
-    /// The time of the newest hint of a queue, unless some are still on their way into it.
-    fn settled_end(&self, queue: Queue) -> Option<WriteTime> {
-        let is_settled = !self.unstored_bytes.borrow().contains_key(&queue.target);
-        self.queues
-            .borrow()
-            .get(&queue)
-            .copied()
-            .filter(|_| is_settled)
-    }
-}
-
-/// Tells when the hints of one write for one node are durable.
-pub(crate) type Receipt = Vec<oneshot::Receiver<()>>;

@@ -1,61 +1,64 @@
-//! Writes and reads at a consistency level, and paging.
+//! The coordinator: writes and reads at a consistency level.
 //!
 //! ```text
-//! query ─► Coordinator ─ owned here ──► Replica ─► position, answered in the same turn
-//!                      ├ owned by one other shard ─► Siblings ─► a ticket, and a letter when it is done
-//!                      └ owned by several ─► future with a deadline
+//! query ─► Coordinator ─ owned by this shard ──► Replica ─► a commit log position, inline
+//!                      ├ owned by one other shard ─► ShardClient ─► a request id, later a response
+//!                      └ several shards or nodes ─► future with a deadline
 //! ```
 //!
-//! Tables of which other nodes keep something take another way, see `nodes`; what they are asked is in `verbs`, and what
-//! they miss is kept in `hints`.
+//! [`Coordinator`] serves the first two cases itself, and wires the components that serve the third. Each component holds
+//! only those that it calls, which are below it in this table:
 //!
-//! Decisions are pure and beside it: how many replicas must answer (`quorum`), which shard answers what (`split`).
-//! Reads take room from one budget of memory (`memory`), and logged batches over several shards go through a log of their
-//! own (`batch_log`).
-//! The node's own tables are in its image; the rows of virtual ones are made when they are read ([`VirtualTables`]), in turns
-//! and with a small budget of their own, so that they keep no user from reading.
+//! | component | module | job |
+//! |---|---|---|
+//! | [`BatchlogManager`] | `batchlog` | logged batches and their replay |
+//! | `ReplicatedWriter`, `InFlightWrites` | `write` | sends a write to all replicas, counts their responses |
+//! | [`HintManager`], [`TraceStore`], [`AuditStore`] | `hints`, `trace_store`, `audit` | hinted handoff, `system_traces`, the audit log |
+//! | `SystemTableStore` | `system_tables` | the system tables that are stored in shards |
+//! | `PagedReader`, `ReplicatedReader` | `read` | pages, digest reads, speculative retry, read repair |
+//! | `RemoteReplicas` | `remote_replicas` | one call to one replica |
+//! | `LocalShards` | `node_replica` | this node as a replica |
+//!
+//! How many replicas must respond is decided in `quorum`, which is pure.
 
 mod audit;
-mod batch_log;
+mod background;
+mod batchlog;
 mod clock_check;
 mod coordinator;
 mod counters;
-mod error;
 mod hints;
-mod logged;
-mod memory;
-mod nodes;
-mod own_tables;
+mod injection_points;
+mod options;
 mod peer_schemas;
-mod places;
-mod points;
+mod placement;
 mod quorum;
 mod read;
-mod split;
-mod terms;
-mod trace;
-mod traces;
-mod truncation;
-mod verbs;
+mod remote_replicas;
+mod schema_agreement;
+mod system_tables;
+mod trace_store;
+mod unique_ids;
 mod virtual_tables;
 mod write;
 
-pub use audit::{AUDIT_LOGGER, AuditRecord};
+pub use audit::{AUDIT_LOGGER, AuditRecord, AuditStore};
+pub use batchlog::BatchlogManager;
 pub use clock_check::ClockOutvoted;
-pub use coordinator::{Coordinator, CoordinatorOptions, CoordinatorParts};
+pub use coordinator::{Coordinator, CoordinatorParts};
 pub use counters::CoordinatorCounters;
-pub use error::{Answers, ReadError, WriteError};
-pub use hints::{HintBacklog, HintOptions};
-pub use memory::{LargeAnswers, PART_BYTES_MAX, ReadMemory, ReadRoom};
-pub use node_replica::{Answer as ShardAnswer, Letter, LogPosition, Mailbox, ShardView, Ticket};
-pub use nodes::Nodes;
-pub use peer_schemas::PeerSchemas;
-pub use quorum::Unavailable;
-pub use read::{PendingRead, ReadOutcome, ReadPage};
-pub use terms::Terms;
-pub use trace::{Counts, Recording, Step, Trace};
-pub use traces::TracedRequest;
+pub use hints::{HintBacklog, HintManager};
 #[doc(hidden)]
-pub use verbs::fuzz;
-pub use virtual_tables::{Turn, VirtualRead, VirtualTables};
+pub use node_replica::messages::fuzz;
+pub use node_replica::{
+    Counts, LargeResponses, LogPosition, Mailbox, PART_BYTES_MAX, ReadCause, ReadError, ReadMemory,
+    ReadPage, ReadPermit, Recording, RequestId, ResponseCounts, ShardResponse, ShardResult,
+    ShardView, Step, Trace, Unavailable, WriteCause, WriteError,
+};
+pub use options::{CoordinatorOptions, HintOptions, RequestOptions};
+pub use peer_schemas::PeerSchemas;
+pub use read::{PendingRead, ReadOutcome};
+pub use schema_agreement::SchemaAgreement;
+pub use trace_store::{TraceStore, TracedRequest};
+pub use virtual_tables::{VirtualRead, VirtualReadPermit, VirtualTables};
 pub use write::{PendingWrite, WriteOutcome};

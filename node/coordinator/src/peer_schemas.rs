@@ -56,7 +56,7 @@ impl PeerSchemas {
             .any(|version| is_newer(version, &own))
     }
 
-    /// Answers a read of one of the two tables; `None` for all others.
+    /// Serves a read of one of the two tables; `None` for all others.
     pub(crate) fn read(
         &self,
         state: &ClusterState,
@@ -67,7 +67,7 @@ impl PeerSchemas {
             return Ok(None);
         }
         let (versions, mut rows) = (self.0.load(), Change::<Local>::new());
-        // It wins over what is stored, in a copy of the image that only this read sees.
+        // It wins over what is stored, in a copy of the cache that only this read sees.
         let at = WriteTime::MAX;
         for (key, row) in peers::scan(&*state.system_cache)? {
             let Some(version) = row.host_id.and_then(|host| versions.get(&HostId(host))) else {
@@ -84,7 +84,7 @@ impl PeerSchemas {
                 ));
             }
         }
-        let image = state.system_cache.with(&rows.into_mutations()?);
-        Ok(Some(image.read(command, table)))
+        let cache = state.system_cache.with(&rows.into_mutations()?);
+        Ok(Some(cache.read(command, table)))
     }
 }

@@ -1,70 +1,44 @@
-//! How many replicas must answer, and whether enough are alive to ask. Pure.
+//! How many replicas must respond, and whether enough are alive. Pure.
+//!
+//! # Invariants
+//! * A replica is listed once, and its first response is the one that counts. Duplicate responses and those of other nodes are
+//!   ignored, so responses never exceed replicas.
+//! * Every set requires at least one response: no level is reached before anybody has responded.
+//! * A keyspace may ask for more replicas than a table has. [`Quorum::check_alive`] rejects such a request, so a quorum that is
+//!   sent never requires more responses than it has replicas.
 
-use std::fmt;
-
-use cql_schema::Replication;
+use cql_schema::{Replication, Table};
 use cql_types::{Consistency, HostId, length_u32};
+use node_cluster::ClusterState;
+use node_replica::Unavailable;
 use smallvec::{SmallVec, smallvec};
 
-/// Too few replicas live to reach the consistency level; nothing was sent, so trying again is safe.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Unavailable {
-    /// The level asked for.
-    pub level: Consistency,
-    /// Replicas that must answer.
-    pub required: u32,
-    /// Replicas that live.
-    pub alive: u32,
-    /// The replicas of the table and the factor of its keyspace, if the level fails because these differ.
-    pub missing_replicas: Option<(u32, u32)>,
-}
-
-impl fmt::Display for Unavailable {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(
-            f,
-            "Cannot achieve consistency level for cl {}. Requires {}, alive {}",
-            self.level, self.required, self.alive
-        )?;
-        if let Some((replicas, factor)) = self.missing_replicas {
-            write!(
-                f,
-                ". The table has {replicas} of the {factor} replicas that its keyspace asks for, and gets no more: it was \
-                 created on a single node. Create it anew once there are enough nodes"
-            )?;
-        }
-        Ok(())
-    }
-}
-
-impl std::error::Error for Unavailable {}
-
-/// Where an answer stands.
+/// Where a response stands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Vote {
-    Awaited,
+    Pending,
     Yes,
     No,
 }
 
-/// What follows from the answers so far.
+/// What follows from the responses so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     /// More have to come.
     Open,
-    /// Enough have answered.
+    /// Enough have responded.
     Reached,
     /// Too many have failed.
     Lost,
 }
 
-/// The answers of the replicas of a partition. Each counts once, and nobody else's does.
+/// The responses of the replicas of a partition. Each counts once, and nobody else's does.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Quorum {
     level: Consistency,
     /// The replicas that the keyspace asks for.
     factor: u32,
-    /// The answers that are needed of each set of replicas. `EACH_QUORUM` has one for each data center.
+    /// The responses that are needed of each set of replicas. `EACH_QUORUM` has one for each data center.
     required: SmallVec<[u32; 2]>,
     /// Where the sets of the old replicas end, and those of the new ones begin.
     old_sets: usize,
@@ -84,13 +58,13 @@ fn majority(count: u32) -> u32 {
 }
 
 impl Quorum {
-    /// For a coordinator in the data center `here`, before anybody has answered; `replicas` come with their data centers.
+    /// For a coordinator in the data center `local_dc`, before anybody has responded; `replicas` come with their data centers.
     ///
     /// The level is counted from the factor of the keyspace, whatever replicas there are.
     pub(crate) fn new<'r>(
         level: Consistency,
         replication: &Replication,
-        here: &str,
+        local_dc: &str,
         replicas: impl IntoIterator<Item = (HostId, &'r str)>,
     ) -> Self {
         let (total, per_dc) = match replication {
@@ -99,7 +73,7 @@ impl Quorum {
             Replication::NetworkTopology { per_dc } => (per_dc.values().sum(), Some(per_dc)),
         };
         // The other strategies know no data centers: all of their replicas are local.
-        let local = per_dc.map(|_| here);
+        let local = per_dc.map(|_| local_dc);
         let sets: SmallVec<[(Option<&str>, u32); 2]> = match (level, per_dc) {
             (Consistency::Any | Consistency::One, _) => smallvec![(None, 1)],
             (Consistency::Two, _) => smallvec![(None, 2)],
@@ -107,7 +81,7 @@ impl Quorum {
             (Consistency::All, _) => smallvec![(None, total.max(1))],
             (Consistency::LocalOne, _) => smallvec![(local, 1)],
             (Consistency::LocalQuorum | Consistency::LocalSerial, Some(per_dc)) => {
-                smallvec![(local, per_dc.get(here).map_or(1, |rf| majority(*rf)))]
+                smallvec![(local, per_dc.get(local_dc).map_or(1, |rf| majority(*rf)))]
             }
             (Consistency::EachQuorum, Some(per_dc)) if total > 0 => {
                 let used = per_dc.iter().filter(|(_, rf)| **rf > 0);
@@ -123,22 +97,51 @@ impl Quorum {
                 _,
             ) => smallvec![(None, majority(total))],
         };
-        let replicas = replicas.into_iter().map(|(host, center)| Voter {
+        let replicas = replicas.into_iter().map(|(host, dc)| Voter {
             host,
             sets: [
                 sets.iter()
-                    .position(|(name, _)| name.is_none_or(|name| name == center)),
+                    .position(|(name, _)| name.is_none_or(|name| name == dc)),
                 None,
             ],
-            vote: Vote::Awaited,
+            vote: Vote::Pending,
         });
-        Self {
+        let quorum = Self {
             level,
             factor: total,
             replicas: replicas.collect(),
             old_sets: sets.len(),
             required: sets.iter().map(|(_, count)| *count).collect(),
-        }
+        };
+        debug_assert!(
+            quorum.has_distinct_replicas(),
+            "a replica is listed twice: {quorum:?}"
+        );
+        debug_assert!(
+            quorum.verdict() != Verdict::Reached,
+            "a level is reached without a response: {quorum:?}"
+        );
+        quorum
+    }
+
+    /// For these replicas of a table; `None` if its keyspace was dropped.
+    pub(crate) fn for_table(
+        state: &ClusterState,
+        table: &Table,
+        level: Consistency,
+        hosts: impl Iterator<Item = HostId>,
+    ) -> Option<Self> {
+        let replication = &state.schema.keyspace(&table.keyspace)?.replication;
+        let replicas = hosts.map(|host| {
+            let node = state.topology.nodes.get(&host);
+            (host, node.map_or("", |node| &node.data_center))
+        });
+        Some(Self::new(
+            level,
+            replication,
+            &state.local.data_center,
+            replicas,
+        ))
     }
 
     /// A level among these very nodes, wherever they are.
@@ -154,7 +157,7 @@ impl Quorum {
         )
     }
 
-    /// For a tablet between two places: the old and the new replicas must each reach the level by themselves.
+    /// For a tablet in migration: the old and the new replicas must each reach the level by themselves.
     #[cfg_attr(
         not(test),
         expect(dead_code, reason = "no tablet changes its nodes yet")
@@ -177,6 +180,10 @@ impl Quorum {
             }
         }
         self.required.extend(new.required);
+        assert!(
+            self.has_distinct_replicas(),
+            "a replica is listed twice: {self:?}"
+        );
         self
     }
 
@@ -184,12 +191,12 @@ impl Quorum {
         self.level
     }
 
-    /// All replicas, also those whose answers do not count.
+    /// All replicas, also those whose responses do not count.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = HostId> {
         self.replicas.iter().map(|voter| voter.host)
     }
 
-    /// Refuses a request that too few live replicas can answer.
+    /// Rejects a request for which too few replicas are alive.
     ///
     /// # Errors
     /// [`Unavailable`] with the numbers of the first set that falls short.
@@ -197,12 +204,12 @@ impl Quorum {
         match self.short_sets(|voter| is_up(voter.host)).next() {
             Some((_, required, alive)) => {
                 let replicas = length_u32(self.replicas.len());
-                let is_hopeless = self.short_sets(|_| true).next().is_some();
+                let is_unreachable = !self.is_reachable();
                 Err(Unavailable {
                     level: self.level,
                     required,
                     alive,
-                    missing_replicas: (is_hopeless && replicas < self.factor)
+                    missing_replicas: (is_unreachable && replicas < self.factor)
                         .then_some((replicas, self.factor)),
                 })
             }
@@ -210,32 +217,37 @@ impl Quorum {
         }
     }
 
-    /// Whether a replica must be asked even if all of `asked` that have not failed will answer.
-    pub(crate) fn needs(&self, host: HostId, asked: &[HostId]) -> bool {
+    /// Whether every set has as many replicas as it requires responses.
+    pub(crate) fn is_reachable(&self) -> bool {
+        self.short_sets(|_| true).next().is_none()
+    }
+
+    /// Whether a replica must be contacted even if all of `contacted` that have not failed will respond.
+    pub(crate) fn needs(&self, host: HostId, contacted: &[HostId]) -> bool {
         let mut short =
-            self.short_sets(|voter| voter.vote != Vote::No && asked.contains(&voter.host));
+            self.short_sets(|voter| voter.vote != Vote::No && contacted.contains(&voter.host));
         short.any(|(set, ..)| self.set(set).any(|voter| voter.host == host))
     }
 
-    /// Whether the answer of a replica would bring the level nearer.
+    /// Whether the response of a replica would bring the level nearer.
     pub(crate) fn can_use(&self, host: HostId) -> bool {
         let mut short = self.short_sets(|voter| voter.vote == Vote::Yes);
         short.any(|(set, ..)| self.set(set).any(|voter| voter.host == host))
     }
 
-    /// Takes an answer.
-    pub(crate) fn count(&mut self, host: HostId, is_done: bool) {
-        let is_it = |voter: &&mut Voter| voter.host == host && voter.vote == Vote::Awaited;
-        if let Some(voter) = self.replicas.iter_mut().find(is_it) {
-            voter.vote = if is_done { Vote::Yes } else { Vote::No };
+    /// Counts a response, unless it is a duplicate or not from a replica.
+    pub(crate) fn count(&mut self, host: HostId, succeeded: bool) {
+        let is_pending = |voter: &&mut Voter| voter.host == host && voter.vote == Vote::Pending;
+        if let Some(voter) = self.replicas.iter_mut().find(is_pending) {
+            voter.vote = if succeeded { Vote::Yes } else { Vote::No };
         }
     }
 
-    /// The replicas that have not answered.
-    pub(crate) fn awaited(&self) -> impl Iterator<Item = HostId> {
+    /// The replicas that have not responded.
+    pub(crate) fn pending(&self) -> impl Iterator<Item = HostId> {
         self.replicas
             .iter()
-            .filter(|replica| replica.vote == Vote::Awaited)
+            .filter(|replica| replica.vote == Vote::Pending)
             .map(|replica| replica.host)
     }
 
@@ -257,9 +269,9 @@ impl Quorum {
         }
     }
 
-    /// How many answers it takes.
+    /// How many responses it takes.
     pub(crate) fn required(&self) -> u32 {
-        self.told_sets().map(|(_, required)| required).sum()
+        self.reported_sets().map(|(_, required)| required).sum()
     }
 
     /// How many of those have come.
@@ -271,13 +283,19 @@ impl Quorum {
                     .count(),
             )
         };
-        self.told_sets()
+        let received = self
+            .reported_sets()
             .map(|(set, required)| required.min(done(set)))
-            .sum()
+            .sum();
+        assert!(
+            received <= self.required().min(length_u32(self.replicas.len())),
+            "{received} responses exceed the replicas or the level: {self:?}"
+        );
+        received
     }
 
     /// The sets of which a client is told: those of the new replicas if only they fall short.
-    fn told_sets(&self) -> impl Iterator<Item = (usize, u32)> {
+    fn reported_sets(&self) -> impl Iterator<Item = (usize, u32)> {
         let is_new = self
             .short_sets(|voter| voter.vote == Vote::Yes)
             .next()
@@ -287,6 +305,12 @@ impl Quorum {
             .copied()
             .enumerate()
             .filter(move |(set, _)| (*set >= self.old_sets) == is_new)
+    }
+
+    fn has_distinct_replicas(&self) -> bool {
+        self.hosts()
+            .enumerate()
+            .all(|(index, host)| self.hosts().take(index).all(|earlier| earlier != host))
     }
 
     fn set(&self, set: usize) -> impl Iterator<Item = &Voter> {
@@ -310,6 +334,37 @@ impl Quorum {
     }
 }
 
+/// Whether one replica is enough, whatever the keyspace has.
+#[inline]
+pub(crate) fn needs_one_replica(level: Consistency) -> bool {
+    matches!(
+        level,
+        Consistency::One | Consistency::LocalOne | Consistency::Any
+    )
+}
+
+/// Rejects a level that a table cannot reach whose only replica is this node.
+pub(crate) fn check_single_replica(
+    state: &ClusterState,
+    table: &Table,
+    level: Consistency,
+) -> Result<(), Unavailable> {
+    // The keyspace need not be looked up for most requests.
+    if needs_one_replica(level) {
+        return Ok(());
+    }
+    let Some(keyspace) = state.schema.keyspace(&table.keyspace) else {
+        // It was dropped, which the replica finds out next.
+        return Ok(());
+    };
+    if keyspace.replication == Replication::Local {
+        // No other replica can exist.
+        return Ok(());
+    }
+    let (host, local_dc) = (state.local.host_id, &*state.local.data_center);
+    Quorum::new(level, &keyspace.replication, local_dc, [(host, local_dc)]).check_alive(|_| true)
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -324,9 +379,9 @@ mod tests {
     }
 
     /// Replicas by their data centers, in a keyspace with three in `a`, two in `b` and none in `c`.
-    fn votes(level: Consistency, centers: &str) -> Quorum {
+    fn votes(level: Consistency, dcs: &str) -> Quorum {
         let per_dc = BTreeMap::from([("a".into(), 3), ("b".into(), 2), ("c".into(), 0)]);
-        let replicas = (1..).map(host).zip(centers.split_inclusive(|_| true));
+        let replicas = (1..).map(host).zip(dcs.split_inclusive(|_| true));
         Quorum::new(
             level,
             &Replication::NetworkTopology { per_dc },
@@ -335,7 +390,7 @@ mod tests {
         )
     }
 
-    /// `+` and `-` are the answers, in the order of the replicas.
+    /// `+` and `-` are the responses, in the order of the replicas.
     #[rstest]
     #[case(Consistency::One, "....+", Verdict::Reached)]
     #[case(Consistency::One, "----.", Verdict::Open)]
@@ -352,21 +407,21 @@ mod tests {
     #[case(Consistency::All, "++++.", Verdict::Open)]
     #[case(Consistency::All, "+++++", Verdict::Reached)]
     #[case(Consistency::LocalOne, "---++", Verdict::Lost)]
-    fn answers_make_a_verdict(
+    fn responses_make_a_verdict(
         #[case] level: Consistency,
-        #[case] answers: &str,
+        #[case] responses: &str,
         #[case] verdict: Verdict,
     ) {
         let mut votes = votes(level, "aaabb");
-        for (number, answer) in (1..).zip(answers.chars()) {
-            if answer != '.' {
-                votes.count(host(number), answer == '+');
+        for (number, response) in (1..).zip(responses.chars()) {
+            if response != '.' {
+                votes.count(host(number), response == '+');
             }
         }
         assert_eq!(votes.verdict(), verdict);
     }
 
-    /// Every sequence of five answers of the four replicas and a stranger, twice the same among them.
+    /// Every sequence of five responses of the four replicas and another node, twice the same among them.
     #[test]
     fn old_and_new_replicas_each_reach_the_level() {
         let sets = [[1, 2, 3], [2, 3, 4]];
@@ -403,7 +458,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_counts_twice_and_strangers_do_not_count() {
+    fn duplicates_and_other_nodes_do_not_count() {
         let mut votes = votes(Consistency::Two, "aaabb");
         votes.count(host(1), true);
         votes.count(host(1), true);
@@ -421,17 +476,17 @@ mod tests {
     #[case(Consistency::EachQuorum, "aaab", 2, 1)]
     fn missing_replicas_are_counted_where_the_level_looks(
         #[case] level: Consistency,
-        #[case] centers: &str,
+        #[case] dcs: &str,
         #[case] required: u32,
         #[case] alive: u32,
     ) {
         assert_eq!(
-            votes(level, centers).check_alive(|_| true),
+            votes(level, dcs).check_alive(|_| true),
             Err(Unavailable {
                 level,
                 required,
                 alive,
-                missing_replicas: Some((length_u32(centers.len()), 5)),
+                missing_replicas: Some((length_u32(dcs.len()), 5)),
             })
         );
     }
@@ -439,10 +494,10 @@ mod tests {
     #[test]
     fn only_replicas_that_help_are_asked_and_counted() {
         let mut each = votes(Consistency::EachQuorum, "aaabb");
-        let asked = [host(1), host(2)];
-        assert!(!each.needs(host(3), &asked) && each.needs(host(4), &asked));
+        let contacted = [host(1), host(2)];
+        assert!(!each.needs(host(3), &contacted) && each.needs(host(4), &contacted));
         each.count(host(1), false);
-        assert!(each.needs(host(3), &asked));
+        assert!(each.needs(host(3), &contacted));
 
         let mut local = votes(Consistency::LocalQuorum, "aaabb");
         assert!(local.can_use(host(3)) && !local.can_use(host(4)));

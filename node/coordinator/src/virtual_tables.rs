@@ -1,4 +1,4 @@
-//! What the coordinator asks of virtual tables: nothing of them is stored, and their rows are made when they are read.
+//! The interface to virtual tables: nothing of them is stored, and their rows are made when they are read.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -6,14 +6,13 @@ use std::sync::Arc;
 use cql_mutation::{Mutation, ReadCommand, ReadResult};
 use cql_schema::Table;
 use cql_types::TableId;
+use node_replica::{ReadError, WriteError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use crate::error::{ReadError, WriteError};
-
 /// The right to make rows.
-pub type Turn = OwnedSemaphorePermit;
+pub type VirtualReadPermit = OwnedSemaphorePermit;
 
-/// An answer on its way.
+/// A response on its way.
 pub type VirtualRead = Pin<Box<dyn Future<Output = Result<ReadResult, ReadError>>>>;
 
 /// The virtual tables of a node, as one of its shards sees them.
@@ -21,16 +20,21 @@ pub trait VirtualTables {
     /// Whether a table is one of them.
     fn has(&self, table: TableId) -> bool;
 
-    /// Who makes rows has a turn, and there are few.
-    fn turns(&self) -> Arc<Semaphore>;
+    /// Limits how many reads make rows at a time.
+    fn permits(&self) -> Arc<Semaphore>;
 
-    /// Answers a read as a replica would, from the rows that there are at this moment; a later page may see those of an
-    /// earlier one. The turn is given back when the work is done, or soon after the answer is dropped.
-    fn read(&self, turn: Turn, table: &Arc<Table>, command: ReadCommand) -> VirtualRead;
+    /// Serves a read as a replica would, from the rows that there are at this moment; a later page may see those of an
+    /// earlier one. The permit is released when the work is done, or soon after the response is dropped.
+    fn read(
+        &self,
+        permit: VirtualReadPermit,
+        table: &Arc<Table>,
+        command: ReadCommand,
+    ) -> VirtualRead;
 
     /// Does what clients have written, or nothing.
     ///
     /// # Errors
-    /// [`WriteError::Refused`] says what cannot be.
+    /// [`WriteError::Rejected`] says what cannot be.
     fn write(&self, mutations: &[Mutation]) -> Result<(), WriteError>;
 }

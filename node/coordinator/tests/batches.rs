@@ -93,7 +93,7 @@ fn a_refused_batch_is_not_finished_later(#[case] starts_again: bool) {
         batch.push(row_of(table("u"), 1, 0));
         query(&node, "DROP TABLE k.u").await;
         let refused = write_batch(&node, &arrived, batch).await.unwrap_err();
-        assert!(matches!(refused, WriteError::Refused { .. }), "{refused}");
+        assert!(matches!(refused, WriteError::Rejected { .. }), "{refused}");
         if starts_again {
             drop(arrived);
             machine.crash(Some(node), Crash::Process, 1).await;

@@ -51,7 +51,7 @@ fn a_batch_that_does_not_fit_into_the_log_of_a_shard_is_refused() {
             let outcome = coordinator.write(&state, rows, Consistency::One.into(), true);
             match coordinator.written(outcome.unwrap()).await {
                 Ok(_) => written += 1,
-                Err(WriteError::Refused { .. }) => refused += 1,
+                Err(WriteError::Rejected { .. }) => refused += 1,
                 Err(error) => panic!("{count} rows: {error}"),
             }
         }

@@ -73,7 +73,7 @@ fn read(node: &Node, shard: usize) -> PendingRead {
     let table = Arc::clone(state.schema.table("k", "t").unwrap());
     let mut command = ReadCommand::all_of(&table, Partitions::Keys(vec![key()]), Seconds(0));
     command.slices = Slices::new(vec![Slice::row(&[])]);
-    coordinator.read_later(state, table, command, Consistency::One.into())
+    coordinator.read_async(state, table, command, Consistency::One.into())
 }
 
 fn is_whole(page: &ReadPage) -> bool {

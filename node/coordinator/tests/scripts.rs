@@ -143,14 +143,14 @@ impl Run {
             coordinator.write(state, mutations, level_of(level).into(), logged)
         });
         let (place, result) = match written {
-            Ok(WriteOutcome::Here(position)) => {
+            Ok(WriteOutcome::Local(position)) => {
                 let durable = self.runtime.block_on(coordinator.durable_at(position));
                 ("here", durable.map_err(|error| error.to_string()))
             }
             Ok(outcome) => {
                 let place = match outcome {
-                    WriteOutcome::Sent(_) => "there",
-                    WriteOutcome::Here(_) | WriteOutcome::Elsewhere(_) => "elsewhere",
+                    WriteOutcome::OtherShard(_) => "there",
+                    WriteOutcome::Local(_) | WriteOutcome::Pending(_) => "elsewhere",
                 };
                 let written = self.runtime.block_on(coordinator.written(outcome));
                 (
@@ -190,11 +190,11 @@ impl Run {
         loop {
             let (place, result) =
                 match coordinator.read(state, &table, &command, level_of(level).into()) {
-                    Ok(ReadOutcome::Here(result, _)) => ("here", result),
+                    Ok(ReadOutcome::Local(result, _)) => ("here", result),
                     Ok(outcome) => {
                         let place = match outcome {
-                            ReadOutcome::Sent(_) => "there",
-                            ReadOutcome::Here(..) | ReadOutcome::Elsewhere(_) => "later",
+                            ReadOutcome::OtherShard(_) => "there",
+                            ReadOutcome::Local(..) | ReadOutcome::Pending(_) => "later",
                         };
                         let level = level_of(level);
                         match self

@@ -22,7 +22,7 @@ fn read(node: &Node, table: &str, partitions: Partitions) -> PendingRead {
     let state = coordinator(node).state();
     let table = Arc::clone(state.schema.table("system", table).unwrap());
     let command = ReadCommand::all_of(&table, partitions, Seconds(0));
-    coordinator(node).read_later(state, table, command, Consistency::One.into())
+    coordinator(node).read_async(state, table, command, Consistency::One.into())
 }
 
 fn everything() -> Partitions {
@@ -45,14 +45,14 @@ fn reads_of_virtual_tables_leave_users_their_memory() {
             assert!(read.as_mut().poll(&mut context).is_pending());
         }
         let memory = coordinator(&node).read_memory();
-        assert_eq!(memory.taken_bytes(), 0);
+        assert_eq!(memory.used_bytes(), 0);
         // Some give up, and the others have their turn.
         reads.truncate(50);
         for read in reads {
             assert!(read.await.unwrap().byte_count() > 0);
         }
         // The node reads its batch log at a start.
-        assert!(memory.most_bytes() < memory.limit_bytes() / 4);
+        assert!(memory.peak_bytes() < memory.limit_bytes() / 4);
     });
 }
 

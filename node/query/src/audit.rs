@@ -166,7 +166,7 @@ impl AuditedRequest {
             }
         }
         let ttl = self.trail.audit.table_ttl.filter(|_| !records.is_empty())?;
-        Some(self.coordinator.keep_audit(records, ttl))
+        Some(self.coordinator.audit().store(records, ttl))
     }
 }
 

@@ -30,7 +30,7 @@ use std::time::Duration;
 use cql_protocol::Frame;
 use futures_util::FutureExt as _;
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
-use node_coordinator::Letter;
+use node_coordinator::ShardResponse;
 use node_env::Deadline;
 use node_tls::TlsSession;
 use slab::Slab;
@@ -195,11 +195,11 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
 
     /// Answers what other shards have done, as much as the time slice takes.
     fn collect_shard_responses(&mut self) {
-        self.mailbox.empty(&mut self.shard_responses);
+        self.mailbox.drain_into(&mut self.shard_responses);
         while !self.slice.is_over()
-            && let Some(Letter {
+            && let Some(ShardResponse {
                 tag,
-                answer: response,
+                response: response,
             }) = self.shard_responses.pop_front()
         {
             let ShardRequest {
@@ -347,7 +347,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 Err(error) => self.reject_segment(&error.downcast().map_err(CloseReason::Io)?),
             },
             () = sleep_until(wake_at), if wake_at.is_some() => {}
-            () = self.mailbox.has_mail(), if !self.sent.is_empty() => {}
+            () = self.mailbox.ready(), if !self.sent.is_empty() => {}
             // Last: they have their part of every time slice.
             Some((request, response)) = self.pending.next(), if !self.pending.is_empty() && !is_output_full => {
                 self.push_response(request, response);

@@ -64,22 +64,24 @@ pub(crate) fn write(error: &WriteError, consistency: Consistency, kind: WriteTyp
             unknown_write(error.to_string(), consistency, WriteType::BatchLog)
         }
         WriteError::Overloaded { .. } => ErrorBody::new(ErrorKind::Overloaded, error.to_string()),
-        WriteError::Refused { .. } | WriteError::TooLarge { .. } => invalid(error.to_string()),
-        WriteError::TooFew { answers, .. } if !answers.failed.is_empty() => ErrorBody::new(
-            ErrorKind::WriteFailure {
-                consistency,
-                received: answers.received,
-                block_for: answers.required,
-                failures: answers.failed.iter().copied().collect(),
-                write_type: kind,
-            },
-            error.to_string(),
-        ),
-        WriteError::TooFew { answers, .. } => ErrorBody::new(
+        WriteError::Rejected { .. } | WriteError::TooLarge { .. } => invalid(error.to_string()),
+        WriteError::TooFewResponses { responses, .. } if !responses.failed.is_empty() => {
+            ErrorBody::new(
+                ErrorKind::WriteFailure {
+                    consistency,
+                    received: responses.received,
+                    block_for: responses.required,
+                    failures: responses.failed.iter().copied().collect(),
+                    write_type: kind,
+                },
+                error.to_string(),
+            )
+        }
+        WriteError::TooFewResponses { responses, .. } => ErrorBody::new(
             ErrorKind::WriteTimeout {
                 consistency,
-                received: answers.received,
-                block_for: answers.required,
+                received: responses.received,
+                block_for: responses.required,
                 write_type: kind,
             },
             error.to_string(),
@@ -120,8 +122,8 @@ pub(crate) fn never_durable(
             consistency,
         ),
         RequestKind::Write(consistency, kind) => {
-            let why = cause.to_string();
-            unknown_write(WriteError::Unknown { why }.to_string(), consistency, kind)
+            let message = format!("the write may have been applied: {cause}");
+            unknown_write(message, consistency, kind)
         }
     }
 }
@@ -140,7 +142,7 @@ fn failed_read(message: String, reason: u16, consistency: Consistency) -> ErrorB
 pub(crate) fn read(error: &ReadError, consistency: Consistency) -> ErrorBody {
     match error {
         ReadError::Unavailable(error) => unavailable(error, consistency),
-        ReadError::Refused { .. } => invalid(error.to_string()),
+        ReadError::Rejected { .. } => invalid(error.to_string()),
         ReadError::Overloaded { .. } => ErrorBody::new(ErrorKind::Overloaded, error.to_string()),
         ReadError::Timeout { .. } => ErrorBody::new(
             ErrorKind::ReadTimeout {
@@ -159,25 +161,29 @@ pub(crate) fn read(error: &ReadError, consistency: Consistency) -> ErrorBody {
         ReadError::Failed { .. } | ReadError::RowOutgrowsPage => {
             failed_read(error.to_string(), Failures::UNKNOWN, consistency)
         }
-        ReadError::TooFew {
-            answers, has_rows, ..
-        } if !answers.failed.is_empty() => ErrorBody::new(
+        ReadError::TooFewResponses {
+            responses,
+            has_rows,
+            ..
+        } if !responses.failed.is_empty() => ErrorBody::new(
             ErrorKind::ReadFailure {
                 consistency,
-                received: answers.received,
-                block_for: answers.required,
-                failures: answers.failed.iter().copied().collect(),
+                received: responses.received,
+                block_for: responses.required,
+                failures: responses.failed.iter().copied().collect(),
                 data_present: *has_rows,
             },
             error.to_string(),
         ),
-        ReadError::TooFew {
-            answers, has_rows, ..
+        ReadError::TooFewResponses {
+            responses,
+            has_rows,
+            ..
         } => ErrorBody::new(
             ErrorKind::ReadTimeout {
                 consistency,
-                received: answers.received,
-                block_for: answers.required,
+                received: responses.received,
+                block_for: responses.required,
                 data_present: *has_rows,
             },
             error.to_string(),
@@ -188,13 +194,13 @@ pub(crate) fn read(error: &ReadError, consistency: Consistency) -> ErrorBody {
 /// As [`read`], for the read that a write begins with.
 pub(crate) fn read_first(error: &ReadError, consistency: Consistency) -> ErrorBody {
     match error {
-        ReadError::Refused { .. } => {
+        ReadError::Rejected { .. } => {
             invalid(format!("read before write of a list failed: {error}"))
         }
         ReadError::Unavailable(_)
         | ReadError::Overloaded { .. }
         | ReadError::Timeout { .. }
-        | ReadError::TooFew { .. }
+        | ReadError::TooFewResponses { .. }
         | ReadError::RowOutgrowsPage
         | ReadError::Tombstones(_)
         | ReadError::Failed { .. } => read(error, consistency),

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use cql_protocol::Segments;
-use node_coordinator::ReadRoom;
+use node_coordinator::ReadPermit;
 use node_env::Deadline;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::task::yield_now;
@@ -44,7 +44,7 @@ pub(crate) struct Outbound {
     /// How many responses are among them, by when their requests were taken up.
     responses: Vec<(Duration, u64)>,
     /// Their share of the memory for reads.
-    read_permits: Vec<ReadRoom>,
+    read_permits: Vec<ReadPermit>,
     /// What they are put into, in version 5.
     pub(crate) segments: Option<Segments>,
 }
@@ -68,7 +68,7 @@ impl Outbound {
     }
 
     /// The response to a request is among the frames.
-    pub(crate) fn count(&mut self, request: RequestMeta, permit: Option<Box<ReadRoom>>) {
+    pub(crate) fn count(&mut self, request: RequestMeta, permit: Option<Box<ReadPermit>>) {
         self.read_permits.extend(permit.map(|permit| *permit));
         match self.responses.last_mut() {
             Some((at, responses)) if *at == request.at => *responses += 1,

@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use cql_protocol::{Consistency, ErrorBody, ErrorCode, Opcode, WriteType};
-use node_coordinator::{LogPosition, ReadRoom};
+use node_coordinator::{LogPosition, ReadPermit};
 
 use crate::responder::Responder;
 
@@ -14,7 +14,7 @@ pub(crate) struct Response {
     /// Until when it is held back.
     pub(crate) sync: SyncWait,
     /// The memory that it takes, if it was read over several time slices.
-    pub(crate) permit: Option<Box<ReadRoom>>,
+    pub(crate) permit: Option<Box<ReadPermit>>,
 }
 
 impl Response {

@@ -7,7 +7,7 @@ use std::error::Error;
 
 use bytes::{Buf as _, BytesMut};
 use cql_protocol::Encoder;
-use node_coordinator::{LogPosition, ReadRoom};
+use node_coordinator::{LogPosition, ReadPermit};
 
 use crate::failure;
 use crate::outbound::{Outbound, RETAINED_BYTES_MAX, RequestMeta, empty};
@@ -26,7 +26,7 @@ struct Unsynced {
     sync: SyncWait,
     bytes: usize,
     request: RequestMeta,
-    permit: Option<Box<ReadRoom>>,
+    permit: Option<Box<ReadPermit>>,
 }
 
 impl UnsyncedResponses {
@@ -74,7 +74,7 @@ impl UnsyncedResponses {
         request: RequestMeta,
         sync: SyncWait,
         bytes: usize,
-        permit: Option<Box<ReadRoom>>,
+        permit: Option<Box<ReadPermit>>,
     ) {
         // Released in order: a response waits at most for those before it.
         let last = self.responses.back();

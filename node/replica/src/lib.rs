@@ -1,34 +1,57 @@
-//! Replica operations: apply, read, truncate, on the shard that owns the data.
+//! The replica side of reads and writes: everything that runs on the node that stores the data.
 //!
 //! ```text
-//! another node ─► a coordinator on this node, then one of:
-//! coordinator on this shard ──── direct call ───────────────────────┐
-//! coordinator on another shard ─ Siblings ─ ReplicaRequest, a slot ─┴─► Replica ─► node-storage
+//! coordinator on another node ─ messages ─► handlers ─┐
+//! coordinator on this node ───────────────────────────┴─► LocalShards ─ this shard ──────────────────┐
+//!                                                                     └ another shard ─ ShardClient ─┴─► Replica ─► node-storage
 //! ```
 //!
-//! One vocabulary for both carriers: the owner of a mutation does the same with it wherever it came from.
-//! A request brings the schema that it was bound with; where its data lives is looked up in the owner's own, newest
-//! state, so that a write never lands in a space that was given up.
+//! * [`Replica`] applies and reads on the shard that owns a tablet.
+//! * [`LocalShards`] routes a request to the shards of this node, and retries when a tablet moves between them.
+//! * [`ReplicaService`] handles the RPC verbs of coordinators; [`messages`] has their encodings.
 //!
-//! # Cost of a request of another shard
-//! A place in a queue there and one in a queue back, a turn on each side that many requests share; no task, and no
-//! allocation but the box of a read.
+//! A request carries the schema that it was bound with. The owner looks up where the data is stored in its own, newest
+//! state, so that a write never lands in a space that was dropped.
+//!
+//! # Cost of a request to another shard
+//! One queue entry in each direction, and a poll on each side that many requests share; no task, and no allocation but the
+//! box of a read.
 
+pub mod batchlog_entry;
 mod error;
-mod holding;
+mod handlers;
+mod local_shards;
+pub mod messages;
+mod paging;
+mod pending_tablets;
+mod read_memory;
+mod read_routing;
 mod replica;
 mod request;
-mod shards;
-mod siblings;
+mod shard_client;
+mod shard_handle;
+mod trace;
+pub mod truncation;
 mod view;
+mod write_routing;
 
-pub use error::{ApplyError, FetchError, NoAnswer};
-pub use node_storage::watermark::{AllPinned, WatermarkPin};
-pub use node_storage::{
-    LogError, LogPosition, StorageError, WriteBatch, WriteError as StorageWriteError,
+pub use error::{
+    ApplyError, FetchError, MessageError, NoResponse, ReadCause, ReadError, ReplicaBehind,
+    ResponseCounts, Unavailable, WriteCause, WriteError,
 };
-pub use replica::{HAND_OVER_POINTS, Replica};
-pub use request::{Fence, Origin, Permit, Read, ReplicaAnswer, ReplicaRequest, Write};
-pub use shards::{AnswerQueue, HandedOver, RequestQueue, ShardHandle, ShardInbox, ShardSizes};
-pub use siblings::{Answer, Letter, Mailbox, Siblings, Ticket};
+pub use handlers::{ReplicaService, SCHEMA_TIMEOUT};
+pub use local_shards::LocalShards;
+pub use node_storage::watermark::{AllPinned, WatermarkPin};
+pub use node_storage::{LogError, LogPosition, WriteBatch};
+pub use paging::{Pager, ReadDeadline, ReadPage, check_tombstones};
+pub use read_memory::{LargeResponses, PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit};
+pub use read_routing::{RoutedParts, Scope, read_owner, route_read};
+pub use replica::{MIGRATION_POINTS, Replica};
+pub use request::{Fence, FencingToken, Origin, Read, ReplicaRequest, ReplicaResponse, Write};
+pub use shard_client::{Mailbox, RequestId, ShardClient, ShardResponse, ShardResult};
+pub use shard_handle::{
+    ReleasedRows, RequestQueue, ResponseQueue, ShardHandle, ShardInbox, ShardStats,
+};
+pub use trace::{Counts, Recording, Step, Trace, Tracer};
 pub use view::{Route, ShardView};
+pub use write_routing::{ShardWrite, group_by_shard, local_owner, sole_owner};

@@ -1,8 +1,8 @@
 //! The replica of one shard: finds the space of a request and hands it to the store.
 
+mod migration;
 mod read;
 mod serve;
-mod tablets;
 mod write;
 
 use std::cell::RefCell;
@@ -15,11 +15,11 @@ use node_env::{Injections, Reader};
 use node_storage::ShardStore;
 use tokio::sync::Notify;
 
-use crate::holding::{Holding, ShardAddress};
-use crate::shards::ShardSizes;
+use crate::pending_tablets::{PendingTablets, ShardAddress};
+use crate::shard_handle::ShardStats;
 use crate::view::ShardView;
 
-pub use tablets::HAND_OVER_POINTS;
+pub use migration::MIGRATION_POINTS;
 
 /// What one shard keeps.
 pub struct Replica {
@@ -29,7 +29,7 @@ pub struct Replica {
     view: RefCell<Rc<ShardView>>,
     /// Of the topology in that view.
     version: RefCell<Rc<VersionHold>>,
-    holding: RefCell<Holding>,
+    pending_tablets: RefCell<PendingTablets>,
     /// Tablets that were on their way have arrived.
     arrived: Notify,
     drain: Drain,
@@ -46,8 +46,8 @@ impl Replica {
         drain: Drain,
         injections: Injections,
     ) -> Self {
-        injections.register(&HAND_OVER_POINTS);
-        let holding = Holding::all(states.load());
+        injections.register(&MIGRATION_POINTS);
+        let pending_tablets = PendingTablets::all(states.load());
         let view = Rc::new(ShardView::new(Arc::clone(states.load())));
         Self {
             shard,
@@ -55,7 +55,7 @@ impl Replica {
             states: RefCell::new(states),
             version: RefCell::new(Rc::new(drain.hold(view.topology.version))),
             view: RefCell::new(view),
-            holding: RefCell::new(holding),
+            pending_tablets: RefCell::new(pending_tablets),
             arrived: Notify::new(),
             drain,
             injections,
@@ -68,7 +68,7 @@ impl Replica {
         self.shard
     }
 
-    /// The store, for its upkeep and status.
+    /// The store, for its maintenance and status.
     #[must_use]
     pub fn store(&self) -> &ShardStore {
         &self.store
@@ -81,9 +81,9 @@ impl Replica {
         let state = states.load();
         let mut view = self.view.borrow_mut();
         if !view.is_of(state) {
-            let mut holding = self.holding.borrow_mut();
-            if !holding.has_seen(&state.tablets) {
-                holding.see(&state.tablets, self.place(state));
+            let mut pending_tablets = self.pending_tablets.borrow_mut();
+            if !pending_tablets.is_current(&state.tablets) {
+                pending_tablets.update(&state.tablets, self.address(state));
             }
             if state.topology.version != view.topology.version {
                 self.version
@@ -107,7 +107,7 @@ impl Replica {
         Rc::clone(&self.version.borrow())
     }
 
-    fn place(&self, state: &ClusterState) -> ShardAddress {
+    fn address(&self, state: &ClusterState) -> ShardAddress {
         ShardAddress {
             host: state.local.host_id,
             shard: self.shard,
@@ -117,8 +117,8 @@ impl Replica {
 
     /// How this shard is doing.
     #[must_use]
-    pub fn sizes(&self) -> ShardSizes {
-        ShardSizes {
+    pub fn stats(&self) -> ShardStats {
+        ShardStats {
             shard: self.shard,
             metrics: self.store.metrics(),
             status: self.store.status(),

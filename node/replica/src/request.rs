@@ -1,4 +1,4 @@
-//! A coordinator's requests to a replica, and the answers: the same values, whatever carries them.
+//! A coordinator's requests to a replica, and the responses: the same values, whatever carries them.
 
 use std::sync::Arc;
 
@@ -11,20 +11,20 @@ use crate::error::{ApplyError, FetchError};
 /// A request to a replica.
 #[derive(Debug)]
 pub enum ReplicaRequest {
-    /// Apply mutations, whole. Answered when they are durable.
+    /// Apply mutations, whole. Completes when they are durable.
     Write(Write),
-    /// Read a page at most. Answered when what was read is durable.
+    /// Read a page at most. Completes when what was read is durable.
     Read(Box<Read>),
     /// The same, if it takes a few look-ups.
     ReadNow(Box<Read>),
-    /// Read what is there, dead or alive, to compare it with what other nodes have. Answered as a read.
-    Versions(Box<Read>),
+    /// Read what is there, dead or alive, to compare it with what other nodes have. Completes as a read.
+    ReadMutations(Box<Read>),
 }
 
 /// Mutations of partitions that one shard owns.
 #[derive(Debug)]
 pub struct Write {
-    /// They become visible in one turn.
+    /// They become visible in one poll.
     pub mutations: Vec<Mutation>,
     /// Where they come from.
     pub origin: Origin,
@@ -35,29 +35,29 @@ pub struct Write {
 pub struct Origin {
     /// The write time, if this node assigned it.
     pub assigned: Option<WriteTime>,
-    /// Checked in the turn that applies it.
-    pub permit: Permit,
+    /// Checked in the poll that applies it.
+    pub fencing_token: FencingToken,
 }
 
 /// Why a write may be applied.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Permit {
+pub enum FencingToken {
     /// It does not leave its node, and its client still waits: it may as well come after whatever has happened since.
     Local,
-    /// The same, but it was planned in the state of this time, and is refused by a later table with the same id.
+    /// The same, but it was planned in the state of this time, and is rejected by a later table with the same id.
     Planned(WriteTime),
     /// Its coordinator knew this much of the cluster.
     Fenced(Fence),
-    /// It belongs to a request of the cluster, and is refused unless this session of it is open.
+    /// It belongs to a request of the cluster, and is rejected unless this session of it is open.
     Session(Uuid),
 }
 
 /// What a coordinator knew when it began a write.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Fence {
-    /// The version of the topology by which it found the replicas; refused once the fence of the cluster is above it.
+    /// The version of the topology by which it found the replicas; rejected once the fence of the cluster is above it.
     pub version: i64,
-    /// The last truncation of its tables; refused after a later one. `None` while some node is too old to read this.
+    /// The last truncation of its tables; rejected after a later one. `None` while some node is too old to read this.
     pub truncation: Option<WriteTime>,
 }
 
@@ -66,7 +66,7 @@ impl From<Fence> for Origin {
     fn from(fence: Fence) -> Self {
         Self {
             assigned: None,
-            permit: Permit::Fenced(fence),
+            fencing_token: FencingToken::Fenced(fence),
         }
     }
 }
@@ -77,7 +77,7 @@ impl Origin {
     pub const fn planned(assigned: Option<WriteTime>, state: WriteTime) -> Self {
         Self {
             assigned,
-            permit: Permit::Planned(state),
+            fencing_token: FencingToken::Planned(state),
         }
     }
 
@@ -86,7 +86,7 @@ impl Origin {
     pub const fn local(assigned: Option<WriteTime>) -> Self {
         Self {
             assigned,
-            permit: Permit::Local,
+            fencing_token: FencingToken::Local,
         }
     }
 }
@@ -102,59 +102,59 @@ pub struct Read {
     pub moves: u64,
 }
 
-/// The answer of a replica.
+/// The response of a replica.
 #[derive(Debug)]
-pub enum ReplicaAnswer {
+pub enum ReplicaResponse {
     /// To a write.
     Written(Result<(), ApplyError>),
     /// To a read.
     Rows(Result<ReadResult, FetchError>),
     /// To a read that compares.
-    Versions(Result<ReplicaRows, FetchError>),
+    Mutations(Result<ReplicaRows, FetchError>),
     /// To a read that is done at once or not at all; it comes back for those who go on with it.
     Now(Box<Read>, Result<Option<ReadResult>, FetchError>),
 }
 
-impl ReplicaAnswer {
-    /// The answer to a write.
-    #[expect(clippy::missing_errors_doc, reason = "the answer is one")]
+impl ReplicaResponse {
+    /// The response to a write.
+    #[expect(clippy::missing_errors_doc, reason = "it only unwraps the response")]
     pub fn written(self) -> Result<(), ApplyError> {
         match self {
             Self::Written(written) => written,
-            Self::Rows(_) | Self::Versions(_) | Self::Now(..) => {
-                unreachable!("a write was answered as a read")
+            Self::Rows(_) | Self::Mutations(_) | Self::Now(..) => {
+                unreachable!("received a read response to a write")
             }
         }
     }
 
-    /// The answer to a read that waits as long as it takes.
-    #[expect(clippy::missing_errors_doc, reason = "the answer is one")]
+    /// The response to a read that waits as long as it takes.
+    #[expect(clippy::missing_errors_doc, reason = "it only unwraps the response")]
     pub fn rows(self) -> Result<ReadResult, FetchError> {
         match self {
             Self::Rows(rows) => rows,
-            Self::Written(_) | Self::Versions(_) | Self::Now(..) => {
-                unreachable!("a read was answered otherwise")
+            Self::Written(_) | Self::Mutations(_) | Self::Now(..) => {
+                unreachable!("the response does not match the read")
             }
         }
     }
 
-    /// The answer to a read that compares.
-    #[expect(clippy::missing_errors_doc, reason = "the answer is one")]
-    pub fn versions(self) -> Result<ReplicaRows, FetchError> {
+    /// The response to a read that compares.
+    #[expect(clippy::missing_errors_doc, reason = "it only unwraps the response")]
+    pub fn mutations(self) -> Result<ReplicaRows, FetchError> {
         match self {
-            Self::Versions(rows) => rows,
+            Self::Mutations(rows) => rows,
             Self::Written(_) | Self::Rows(_) | Self::Now(..) => {
-                unreachable!("a read was answered otherwise")
+                unreachable!("the response does not match the read")
             }
         }
     }
 
-    /// The answer to a read that is done at once or not at all.
+    /// The response to a read that is done at once or not at all.
     pub fn read_now(self) -> (Box<Read>, Result<Option<ReadResult>, FetchError>) {
         match self {
             Self::Now(read, found) => (read, found),
-            Self::Written(_) | Self::Rows(_) | Self::Versions(_) => {
-                unreachable!("a read was answered otherwise")
+            Self::Written(_) | Self::Rows(_) | Self::Mutations(_) => {
+                unreachable!("the response does not match the read")
             }
         }
     }

@@ -14,7 +14,7 @@ use cql_schema::Table;
 use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime, timeuuid_micros};
 use node_cluster::{ClusterState, SpaceAssignment, TabletMap};
 
-/// A state of the cluster, and the ways to its tables.
+/// A state of the cluster, and the routes to its tables.
 pub struct ShardView {
     state: Arc<ClusterState>,
     time: WriteTime,
@@ -23,16 +23,16 @@ pub struct ShardView {
     last: RefCell<Option<(TableId, Rc<Route>)>>,
 }
 
-/// The ways to the partitions of one table that is kept in shards.
+/// The routes to the partitions of one table that is kept in shards.
 pub struct Route {
     tablets: TabletMap,
     /// The shard of this node that keeps each tablet, if one does.
     owners: Vec<Option<ShardId>>,
     /// Whether other nodes keep any of them, too.
-    is_shared: bool,
+    has_remote_replicas: bool,
     truncation: WriteTime,
     created_with_id: Option<WriteTime>,
-    places: Arc<[SpaceAssignment]>,
+    spaces: Arc<[SpaceAssignment]>,
 }
 
 impl Route {
@@ -47,7 +47,7 @@ impl Route {
     #[must_use]
     #[inline]
     pub fn sole_owner(&self, token: Token) -> Option<ShardId> {
-        if self.is_shared {
+        if self.has_remote_replicas {
             return None;
         }
         self.owner(token)
@@ -55,8 +55,8 @@ impl Route {
 
     /// Whether other nodes keep some of the table.
     #[must_use]
-    pub fn is_shared(&self) -> bool {
-        self.is_shared
+    pub fn has_remote_replicas(&self) -> bool {
+        self.has_remote_replicas
     }
 
     /// Whether the id meant another table, or none, in the state of that time.
@@ -83,16 +83,20 @@ impl Route {
 
     /// The spaces of the table on this node.
     #[must_use]
-    pub fn places(&self) -> &[SpaceAssignment] {
-        &self.places
+    pub fn spaces(&self) -> &[SpaceAssignment] {
+        &self.spaces
     }
 
     /// The number of the space that holds a token.
     #[must_use]
     #[inline]
     pub fn space(&self, token: Token) -> Option<Space> {
-        let holds = |place: &&SpaceAssignment| place.first <= token && token <= place.last;
-        self.places.iter().find(holds).map(|place| place.space)
+        let holds =
+            |assignment: &&SpaceAssignment| assignment.first <= token && token <= assignment.last;
+        self.spaces
+            .iter()
+            .find(holds)
+            .map(|assignment| assignment.space)
     }
 }
 
@@ -106,7 +110,7 @@ impl ShardView {
         }
     }
 
-    /// The time of the newest agreed change in it.
+    /// The time of the newest committed change in it.
     #[must_use]
     pub fn time(&self) -> WriteTime {
         self.time
@@ -136,7 +140,7 @@ impl ShardView {
         Arc::ptr_eq(&self.state, state)
     }
 
-    /// The ways to a table; `None` if it is not kept in shards, or is gone.
+    /// The route to a table; `None` if it is not kept in shards, or is gone.
     #[must_use]
     #[inline]
     pub fn route(&self, table: TableId) -> Option<Rc<Route>> {
@@ -171,20 +175,20 @@ impl ShardView {
             .iter()
             .map(|tablet| tablet.shard_on(local.host_id, local.shards));
         let mut replicas = tablets.tablets().iter().flat_map(|tablet| &tablet.replicas);
-        let is_shared = replicas.any(|replica| replica.host != local.host_id);
-        let places = match self.state.space_assignments(table) {
-            Some(places) => Arc::clone(places),
+        let has_remote_replicas = replicas.any(|replica| replica.host != local.host_id);
+        let spaces = match self.state.space_assignments(table) {
+            Some(spaces) => Arc::clone(spaces),
             // Others keep all of it.
-            None if is_shared => Arc::default(),
+            None if has_remote_replicas => Arc::default(),
             None => return None,
         };
         Some(Route {
             owners: owners.collect(),
-            is_shared,
+            has_remote_replicas,
             truncation: self.state.truncation(table),
             created_with_id: self.state.created_with_id(table),
             tablets: tablets.clone(),
-            places,
+            spaces,
         })
     }
 
@@ -213,8 +217,9 @@ impl ShardView {
 
     /// Whether other nodes keep some of a table.
     #[must_use]
-    pub fn is_shared(&self, table: TableId) -> bool {
-        self.route(table).is_some_and(|route| route.is_shared())
+    pub fn has_remote_replicas(&self, table: TableId) -> bool {
+        self.route(table)
+            .is_some_and(|route| route.has_remote_replicas())
     }
 }
 

@@ -73,7 +73,7 @@ pub(crate) async fn node_status(
     let mut problems = Vec::from_iter(engine_problem(engine));
     let mut shards = Vec::with_capacity(node.requests.len());
     for (handle, requests) in node.requests.iter().zip(&node.counters) {
-        let Some(store) = handle.sizes().await else {
+        let Some(store) = handle.stats().await else {
             continue;
         };
         let shard = store.shard;

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use cql_types::length_usize;
 use node_config::{CommitlogSync, Config};
-use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
+use node_coordinator::{CoordinatorOptions, HintOptions, LargeResponses};
 use node_env::Injections;
 use node_env::injection::{SETTINGS, read_settings};
 use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
@@ -115,13 +115,13 @@ fn storage_options(config: &Config) -> StorageOptions {
     }
 }
 
-fn large_answers(config: &Config) -> LargeAnswers {
+fn large_answers(config: &Config) -> LargeResponses {
     let memory = config.memory().0;
     let places = length_usize(memory / MEMORY_PER_LARGE_ANSWER);
     // The row is there twice while it is written into a frame.
     let row_bytes = (memory / 5).min(ROW_BYTES_MAX);
     // What one write may hold can be read.
-    LargeAnswers::new(
+    LargeResponses::new(
         places,
         row_bytes.max(config.segment_bytes() / 2 + (1 << 20)),
     )

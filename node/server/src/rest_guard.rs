@@ -229,7 +229,7 @@ impl AuditQueue {
             stored,
         }) = self.0.recv().await
         {
-            coordinator.keep_audit(vec![record], ttl).await;
+            coordinator.audit().store(vec![record], ttl).await;
             // The request may have stopped waiting.
             let _ = stored.send(());
         }

@@ -132,7 +132,7 @@ async fn run(
     )
     .await;
     connections.close(Deadline::after(DRAIN_TIMEOUT)).await;
-    service.executor.coordinator().settle_hints().await;
+    service.executor.coordinator().flush_hints().await;
     close(replica.store(), &name, FLUSH_TIMEOUT).await;
     tasks.close(Deadline::after(TASK_TIMEOUT)).await;
 }

@@ -35,7 +35,7 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), A
     // A shard that is not here has nothing to wait for, and is refused with the move.
     if is_local
         && let Some(shard) = node.requests.get(from.shard.index())
-        && !wait_for_shard(node, shard.departure(table, wanted.token)).await?
+        && !wait_for_shard(node, shard.await_migratable(table, wanted.token)).await?
     {
         return Err(AdminError::Rejected {
             why: format!(
@@ -55,7 +55,7 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), A
     let Some(shard) = node.requests.get(to.shard.index()) else {
         unreachable!("a tablet moved to shard {}, which does not exist", to.shard)
     };
-    if wait_for_shard(node, shard.arrival(table, wanted.token)).await? {
+    if wait_for_shard(node, shard.await_tablet(table, wanted.token)).await? {
         return Ok(());
     }
     Err(AdminError::Timeout {

@@ -31,7 +31,9 @@ use std::sync::Arc;
 
 use cql_mutation::{Mutation, ReadCommand, ReadResult};
 use cql_types::TableId;
-use node_coordinator::{ReadError, Turn, VirtualRead, VirtualTables, WriteError};
+use node_coordinator::{
+    ReadCause, ReadError, VirtualRead, VirtualReadPermit, VirtualTables, WriteError,
+};
 use node_env::offload;
 use node_env::spawn::OffloadError;
 use system_tables::{Table, Virtual, system, system_auth, system_views, system_virtual_schema};
@@ -104,13 +106,13 @@ impl VirtualTables for NodeVirtualTables {
         rows_of(table).is_some()
     }
 
-    fn turns(&self) -> Arc<Semaphore> {
+    fn permits(&self) -> Arc<Semaphore> {
         Arc::clone(&self.turns)
     }
 
     fn read(
         &self,
-        turn: Turn,
+        turn: VirtualReadPermit,
         table: &Arc<cql_schema::Table>,
         command: ReadCommand,
     ) -> VirtualRead {
@@ -155,13 +157,13 @@ impl VirtualTables for NodeVirtualTables {
                 Ok(Err(error)) => error.to_string(),
                 Err(error @ OffloadError::Overloaded { .. }) => {
                     let why = error.to_string();
-                    return Err(ReadError::Overloaded { why });
+                    return Err(ReadError::Overloaded(ReadCause::VirtualTable(why.into())));
                 }
                 Err(error @ (OffloadError::Stopped | OffloadError::Panicked { .. })) => {
                     error.to_string()
                 }
             };
-            Err(ReadError::Failed { why })
+            Err(ReadError::Failed(ReadCause::VirtualTable(why.into())))
         })
     }
 

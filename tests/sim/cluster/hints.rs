@@ -253,7 +253,7 @@ fn sync_points_and_stops_wait_for_writes_that_are_no_hints_yet() {
             .service
             .executor
             .coordinator()
-            .settle_hints()
+            .flush_hints()
             .await;
         assert_eq!(member.own_rows("messina_hints").await, 2);
     });

@@ -6,7 +6,7 @@ use cql_protocol::{ErrorCode, OutgoingParameters, OutgoingValues};
 use cql_types::Bound;
 use cql_types::Consistency::{self, All, One, Quorum};
 use messina_tests::client::ClientError;
-use node_coordinator::LargeAnswers;
+use node_coordinator::LargeResponses;
 use node_env::injection::Action;
 use node_storage::{LogOptions, PART_BYTES};
 use tokio::time::sleep;
@@ -53,7 +53,7 @@ fn small_columns_of_a_row_that_no_answer_holds_are_compared() {
         let table = "CREATE TABLE k.t (p int, c int, v int, l list<int>, m map<int, blob>, \
                      s int STATIC, sm map<int, blob> STATIC, PRIMARY KEY (p, c))";
         let (_network, members) = cluster_with(NODES, 1, &[table], |_, machine| {
-            machine.options.large_answers = LargeAnswers::new(1, 300_000);
+            machine.options.large_answers = LargeResponses::new(1, 300_000);
             machine.options.storage.part_bytes = PART_BYTES;
         })
         .await;
@@ -144,7 +144,7 @@ fn a_comparison_holds_a_long_row_only_with_a_reservation() {
             let select = format!("SELECT {column} FROM k.t WHERE p = 1 AND v = 1 ALLOW FILTERING");
             let (found, taken) = tokio::join!(length(reader, Quorum, &select), async {
                 sleep(Duration::from_millis(500)).await;
-                memory.taken_bytes()
+                memory.used_bytes()
             });
             assert_eq!((found.unwrap(), taken > 0), (bytes, takes_room));
         }
@@ -190,7 +190,7 @@ fn a_value_that_a_node_does_not_take_blocks_no_hint_and_is_read_through_it() {
         // These keep nothing of the tables.
         let late = Member::start(4, Machine::in_network(&network, 4, 1)).await;
         let mut small = Machine::in_network(&network, 5, 1);
-        small.options.large_answers = LargeAnswers::new(1, 1 << 20);
+        small.options.large_answers = LargeResponses::new(1, 1 << 20);
         let small = Member::start(5, small).await;
 
         members[2].inject("rpc_receive_write", Action::Fail);

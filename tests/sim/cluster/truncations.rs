@@ -8,7 +8,7 @@ use cql_types::Consistency::{All, One, Quorum};
 use futures_util::future::join_all;
 use node_env::injection::Action;
 use node_env::{Rng as _, SeededRng};
-use node_replica::{ApplyError, Origin, Permit};
+use node_replica::{ApplyError, FencingToken, Origin};
 use node_rpc::simulation::SimLink;
 use tokio::time::sleep;
 
@@ -216,7 +216,7 @@ fn a_session_lasts_as_long_as_its_request() {
                     Vec::new(),
                     Origin {
                         assigned: None,
-                        permit: Permit::Session(session),
+                        fencing_token: FencingToken::Session(session),
                     },
                 )
                 .map(drop)

@@ -11,7 +11,7 @@ use messina::boot::{Control, Identity, NodeOptions, Shard, Transport, boot};
 use messina_benches::Outcome;
 use messina_tests::client::{Connection, SUPERUSER};
 use node_config::{Authenticator, Authorizer, Bytes, Config, Host, Machine, Seed, Seeds};
-use node_coordinator::{CoordinatorOptions, HintOptions, LargeAnswers};
+use node_coordinator::{CoordinatorOptions, HintOptions, LargeResponses};
 use node_env::spawn::RealSpawnOptions;
 use node_env::{Deadline, Env, TaskGroup};
 use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
@@ -305,7 +305,7 @@ fn options(folder: &Path, address: IpAddr, storage_port: u16) -> Outcome<NodeOpt
             replays_per_cleanup: 1,
             hints: HintOptions::default(),
         },
-        large_answers: LargeAnswers::new(1, 64 << 20),
+        large_answers: LargeResponses::new(1, 64 << 20),
         query: QueryOptions {
             policy: Default::default(),
             snitch: "SimpleSnitch".to_owned(),

@@ -10,7 +10,7 @@ use cql_types::{HostId, ShardId, WriteTime};
 use node_env::{Deadline, Published};
 use system_tables::system::messina_hints;
 
-const POLL: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The hints that one shard has written for one node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,12 +39,31 @@ pub struct HintBacklog {
 /// Of one shard, in a cache line of their own: every write changes them.
 #[derive(Debug, Default)]
 #[repr(align(64))]
-struct StragglerBytes(AtomicUsize);
+pub(crate) struct StragglerBytes(AtomicUsize);
+
+impl StragglerBytes {
+    /// Returns the bytes that are reserved with these.
+    pub(crate) fn reserve(&self, bytes: usize) -> usize {
+        self.0.fetch_add(bytes, Relaxed) + bytes
+    }
+
+    pub(crate) fn release(&self, bytes: usize) {
+        let reserved = self.0.fetch_sub(bytes, Relaxed);
+        debug_assert!(
+            bytes <= reserved,
+            "released {bytes} straggler bytes, but only {reserved} are reserved"
+        );
+    }
+
+    pub(super) fn is_zero(&self) -> bool {
+        self.0.load(Relaxed) == 0
+    }
+}
 
 #[derive(Debug, Clone)]
 struct Backlog {
     /// Shards that have not yet looked for the hints of earlier runs.
-    unknown_shards: u32,
+    unscanned_shards: u32,
     delivered_until: BTreeMap<Queue, WriteTime>,
 }
 
@@ -55,7 +74,7 @@ impl HintBacklog {
         Self {
             stragglers: (0..shards).map(|_| StragglerBytes::default()).collect(),
             backlog: Published::new(Backlog {
-                unknown_shards: shards,
+                unscanned_shards: shards,
                 delivered_until: BTreeMap::new(),
             }),
         }
@@ -67,22 +86,20 @@ impl HintBacklog {
         self.backlog.load().delivered_until.len()
     }
 
-    /// Waits until the writes that were answered so far have reached their replicas or become hints.
+    /// Waits until the writes that were acknowledged so far have reached their replicas or become hints.
     ///
     /// # Cancel safety
     /// Safe.
     pub async fn settled(&self, write_timeout: Duration) {
         // Under load there are always some, but none is older than this.
-        poll_until(write_timeout + 20 * POLL, || {
-            self.stragglers
-                .iter()
-                .all(|bytes| bytes.0.load(Relaxed) == 0)
+        poll_until(write_timeout + 20 * POLL_INTERVAL, || {
+            self.stragglers.iter().all(StragglerBytes::is_zero)
         })
         .await;
     }
 
-    pub(crate) fn straggler_bytes(&self, shard: ShardId) -> &AtomicUsize {
-        let Some(StragglerBytes(bytes)) = self.stragglers.get(shard.index()) else {
+    pub(super) fn straggler_bytes(&self, shard: ShardId) -> &StragglerBytes {
+        let Some(bytes) = self.stragglers.get(shard.index()) else {
             unreachable!("the node has no shard {shard}")
         };
         bytes
@@ -97,7 +114,8 @@ impl HintBacklog {
             *delivered < until && (targets.is_empty() || targets.contains(&queue.target))
         };
         let mut backlog = self.backlog.subscribe();
-        while backlog.seen().unknown_shards > 0 || backlog.seen().delivered_until.iter().any(lags) {
+        while backlog.seen().unscanned_shards > 0 || backlog.seen().delivered_until.iter().any(lags)
+        {
             backlog.changed().await;
         }
     }
@@ -113,8 +131,14 @@ impl HintBacklog {
     }
 
     /// A shard has named all queues that earlier runs left it.
-    pub(super) fn shard_is_known(&self) {
-        self.change(|backlog| backlog.unknown_shards -= 1);
+    pub(super) fn mark_shard_scanned(&self) {
+        self.change(|backlog| {
+            assert!(
+                backlog.unscanned_shards > 0,
+                "more shards have scanned their hints than the node has"
+            );
+            backlog.unscanned_shards -= 1;
+        });
     }
 
     fn change(&self, change: impl FnOnce(&mut Backlog)) {
@@ -127,11 +151,11 @@ impl HintBacklog {
 }
 
 /// Waits for something for so long at most. Those who wait are rare, and look, so that writes need not tell anybody.
-pub(super) async fn poll_until(patience: Duration, holds: impl Fn() -> bool) {
-    let _in_time = Deadline::after(patience)
+pub(super) async fn poll_until(timeout: Duration, holds: impl Fn() -> bool) {
+    let _in_time = Deadline::after(timeout)
         .run(async {
             while !holds() {
-                tokio::time::sleep(POLL).await;
+                tokio::time::sleep(POLL_INTERVAL).await;
             }
         })
         .await;

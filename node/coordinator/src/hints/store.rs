@@ -1,6 +1,6 @@
-//! Which missed writes become hints, and their way to the disk.
+//! Which missed writes become hints, and how they are written to disk.
 
-use std::sync::atomic::Ordering::Relaxed;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use cql_mutation::Mutation;
@@ -8,52 +8,55 @@ use cql_types::{HostId, WriteTime};
 use futures_util::future::try_join_all;
 use node_cluster::ClusterState;
 use node_env::Deadline;
+use node_replica::{WriteCause, WriteError};
 use node_rpc::verb;
 use system_tables::Stamp;
 use system_tables::system::messina_hints;
 use tokio::sync::oneshot;
 
 use super::backlog::{Queue, poll_until};
-use super::{Receipt, UnstoredHint, lifetime_s};
-use crate::coordinator::Coordinator;
-use crate::error::WriteError;
-use crate::nodes::all_know;
-use crate::points::STORE_HINTS;
+use super::manager::{HintManager, HintReceipt, UnstoredHint, lifetime_s};
+use crate::injection_points::STORE_HINTS;
+use crate::remote_replicas::verb_supported;
 
-/// The most hints, and about the most bytes, that go into the log in one turn.
+/// The most hints, and about the most bytes, that go into the log in one poll.
 const FRAME_HINTS: usize = 512;
+
 const FRAME_BYTES: usize = 1 << 20;
 
-/// How long hints wait for a disk that has no room just now, and between two tries.
-const DISK_PATIENCE: Duration = Duration::from_secs(30);
-const DISK_REST: Duration = Duration::from_millis(100);
+/// How long hints wait for an overloaded shard, and between two tries.
+const DISK_TIMEOUT: Duration = Duration::from_secs(30);
+const DISK_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 
-impl Coordinator {
+/// How long a shard that stops waits for stragglers, and then for their hints.
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
+
+impl HintManager {
     /// Whether a write that this node misses would be kept for it.
-    pub(crate) fn keeps_hints_for(&self, state: &ClusterState, target: HostId) -> bool {
-        let since = self.hints.down_since.borrow().get(&target).copied();
+    pub(crate) fn should_hint(&self, state: &ClusterState, target: HostId) -> bool {
+        let since = self.queues.down_since.borrow().get(&target).copied();
         let downtime = since
             .map(|since| self.clock.monotonic() - since)
             .unwrap_or_default();
-        downtime < self.options.get().hints.window && all_know(state, &verb::HINTS)
+        downtime < self.options.get().hints.window && verb_supported(state, &verb::HINTS)
     }
 
     /// For how long nodes have been down, as far as this run knows.
     #[must_use]
-    pub fn downtimes(&self) -> std::collections::BTreeMap<HostId, Duration> {
-        let (since, now) = (self.hints.down_since.borrow(), self.clock.monotonic());
+    pub fn downtimes(&self) -> BTreeMap<HostId, Duration> {
+        let (since, now) = (self.queues.down_since.borrow(), self.clock.monotonic());
         since
             .iter()
             .map(|(host, since)| (*host, now - *since))
             .collect()
     }
 
-    /// Refuses a write to nodes whose hints come faster than the disk takes them.
-    pub(crate) fn check_hint_memory(
+    /// Rejects a write to nodes whose hints come faster than the disk takes them.
+    pub(crate) fn check_memory(
         &self,
         mut replicas: impl Iterator<Item = HostId>,
     ) -> Result<(), WriteError> {
-        let unstored = self.hints.unstored_bytes.borrow();
+        let unstored = self.queues.unstored_bytes.borrow();
         let bytes: usize = unstored.values().sum();
         if bytes <= self.options.get().hints.unstored_bytes
             || !replicas.any(|host| unstored.contains_key(&host))
@@ -61,30 +64,29 @@ impl Coordinator {
             return Ok(());
         }
         self.counters.writes_refused_for_hints.add(1);
-        Err(WriteError::Overloaded {
-            why: format!(
-                "Too many in flight hints: {bytes} bytes; nothing was written, try again later"
-            ),
-        })
+        Err(WriteError::Overloaded(WriteCause::TooManyHints(bytes)))
     }
 
-    /// Keeps mutations for a node that has missed them; `state` is that in which their write `began`.
+    /// Queues hints for a node that has missed them; `state` is that in which their write `began`.
     /// `None` if none is kept.
-    pub(crate) fn hint(
+    pub(crate) fn submit(
         &self,
         state: &ClusterState,
         target: HostId,
         mutations: Vec<Mutation>,
         began: WriteTime,
-    ) -> Option<Receipt> {
+    ) -> Option<HintReceipt> {
         let options = self.options.get().hints;
-        // The limit of memory refuses new writes. Those under way have had theirs all along.
-        if !self.keeps_hints_for(state, target) {
+        // The limit of memory rejects new writes. Those in flight have had theirs all along.
+        if !self.should_hint(state, target) {
             self.counters.hints_dropped.add(mutations.len() as u64);
             return None;
         }
-        let Ok(shard) = i16::try_from(self.shard().0) else {
-            unreachable!("the options allow no shard {}", self.shard())
+        let Ok(shard) = i16::try_from(self.local.shard().0) else {
+            unreachable!(
+                "shard {} exceeds the maximum shard count",
+                self.local.shard()
+            )
         };
         let queue = Queue { shard, target };
         let receipt = mutations.into_iter().map(|mutation| {
@@ -113,21 +115,21 @@ impl Coordinator {
                 stored,
             };
             *self
-                .hints
+                .queues
                 .unstored_bytes
                 .borrow_mut()
                 .entry(target)
                 .or_default() += hint.bytes();
-            self.hints.unstored.borrow_mut().push_back(hint);
-            self.hints.has_unstored.notify_one();
-            self.hints.open(queue, time);
+            self.queues.unstored.borrow_mut().push_back(hint);
+            self.queues.has_unstored.notify_one();
+            self.queues.open(queue, time);
             receipt
         });
         Some(receipt.collect())
     }
 
     /// Whether a write is durable, whole, in the hints for at least one node.
-    pub(crate) async fn is_any_stored(&self, receipts: Vec<Receipt>) -> bool {
+    pub(crate) async fn await_any_stored(&self, receipts: Vec<HintReceipt>) -> bool {
         // The time of the write itself may have gone by in waiting for replicas.
         let deadline = Deadline::after(self.options.get().write_timeout);
         for receipt in receipts {
@@ -143,20 +145,25 @@ impl Coordinator {
         loop {
             let frame = self.next_frame();
             if frame.is_empty() {
-                self.hints.has_unstored.notified().await;
+                self.queues.has_unstored.notified().await;
                 continue;
             }
             let written = self.write_hints(&frame).await;
-            if let Err(why) = &written {
-                tracing::warn!(
-                    why,
+            if let Err(error) = &written {
+                tracing::warn!(%error,
                     hints = frame.len(),
-                    "hints are not stored; their nodes lag until reads repair them"
+                    "failed to store hints; their replicas miss these writes until read repair"
                 );
             }
-            let mut unstored = self.hints.unstored_bytes.borrow_mut();
+            let mut unstored = self.queues.unstored_bytes.borrow_mut();
             for hint in frame {
-                *unstored.entry(hint.queue.target).or_default() -= hint.bytes();
+                let reserved = unstored.entry(hint.queue.target).or_default();
+                assert!(
+                    hint.bytes() <= *reserved,
+                    "released {} bytes of hints, but only {reserved} are reserved",
+                    hint.bytes()
+                );
+                *reserved -= hint.bytes();
                 if written.is_ok() {
                     self.counters.hints_written.add(1);
                     // Most writes do not wait for it.
@@ -166,13 +173,18 @@ impl Coordinator {
                 }
             }
             unstored.retain(|_, bytes| *bytes > 0);
+            assert_eq!(
+                unstored.is_empty(),
+                self.queues.unstored.borrow().is_empty(),
+                "hint memory must be reserved exactly while hints are queued"
+            );
         }
     }
 
     /// The oldest hints, as many as a frame of the log takes. A larger one comes alone, and fails alone.
     fn next_frame(&self) -> Vec<UnstoredHint> {
-        let max = FRAME_BYTES.min(self.replica.store().batch_max());
-        let mut unstored = self.hints.unstored.borrow_mut();
+        let max = FRAME_BYTES.min(self.local.batch_max());
+        let mut unstored = self.queues.unstored.borrow_mut();
         let (mut frame, mut bytes) = (Vec::new(), 0);
         while frame.len() < FRAME_HINTS
             && let Some(hint) =
@@ -184,55 +196,50 @@ impl Coordinator {
         frame
     }
 
-    async fn write_hints(&self, frame: &[UnstoredHint]) -> Result<(), String> {
+    async fn write_hints(&self, frame: &[UnstoredHint]) -> Result<(), WriteError> {
         self.injections
             .pass(STORE_HINTS)
             .await
-            .map_err(|injected| injected.to_string())?;
+            .map_err(|injected| WriteError::Failed(WriteCause::Injected(injected)))?;
         let rows = frame
             .iter()
             .map(|hint| messina_hints::insert(&hint.queue.key(), &hint.row, hint.stamp));
-        let patience = Deadline::after(DISK_PATIENCE);
+        let deadline = Deadline::after(DISK_TIMEOUT);
         loop {
-            match self.write_own(rows.clone()).await {
+            match self.tables.write(rows.clone()).await {
                 // No client waits, and the hints behind these are bounded.
-                Err(WriteError::Overloaded { .. }) if !patience.has_passed() => {
-                    tokio::time::sleep(DISK_REST).await
+                Err(WriteError::Overloaded { .. }) if !deadline.has_passed() => {
+                    tokio::time::sleep(DISK_RETRY_INTERVAL).await
                 }
-                written => return written.map_err(|error| error.to_string()),
+                written => return written,
             }
         }
     }
 
-    /// For a shard that stops, after its clients: what other replicas have not confirmed becomes hints on its disk.
-    ///
-    /// # Cancel safety
-    /// As a crash.
-    pub async fn settle_hints(&self) {
-        const PATIENCE: Duration = Duration::from_secs(1);
-        poll_until(PATIENCE, || {
-            self.hints
-                .backlog
-                .straggler_bytes(self.shard())
-                .load(Relaxed)
-                == 0
-        })
-        .await;
-        self.expire_slots(Deadline::never());
-        poll_until(PATIENCE, || self.hints.unstored_bytes.borrow().is_empty()).await;
-    }
-
     /// Notes since when nodes are down; never ends.
-    pub(super) async fn follow_downtimes(&self) {
-        let mut down = self.nodes.down.borrow().clone();
+    pub(super) async fn track_downtimes(&self) {
+        let mut down = self.remote.watch_down();
         loop {
-            let (before, now) = (self.hints.down_since.take(), self.clock.monotonic());
+            let (before, now) = (self.queues.down_since.take(), self.clock.monotonic());
             let since = down
                 .load()
                 .iter()
                 .map(|host| (*host, before.get(host).copied().unwrap_or(now)));
-            self.hints.down_since.replace(since.collect());
+            self.queues.down_since.replace(since.collect());
             down.changed().await;
         }
+    }
+
+    /// Waits a little until all replicas have responded to the writes whose clients have their response.
+    pub(crate) async fn await_stragglers(&self) {
+        poll_until(SHUTDOWN_TIMEOUT, || self.straggler_bytes().is_zero()).await;
+    }
+
+    /// Waits a little until all hints are on disk.
+    pub(crate) async fn await_all_stored(&self) {
+        poll_until(SHUTDOWN_TIMEOUT, || {
+            self.queues.unstored_bytes.borrow().is_empty()
+        })
+        .await;
     }
 }

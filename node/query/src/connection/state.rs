@@ -6,7 +6,7 @@ use std::rc::Rc;
 
 use cql_protocol::{Encoder, ErrorBody, ErrorKind, Frame, FrameError, ProtocolError, Request};
 use futures_util::stream::FuturesUnordered;
-use node_coordinator::{Letter, Mailbox};
+use node_coordinator::{Mailbox, ShardResponse};
 use node_env::Deadline;
 use node_tls::CertificateNames;
 use slab::Slab;
@@ -73,7 +73,7 @@ pub(super) struct Connection<'s, S> {
     /// Requests that another shard has, by the number on its response.
     pub(super) sent: Slab<ShardRequest>,
     pub(super) mailbox: Rc<Mailbox>,
-    pub(super) shard_responses: VecDeque<Letter>,
+    pub(super) shard_responses: VecDeque<ShardResponse>,
     pub(super) pending: FuturesUnordered<Pending>,
     pub(super) events: Option<mpsc::Receiver<Events>>,
     pub(super) closing: Option<CloseReason>,

@@ -77,7 +77,7 @@ impl Aggregation {
             let (table, command) = (Arc::clone(&table), self.command.clone());
             let page = self
                 .coordinator
-                .read_later(state, table, command, self.reply.terms);
+                .read_async(state, table, command, self.reply.terms);
             let mut page = page.await.map_err(|error| failure::read(&error, level))?;
             // Each page counts for itself, as in Cassandra: the worst one decides whether the client is warned.
             if page.stats.tombstones > self.summary.stats.tombstones {

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use bytes::BytesMut;
 use cql_protocol::ErrorBody;
-use node_coordinator::{Coordinator, ShardAnswer};
+use node_coordinator::{Coordinator, ShardResult};
 
 use super::offload::OffloadQueue;
 use super::outcome::{Outcome, Reply};
@@ -24,15 +24,15 @@ impl Completer {
     pub(crate) fn on_shard_response(
         &self,
         reply: Reply,
-        response: ShardAnswer,
+        response: ShardResult,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         match reply {
             Reply::Rows(reply) => {
-                let read = self.coordinator.read_there(response, reply.terms);
+                let read = self.coordinator.on_shard_read(response, reply.terms);
                 read::reply_with(read, reply, &self.offload, out)
             }
-            Reply::Write(reply) => reply.reply_with(self.coordinator.written_there(response), out),
+            Reply::Write(reply) => reply.reply_with(self.coordinator.on_shard_write(response), out),
         }
     }
 
@@ -41,7 +41,7 @@ impl Completer {
         let Outcome::Sent(ticket, reply) = outcome else {
             return outcome;
         };
-        let (completer, response) = (self.clone(), self.coordinator.answer_to(ticket));
+        let (completer, response) = (self.clone(), self.coordinator.shard_response(ticket));
         Outcome::later(reply.responder(), async move {
             let mut bytes = BytesMut::new();
             let outcome = completer.on_shard_response(reply, response.await, &mut bytes)?;
@@ -59,7 +59,7 @@ impl Completer {
             outcome = match outcome {
                 Outcome::Ready(sync) => return Ok(Response::new(bytes, sync)),
                 Outcome::Sent(ticket, reply) => {
-                    let response = self.coordinator.answer_to(ticket).await;
+                    let response = self.coordinator.shard_response(ticket).await;
                     self.on_shard_response(reply, response, &mut bytes)?
                 }
                 Outcome::Later(response) => return Ok(response.await),

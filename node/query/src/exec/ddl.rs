@@ -107,7 +107,7 @@ impl DdlExecutor {
         };
         coordinator.note(|| "Change committed; waiting for the other nodes to apply it".to_owned());
         // Nodes of older versions can only wait for a schema.
-        let unconfirmed = coordinator.tell_change(|state| {
+        let unconfirmed = coordinator.schema_agreement().wait(|state| {
             if is_about_access {
                 state.newest_change()
             } else {
@@ -133,7 +133,7 @@ impl DdlExecutor {
 
     /// For how long nodes have been down. Without a leader this node may be the one that is cut off, and cannot tell.
     fn downtimes(&self) -> BTreeMap<HostId, Duration> {
-        let mut downtimes = self.coordinator.downtimes();
+        let mut downtimes = self.coordinator.hints().downtimes();
         if self.group0.leader() == HostId::default() {
             downtimes
                 .values_mut()

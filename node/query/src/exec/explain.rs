@@ -31,7 +31,10 @@ pub(super) fn explain(
     out: &mut BytesMut,
 ) -> Result<Outcome, ErrorBody> {
     let mut lines = explain.lines.clone();
-    for (node, shards) in completer.coordinator.places(bound.iter().flat_map(tokens)) {
+    for (node, shards) in completer
+        .coordinator
+        .replica_shards(bound.iter().flat_map(tokens))
+    {
         let shards = Vec::from_iter(shards.iter().map(ToString::to_string));
         lines.push(format!("replica {node}: shard {}", shards.join(", ")));
     }

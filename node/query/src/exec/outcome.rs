@@ -5,7 +5,7 @@ use std::pin::Pin;
 
 use cql_protocol::ErrorBody;
 use futures_util::FutureExt as _;
-use node_coordinator::Ticket;
+use node_coordinator::RequestId;
 
 use crate::exec::read_reply::RowsReply;
 use crate::exec::write_reply::WriteReply;
@@ -21,7 +21,7 @@ pub(crate) enum Outcome {
     /// The response is in the output buffer.
     Ready(SyncWait),
     /// Another shard was asked; what it says is for `Completer::on_shard_response`.
-    Sent(Ticket, Reply),
+    Sent(RequestId, Reply),
     /// The response comes later.
     Later(Pin<Box<dyn Future<Output = Response>>>),
 }

@@ -85,16 +85,16 @@ pub(super) fn reply_with(
     let (responder, level) = (reply.responder, reply.terms.level);
     let offload = || Rc::clone(offload);
     match read {
-        Ok(ReadOutcome::Here(result, position)) if reply.needs_offload(&result) => {
+        Ok(ReadOutcome::Local(result, position)) if reply.needs_offload(&result) => {
             let page = ReadPage::of(result, position);
             Ok(Outcome::later(responder, reply.respond(page, offload())))
         }
-        Ok(ReadOutcome::Here(result, position)) => {
+        Ok(ReadOutcome::Local(result, position)) => {
             reply.write(&result, out);
             Ok(Outcome::Ready(SyncWait::read(position, level)))
         }
-        Ok(ReadOutcome::Sent(ticket)) => Ok(Outcome::Sent(ticket, Reply::Rows(reply))),
-        Ok(ReadOutcome::Elsewhere(page)) => {
+        Ok(ReadOutcome::OtherShard(ticket)) => Ok(Outcome::Sent(ticket, Reply::Rows(reply))),
+        Ok(ReadOutcome::Pending(page)) => {
             let offload = offload();
             Ok(Outcome::later(responder, async move {
                 let page = page.await;

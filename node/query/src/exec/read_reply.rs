@@ -9,7 +9,7 @@ use cql_plan::{Groups, PlanError, RowContext, RowSink};
 use cql_protocol::{ColumnsMetadata, Described, ErrorBody, Head, RowsMetadata, RowsWriter};
 use cql_schema::Table;
 use cql_types::length_usize;
-use node_coordinator::{PART_BYTES_MAX, ReadPage, Terms};
+use node_coordinator::{PART_BYTES_MAX, ReadPage, RequestOptions};
 use tokio::task::yield_now;
 
 use crate::exec::execution::Execution;
@@ -28,7 +28,7 @@ const READ_BYTES_PER_SLICE: usize = 256 << 10;
 pub(crate) struct RowsReply {
     pub(super) responder: Responder,
     pub(super) select: Arc<Select>,
-    pub(super) terms: Terms,
+    pub(super) terms: RequestOptions,
     /// For a driver that has asked the wrong shard.
     pub(super) routing: Option<Routing>,
     /// The context for computing the result's cells.
@@ -83,7 +83,7 @@ impl RowsReply {
         Ok(Self {
             responder: execution.responder,
             select: Arc::clone(select),
-            terms: Terms {
+            terms: RequestOptions {
                 level: parameters.consistency,
                 timeout: select
                     .plan
@@ -169,13 +169,13 @@ impl RowsReply {
     ) -> Result<Response, ErrorBody> {
         let sync = SyncWait::read(page.depends_on, self.terms.level);
         let writing = offload.run(move || {
-            let permit = page.room.take();
+            let permit = page.permit.take();
             let mut bytes = frame_for(page.byte_count());
             self.write(&page.into_result(), &mut bytes);
             (bytes, permit)
         });
         let (bytes, permit) = writing.await?;
-        let permit = permit.map(|permit| Box::new(permit.of_answer(bytes.len())));
+        let permit = permit.map(|permit| Box::new(permit.shrink_to(bytes.len())));
         Ok(Response {
             bytes,
             sync,
@@ -189,8 +189,8 @@ impl RowsReply {
         self.check_written(written, &mut bytes);
         let sync = SyncWait::read(page.depends_on, self.terms.level);
         let permit = page
-            .room
-            .map(|permit| Box::new(permit.of_answer(bytes.len())));
+            .permit
+            .map(|permit| Box::new(permit.shrink_to(bytes.len())));
         Response {
             bytes,
             sync,

@@ -90,12 +90,13 @@ impl SchemaSync {
             return Err(error);
         }
         // Without a majority every typo would wait in vain.
-        let is_worth_it = self.group0.leader() != HostId::default() || coordinator.has_old_schema();
+        let is_worth_it =
+            self.group0.leader() != HostId::default() || coordinator.schema_agreement().is_behind();
         let is_current = is_worth_it && self.barriers.pass(&self.group0).await;
         let state = coordinator.state();
         if state.schema.version() != version {
             Ok(state)
-        } else if is_current || !coordinator.has_old_schema() {
+        } else if is_current || !coordinator.schema_agreement().is_behind() {
             Err(error)
         } else {
             let why = format!(

@@ -120,12 +120,17 @@ impl TracedExecution {
             match reason {
                 Reason::Requested => responder.encoder.name_trace(
                     &mut response.bytes,
-                    completer.coordinator.keep_trace(request, recording).await,
+                    completer
+                        .coordinator
+                        .traces()
+                        .store(request, recording)
+                        .await,
                 ),
                 Reason::MayBeSlow if request.slow_ttl.is_none() => {}
-                Reason::Sampled | Reason::MayBeSlow => {
-                    completer.coordinator.keep_trace_later(request, recording)
-                }
+                Reason::Sampled | Reason::MayBeSlow => completer
+                    .coordinator
+                    .traces()
+                    .store_in_background(request, recording),
             }
             response
         }))

@@ -16,7 +16,8 @@ use cql_plan::{ReadBeforeWrite, Writes};
 use cql_protocol::{ErrorBody, ErrorKind, RateLimitedOperation, WriteType};
 use node_auth::GuardrailCheck;
 use node_coordinator::{
-    Coordinator, LogPosition, ReadError, ShardView, Terms, WriteError, WriteOutcome,
+    Coordinator, LogPosition, ReadError, RequestOptions, ShardView, WriteCause, WriteError,
+    WriteOutcome,
 };
 use tokio::task::yield_now;
 
@@ -162,9 +163,7 @@ impl WriteExecution {
             };
             let last = last.map_err(|error| match written {
                 0 => error,
-                _ => WriteError::Unknown {
-                    why: format!("failed after writing {written} partitions: {error}"),
-                },
+                _ => WriteError::Unknown(WriteCause::AfterPartitions(written, Box::new(error))),
             })?;
             position = position.max(last);
             written += count;
@@ -247,7 +246,7 @@ impl WriteExecution {
     ) -> Response {
         let WriteReply {
             responder,
-            terms: Terms { level, .. },
+            terms: RequestOptions { level, .. },
             kind,
             ..
         } = self.reply;

@@ -2,7 +2,7 @@
 
 use bytes::BytesMut;
 use cql_protocol::{Consistency, ErrorBody, Head, WriteType};
-use node_coordinator::{LogPosition, Terms, WriteError, WriteOutcome};
+use node_coordinator::{LogPosition, RequestOptions, WriteError, WriteOutcome};
 
 use crate::exec::outcome::{Outcome, Reply};
 use crate::failure;
@@ -14,7 +14,7 @@ use crate::routing::Routing;
 #[derive(Debug)]
 pub(crate) struct WriteReply {
     pub(super) responder: Responder,
-    pub(super) terms: Terms,
+    pub(super) terms: RequestOptions,
     /// For a driver that has asked the wrong shard.
     pub(super) routing: Option<Routing>,
     pub(super) kind: WriteType,
@@ -71,9 +71,9 @@ impl WriteReply {
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         match written {
-            Ok(WriteOutcome::Here(position)) => Ok(Outcome::Ready(self.write(position, out))),
-            Ok(WriteOutcome::Sent(ticket)) => Ok(Outcome::Sent(ticket, Reply::Write(self))),
-            Ok(WriteOutcome::Elsewhere(pending)) => {
+            Ok(WriteOutcome::Local(position)) => Ok(Outcome::Ready(self.write(position, out))),
+            Ok(WriteOutcome::OtherShard(ticket)) => Ok(Outcome::Sent(ticket, Reply::Write(self))),
+            Ok(WriteOutcome::Pending(pending)) => {
                 Ok(Outcome::later(self.responder, async move {
                     // It is durable where it was written.
                     self.respond(pending.await.map(|()| LogPosition::NONE))

@@ -12,7 +12,7 @@ use crate::error::FetchError;
 use crate::request::Read;
 
 impl Replica {
-    /// Answers a read of a few single rows in this turn; `None` if it asks for more or must wait for its tablets.
+    /// Serves a read of a few single rows inline; `None` if it asks for more or must wait for its tablets.
     ///
     /// `moves` are those of the tablets by which this shard was found.
     ///
@@ -25,21 +25,21 @@ impl Replica {
         moves: u64,
     ) -> Result<Option<ReadOutput>, FetchError> {
         let state = self.state();
-        if state.tablets.moves() != moves || self.holding.borrow().awaits_some() {
+        if state.tablets.moves() != moves || self.pending_tablets.borrow().any_pending() {
             return Ok(None);
         }
         let route = state
             .route(table.id)
             .filter(|route| !route.has_replaced(table));
         let route = route.ok_or(FetchError::NoTable(table.id))?;
-        if let [one] = route.places() {
+        if let [one] = route.spaces() {
             return Ok(self.store.read_now(table, command, &[range(one)])?);
         }
-        let places: Vec<SpaceRange> = route.places().iter().map(range).collect();
-        Ok(self.store.read_now(table, command, &places)?)
+        let ranges: Vec<SpaceRange> = route.spaces().iter().map(range).collect();
+        Ok(self.store.read_now(table, command, &ranges)?)
     }
 
-    /// Answers a read, a page at most.
+    /// Serves a read, a page at most.
     ///
     /// `moves` are those of the tablets by which this shard was found.
     ///
@@ -54,12 +54,12 @@ impl Replica {
         command: &ReadCommand,
         moves: u64,
     ) -> Result<ReadOutput, FetchError> {
-        let places = self.arrived_places(table, command, moves).await?;
-        Ok(self.store.read(table, command, &places).await?)
+        let ranges = self.await_ranges(table, command, moves).await?;
+        Ok(self.store.read(table, command, &ranges).await?)
     }
 
     /// Where the table is, once all partitions of the read are on this shard.
-    async fn arrived_places(
+    async fn await_ranges(
         &self,
         table: &Table,
         command: &ReadCommand,
@@ -67,15 +67,15 @@ impl Replica {
     ) -> Result<Vec<SpaceRange>, FetchError> {
         loop {
             let arrived = self.arrived.notified();
-            match self.places(table, command, moves)? {
-                Some(places) => return Ok(places),
+            match self.ranges(table, command, moves)? {
+                Some(ranges) => return Ok(ranges),
                 None => arrived.await,
             }
         }
     }
 
     /// Where the table is; `None` while partitions of the read are on their way to this shard.
-    fn places(
+    fn ranges(
         &self,
         table: &Table,
         command: &ReadCommand,
@@ -85,26 +85,26 @@ impl Replica {
         if state.tablets.moves() != moves {
             return Err(FetchError::Moved);
         }
-        let holding = self.holding.borrow();
-        let is_here = !holding.awaits_some()
-            || holding.holds_all(table, &command.partitions, self.place(&state));
-        if !is_here {
+        let pending_tablets = self.pending_tablets.borrow();
+        let is_served = !pending_tablets.any_pending()
+            || pending_tablets.holds_all(table, &command.partitions, self.address(&state));
+        if !is_served {
             return Ok(None);
         }
         let is_replaced = state
             .route(table.id)
             .is_some_and(|route| route.has_replaced(table));
-        let places = state.space_assignments(table.id).filter(|_| !is_replaced);
-        let places = places.ok_or(FetchError::NoTable(table.id))?;
-        Ok(Some(places.iter().map(range).collect()))
+        let ranges = state.space_assignments(table.id).filter(|_| !is_replaced);
+        let ranges = ranges.ok_or(FetchError::NoTable(table.id))?;
+        Ok(Some(ranges.iter().map(range).collect()))
     }
 
     /// As [`Replica::read`], until what was read is durable.
     pub(super) async fn read_durable(&self, read: &Read) -> Result<ReadResult, FetchError> {
-        let answer = self.read(&read.table, &read.command, read.moves).await?;
-        let durable = self.store.durable(answer.depends_on).await;
+        let response = self.read(&read.table, &read.command, read.moves).await?;
+        let durable = self.store.durable(response.depends_on).await;
         durable.map_err(FetchError::Log)?;
-        Ok(answer.result)
+        Ok(response.result)
     }
 
     /// The rows that a read finds, dead or alive, once they are durable.
@@ -114,24 +114,24 @@ impl Replica {
     ///
     /// # Cancel safety
     /// Safe.
-    pub async fn versions(&self, read: &Read) -> Result<ReplicaRows, FetchError> {
+    pub async fn read_mutations(&self, read: &Read) -> Result<ReplicaRows, FetchError> {
         let Read {
             table,
             command,
             moves,
         } = read;
-        let places = self.arrived_places(table, command, *moves).await?;
-        let (rows, depends_on) = self.store.read_rows(table, command, &places).await?;
+        let ranges = self.await_ranges(table, command, *moves).await?;
+        let (rows, depends_on) = self.store.read_rows(table, command, &ranges).await?;
         let durable = self.store.durable(depends_on).await;
         durable.map_err(FetchError::Log)?;
         Ok(rows)
     }
 }
 
-fn range(place: &SpaceAssignment) -> SpaceRange {
+fn range(assignment: &SpaceAssignment) -> SpaceRange {
     SpaceRange {
-        space: place.space,
-        first: place.first,
-        last: place.last,
+        space: assignment.space,
+        first: assignment.first,
+        last: assignment.last,
     }
 }

@@ -1,7 +1,7 @@
 //! Requests of the other shards, in the order in which they come.
 //!
 //! What need not wait is done at once, as for a client of this shard, and only the rest becomes a task.
-//! Answers that depend on the log wait for it together; a sync releases all that it covers.
+//! Responses that depend on the log wait for it together; a sync releases all that it covers.
 
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -13,50 +13,50 @@ use node_storage::{LogError, LogPosition};
 use tokio::task::yield_now;
 
 use super::Replica;
-use crate::error::{ApplyError, FetchError, NoAnswer};
-use crate::request::{ReplicaAnswer, ReplicaRequest};
-use crate::shards::{Asked, Control, Incoming, RequestQueue, SlotNumber};
-use crate::siblings::{Answer, Siblings};
+use crate::error::{ApplyError, FetchError, NoResponse};
+use crate::request::{ReplicaRequest, ReplicaResponse};
+use crate::shard_client::{ShardClient, ShardResult};
+use crate::shard_handle::{Control, Incoming, RequestEnvelope, RequestQueue, SlotNumber};
 
-/// Requests that are taken up in one turn: some tenths of a millisecond.
-const REQUESTS_PER_TURN: usize = 64;
+/// Requests that are taken up in one poll: some tenths of a millisecond.
+const REQUESTS_PER_POLL: usize = 64;
 
-struct Serving {
+struct ShardServer {
     replica: Rc<Replica>,
-    siblings: Rc<Siblings>,
+    shard_client: Rc<ShardClient>,
     tasks: Rc<TaskGroup>,
-    held: VecDeque<Held>,
+    held: VecDeque<HeldResponse>,
 }
 
-/// An answer that waits for the log.
-struct Held {
+/// A response that waits for the log.
+struct HeldResponse {
     until: LogPosition,
-    asker: Asker,
-    answer: ReplicaAnswer,
+    responder: Responder,
+    response: ReplicaResponse,
 }
 
-/// Who is to be answered. If that does not happen, it is told so.
-struct Asker {
-    siblings: Rc<Siblings>,
+/// Sends the response to the requesting shard, or an error if it is dropped.
+struct Responder {
+    shard_client: Rc<ShardClient>,
     shard: ShardId,
     slot: Option<SlotNumber>,
 }
 
-impl Asker {
-    fn answer(mut self, answer: ReplicaAnswer) {
-        self.tell(Ok(answer));
+impl Responder {
+    fn respond(mut self, response: ReplicaResponse) {
+        self.complete(Ok(response));
     }
 
-    fn tell(&mut self, answer: Answer) {
+    fn complete(&mut self, response: ShardResult) {
         if let Some(slot) = self.slot.take() {
-            self.siblings.shard(self.shard).answer(slot, answer);
+            self.shard_client.shard(self.shard).respond(slot, response);
         }
     }
 }
 
-impl Drop for Asker {
+impl Drop for Responder {
     fn drop(&mut self) {
-        self.tell(Err(NoAnswer::Dropped));
+        self.complete(Err(NoResponse::Dropped));
     }
 }
 
@@ -67,30 +67,30 @@ impl Replica {
     /// Requests that were taken out of the queue are lost; their senders are told.
     pub async fn serve(
         self: Rc<Self>,
-        siblings: Rc<Siblings>,
+        shard_client: Rc<ShardClient>,
         mut queue: RequestQueue,
         tasks: Rc<TaskGroup>,
     ) {
-        let mut serving = Serving {
+        let mut server = ShardServer {
             replica: Rc::clone(&self),
-            siblings,
+            shard_client,
             tasks,
             held: VecDeque::new(),
         };
-        let mut some = Vec::new();
+        let mut batch = Vec::new();
         loop {
-            let first = serving.held.front().map(|held| held.until);
+            let first = server.held.front().map(|held| held.until);
             tokio::select! {
                 biased;
                 durable = self.store.durable(first.unwrap_or_default()), if first.is_some() => {
-                    serving.release(durable);
+                    server.release(durable);
                 }
-                count = queue.0.recv_many(&mut some, REQUESTS_PER_TURN) => {
+                count = queue.0.recv_many(&mut batch, REQUESTS_PER_POLL) => {
                     if count == 0 {
                         return;
                     }
-                    for incoming in some.drain(..) {
-                        serving.take(incoming);
+                    for incoming in batch.drain(..) {
+                        server.dispatch(incoming);
                     }
                     if !queue.0.is_empty() {
                         yield_now().await;
@@ -101,97 +101,101 @@ impl Replica {
     }
 }
 
-impl Serving {
-    fn take(&mut self, incoming: Incoming) {
+impl ShardServer {
+    fn dispatch(&mut self, incoming: Incoming) {
         match incoming {
-            Incoming::Asked(asked) => {
+            Incoming::Request(envelope) => {
                 // As on a connection, a panic costs the request that caused it.
-                if catch_unwind(AssertUnwindSafe(|| self.serve_for_level(asked))).is_err() {
-                    tracing::error!("a request of another shard panicked; the others go on");
+                if catch_unwind(AssertUnwindSafe(|| self.serve_for_level(envelope))).is_err() {
+                    tracing::error!(
+                        "a cross-shard request panicked; other requests are not affected"
+                    );
                 }
             }
             Incoming::Control(control) => self.control(control),
         }
     }
 
-    fn serve_for_level(&mut self, mut asked: Asked) {
-        let Some(share) = asked.share.take() else {
-            return self.serve(asked);
+    fn serve_for_level(&mut self, mut envelope: RequestEnvelope) {
+        let Some(share) = envelope.share.take() else {
+            return self.serve(envelope);
         };
-        let scheduler = Rc::clone(&self.siblings.scheduler);
-        scheduler.spend(&scheduler.class(share), || self.serve(asked));
+        let scheduler = Rc::clone(&self.shard_client.scheduler);
+        scheduler.spend(&scheduler.class(share), || self.serve(envelope));
     }
 
-    fn serve(&mut self, asked: Asked) {
-        let asker = Asker {
-            siblings: Rc::clone(&self.siblings),
-            shard: asked.by,
-            slot: Some(asked.slot),
+    fn serve(&mut self, envelope: RequestEnvelope) {
+        let responder = Responder {
+            shard_client: Rc::clone(&self.shard_client),
+            shard: envelope.from,
+            slot: Some(envelope.slot),
         };
         let replica = Rc::clone(&self.replica);
-        match asked.request {
-            ReplicaRequest::Write(write) if replica.has_room(&write.mutations) => {
+        match envelope.request {
+            ReplicaRequest::Write(write) if replica.can_admit(&write.mutations) => {
                 match replica.apply(write.mutations, write.origin) {
-                    Ok(position) => self.hold(position, asker, ReplicaAnswer::Written(Ok(()))),
-                    Err(error) => asker.answer(ReplicaAnswer::Written(Err(error))),
+                    Ok(position) => {
+                        self.hold(position, responder, ReplicaResponse::Written(Ok(())))
+                    }
+                    Err(error) => responder.respond(ReplicaResponse::Written(Err(error))),
                 }
             }
             ReplicaRequest::Write(write) => self.spawn(async move {
                 let written = replica.write_durable(write).await;
-                asker.answer(ReplicaAnswer::Written(written));
+                responder.respond(ReplicaResponse::Written(written));
             }),
             ReplicaRequest::ReadNow(read) => {
                 match replica.read_now(&read.table, &read.command, read.moves) {
                     Ok(Some(found)) => {
-                        let rows = ReplicaAnswer::Now(read, Ok(Some(found.result)));
-                        self.hold(found.depends_on, asker, rows);
+                        let rows = ReplicaResponse::Now(read, Ok(Some(found.result)));
+                        self.hold(found.depends_on, responder, rows);
                     }
-                    Ok(None) => asker.answer(ReplicaAnswer::Now(read, Ok(None))),
-                    Err(error) => asker.answer(ReplicaAnswer::Now(read, Err(error))),
+                    Ok(None) => responder.respond(ReplicaResponse::Now(read, Ok(None))),
+                    Err(error) => responder.respond(ReplicaResponse::Now(read, Err(error))),
                 }
             }
-            ReplicaRequest::Versions(read) => self.spawn(async move {
-                let rows = replica.versions(&read).await;
-                asker.answer(ReplicaAnswer::Versions(rows));
+            ReplicaRequest::ReadMutations(read) => self.spawn(async move {
+                let rows = replica.read_mutations(&read).await;
+                responder.respond(ReplicaResponse::Mutations(rows));
             }),
             ReplicaRequest::Read(read) => self.spawn(async move {
                 let rows = replica.read_durable(&read).await;
-                asker.answer(ReplicaAnswer::Rows(rows));
+                responder.respond(ReplicaResponse::Rows(rows));
             }),
         }
     }
 
-    /// Answers when the log is durable up to a position. Answers that wait leave in order.
-    fn hold(&mut self, until: LogPosition, asker: Asker, answer: ReplicaAnswer) {
+    /// Responds when the log is durable up to a position. Responses that wait leave in order.
+    fn hold(&mut self, until: LogPosition, responder: Responder, response: ReplicaResponse) {
         if self.replica.store.is_durable(until) {
-            return asker.answer(answer);
+            return responder.respond(response);
         }
         let last = self
             .held
             .back()
             .map_or(LogPosition::NONE, |held| held.until);
-        self.held.push_back(Held {
+        self.held.push_back(HeldResponse {
             until: until.max(last),
-            asker,
-            answer,
+            responder,
+            response,
         });
     }
 
     fn release(&mut self, durable: Result<(), LogError>) {
         if let Err(error) = durable {
             for held in self.held.drain(..) {
-                held.asker.answer(match held.answer {
-                    ReplicaAnswer::Written(_) => {
-                        ReplicaAnswer::Written(Err(ApplyError::Log(error.clone())))
+                held.responder.respond(match held.response {
+                    ReplicaResponse::Written(_) => {
+                        ReplicaResponse::Written(Err(ApplyError::Log(error.clone())))
                     }
-                    ReplicaAnswer::Rows(_) => {
-                        ReplicaAnswer::Rows(Err(FetchError::Log(error.clone())))
+                    ReplicaResponse::Rows(_) => {
+                        ReplicaResponse::Rows(Err(FetchError::Log(error.clone())))
                     }
-                    ReplicaAnswer::Versions(_) => {
-                        ReplicaAnswer::Versions(Err(FetchError::Log(error.clone())))
+                    ReplicaResponse::Mutations(_) => {
+                        ReplicaResponse::Mutations(Err(FetchError::Log(error.clone())))
                     }
-                    ReplicaAnswer::Now(read, _) => {
-                        ReplicaAnswer::Now(read, Err(FetchError::Log(error.clone())))
+                    ReplicaResponse::Now(read, _) => {
+                        ReplicaResponse::Now(read, Err(FetchError::Log(error.clone())))
                     }
                 });
             }
@@ -199,37 +203,37 @@ impl Serving {
         }
         let store = &self.replica.store;
         while let Some(held) = self.held.pop_front_if(|held| store.is_durable(held.until)) {
-            held.asker.answer(held.answer);
+            held.responder.respond(held.response);
         }
     }
 
     fn control(&self, control: Control) {
         let replica = Rc::clone(&self.replica);
-        // Those who have given up take no answer.
+        // Those who have given up take no response.
         match control {
-            Control::HandOver(ranges, reply) => self.spawn(async move {
-                if let Some(handed) = replica.hand_over(&ranges).await {
-                    let _ = reply.send(handed);
+            Control::ReleaseTablets(ranges, reply) => self.spawn(async move {
+                if let Some(released) = replica.release_tablets(&ranges).await {
+                    let _ = reply.send(released);
                 }
             }),
-            Control::Departure(table, token, reply) => self.spawn(async move {
-                replica.departure(table, token).await;
+            Control::AwaitMigratable(table, token, reply) => self.spawn(async move {
+                replica.await_migratable(table, token).await;
                 let _ = reply.send(());
             }),
-            Control::Arrival(table, token, reply) => self.spawn(async move {
-                replica.arrival(table, token).await;
+            Control::AwaitTablet(table, token, reply) => self.spawn(async move {
+                replica.await_tablet(table, token).await;
                 let _ = reply.send(());
             }),
             Control::Flush(reply) => self.spawn(async move {
                 let flushed = replica.store.flush().await;
                 let _ = reply.send(flushed.map_err(FetchError::from));
             }),
-            Control::Sizes(reply) => drop(reply.send(replica.sizes())),
+            Control::Stats(reply) => drop(reply.send(replica.stats())),
         }
     }
 
     fn spawn(&self, work: impl Future<Output = ()> + 'static) {
-        let (name, scheduler) = ("request of another shard", &self.siblings.scheduler);
+        let (name, scheduler) = ("cross-shard request", &self.shard_client.scheduler);
         // A closed group means that the shard stops; what is dropped tells the others.
         let _ = match scheduler.current() {
             None => self.tasks.spawn(name, work),

@@ -9,11 +9,11 @@ use node_storage::{LogPosition, WriteBatch};
 
 use super::Replica;
 use crate::error::ApplyError;
-use crate::request::{Fence, Origin, Permit, Write};
+use crate::request::{Fence, FencingToken, Origin, Write};
 use crate::view::ShardView;
 
 impl Replica {
-    /// Applies mutations of this shard in one turn, as one frame of the log.
+    /// Applies mutations of this shard in one poll, as one frame of the log.
     ///
     /// # Errors
     /// [`ApplyError`]; nothing was applied.
@@ -25,7 +25,7 @@ impl Replica {
         let view = self.state();
         let tables = mutations.iter().map(|mutation| mutation.table);
         // First: a write that has moved is sent again under a newer state.
-        if let Permit::Planned(time) = origin.permit
+        if let FencingToken::Planned(time) = origin.fencing_token
             && time != view.time()
             && let Some(table) = view.first_replaced(tables.clone(), time)
         {
@@ -34,16 +34,16 @@ impl Replica {
         if !self.holds(&view, &mutations) {
             return Err(ApplyError::Moved(mutations));
         }
-        let is_permitted = match origin.permit {
-            Permit::Local | Permit::Planned(_) => true,
-            Permit::Fenced(Fence {
+        let is_permitted = match origin.fencing_token {
+            FencingToken::Local | FencingToken::Planned(_) => true,
+            FencingToken::Fenced(Fence {
                 version,
                 truncation,
             }) => {
                 version >= view.topology.fence_version
                     && truncation.is_none_or(|known| known >= view.last_truncation(tables))
             }
-            Permit::Session(session) => view.topology.session == Some(session),
+            FencingToken::Session(session) => view.topology.session == Some(session),
         };
         if !is_permitted {
             return Err(ApplyError::Stale);
@@ -63,25 +63,26 @@ impl Replica {
         Ok(self.store.apply(batch)?)
     }
 
-    /// Whether this shard owns all of these partitions and has taken them over.
+    /// Whether this shard owns all of these partitions and serves them.
     fn holds(&self, view: &ShardView, mutations: &[Mutation]) -> bool {
-        let holding = self.holding.borrow();
+        let pending_tablets = self.pending_tablets.borrow();
         mutations.iter().all(|Mutation { table, token, .. }| {
             // Without tablets the table is gone, which is found out next.
             let owner = view.owner(*table, *token);
             owner.is_none_or(|owner| owner == self.shard)
-                && (!holding.awaits_some() || holding.holds(*table, *token, self.place(view)))
+                && (!pending_tablets.any_pending()
+                    || pending_tablets.holds(*table, *token, self.address(view)))
         })
     }
 
     /// Whether a write of these mutations need not wait.
     #[must_use]
-    pub fn has_room(&self, mutations: &[Mutation]) -> bool {
-        !self.holding.borrow().awaits_some()
+    pub fn can_admit(&self, mutations: &[Mutation]) -> bool {
+        !self.pending_tablets.borrow().any_pending()
             && self.store.can_admit(WriteBatch::bytes_of(mutations))
     }
 
-    /// Applies mutations as soon as there is room for them and their tablets have arrived.
+    /// Applies mutations as soon as storage admits them and their tablets have arrived.
     ///
     /// # Errors
     /// As [`Replica::apply`], and when storage is full or overloaded; nothing was applied.

@@ -1,7 +1,7 @@
 //! A node's startup options.
 
 use node_config::Config;
-use node_coordinator::{CoordinatorOptions, LargeAnswers};
+use node_coordinator::{CoordinatorOptions, LargeResponses};
 use node_group0::Group0Options;
 use node_query::QueryOptions;
 use node_storage::StorageOptions;
@@ -20,7 +20,7 @@ pub struct NodeOptions {
     /// How long requests may take.
     pub coordinator: CoordinatorOptions,
     /// Places for answers that are larger than their part of the memory for reads, over all shards.
-    pub large_answers: LargeAnswers,
+    pub large_answers: LargeResponses,
     /// The options for serving clients.
     pub query: QueryOptions,
 }

@@ -11,12 +11,12 @@ use node_cluster::ClusterState;
 use node_config::Config;
 use node_coordinator::{
     Coordinator, CoordinatorCounters, CoordinatorOptions, CoordinatorParts, HintBacklog,
-    LargeAnswers, Nodes, VirtualTables,
+    LargeResponses, VirtualTables,
 };
 use node_env::{Env, Published, Setting, TaskGroup};
 use node_group0::{Group0Handle, Group0Task};
 use node_query::{Clients, EventHub, Events, RequestCounters, Service};
-use node_replica::{AllPinned, Replica, ShardHandle, ShardInbox, Siblings};
+use node_replica::{AllPinned, Replica, ShardClient, ShardHandle, ShardInbox};
 use node_rpc::{Endpoint, Handlers, IncomingConnection, Peers, echo, verb};
 use node_storage::{Owner, Replayed, Storage};
 use tokio::sync::mpsc;
@@ -60,7 +60,7 @@ pub struct NodeShared {
     /// How long requests may take; new values count for the next request.
     pub coordinator: Published<CoordinatorOptions>,
     /// Places for answers that outgrow their part of the memory.
-    pub large_answers: LargeAnswers,
+    pub large_answers: LargeResponses,
     /// How far the hints of all shards are delivered.
     pub hint_backlog: HintBacklog,
     /// Hints, repairs and replays of all shards.
@@ -114,7 +114,7 @@ impl Shard {
     pub async fn replay_batchlog(&self) {
         if let Some(pinned) = self.batchlog_pin.take() {
             let coordinator = self.service.executor.coordinator();
-            coordinator.finish_earlier_batches(pinned).await;
+            coordinator.batchlog().replay_at_startup(pinned).await;
         }
     }
 }
@@ -234,26 +234,23 @@ impl ShardInit {
             shared.group0.drain().clone(),
             env.injections.clone(),
         ));
-        let siblings = Rc::new(Siblings::new(inbox.number, shared.requests));
-        let receiving = Rc::clone(&siblings).receive(inbox.others.answers);
+        let shard_client = Rc::new(ShardClient::new(inbox.number, shared.requests));
+        let receiving = Rc::clone(&shard_client).receive(inbox.others.responses);
         spawn_until_stopped(&tasks, "cross-shard responses", receiving)?;
         let long = Rc::new(TaskGroup::new(&format!("requests to {name}")));
         let requests = inbox.others.requests;
-        let serving = Rc::clone(&replica).serve(Rc::clone(&siblings), requests, long);
+        let serving = Rc::clone(&replica).serve(Rc::clone(&shard_client), requests, long);
         spawn_until_stopped(&tasks, "cross-shard requests", serving)?;
-        let following = Rc::clone(&replica).follow_tablets(Rc::clone(&siblings));
+        let following = Rc::clone(&replica).run_migrations(Rc::clone(&shard_client));
         spawn_until_stopped(&tasks, "incoming tablets", following)?;
         let peers = Peers::new(shared.endpoint.clone(), inbox.number);
-        let nodes = Nodes::new(
-            peers,
-            &shared.down,
-            shared.peer_schemas.clone(),
-            Arc::clone(&shared.published),
-        );
         let coordinator = Rc::new(Coordinator::new(CoordinatorParts {
             replica: Rc::clone(&replica),
-            siblings,
-            nodes,
+            shard_client,
+            peers,
+            down: shared.down.subscribe(),
+            peer_schemas: shared.peer_schemas.clone(),
+            states: Arc::clone(&shared.published),
             clock: Arc::clone(&env.clock),
             rng: env.rng(&format!("coordinator {}", inbox.number)),
             options: Setting::from(&shared.coordinator),
@@ -267,10 +264,10 @@ impl ShardInit {
         spawn_until_stopped(
             &tasks,
             "writes to replicas",
-            Rc::clone(&coordinator).keep_slots(),
+            Rc::clone(&coordinator).run_write_handlers(),
         )?;
         let answers = Handlers::default().with(&verb::SHARD_ECHO, echo);
-        let answers = coordinator.answer_nodes(answers);
+        let answers = coordinator.register_handlers(answers);
         let serving_peers = peers::serve(shared.endpoint, answers, inbox.incoming);
         spawn_until_stopped(&tasks, "internode connections", serving_peers)?;
         let events = EventHub::default();
@@ -294,12 +291,12 @@ impl ShardInit {
         spawn_until_stopped(
             &tasks,
             "batchlog replay",
-            scheduler().scope(Arc::default(), Rc::clone(&coordinator).keep_batches()),
+            scheduler().scope(Arc::default(), Rc::clone(coordinator.batchlog()).run()),
         )?;
         spawn_until_stopped(
             &tasks,
             "hints",
-            scheduler().scope(Arc::default(), Rc::clone(&coordinator).keep_hints()),
+            scheduler().scope(Arc::default(), Rc::clone(coordinator.hints()).run()),
         )?;
         Ok(Shard {
             service: Rc::new(service),

@@ -3,7 +3,7 @@
 use cql_mutation::{CellValue, ColumnRef, Mutation};
 use cql_suggest::did_you_mean;
 use node_config::{ConfigError, ConfigRow, Live, Source};
-use node_coordinator::WriteError;
+use node_coordinator::{WriteCause, WriteError};
 use system_tables::system;
 
 use super::view::{NodeView, Rows, RowsResult};
@@ -35,7 +35,7 @@ fn json(option: ConfigRow) -> String {
 /// Changes options until they are read again: all that were written, or none.
 pub(super) fn update(node: &NodeShared, mutations: &[Mutation]) -> Result<(), WriteError> {
     let changed = change_options(node, mutations);
-    changed.map_err(|why| WriteError::Refused { why })
+    changed.map_err(|why| WriteError::Rejected(WriteCause::VirtualTable(why.into())))
 }
 
 fn change_options(node: &NodeShared, mutations: &[Mutation]) -> Result<(), String> {

@@ -12,7 +12,7 @@ use cql_types::{PartitionKey, WriteTime};
 use node_cluster::{ClusterState, SystemTableCache};
 use node_config::Config;
 use node_env::Deadline;
-use node_replica::ShardSizes;
+use node_replica::ShardStats;
 use system_tables::{Change, Virtual};
 
 use crate::boot::NodeShared;
@@ -26,7 +26,7 @@ pub(super) struct NodeView {
     pub(super) state: Arc<ClusterState>,
     pub(super) config: Arc<Config>,
     /// The stores of the shards that have answered.
-    pub(super) stores: Vec<ShardSizes>,
+    pub(super) stores: Vec<ShardStats>,
     /// The write time of all rows.
     pub(super) now: WriteTime,
 }
@@ -36,7 +36,7 @@ impl NodeView {
         let deadline = Deadline::after(SHARD_TIMEOUT);
         let mut stores = Vec::with_capacity(node.requests.len());
         for shard in &node.requests {
-            let response = deadline.run(shard.sizes()).await;
+            let response = deadline.run(shard.stats()).await;
             stores.extend(response.ok().flatten());
         }
         Self {

@@ -1,0 +1,117 @@
+//! Once a minute a node of a cluster replays the batches that their coordinators did not complete, and cleans up its batchlog.
+//!
+//! ```text
+//!  first stage   ── cleaned: one range tombstone, never read again ──┤── replayed ──┤── too young ──► time
+//!  second stage  entries whose replay has failed, or that came late: read in every round
+//! ```
+//!
+//! # Cost
+//! A round reads what came since the one before, however many batches there were earlier. Without batches it writes nothing.
+
+use cql_mutation::{Mutation, Partitions, Slices};
+use cql_types::ShardId;
+use node_replica::batchlog_entry::{age, keys};
+use system_tables::system::batchlog_v2::{self, TABLE};
+use system_tables::types::BatchStage;
+use system_tables::{TableError, Timestamp};
+
+use super::manager::BatchlogManager;
+use super::replay::{ALL_PARTITIONS, PERIOD, entries_in, is_replicated};
+use crate::clock_check::await_checked_clock;
+use crate::injection_points::REPLAY_ROUND;
+use crate::system_tables::ReplayError;
+
+/// The first stage is cleaned from this age on, in milliseconds: beyond an entry that was not late and was confirmed in time.
+const CLEANED_MILLIS: i64 = 30_000;
+
+fn partitions(stage: BatchStage) -> Result<Partitions, TableError> {
+    let mut keys = keys(stage)
+        .map(|key| TABLE.key(&key))
+        .collect::<Result<Vec<_>, _>>()?;
+    // So that each shard is asked once.
+    keys.sort_by_cached_key(|key| TABLE.schema().token(key));
+    Ok(Partitions::Keys(keys))
+}
+
+fn first_at(written_at: Timestamp) -> batchlog_v2::Clustering {
+    batchlog_v2::Clustering {
+        written_at,
+        id: cql_types::Uuid::nil(),
+    }
+}
+
+impl BatchlogManager {
+    /// One shard does it for all, and only in a cluster.
+    pub(super) async fn replay_periodically(&self) {
+        if self.local.shard() != ShardId(0) {
+            return;
+        }
+        self.local
+            .await_state(|state| state.topology.nodes.len() > 1)
+            .await;
+        let mut cleaned = None;
+        for round in 1_u32.. {
+            tokio::time::sleep(PERIOD).await;
+            await_checked_clock(&self.clock).await;
+            if self.injections.pass(REPLAY_ROUND).await.is_err() {
+                continue;
+            }
+            let cleanup = round.is_multiple_of(self.options.get().replays_per_cleanup);
+            tracing::debug!(cleanup, "starting batchlog replay");
+            match self.replay_round(&mut cleaned, cleanup).await {
+                Ok(0) => tracing::debug!("batchlog replay found nothing to replay"),
+                Ok(batches) => {
+                    tracing::info!(batches, "batchlog replay completed")
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "failed to replay logged batches to all replicas; retrying in the next round")
+                }
+            }
+        }
+    }
+
+    /// Returns how many batches it has replayed. Before `cleaned` the first stage is empty.
+    async fn replay_round(
+        &self,
+        cleaned: &mut Option<Timestamp>,
+        cleanup: bool,
+    ) -> Result<u64, ReplayError> {
+        let horizon = Timestamp(self.clock.newest_time().millis() - CLEANED_MILLIS);
+        // The coordinator of a younger one may still be at it.
+        let min_age = 2 * self.options.get().write_timeout;
+        let is_due =
+            |row: &batchlog_v2::Row, mutations: &[Mutation]| match age(&self.clock, row.written_at)
+            {
+                Some(age) => age > min_age,
+                // Too early does no harm, but a batch of this node alone is left to the shard that began it.
+                None => mutations.is_empty() || is_replicated(&self.local.state(), mutations),
+            };
+        let (mut fresh, mut retried) = (entries_in(ALL_PARTITIONS), Ok(0));
+        // Unless the clock has gone back.
+        if let Some(from) = cleaned.filter(|from| *from <= horizon) {
+            retried = self
+                .replay_entries(entries_in(partitions(BatchStage::FailedReplay)?), is_due)
+                .await?
+                .into_result();
+            fresh.slices = Slices::new([TABLE.slice(&(first_at(from)..))?]);
+        }
+        let stats = self.replay_entries(fresh, is_due).await?;
+        self.counters.batch_rows_visited.add(stats.visited);
+        if cleanup {
+            let end = stats
+                .oldest_remaining
+                .map_or(horizon, |oldest| oldest.min(horizon));
+            if stats.visited > 0 {
+                let at = self.clock.write_time();
+                self.tables
+                    .write(
+                        keys(BatchStage::Initial)
+                            .map(|key| batchlog_v2::delete_range(&key, ..first_at(end), at)),
+                    )
+                    .await?;
+            }
+            *cleaned = Some(end);
+        }
+        Ok(retried? + stats.into_result()?)
+    }
+}

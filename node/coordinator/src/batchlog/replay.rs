@@ -1,0 +1,304 @@
+//! Batchlog replay: applies the batches of entries again, and removes the entries. It runs at startup, after a batch of this
+//! shard has failed, and [periodically](super::periodic_replay).
+
+use std::ops::Bound;
+use std::rc::Rc;
+use std::time::Duration;
+
+use cql_mutation::{Mutation, Partitions, ReadCommand};
+use cql_types::{Consistency, HostId, Seconds, WriteTime};
+use node_env::Deadline;
+use node_replica::batchlog_entry::{self, VERSION, age};
+use node_replica::truncation::{is_truncated_since, tables_of};
+use node_replica::{AllPinned, Fence, ShardView, WriteCause, WriteError};
+use system_tables::Timestamp;
+use system_tables::system::batchlog_v2;
+use system_tables::types::BatchStage;
+
+use super::manager::{BatchlogManager, RETRY_INTERVAL, Recovery};
+use crate::injection_points::REPLAY_BATCH;
+use crate::quorum::Quorum;
+use crate::system_tables::ReplayError;
+use crate::write::{HintPolicy, ReplicaGroup};
+
+/// Between two periodic replays.
+pub(super) const PERIOD: Duration = Duration::from_millis(PERIOD_MILLIS.unsigned_abs());
+const PERIOD_MILLIS: i64 = 60_000;
+
+pub(super) const ALL_PARTITIONS: Partitions = Partitions::Range {
+    start: Bound::Unbounded,
+    end: Bound::Unbounded,
+};
+
+/// How long a start waits for the batches of earlier runs.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Entries that are read at a time.
+const ENTRIES_PER_PAGE: u64 = 128;
+
+pub(super) fn entries_in(partitions: Partitions) -> ReadCommand {
+    let mut command = ReadCommand::all_of(batchlog_v2::TABLE.schema(), partitions, Seconds(0));
+    command.page.rows = ENTRIES_PER_PAGE;
+    command
+}
+
+/// What came of a walk over entries.
+#[derive(Default)]
+pub(super) struct ReplayStats {
+    /// Rows of the log, dead or alive.
+    pub(super) visited: u64,
+    replayed: u64,
+    failure: Option<WriteError>,
+    /// Of the entries that stay in the first stage.
+    pub(super) oldest_remaining: Option<Timestamp>,
+}
+
+impl ReplayStats {
+    pub(super) fn into_result(self) -> Result<u64, ReplayError> {
+        self.failure
+            .map_or(Ok(self.replayed), |error| Err(error.into()))
+    }
+}
+
+impl BatchlogManager {
+    /// Replays the logged batches that earlier runs of the node have left. One shard does it for all, before the node serves;
+    /// what cannot be done in time is done later.
+    ///
+    /// Until `pinned` is dropped no tombstone goes.
+    ///
+    /// # Cancel safety
+    /// Safe: the next start does it.
+    pub async fn replay_at_startup(&self, pinned: AllPinned) {
+        let now = Timestamp::from(self.clock.write_time());
+        let recovery = Recovery::new(now, pinned);
+        self.queues.recovery.replace(Some(recovery));
+        let replaying = Deadline::after(STARTUP_TIMEOUT).run(self.replay_earlier_runs());
+        let error = match replaying.await {
+            Ok(Ok(())) => return,
+            Ok(Err(error)) => error,
+            Err(late) => late.into(),
+        };
+        tracing::warn!(%error,
+            "failed to replay the batchlog of the previous run; retrying in the background"
+        );
+        self.queues.has_failed.notify_one();
+    }
+
+    async fn replay_earlier_runs(&self) -> Result<(), ReplayError> {
+        let Some(until) = self.queues.recovery_until() else {
+            return Ok(());
+        };
+        // Batches over several nodes wait for the next round: a start must not depend on those nodes.
+        let replayed = self.replay_entries(entries_in(ALL_PARTITIONS), |row, mutations| {
+            row.written_at <= until && !is_replicated(&self.local.state(), mutations)
+        });
+        let replayed = replayed.await?.into_result()?;
+        if replayed > 0 {
+            tracing::info!(
+                batches = replayed,
+                "replayed the batchlog of the previous run"
+            );
+        }
+        self.queues.recovery.replace(None);
+        Ok(())
+    }
+
+    pub(super) async fn replay_failed(&self) {
+        loop {
+            self.queues.has_failed.notified().await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            let failed = std::mem::take(&mut *self.queues.failed.borrow_mut());
+            for entry in failed {
+                let partition = Partitions::Keys(vec![entry.partition.clone()]);
+                let replayed = self.replay_entries(entries_in(partition), |row, _| {
+                    row.id == entry.clustering.id
+                });
+                if let Err(error) = replayed.await.and_then(ReplayStats::into_result) {
+                    tracing::warn!(%error,
+                        "failed to replay a logged batch; retrying"
+                    );
+                    self.queues.replay_later(entry);
+                }
+            }
+            if let Err(error) = self.replay_earlier_runs().await {
+                tracing::warn!(%error, "failed to replay the batchlog of the previous run; retrying");
+                self.queues.has_failed.notify_one();
+            }
+        }
+    }
+
+    /// Replays batches whose entries are in some partitions of the log, and removes them. One that cannot be replayed keeps
+    /// no other from it.
+    pub(super) async fn replay_entries(
+        &self,
+        mut command: ReadCommand,
+        is_due: impl Fn(&batchlog_v2::Row, &[Mutation]) -> bool,
+    ) -> Result<ReplayStats, ReplayError> {
+        let table = batchlog_v2::TABLE.schema();
+        let mut stats = ReplayStats::default();
+        loop {
+            let (page, page_stats) = self.tables.read_page(table, &mut command).await?;
+            stats.visited += page_stats.rows_scanned;
+            for entries in batchlog_v2::scan(&page)? {
+                for row in &entries.rows {
+                    let (state, key) = (self.local.state(), &entries.key);
+                    if let Some(mutations) =
+                        mutations_of(&state, key, row).filter(|mutations| is_due(row, mutations))
+                    {
+                        // The shard that began a batch of this node alone looks for its entry where it has put it.
+                        let may_move = is_replicated(&state, &mutations);
+                        match self.replay_entry(&state, key, row, mutations).await {
+                            Ok(()) => {
+                                stats.replayed += 1;
+                                continue;
+                            }
+                            Err(error) => stats.failure = Some(error),
+                        }
+                        if may_move && self.move_to_failed_stage(key, row).await {
+                            continue;
+                        }
+                    }
+                    if key.stage == BatchStage::Initial {
+                        stats.oldest_remaining = stats
+                            .oldest_remaining
+                            .into_iter()
+                            .chain([row.written_at])
+                            .min();
+                    }
+                }
+            }
+            if command.resume.is_none() {
+                return Ok(stats);
+            }
+        }
+    }
+
+    /// Applies a batch again, as it is in that state, and removes its entry.
+    async fn replay_entry(
+        &self,
+        state: &Rc<ShardView>,
+        key: &batchlog_v2::Key,
+        row: &batchlog_v2::Row,
+        mutations: Vec<Mutation>,
+    ) -> Result<(), WriteError> {
+        self.counters.batch_replays.add(1);
+        self.injections
+            .pass(REPLAY_BATCH)
+            .await
+            .map_err(|injected| WriteError::Failed(WriteCause::Injected(injected)))?;
+        let deadline = Deadline::after(self.options.get().write_timeout);
+        if is_replicated(state, &mutations) {
+            self.replay_to_all(state, mutations, row.written_at, deadline)
+                .await?;
+        } else {
+            let fence = Fence {
+                version: state.topology.version,
+                truncation: Some(state.last_truncation(tables_of(&mutations))),
+            };
+            self.local
+                .write_in_frames(mutations, fence.into(), deadline)
+                .await?;
+        }
+        self.remove_entry(key, row).await
+    }
+
+    /// Removes an entry, whose coordinator may have a clock that is ahead of this one.
+    async fn remove_entry(
+        &self,
+        key: &batchlog_v2::Key,
+        row: &batchlog_v2::Row,
+    ) -> Result<(), WriteError> {
+        // Older versions write the cells a moment after `written_at`.
+        let written = WriteTime(row.written_at.0.saturating_add(1_000).saturating_mul(1_000));
+        let at = self.clock.write_time().max(written);
+        self.tables
+            .write([batchlog_v2::delete_row(key, &row.clustering(), at)])
+            .await
+    }
+
+    /// Writes a batch to every replica that can be reached; fails unless all have it then.
+    async fn replay_to_all(
+        &self,
+        state: &Rc<ShardView>,
+        mutations: Vec<Mutation>,
+        written_at: Timestamp,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        // An entry without an age has come since the last round, which would have given it one.
+        let age_at_arrival = age(&self.clock, written_at).unwrap_or(PERIOD) + deadline.remaining();
+        let mut groups = Vec::new();
+        for mutation in mutations {
+            let table = state
+                .schema
+                .table_by_id(mutation.table)
+                .zip(state.route(mutation.table));
+            let (table, route) = table.ok_or_else(|| WriteError::no_table(mutation.table))?;
+            if age_at_arrival.as_secs() < table.options.gc_grace_seconds.into() {
+                let hosts: Vec<HostId> = route.hosts(mutation.token).collect();
+                ReplicaGroup::add(
+                    &mut groups,
+                    Quorum::among(Consistency::All, &hosts),
+                    mutation,
+                );
+            }
+        }
+        self.writer
+            .write_groups(state, groups, None, HintPolicy::NoHint, deadline)
+            .await
+    }
+
+    /// Moves an entry to the second stage, where it holds up no clean-up; returns whether it did.
+    async fn move_to_failed_stage(&self, key: &batchlog_v2::Key, row: &batchlog_v2::Row) -> bool {
+        let failed_key = batchlog_v2::Key {
+            stage: BatchStage::FailedReplay,
+            ..*key
+        };
+        // An entry from the future ages from the round before the one that has first seen it.
+        let dated = age(&self.clock, row.written_at)
+            .is_none()
+            .then(|| batchlog_v2::Row {
+                written_at: Timestamp(self.clock.newest_time().millis() - PERIOD_MILLIS),
+                ..row.clone()
+            });
+        let moved = dated.as_ref().unwrap_or(row);
+        // One after the other, since they may lie in two logs.
+        key.version == VERSION
+            && (key.stage == BatchStage::Initial || dated.is_some())
+            && self
+                .tables
+                .write([batchlog_v2::insert(
+                    &failed_key,
+                    moved,
+                    self.clock.write_time(),
+                )])
+                .await
+                .is_ok()
+            && self.remove_entry(key, row).await.is_ok()
+    }
+}
+
+/// The mutations of an entry whose tables were not dropped or truncated since. One that cannot be read stays where somebody can
+/// look at it.
+fn mutations_of(
+    state: &ShardView,
+    key: &batchlog_v2::Key,
+    row: &batchlog_v2::Row,
+) -> Option<Vec<Mutation>> {
+    let decoded = batchlog_entry::decode(key.version, &row.data).inspect_err(|error| {
+    tracing::error!(id = %row.id, %error, "failed to decode a batchlog entry; it is not replayed");
+});
+    let (truncation, mut mutations) = decoded.ok()?;
+    let is_truncated = |table| match truncation {
+        Some(known) => known < state.last_truncation([table]),
+        None => is_truncated_since(state, table, row.written_at),
+    };
+    // A node takes an entry only when it knows its tables, so none of them is still to come.
+    let is_dropped = |table| state.schema.table_by_id(table).is_none();
+    mutations.retain(|mutation| !is_dropped(mutation.table) && !is_truncated(mutation.table));
+    Some(mutations)
+}
+
+/// Whether other nodes keep some of a batch.
+pub(super) fn is_replicated(state: &ShardView, mutations: &[Mutation]) -> bool {
+    tables_of(mutations).any(|table| state.has_remote_replicas(table))
+}

@@ -1,0 +1,248 @@
+//! Writes a logged batch: first its entry, on this node or on two others, then its mutations.
+
+use cql_mutation::Mutation;
+use cql_types::{Consistency, HostId, Uuid, WriteTime};
+use node_env::Deadline;
+use node_replica::batchlog_entry::{self, LATE, VERSION};
+use node_replica::truncation::{check_same_tables, tables_of};
+use node_replica::{ApplyError, LogError, Origin, Unavailable, WriteBatch, WriteCause, WriteError};
+use system_tables::Timestamp;
+use system_tables::system::batchlog_v2;
+use system_tables::types::BatchStage;
+
+use super::manager::{BatchlogManager, Entry, EntryGuard};
+use crate::injection_points::{BATCH_LOGGED, REMOVE_BATCH};
+use crate::quorum::Quorum;
+use crate::write::{HintPolicy, ReplicaGroup, WriteTargets};
+
+/// Nodes with this feature look for the entries of others while they run.
+const FEATURE: &str = "batch_log_copies";
+
+impl BatchlogManager {
+    /// Writes a batch over several shards whole.
+    pub(crate) async fn write(
+        &self,
+        mutations: Vec<Mutation>,
+        level: Consistency,
+        assigned: Option<WriteTime>,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        // Its clustering key tells it from the entries of earlier runs. Its cells have steady time, or their tombstones might stay for days.
+        let (order, at) = (self.clock.write_time(), self.clock.newest_time());
+        let (key, row) = self.new_entry(&mutations, order);
+        let planned = self.local.state().time();
+        let pins = self.local.replica().pin_tombstones(&mutations);
+        // Whatever can be rejected is rejected before there is an entry, which would be replayed later.
+        let targets = self.writer.targets(&self.local.state(), mutations, level)?;
+        let parts = match targets {
+            WriteTargets::Shards(parts) => parts,
+            WriteTargets::Nodes(groups) => {
+                return self
+                    .write_replicated((key, row), groups, level, assigned, deadline)
+                    .await;
+            }
+        };
+        for (_, part) in &parts {
+            self.check_size(part)?;
+        }
+        let mut guard = EntryGuard {
+            queues: &self.queues,
+            entry: Some(Entry::new(
+                key,
+                row.clustering(),
+                batchlog_v2::TABLE.key(&key)?,
+                at,
+                pins,
+            )),
+        };
+        let entry = batchlog_v2::insert(&key, &row, at).into_mutations()?;
+        drop(row);
+        if let Err(error) = self
+            .local
+            .write_local(entry, Origin::local(Some(order.max(at))), deadline)
+            .await
+        {
+            if !matches!(error, WriteError::Unknown { .. }) {
+                // There is no entry.
+                guard.entry = None;
+            }
+            return Err(error);
+        }
+        if let Err(error) = self
+            .local
+            .write_shards(parts, Origin::planned(assigned, planned), deadline)
+            .await
+        {
+            return Err(WriteError::Unknown(after_logging(error.into_cause())));
+        }
+        if let Some(entry) = guard.entry.take() {
+            self.queues.remove(entry);
+        }
+        Ok(())
+    }
+
+    /// One frame of a shard's log holds what a batch does to it.
+    fn check_size(&self, part: &[Mutation]) -> Result<(), WriteError> {
+        let (bytes, max) = (WriteBatch::bytes_of(part), self.local.batch_max());
+        if bytes <= max {
+            return Ok(());
+        }
+        let error = ApplyError::Storage(LogError::TooLarge { bytes, max }.into());
+        Err(WriteError::Rejected(WriteCause::Apply(Box::new(error))))
+    }
+
+    fn new_entry(
+        &self,
+        mutations: &[Mutation],
+        at: WriteTime,
+    ) -> (batchlog_v2::Key, batchlog_v2::Row) {
+        let [partition, ..] = self.ids.next().to_be_bytes();
+        let key = batchlog_v2::Key {
+            version: VERSION,
+            stage: BatchStage::Initial,
+            shard: i32::from(partition),
+        };
+        let truncation = self.local.state().last_truncation(tables_of(mutations));
+        let row = batchlog_v2::Row {
+            written_at: Timestamp::from(at),
+            id: Uuid::from_u64_pair(self.ids.next(), self.ids.next()),
+            data: batchlog_entry::encode(truncation, mutations),
+        };
+        (key, row)
+    }
+
+    /// Writes a batch over several nodes whole.
+    async fn write_replicated(
+        &self,
+        (mut key, mut row): (batchlog_v2::Key, batchlog_v2::Row),
+        groups: Vec<ReplicaGroup>,
+        level: Consistency,
+        assigned: Option<WriteTime>,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let planned = self.local.state().time();
+        for group in &groups {
+            self.check_size(&group.mutations)?;
+        }
+        let endpoints = self.endpoints(level)?;
+        if self.clock.is_write_time_ahead() && endpoints.contains(&self.local.state().local.host_id)
+        {
+            // As in `redirect_late_entry`.
+            key.stage = BatchStage::FailedReplay;
+        }
+        let endpoints = Quorum::among(Consistency::One, &endpoints);
+        let for_endpoints = |mutations| {
+            vec![ReplicaGroup {
+                quorum: endpoints.clone(),
+                mutations,
+            }]
+        };
+        // The endpoints take its age from this.
+        let at = self.clock.newest_time();
+        row.written_at = at.into();
+        let entry = for_endpoints(batchlog_v2::insert(&key, &row, at).into_mutations()?);
+        let removal =
+            for_endpoints(batchlog_v2::delete_row(&key, &row.clustering(), at).into_mutations()?);
+        drop(row);
+        match self
+            .writer
+            .write_groups(
+                &self.local.state(),
+                entry,
+                None,
+                HintPolicy::NoHint,
+                Deadline::after(LATE).or_earlier(deadline),
+            )
+            .await
+        {
+            Err(error) if error.may_be_applied() => {
+                return Err(WriteError::NotLogged(Box::new(error)));
+            }
+            logged => logged?,
+        }
+
+        self.injections
+            .pass(BATCH_LOGGED)
+            .await
+            .map_err(|injected| {
+                WriteError::Unknown(after_logging(WriteCause::Injected(injected)))
+            })?;
+        for group in &groups {
+            check_same_tables(&self.local.state(), &group.mutations, planned)
+                .map_err(WriteError::into_partial)?;
+        }
+        self.writer
+            .write_groups(
+                &self.local.state(),
+                groups,
+                assigned,
+                HintPolicy::Hint,
+                deadline,
+            )
+            .await
+            .map_err(|error| match error {
+                WriteError::TooFewResponses { responses, cause } => WriteError::TooFewResponses {
+                    responses,
+                    cause: Box::new(after_logging(*cause)),
+                },
+                other => WriteError::Unknown(after_logging(other.into_cause())),
+            })?;
+        if self.injections.check(REMOVE_BATCH).is_ok() {
+            let deadline = Deadline::after(self.options.get().write_timeout);
+            // Nobody waits: an entry that stays is replayed, which changes nothing.
+            drop(self.writer.write_groups(
+                &self.local.state(),
+                removal,
+                None,
+                HintPolicy::NoHint,
+                deadline,
+            ));
+        }
+        Ok(())
+    }
+
+    /// The nodes for an entry: two others of this data center, in other racks if possible. One that is alone there keeps it.
+    fn endpoints(&self, level: Consistency) -> Result<Vec<HostId>, WriteError> {
+        let state = self.local.state();
+        let (local, topology) = (&state.local, &state.topology);
+        let others = topology.present().filter(|(host, node)| {
+            *host != local.host_id
+                && topology.is_normal(*host)
+                && node.data_center == local.data_center
+        });
+        let mut others: Vec<_> = others.collect();
+        if others.is_empty() || !topology.features.contains(FEATURE) {
+            return Ok(vec![local.host_id]);
+        }
+        others.retain(|(host, _)| self.remote.is_up(*host));
+        let shuffle = u128::from(self.ids.next());
+        others.sort_by_key(|(host, node)| {
+            (
+                node.rack == local.rack,
+                host.0.as_u128().wrapping_mul(shuffle),
+            )
+        });
+        match others.split_first() {
+            Some(((first, node), rest)) => {
+                let second = rest
+                    .iter()
+                    .min_by_key(|(_, other)| (other.rack == local.rack, other.rack == node.rack));
+                Ok([*first]
+                    .into_iter()
+                    .chain(second.map(|(host, _)| *host))
+                    .collect())
+            }
+            None if level == Consistency::Any => Ok(vec![local.host_id]),
+            None => Err(WriteError::Unavailable(Unavailable {
+                level: Consistency::One,
+                required: 1,
+                alive: 0,
+                missing_replicas: None,
+            })),
+        }
+    }
+}
+
+fn after_logging(cause: WriteCause) -> WriteCause {
+    WriteCause::BatchLogged(Box::new(cause))
+}

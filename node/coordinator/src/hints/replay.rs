@@ -1,0 +1,303 @@
+//! Hint replay: reads the queues, sends their hints to the target nodes, and deletes what these have acknowledged.
+//!
+//! A queue has one page in flight, so a node that comes back gets its hints no faster than it responds.
+
+use std::ops::Bound;
+use std::time::Duration;
+
+use cql_mutation::{Mutation, Partitions, ReadCommand, Slices};
+use cql_types::{HostId, Partitioner, Seconds, ShardId, WriteTime};
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use node_env::{Deadline, NodeClock};
+use node_replica::messages::hints::encode;
+use node_replica::messages::write::WriteRequest;
+use node_replica::{Fence, WriteError};
+use node_rpc::verb;
+use system_tables::TableReader as _;
+use system_tables::system::messina_hints;
+use tokio::time::sleep;
+
+use super::backlog::Queue;
+use super::manager::{HintManager, lifetime_s, send_timeout_s};
+use crate::clock_check::await_checked_clock;
+use crate::remote_replicas::write_result;
+use crate::system_tables::ReplayError;
+
+/// The most hints, and about the most bytes, that are sent at a time.
+const PAGE_HINTS: u64 = 256;
+
+const PAGE_BYTES: u64 = 256 << 10;
+
+/// How long a queue waits after a failure, and between two looks at a node that is down.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How long a node may take for a page; no client waits.
+const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl HintManager {
+    pub(super) async fn replay_queues(&self) {
+        while let Err(error) = self.open_stored_queues().await {
+            tracing::warn!(%error, "failed to read the hints of the previous run; retrying");
+            sleep(PAGE_TIMEOUT).await;
+        }
+        self.queues.backlog.mark_shard_scanned();
+        let mut replays = FuturesUnordered::new();
+        loop {
+            replays.extend(
+                self.queues
+                    .opened
+                    .take()
+                    .into_iter()
+                    .map(|queue| self.replay_queue(queue)),
+            );
+            tokio::select! {
+                biased;
+                () = self.queues.has_opened.notified() => {}
+                Some(()) = replays.next() => {}
+            }
+        }
+    }
+
+    async fn open_stored_queues(&self) -> Result<(), ReplayError> {
+        if self.local.state().topology.nodes.len() < 2 {
+            return Ok(());
+        }
+        let ShardId(shard) = self.local.shard();
+        let last_token = |shard| Partitioner::last_token_of(ShardId(shard));
+        let own = Partitions::Range {
+            start: shard.checked_sub(1).map_or(Bound::Unbounded, |before| {
+                Bound::Excluded(last_token(before))
+            }),
+            end: if shard + 1 == self.local.state().local.shards {
+                Bound::Unbounded
+            } else {
+                Bound::Included(last_token(shard))
+            },
+        };
+        let mut command = ReadCommand {
+            per_partition_limit: Some(1),
+            // The clock may not be checked yet, and a queue of expired hints ends by itself.
+            now: Seconds(0),
+            ..self.hint_page(own)
+        };
+        loop {
+            let (page, _) = self
+                .tables
+                .read_page(messina_hints::TABLE.schema(), &mut command)
+                .await?;
+            for partition in messina_hints::scan(&page)? {
+                let queue = Queue {
+                    shard: partition.key.shard,
+                    target: HostId(partition.key.target),
+                };
+                self.queues.open(queue, self.clock.write_time());
+            }
+            if command.resume.is_none() {
+                return Ok(());
+            }
+        }
+    }
+
+    fn hint_page(&self, partitions: Partitions) -> ReadCommand {
+        let mut command = ReadCommand::all_of(
+            messina_hints::TABLE.schema(),
+            partitions,
+            self.clock.expiry_seconds(),
+        );
+        (command.page.rows, command.page.bytes) = (PAGE_HINTS, PAGE_BYTES);
+        command
+    }
+
+    /// Replays a queue until it is empty.
+    async fn replay_queue(&self, queue: Queue) {
+        let (mut delivered, mut is_failing) = (WriteTime::MIN, false);
+        loop {
+            await_checked_clock(&self.clock).await;
+            let end = self.queues.settled_end(queue);
+            match self.replay_page(queue, delivered).await {
+                Ok(Some(until)) => {
+                    (delivered, is_failing) = (until, false);
+                    self.queues.backlog.set(queue, Some(until));
+                }
+                // Only if no hint came while the page was read.
+                Ok(None) if end.is_some() && end == self.queues.settled_end(queue) => break,
+                Ok(None) => sleep(RETRY_INTERVAL).await,
+                Err(error) => {
+                    self.counters.hint_send_errors.add(1);
+                    if !std::mem::replace(&mut is_failing, true) {
+                        tracing::info!(node = %queue.target, %error, "failed to replay hints; retrying");
+                    }
+                    sleep(RETRY_INTERVAL).await;
+                }
+            }
+        }
+        self.queues.replaying.borrow_mut().remove(&queue);
+        self.queues.backlog.set(queue, None);
+    }
+
+    /// Replays the first hints after a time; returns the time up to which none is left, or `None` if there were none.
+    async fn replay_page(
+        &self,
+        queue: Queue,
+        after: WriteTime,
+    ) -> Result<Option<WriteTime>, ReplayError> {
+        let is_up = self.remote.is_up(queue.target);
+        // For a node that is down, a look at one hint tells which have expired.
+        let (rows, began) = self
+            .read_hints(queue, after, if is_up { PAGE_HINTS } else { 1 })
+            .await?;
+        let Some(last) = rows.last().map(messina_hints::Row::clustering) else {
+            return Ok(None);
+        };
+        let until = WriteTime(last.written_at);
+        if !is_up {
+            drop(rows);
+            sleep(RETRY_INTERVAL).await;
+            return Ok(Some(until.previous()));
+        }
+        let bytes: usize = rows.iter().map(|row| row.mutation.len()).sum();
+        let found = rows.len() as u64;
+        let hints = self.unexpired_hints(rows, began);
+        let sent = self.send_deliverable(queue.target, &hints).await?;
+        drop(hints);
+        self.counters.hints_sent.add(sent);
+        self.counters.hints_discarded.add(found - sent);
+        let removal = messina_hints::delete_range(&queue.key(), ..=last, self.clock.write_time());
+        self.tables.write([removal]).await?;
+        if let Some(micros) =
+            (bytes as u64 * 1_000_000).checked_div(self.options.get().hints.bytes_per_second)
+        {
+            sleep(Duration::from_micros(micros)).await;
+        }
+        Ok(Some(until))
+    }
+
+    /// By when hints must be applied so that none is older than the grace of its table.
+    fn send_deadline(&self, hints: &[(WriteTime, Mutation)]) -> Deadline {
+        let state = self.local.state();
+        let tables = hints
+            .iter()
+            .filter_map(|(_, hint)| state.schema.table_by_id(hint.table));
+        let least_s = tables.map(|table| send_timeout_s(table)).min();
+        Deadline::after(least_s.map_or(PAGE_TIMEOUT, |seconds| Duration::from_secs(seconds.into())))
+    }
+
+    /// Sends hints, and returns how many. One that its node will never take is left out, or it would block the queue.
+    async fn send_deliverable(
+        &self,
+        target: HostId,
+        hints: &[(WriteTime, Mutation)],
+    ) -> Result<u64, WriteError> {
+        let (mut unsent, mut sent) = (vec![hints], 0);
+        let deadline = self.send_deadline(hints);
+        while let Some(hints) = unsent.pop() {
+            let sending = self.send_hints(target, hints, deadline);
+            match (sending.await, hints) {
+                (Ok(()), _) => sent += hints.len() as u64,
+                (Err(error), [(_, hint)]) if error.is_rejection() => tracing::warn!(
+                    node = %target,
+                    table = %hint.table,
+                    %error,
+                    "discarding a hint that its target rejects; the replica misses this write"
+                ),
+                (Err(error), [_, _, ..]) if error.is_rejection() => {
+                    let (first, second) = hints.split_at(hints.len() / 2);
+                    unsent.extend([second, first]);
+                }
+                (Err(error), _) => return Err(error),
+            }
+        }
+        Ok(sent)
+    }
+
+    /// Brings mutations to the node that has missed them, each with the last truncation of its table before it.
+    async fn send_hints(
+        &self,
+        host: HostId,
+        hints: &[(WriteTime, Mutation)],
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let (truncations, mutations): (Vec<_>, Vec<_>) = hints.iter().cloned().unzip();
+        let request = encode(
+            &truncations,
+            &WriteRequest::new(
+                Fence {
+                    version: self.local.state().topology.version,
+                    truncation: truncations.iter().copied().max(),
+                },
+                &mutations,
+            ),
+        );
+        drop(mutations);
+        if host == self.local.state().local.host_id {
+            return self.replica_service.apply_hints(&request, deadline).await;
+        }
+        let response = self.remote.call(host, &verb::HINTS, &request, deadline);
+        write_result(host, response.await)
+    }
+
+    /// The next hints of a queue, and when the write of each began.
+    async fn read_hints(
+        &self,
+        queue: Queue,
+        after: WriteTime,
+        limit: u64,
+    ) -> Result<(Vec<messina_hints::Row>, Vec<WriteTime>), ReplayError> {
+        let table = &messina_hints::TABLE;
+        let first = messina_hints::Clustering {
+            written_at: after.0 + 1,
+        };
+        let mut command = ReadCommand {
+            slices: Slices::new([table.slice(&(first..))?]),
+            row_limit: Some(limit),
+            ..self.hint_page(Partitions::Keys(vec![table.key(&queue.key())?]))
+        };
+        loop {
+            let (page, _) = self.tables.read_page(table.schema(), &mut command).await?;
+            let rows = messina_hints::read(&page, &queue.key())?;
+            // Behind very many expired hints a page may end before its first row.
+            if !rows.is_empty() || command.resume.is_none() {
+                let key = table.key(&queue.key())?;
+                let stored = page.partition(table.schema(), &key, &Slices::all());
+                let stored = stored.map_err(ReplayError::Cache)?;
+                let cells = stored.iter().flat_map(|stored| &stored.rows);
+                let began =
+                    Vec::from_iter(cells.filter_map(|(_, row)| row.as_ref().max_timestamp()));
+                assert_eq!(
+                    began.len(),
+                    rows.len(),
+                    "a page must contain only live rows"
+                );
+                return Ok((rows, began));
+            }
+        }
+    }
+
+    /// The hints whose table is still there, and has not shortened its grace below their age.
+    fn unexpired_hints(
+        &self,
+        rows: Vec<messina_hints::Row>,
+        began: Vec<WriteTime>,
+    ) -> Vec<(WriteTime, Mutation)> {
+        let (state, now) = (self.local.state(), self.clock.newest_time());
+        let window_s = u32::try_from(self.options.get().hints.window.as_secs()).unwrap_or(u32::MAX);
+        let mut hints = Vec::with_capacity(rows.len());
+        for (row, began) in rows.into_iter().zip(began) {
+            let mutation = Mutation::decode(&row.mutation).inspect_err(|error| {
+                tracing::warn!(%error, "discarding a hint that cannot be decoded; the replica misses this write");
+            });
+            let Ok(mutation) = mutation else { continue };
+            let table = state.schema.table_by_id(mutation.table);
+            // One of a clock that was ahead has no age, and counts as the oldest that there can be.
+            let began = if began <= now || NodeClock::is_tolerable(began.0.saturating_sub(now.0)) {
+                began.seconds()
+            } else {
+                now.seconds().before(window_s)
+            };
+            if table.is_some_and(|table| now.seconds() < began.after(lifetime_s(table))) {
+                hints.push((WriteTime(row.truncation), mutation));
+            }
+        }
+        hints
+    }
+}

@@ -1,0 +1,34 @@
+//! The injection points of the coordinator.
+
+use node_env::InjectionPoint;
+
+pub(crate) const STORE_HINTS: InjectionPoint =
+    InjectionPoint::new("hints_store", "hints are about to be written to disk");
+
+pub(crate) const BATCH_LOGGED: InjectionPoint = InjectionPoint::new(
+    "batch_logged",
+    "the batchlog entry is stored on other nodes, and no mutation is written yet",
+);
+
+pub(crate) const REMOVE_BATCH: InjectionPoint = InjectionPoint::new(
+    "storage_proxy_fail_remove_from_batchlog",
+    "a batch is written, and its batchlog entry is about to be removed from other nodes",
+);
+
+pub(crate) const REPLAY_ROUND: InjectionPoint = InjectionPoint::new(
+    "skip_batch_replay",
+    "a periodic batchlog replay is about to start",
+);
+
+pub(crate) const REPLAY_BATCH: InjectionPoint = InjectionPoint::new(
+    "storage_proxy_fail_replay_batch",
+    "a batchlog entry is about to be replayed",
+);
+
+pub(crate) const ALL: [InjectionPoint; 5] = [
+    STORE_HINTS,
+    BATCH_LOGGED,
+    REMOVE_BATCH,
+    REPLAY_ROUND,
+    REPLAY_BATCH,
+];

@@ -1,0 +1,282 @@
+//! Which replicas a read contacts: the nearest that the level needs, and one more for each that fails or is slow.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_schema::{Table, speculation_delay};
+use cql_types::HostId;
+use futures_util::FutureExt as _;
+use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use node_cluster::ClusterState;
+use node_env::{Deadline, InjectedBugs, NodeClock};
+use node_replica::{LocalShards, ReadCause, ReadError, ReadMode, ResponseCounts};
+use smallvec::SmallVec;
+
+use super::speculation::Speculation;
+use crate::counters::CoordinatorCounters;
+use crate::quorum::{Quorum, Verdict};
+use crate::remote_replicas::{RemoteReplicas, addresses};
+
+/// How long reads contact a replica last whose read repair has failed.
+const REPAIR_BACKOFF: Duration = Duration::from_secs(10);
+
+/// Reads partitions from as many replicas as a consistency level needs.
+pub(crate) struct ReplicatedReader {
+    pub(super) local: Rc<LocalShards>,
+    pub(super) remote: Rc<RemoteReplicas>,
+    pub(super) counters: Arc<CoordinatorCounters>,
+    pub(super) bugs: InjectedBugs,
+    clock: Arc<NodeClock>,
+    speculation: RefCell<Speculation>,
+    /// Replicas whose read repair has failed, and until when reads contact them last.
+    unrepaired: RefCell<BTreeMap<HostId, Deadline>>,
+}
+
+/// A part of a page whose partitions have the same replicas.
+pub(super) struct ReplicatedRead<'r> {
+    pub(super) table: &'r Arc<Table>,
+    pub(super) deadline: Deadline,
+    pub(super) mode: ReadMode,
+    pub(super) quorum: Quorum,
+    /// Those that live, nearest first.
+    pub(super) hosts: SmallVec<[HostId; 3]>,
+    /// Only reads by key take about the same time, so only they can tell a slow replica.
+    pub(super) may_speculate: bool,
+}
+
+impl ReplicatedRead<'_> {
+    /// Whether the level can be reached without a replica.
+    pub(super) fn can_exclude(&self, excluded: HostId) -> bool {
+        let is_left = |host| self.hosts.contains(&host) && host != excluded;
+        self.quorum.check_alive(is_left).is_ok()
+    }
+
+    /// Goes on without the replicas whose repair has failed, as far as the level allows; `repaired` have what the client is to see.
+    ///
+    /// # Errors
+    /// The level needs every one of them. As in Cassandra, that is a timeout.
+    pub(super) fn exclude(
+        &mut self,
+        failed: &[HostId],
+        repaired: &[HostId],
+        cause: ReadCause,
+    ) -> Result<(), ReadError> {
+        let before = self.hosts.len();
+        // One that stays may only have been slow, and has all of the time in the next round.
+        for host in failed {
+            if self.can_exclude(*host) {
+                self.hosts.retain(|other| other != host);
+            }
+        }
+        if self.hosts.len() < before {
+            return Ok(());
+        }
+        let mut quorum = self.quorum.clone();
+        repaired.iter().for_each(|host| quorum.count(*host, true));
+        Err(ReadError::TooFewResponses {
+            responses: ResponseCounts {
+                required: quorum.required(),
+                received: quorum.received(),
+                failed: Box::default(),
+            },
+            has_rows: true,
+            cause: Box::new(cause),
+        })
+    }
+}
+
+/// What a replica has to send at least.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReadKind {
+    Rows,
+    Digest,
+}
+
+impl ReplicatedReader {
+    pub(crate) fn new(
+        local: Rc<LocalShards>,
+        remote: Rc<RemoteReplicas>,
+        clock: Arc<NodeClock>,
+        counters: Arc<CoordinatorCounters>,
+        bugs: InjectedBugs,
+    ) -> Self {
+        Self {
+            local,
+            remote,
+            counters,
+            bugs,
+            clock,
+            speculation: RefCell::default(),
+            unrepaired: RefCell::default(),
+        }
+    }
+
+    /// The responses of as many replicas as the level needs; the nearest are contacted first.
+    pub(super) async fn query_replicas<T, F: Future<Output = Result<T, ReadError>>>(
+        &self,
+        read: &ReplicatedRead<'_>,
+        send: impl Fn(HostId, ReadKind) -> F,
+    ) -> Result<Vec<(HostId, T)>, ReadError> {
+        debug_assert!(
+            read.quorum.is_reachable(),
+            "a read requires more responses than it has replicas"
+        );
+        let send = |host, kind| send(host, kind).map(move |response| (host, kind, response));
+        let (mut quorum, began) = (read.quorum.clone(), self.clock.monotonic());
+        let mut contacted = SmallVec::<[HostId; 3]>::new();
+        let mut pending = FuturesUnordered::new();
+        let (mut responses, mut errors, mut has_rows) = (Vec::new(), Vec::new(), false);
+        let mut delay = self.speculation_delay(read);
+        // One timer: first for a slow replica, then for the end. That comes before the page gives up, which
+        // knows nothing of who has responded.
+        let first = delay.map_or(read.deadline, |delay| {
+            Deadline::after(delay).or_earlier(read.deadline)
+        });
+        let mut timer = pin!(tokio::time::sleep_until(first.instant()));
+        while quorum.verdict() != Verdict::Reached {
+            for host in &read.hosts {
+                if !contacted.contains(host) && quorum.needs(*host, &contacted) {
+                    // A substitute sends rows: it may stand in for the one replica that should have.
+                    let kind = if contacted.is_empty() || !errors.is_empty() {
+                        ReadKind::Rows
+                    } else {
+                        ReadKind::Digest
+                    };
+                    pending.push(send(*host, kind));
+                    contacted.push(*host);
+                }
+            }
+            let next = tokio::select! {
+                biased;
+                next = pending.next() => next,
+                () = &mut timer => {
+                    if read.deadline.has_passed() {
+                        return Err(too_few_responses(&self.local.state(), &quorum, errors, has_rows));
+                    }
+                    timer.as_mut().reset(read.deadline.instant());
+                    let is_always = delay.take() == Some(Duration::ZERO);
+                    let is_spare = |host: &&HostId| !contacted.contains(host) && quorum.can_use(**host);
+                    if let Some(host) = read.hosts.iter().find(is_spare)
+                        && (is_always || self.speculation.borrow_mut().try_speculate())
+                    {
+                        self.counters.speculative_reads.add(1);
+                        self.local.note(|| "A replica is slow: sending a speculative retry".to_owned());
+                        pending.push(send(*host, ReadKind::Rows));
+                        contacted.push(*host);
+                    }
+                    continue;
+                }
+            };
+            let Some((host, kind, response)) = next else {
+                return Err(too_few_responses(
+                    &self.local.state(),
+                    &quorum,
+                    errors,
+                    has_rows,
+                ));
+            };
+            quorum.count(host, response.is_ok());
+            match response {
+                Ok(response) => {
+                    has_rows |= kind == ReadKind::Rows;
+                    responses.push((host, response));
+                }
+                // Another replica would say the same.
+                Err(error @ (ReadError::Rejected { .. } | ReadError::RowOutgrowsPage)) => {
+                    return Err(error);
+                }
+                Err(error) => errors.push((host, error)),
+            }
+        }
+        debug_assert!(
+            responses.len() + errors.len() <= contacted.len()
+                && contacted.len() <= read.hosts.len(),
+            "a read has more responses than requests, or more requests than replicas"
+        );
+        if read.may_speculate {
+            self.speculation
+                .borrow_mut()
+                .record(self.clock.monotonic() - began);
+        }
+        Ok(responses)
+    }
+
+    fn speculation_delay(&self, read: &ReplicatedRead<'_>) -> Option<Duration> {
+        if !read.may_speculate {
+            return None;
+        }
+        let speculation = self.speculation.borrow();
+        speculation_delay(&read.table.options.speculative_retry, |percent| {
+            speculation.percentile(percent)
+        })
+    }
+
+    /// The nodes that live: this one first, and those of this data center and rack before others. Last come those that
+    /// have failed a read repair lately.
+    pub(super) fn nearest_first(&self, hosts: &[HostId]) -> SmallVec<[HostId; 3]> {
+        let state = self.local.state();
+        let local = &state.local;
+        let mut hosts: SmallVec<[HostId; 3]> = hosts
+            .iter()
+            .copied()
+            .filter(|host| self.remote.is_up(*host))
+            .collect();
+        hosts.sort_by_key(|host| {
+            let node = state.topology.nodes.get(host);
+            let is_near = node.is_some_and(|node| node.data_center == local.data_center);
+            let is_next = is_near && node.is_some_and(|node| node.rack == local.rack);
+            (
+                self.is_unrepaired(*host),
+                *host != local.host_id,
+                !is_near,
+                !is_next,
+            )
+        });
+        hosts
+    }
+
+    /// Contacts a replica last for a while.
+    pub(super) fn mark_unrepaired(&self, host: HostId) {
+        self.unrepaired
+            .borrow_mut()
+            .insert(host, Deadline::after(REPAIR_BACKOFF));
+    }
+
+    /// Whether a replica has failed a read repair lately.
+    fn is_unrepaired(&self, host: HostId) -> bool {
+        let unrepaired = self.unrepaired.borrow();
+        unrepaired
+            .get(&host)
+            .is_some_and(|until| !until.has_passed())
+    }
+}
+
+fn too_few_responses(
+    state: &ClusterState,
+    quorum: &Quorum,
+    mut errors: Vec<(HostId, ReadError)>,
+    has_rows: bool,
+) -> ReadError {
+    let failed = errors
+        .iter()
+        .filter(|(_, error)| !matches!(error, ReadError::Timeout { .. }));
+    ReadError::TooFewResponses {
+        responses: ResponseCounts {
+            required: quorum.required(),
+            received: quorum.received(),
+            failed: addresses(state, failed.map(|(host, _)| *host)),
+        },
+        has_rows,
+        cause: Box::new(
+            errors
+                .pop()
+                .map_or(ReadCause::ReplicasTimedOut, |(_, error)| {
+                    ReadCause::Replica(Box::new(error))
+                }),
+        ),
+    }
+}

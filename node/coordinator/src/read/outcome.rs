@@ -1,0 +1,19 @@
+//! What a read returns at once: its rows, or a way to wait for them.
+
+use std::pin::Pin;
+
+use cql_mutation::ReadResult;
+use node_replica::{LogPosition, ReadError, ReadPage, RequestId};
+
+/// A read in flight.
+pub type PendingRead = Pin<Box<dyn Future<Output = Result<ReadPage, ReadError>>>>;
+
+/// The outcome of a read.
+pub enum ReadOutcome {
+    /// Served by this shard; the response may be sent when this position of the shard's log is durable.
+    Local(ReadResult, LogPosition),
+    /// Sent to the one shard that owns everything; its response is for `Coordinator::on_shard_read`.
+    OtherShard(RequestId),
+    /// In flight.
+    Pending(PendingRead),
+}

@@ -1,0 +1,163 @@
+//! The slow path of reads: reserves memory for a page, and reads it from the shards and replicas that own its partitions.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_mutation::ReadCommand;
+use cql_schema::Table;
+use cql_types::{Consistency, HostId};
+use node_env::{Deadline, Setting};
+use node_replica::{
+    LocalShards, LogPosition, Pager, ReadCause, ReadDeadline, ReadError, ReadMemory, ReadMode,
+    ReadPage, Scope, ShardView, check_tombstones, route_read,
+};
+use smallvec::SmallVec;
+
+use super::executor::ReplicatedReader;
+use super::outcome::PendingRead;
+use crate::options::{CoordinatorOptions, RequestOptions};
+use crate::quorum::{check_single_replica, needs_one_replica};
+use crate::system_tables::{SystemRead, SystemTableReader};
+
+/// Reads a page of any table at a consistency level.
+pub(crate) struct PagedReader {
+    pub(crate) local: Rc<LocalShards>,
+    pub(crate) replicated: ReplicatedReader,
+    pub(crate) system: Rc<SystemTableReader>,
+    pub(crate) memory: ReadMemory,
+    pub(crate) options: Setting<CoordinatorOptions>,
+}
+
+impl PagedReader {
+    /// Reads a page, wherever the partitions are.
+    pub(crate) fn read_async(
+        self: &Rc<Self>,
+        state: Rc<ShardView>,
+        table: Arc<Table>,
+        command: ReadCommand,
+        options: RequestOptions,
+    ) -> PendingRead {
+        let reader = Rc::clone(self);
+        Box::pin(async move {
+            let Self {
+                local,
+                replicated,
+                system,
+                memory,
+                ..
+            } = &*reader;
+            local.tracer().note_table(table.id);
+            if let Some(read) = system.read(&state, &table, &command, options)? {
+                drop(state);
+                return match read {
+                    SystemRead::Cached(result) => Ok(ReadPage::of(result, LogPosition::NONE)),
+                    SystemRead::Virtual(page) => page.await,
+                };
+            }
+            if state
+                .route(table.id)
+                .is_some_and(|route| route.has_replaced(&table))
+            {
+                return Err(ReadError::no_table(&table));
+            }
+            let level = options.level;
+            check_level(&state, &table, level)?;
+            let scope = if needs_one_replica(level) {
+                Scope::Nearest
+            } else {
+                Scope::Several
+            };
+            let parts = route_read(&state, &table, &command, scope)?;
+            // A read may take long, and the state is large.
+            drop(state);
+            let deadline = ReadDeadline::after(reader.page_timeout(&command, options));
+            let scheduler = &local.shard_client().scheduler;
+            let _admitted = memory
+                .admit(scheduler, command.page.bytes, deadline.at)
+                .await?;
+            let permit = memory.acquire(command.page.bytes, deadline.at).await?;
+            let pager = Pager {
+                local,
+                read_replicas: async |hosts: &[HostId], part: &ReadCommand| {
+                    replicated
+                        .read(hosts, &table, part, level, ReadMode::Paged, deadline.at)
+                        .await
+                },
+                memory,
+                table: &table,
+                scope,
+                // Without a limit of rows nobody could resume, so the response is whole.
+                may_end: command.page.rows != u64::MAX,
+                deadline,
+            };
+            let page = deadline
+                .at
+                .run(pager.read_page(command, parts, permit))
+                .await;
+            page.map_err(|_| deadline.timed_out())?
+        })
+    }
+
+    /// Reads one row from its replicas, in the hope that it is short. There are permits for a few pages at a time only, and
+    /// so few would be on their way between nodes; a short row takes no more than its request, which is counted.
+    pub(super) fn read_short_row(
+        self: &Rc<Self>,
+        hosts: SmallVec<[HostId; 3]>,
+        table: Arc<Table>,
+        mut command: ReadCommand,
+        options: RequestOptions,
+    ) -> PendingRead {
+        let (reader, limit) = (Rc::clone(self), command.page);
+        let deadline = Deadline::after(self.page_timeout(&command, options));
+        command.page = ReadMode::short_row_limit(limit);
+        Box::pin(async move {
+            match reader
+                .replicated
+                .read(
+                    &hosts,
+                    &table,
+                    &command,
+                    options.level,
+                    ReadMode::ShortRow,
+                    deadline,
+                )
+                .await
+            {
+                Ok(row) if row.more.is_none() => {
+                    check_tombstones(&row.stats, &limit)?;
+                    return Ok(ReadPage::of(row, LogPosition::NONE));
+                }
+                Ok(_) | Err(ReadError::RowOutgrowsPage) => command.page = limit,
+                Err(error) => return Err(error),
+            }
+            let options = RequestOptions {
+                timeout: Some(deadline.remaining()),
+                ..options
+            };
+            reader
+                .read_async(reader.local.state(), table, command, options)
+                .await
+        })
+    }
+
+    /// How long a page may take.
+    pub(super) fn page_timeout(&self, command: &ReadCommand, options: RequestOptions) -> Duration {
+        options
+            .timeout
+            .unwrap_or_else(|| self.options.get().page_timeout(command))
+    }
+}
+
+pub(super) fn check_level(
+    state: &ShardView,
+    table: &Table,
+    level: Consistency,
+) -> Result<(), ReadError> {
+    match level {
+        Consistency::Any => Err(ReadError::Rejected(ReadCause::WriteOnlyConsistency(level))),
+        // Where other nodes have replicas, those that live are counted for each partition.
+        _ if needs_one_replica(level) || state.has_remote_replicas(table.id) => Ok(()),
+        _ => check_single_replica(state, table, level).map_err(ReadError::Unavailable),
+    }
+}

@@ -1,0 +1,343 @@
+//! Calls from one shard to a single replica: one function for each verb. A call to this node skips the network.
+
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::rc::{Rc, Weak};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cql_mutation::{Mutation, ReadCommand, ReadResult, ReplicaRows};
+use cql_schema::Table;
+use cql_types::HostId;
+use futures_util::future::try_join_all;
+use node_cluster::ClusterState;
+use node_env::{Deadline, Reader};
+use node_replica::messages::read;
+use node_replica::messages::response::{decode_read, decode_write};
+use node_replica::messages::traced::{self, TracedResponse};
+use node_replica::messages::write::WriteRequest;
+use node_replica::truncation::request_truncation;
+use node_replica::{
+    Fence, LocalShards, MessageError, ReadCause, ReadError, ReadMode, Step, Trace, WriteCause,
+    WriteError,
+};
+use node_rpc::{
+    CallError, Peer, Peers, RemoteError, ResponseCallback, SendError, Verb, body, verb,
+};
+
+use crate::counters::CoordinatorCounters;
+
+/// About so many bytes of a [`FencedWriter`] are in flight at a time: a replica accepts only so much that it has not acknowledged.
+const WINDOW_BYTES: usize = 4 << 20;
+
+/// One shard's client of the other nodes.
+pub(crate) struct RemoteReplicas {
+    local: Rc<LocalShards>,
+    peers: Peers,
+    /// The nodes that the failure detector has marked down.
+    down: RefCell<Reader<BTreeSet<HostId>>>,
+    counters: Arc<CoordinatorCounters>,
+}
+
+impl RemoteReplicas {
+    pub(crate) fn new(
+        local: Rc<LocalShards>,
+        peers: Peers,
+        down: Reader<BTreeSet<HostId>>,
+        counters: Arc<CoordinatorCounters>,
+    ) -> Self {
+        Self {
+            local,
+            peers,
+            down: RefCell::new(down),
+            counters,
+        }
+    }
+
+    /// Whether a node is not marked down.
+    pub(crate) fn is_up(&self, host: HostId) -> bool {
+        !self.down.borrow_mut().load().contains(&host)
+    }
+
+    /// Follows the nodes that are marked down.
+    pub(crate) fn watch_down(&self) -> Reader<BTreeSet<HostId>> {
+        self.down.borrow().clone()
+    }
+
+    /// Calls a node at the address that it has now; the call does not hold the state.
+    pub(crate) fn call<'c>(
+        &'c self,
+
+        host: HostId,
+        verb: &'static Verb,
+        request: &'c [u8],
+        deadline: Deadline,
+    ) -> impl Future<Output = Result<Bytes, CallError>> + use<'c> {
+        let state = &self.local.state();
+        debug_assert!(
+            verb_supported(state, verb),
+            "verb `{}` is not supported by all nodes",
+            verb.name
+        );
+        let peer = peer(state, host);
+        let trace = self.local.tracer().current().filter(|_| {
+            verb_supported(state, &verb::TRACED) && verb.number != verb::AWAIT_SCHEMA.number
+        });
+        async move {
+            let peer = peer.ok_or(CallError::NotSent(SendError::UnknownAddress))?;
+            match trace {
+                None => self.peers.call(peer, verb, request, deadline).await,
+                Some(trace) => {
+                    Box::pin(self.call_traced(trace, peer, verb, request, deadline)).await
+                }
+            }
+        }
+    }
+
+    async fn call_traced(
+        &self,
+        trace: Trace,
+        peer: Peer,
+        verb: &Verb,
+        request: &[u8],
+        deadline: Deadline,
+    ) -> Result<Bytes, CallError> {
+        let (name, node) = (verb.name, peer.address.ip());
+        trace.note(format!("Sending {name} to {node}, {} bytes", request.len()));
+        let (sent, request) = (trace.elapsed(), traced::encode(verb, request));
+        let response = self
+            .peers
+            .call(peer, &verb::TRACED, &request, deadline)
+            .await;
+        let response = response.inspect_err(|error| {
+            trace.note(format!("No response to {name} from {node}: {error}"))
+        })?;
+        let TracedResponse { response, steps } =
+            body::from_bytes(&response).map_err(|bad| CallError::BadResponse(bad.into()))?;
+        for step in steps {
+            trace.add(Step {
+                at: sent.saturating_add(step.elapsed),
+                ..step
+            });
+        }
+        trace.note(format!(
+            "Response to {name} from {node}, {} bytes",
+            response.len()
+        ));
+        Ok(response.into())
+    }
+
+    /// Sends a write without a future, if the connection can take it now; `callback` gets the response under `tag`.
+    pub(crate) fn try_send_write(
+        &self,
+        state: &ClusterState,
+        host: HostId,
+        request: &WriteRequest,
+        timeout: Duration,
+        callback: Weak<dyn ResponseCallback>,
+        tag: usize,
+    ) -> bool {
+        peer(state, host).is_some_and(|peer| {
+            self.peers.try_send(
+                peer,
+                &verb::WRITE,
+                request.as_bytes(),
+                timeout,
+                callback,
+                tag,
+            )
+        })
+    }
+
+    /// Writes to a replica on another node.
+    pub(crate) async fn write_remote(
+        &self,
+        host: HostId,
+        request: &WriteRequest,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let response = self.call(host, &verb::WRITE, request.as_bytes(), deadline);
+        write_result(host, response.await)
+    }
+
+    /// For writes to one replica, which may be this node, without a consistency level or hints.
+    pub(crate) fn writer(
+        &self,
+        host: HostId,
+        fence: Fence,
+        deadline: Deadline,
+    ) -> FencedWriter<'_> {
+        FencedWriter {
+            remote: self,
+            host,
+            fence,
+            deadline,
+        }
+    }
+
+    /// The live rows of one replica, which may be this node.
+    pub(crate) async fn read_rows(
+        &self,
+        host: HostId,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        mode: ReadMode,
+        deadline: Deadline,
+    ) -> Result<ReadResult, ReadError> {
+        if host == self.local.state().local.host_id {
+            return self.local.read_local(table, command, mode, deadline).await;
+        }
+        let decode = |content: &Bytes| Ok(ReadResult::decode_response(content, command)?);
+        self.call_read(host, &verb::READ, command, deadline, decode)
+            .await
+    }
+
+    /// The digest of another node. This one is always read for rows.
+    pub(crate) async fn read_digest(
+        &self,
+        host: HostId,
+        command: &ReadCommand,
+        deadline: Deadline,
+    ) -> Result<u128, ReadError> {
+        let decode = |content: &Bytes| read::decode_digest(content);
+        self.call_read(host, &verb::DIGEST, command, deadline, decode)
+            .await
+    }
+
+    /// The rows and tombstones of one replica, which may be this node.
+    pub(crate) async fn read_mutations(
+        &self,
+        host: HostId,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        mode: ReadMode,
+        deadline: Deadline,
+    ) -> Result<ReplicaRows, ReadError> {
+        if host == self.local.state().local.host_id {
+            return self
+                .local
+                .read_mutations(table, command, mode, deadline)
+                .await;
+        }
+        let decode = |content: &Bytes| Ok(ReplicaRows::decode(content, command, table)?);
+        self.call_read(host, &verb::MUTATION_READ, command, deadline, decode)
+            .await
+    }
+
+    async fn call_read<T>(
+        &self,
+        host: HostId,
+        verb: &'static Verb,
+        command: &ReadCommand,
+        deadline: Deadline,
+        decode: impl FnOnce(&Bytes) -> Result<T, MessageError>,
+    ) -> Result<T, ReadError> {
+        let request = read::encode(
+            request_truncation(&self.local.state(), [command.table]),
+            command,
+        );
+        let response = self.call(host, verb, &request, deadline).await;
+        let response = response.map_err(|error| read_call_error(host, error))?;
+        decode(&decode_read(&response)?)
+            .inspect_err(|_| self.counters.bad_responses.add(1))
+            .map_err(|error| ReadError::Failed(ReadCause::BadResponse(host, Box::new(error))))
+    }
+}
+
+/// Writes to one replica under one fence and deadline.
+#[derive(Clone, Copy)]
+pub(crate) struct FencedWriter<'r> {
+    remote: &'r RemoteReplicas,
+    host: HostId,
+    fence: Fence,
+    deadline: Deadline,
+}
+
+impl FencedWriter<'_> {
+    /// Writes mutations in one request.
+    pub(crate) async fn write(self, mutations: Vec<Mutation>) -> Result<(), WriteError> {
+        let Self {
+            remote,
+            host,
+            fence,
+            deadline,
+        } = self;
+        if host == remote.local.state().local.host_id {
+            return remote
+                .local
+                .write_local(mutations, fence.into(), deadline)
+                .await;
+        }
+        remote
+            .write_remote(host, &WriteRequest::new(fence, &mutations), deadline)
+            .await
+    }
+
+    /// Writes each mutation in a request of its own, [`WINDOW_BYTES`] at a time.
+    pub(crate) async fn write_each(self, mutations: Vec<Mutation>) -> Result<(), WriteError> {
+        let (mut window, mut bytes) = (Vec::new(), 0);
+        for mutation in mutations {
+            let more = mutation.encoded_len();
+            if bytes + more > WINDOW_BYTES {
+                try_join_all(std::mem::take(&mut window)).await?;
+                bytes = 0;
+            }
+            bytes += more;
+            window.push(self.write(vec![mutation]));
+        }
+        try_join_all(window).await.map(drop)
+    }
+}
+
+/// The result of a write that was sent to a node.
+pub(crate) fn write_result(
+    host: HostId,
+    response: Result<Bytes, CallError>,
+) -> Result<(), WriteError> {
+    decode_write(&response.map_err(|error| {
+        let kind = match &error {
+            CallError::NotSent(_) => WriteError::Unreachable,
+            CallError::TooLarge(_) => WriteError::TooLarge,
+            error if error.may_have_executed() => WriteError::Unknown,
+            _ => WriteError::Failed,
+        };
+        kind(WriteCause::Call(host, Box::new(error)))
+    })?)
+}
+
+fn read_call_error(host: HostId, error: CallError) -> ReadError {
+    match error {
+        CallError::Remote(RemoteError::TooLarge(size)) => {
+            ReadError::Rejected(ReadCause::ResponseTooLarge(host, size))
+        }
+        CallError::TooLarge(size) => ReadError::Rejected(ReadCause::RequestTooLarge(host, size)),
+        // A replica that was not reached has not failed: drivers retry after a timeout, and not after a failure.
+        error => ReadError::Timeout(ReadCause::Call(host, Box::new(error))),
+    }
+}
+
+/// Whether every node understands a verb; during an upgrade some may not.
+pub(crate) fn verb_supported(state: &ClusterState, verb: &Verb) -> bool {
+    verb.feature
+        .is_none_or(|feature| state.feature_enabled(feature))
+}
+
+fn peer(state: &ClusterState, host: HostId) -> Option<Peer> {
+    let addresses = state.topology.nodes.get(&host)?.addresses?;
+    Some(Peer {
+        address: (addresses.internal, state.local.storage_port).into(),
+        host_id: Some(host),
+    })
+}
+
+/// The addresses by which clients know some nodes in errors.
+pub(crate) fn addresses(
+    state: &ClusterState,
+    hosts: impl Iterator<Item = HostId>,
+) -> Box<[IpAddr]> {
+    hosts
+        .filter_map(|host| Some(peer(state, host)?.address.ip()))
+        .collect()
+}

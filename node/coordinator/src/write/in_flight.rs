@@ -1,0 +1,457 @@
+//! Writes in flight to replicas. Each has a response handler, which responses find by its id; ids are never reused.
+//!
+//! ```text
+//!  other nodes ──────┐
+//!  other shards ─────┼─► handler: open ─► decided, the client gets its response ─► removed when all have responded
+//!  this shard's log ─┘                     └ stragglers that fail or time out get hints
+//! ```
+//!
+//! # Cost
+//! No task, future or timer for a replica, unless the queue of its connection or shard is full.
+
+use std::cell::{Cell, RefCell};
+use std::collections::{BTreeMap, VecDeque};
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cql_mutation::Mutation;
+use cql_types::{Consistency, HostId, WriteTime};
+use node_env::{Deadline, InjectedBugs, NodeClock, Setting, injected_bug};
+use node_replica::messages::write::WriteRequest;
+use node_replica::truncation::{fence_of, tables_of};
+use node_replica::{
+    ApplyError, FencingToken, LocalShards, LogPosition, Mailbox, Origin, ResponseCounts,
+    ShardResponse, ShardView, Write, WriteCause, WriteError, local_owner,
+};
+use node_rpc::{CallError, Peer, ResponseCallback};
+use tokio::sync::{Notify, oneshot};
+
+use super::response_handler::{Decision, HintPolicy, WriteResponseHandler, may_be_applied};
+use crate::background::BackgroundTasks;
+use crate::hints::{HintManager, HintReceipt};
+use crate::options::CoordinatorOptions;
+use crate::quorum::{Quorum, Verdict};
+use crate::remote_replicas::{RemoteReplicas, addresses, write_result};
+
+/// About what a handler and its calls take.
+const HANDLER_BYTES: usize = 1 << 10;
+
+/// Between two looks for handlers whose time is over. Calls have deadlines of their own; this is for a disk that hangs, and
+/// for the stragglers of statements that may take long.
+const EXPIRY_INTERVAL: Duration = Duration::from_millis(50);
+
+/// Sends writes to their replicas, and counts the responses.
+pub(crate) struct InFlightWrites {
+    local: Rc<LocalShards>,
+    remote: Rc<RemoteReplicas>,
+    hints: Rc<HintManager>,
+    tasks: Rc<BackgroundTasks>,
+    clock: Arc<NodeClock>,
+    options: Setting<CoordinatorOptions>,
+    bugs: InjectedBugs,
+    handlers: ResponseHandlers,
+}
+
+/// The response handlers of one shard.
+#[derive(Default)]
+struct ResponseHandlers {
+    open: RefCell<BTreeMap<usize, Box<WriteResponseHandler>>>,
+    next_id: Cell<usize>,
+    has_open: Notify,
+    /// Those that this shard has applied, in the order of its log.
+    unsynced: RefCell<VecDeque<(LogPosition, usize)>>,
+    has_unsynced: Notify,
+    /// For the responses of other shards.
+    mailbox: Rc<Mailbox>,
+}
+
+impl ResponseCallback for InFlightWrites {
+    fn on_response(&self, id: usize, by: Peer, response: Result<Bytes, CallError>) {
+        let Some(host) = by.host_id else {
+            unreachable!("a write was sent to {by} without a host id")
+        };
+        self.count_response(id, host, write_result(host, response));
+    }
+}
+
+impl InFlightWrites {
+    pub(crate) fn new(
+        local: Rc<LocalShards>,
+        remote: Rc<RemoteReplicas>,
+        hints: Rc<HintManager>,
+        tasks: Rc<BackgroundTasks>,
+        clock: Arc<NodeClock>,
+        options: Setting<CoordinatorOptions>,
+        bugs: InjectedBugs,
+    ) -> Self {
+        Self {
+            local,
+            remote,
+            hints,
+            tasks,
+            clock,
+            options,
+            bugs,
+            handlers: ResponseHandlers::default(),
+        }
+    }
+
+    /// Sends mutations to the replicas of a quorum.
+    pub(super) fn send(
+        self: &Rc<Self>,
+        state: &Rc<ShardView>,
+        quorum: Quorum,
+        mut mutations: Vec<Mutation>,
+        assigned: Option<WriteTime>,
+        hint_policy: HintPolicy,
+        deadline: Deadline,
+    ) -> (WriteRequest, oneshot::Receiver<Decision>) {
+        debug_assert!(
+            quorum.is_reachable(),
+            "a write requires more responses than it has replicas: {quorum:?}"
+        );
+        let fence = fence_of(state, tables_of(&mutations));
+        let origin = Origin {
+            assigned,
+            fencing_token: FencingToken::Fenced(fence),
+        };
+        let request = WriteRequest::new(fence, &mutations);
+        let (client, decision) = oneshot::channel();
+        let handler = Box::new(WriteResponseHandler {
+            quorum: quorum.clone(),
+            state: Rc::clone(state),
+            _version: self.local.replica().hold_version(),
+            request: request.clone(),
+            origin,
+            hint_policy,
+            deadline,
+            errors: Vec::new(),
+            may_be_applied: false,
+            straggler_bytes: None,
+            decision: None,
+            client: Some(client),
+        });
+        let handlers = &self.handlers;
+        let id = handlers.next_id.replace(handlers.next_id.get() + 1);
+        let former = handlers.open.borrow_mut().insert(id, handler);
+        debug_assert!(former.is_none(), "the id {id} of a write was reused");
+        handlers.has_open.notify_one();
+
+        if injected_bug!(self.bugs, CountNonReplica)
+            && quorum.hosts().all(|host| host != state.local.host_id)
+            && let Some(host) = quorum.hosts().next()
+        {
+            self.count_response(id, host, Ok(()));
+        }
+        let timeout = deadline.remaining();
+        let try_send = |host| {
+            self.remote.try_send_write(
+                state,
+                host,
+                &request,
+                timeout,
+                Rc::<Self>::downgrade(self),
+                id,
+            )
+        };
+        for host in quorum.hosts() {
+            if host == state.local.host_id {
+                self.apply_local(
+                    id,
+                    Write {
+                        mutations: std::mem::take(&mut mutations),
+                        origin,
+                    },
+                    deadline,
+                );
+            } else if hint_policy == HintPolicy::Hint
+                && !self.remote.is_up(host)
+                && self.hints.should_hint(state, host)
+            {
+                // Without a hint it would be tried all the same: a node that is not heard may still hear.
+                self.count_response(
+                    id,
+                    host,
+                    Err(WriteError::Unreachable(WriteCause::NodeDown(host))),
+                );
+            } else if self.local.tracer().current().is_some() || !try_send(host) {
+                let (writes, request) = (Rc::clone(self), request.clone());
+                self.tasks.spawn("wait for a connection", async move {
+                    writes.count_response(
+                        id,
+                        host,
+                        writes.remote.write_remote(host, &request, deadline).await,
+                    );
+                });
+            }
+        }
+        (request, decision)
+    }
+
+    /// This node's part of a write.
+    fn apply_local(self: &Rc<Self>, id: usize, mut write: Write, deadline: Deadline) {
+        self.local
+            .note(|| "Writing to the replica on this node".to_owned());
+        let handlers = &self.handlers;
+        match local_owner(&self.local.state(), &write.mutations) {
+            Some(other) if other != self.local.shard() => {
+                match self.local.shard_client().send_write(other, write, deadline) {
+                    Ok(request_id) => {
+                        return self.local.shard_client().deliver(
+                            request_id,
+                            Rc::clone(&handlers.mailbox),
+                            id,
+                        );
+                    }
+                    Err(back) => write = back,
+                }
+            }
+            Some(_) if self.local.replica().can_admit(&write.mutations) => {
+                match self.local.replica().apply(write.mutations, write.origin) {
+                    Ok(position) => {
+                        handlers.unsynced.borrow_mut().push_back((position, id));
+                        return handlers.has_unsynced.notify_one();
+                    }
+                    Err(ApplyError::Moved(back)) => write.mutations = back,
+                    Err(error) => return self.count_local_response(id, Err(error.into())),
+                }
+            }
+            Some(_) | None => {}
+        }
+        let writes = Rc::clone(self);
+        self.tasks.spawn("wait for shards", async move {
+            writes.count_local_response(
+                id,
+                writes
+                    .local
+                    .write_local(write.mutations, write.origin, deadline)
+                    .await,
+            );
+        });
+    }
+
+    fn count_local_response(&self, id: usize, written: Result<(), WriteError>) {
+        self.count_response(id, self.local.state().local.host_id, written);
+    }
+
+    /// Counts the response of a replica. One that is late or a duplicate changes no count.
+    fn count_response(&self, id: usize, host: HostId, written: Result<(), WriteError>) {
+        let mut open = self.handlers.open.borrow_mut();
+        // Its time was over.
+        let Some(handler) = open.get_mut(&id) else {
+            return;
+        };
+        handler.quorum.count(host, written.is_ok());
+        if injected_bug!(self.bugs, CountAckTwice) && written.is_ok() {
+            let other = handler.quorum.pending().next();
+            handler.quorum.count(other.unwrap_or(host), true);
+        }
+        handler.may_be_applied |= may_be_applied(&written);
+        handler
+            .errors
+            .extend(written.err().map(|error| (host, error)));
+
+        let stragglers = self.hints.straggler_bytes();
+        let is_last = handler.quorum.pending().next().is_none();
+        if handler.straggler_bytes.is_some() {
+            self.store_hints(handler);
+            handler.errors.clear();
+        } else if is_last || handler.may_be_applied && handler.quorum.verdict() != Verdict::Open {
+            // A lost level is not enough to say that nothing was written: for that all replicas must have said no.
+            debug_assert!(
+                handler.decision.is_none() && handler.client.is_some(),
+                "a write is decided twice"
+            );
+            handler.decision = Some(self.decide(handler));
+            let (bytes, options) = (
+                handler.request.as_bytes().len() + HANDLER_BYTES,
+                self.options.get(),
+            );
+            handler.straggler_bytes = Some(bytes);
+            handler.deadline = Deadline::after(options.write_timeout);
+            // Beyond this the client waits: its request is counted, and a slow replica slows it down instead of filling the node.
+            if stragglers.reserve(bytes) <= options.hints.unstored_bytes / 2 {
+                handler.respond();
+            }
+        }
+        if is_last && let Some(bytes) = handler.straggler_bytes {
+            stragglers.release(bytes);
+            handler.respond();
+            open.remove(&id);
+        }
+    }
+
+    fn store_hints(&self, handler: &WriteResponseHandler) -> Vec<HintReceipt> {
+        let missed = handler
+            .errors
+            .iter()
+            .filter(|(_, error)| handler.hint_policy == HintPolicy::Hint && error.is_retryable());
+        let began = || {
+            handler
+                .origin
+                .assigned
+                .unwrap_or_else(|| self.clock.newest_time())
+        };
+        let receipts = missed.filter_map(|(host, error)| {
+            let receipt =
+                self.hints
+                    .submit(&handler.state, *host, handler.request.mutations(), began());
+            // Its mutations may fit one by one, but a write at ANY cannot count on that.
+            receipt.filter(|_| !error.is_rejection())
+        });
+        receipts.collect()
+    }
+
+    fn decide(&self, handler: &mut WriteResponseHandler) -> Decision {
+        let is_any = handler.quorum.level() == Consistency::Any;
+        // A client that is told that nothing was written must not find it later.
+        let may_be_hinted = is_any && !handler.errors.iter().all(|(_, error)| error.is_rejection());
+        let mut hints = if handler.may_be_applied || may_be_hinted {
+            self.store_hints(handler)
+        } else {
+            Vec::new()
+        };
+        let errors = std::mem::take(&mut handler.errors);
+        let written = if handler.quorum.verdict() == Verdict::Reached {
+            Ok(())
+        } else if errors
+            .iter()
+            .any(|(_, error)| matches!(error, WriteError::Stale))
+        {
+            Err(WriteError::Stale)
+        } else {
+            Err(self.client_error(
+                &handler.quorum,
+                errors,
+                handler.may_be_applied || !hints.is_empty(),
+            ))
+        };
+        // The hints of a stale write may be from before a truncation, and thrown away.
+        if !is_any || matches!(written, Ok(()) | Err(WriteError::Stale)) {
+            hints.clear();
+        }
+        Decision { written, hints }
+    }
+
+    /// What the client is told of a level that was not reached.
+    fn client_error(
+        &self,
+        quorum: &Quorum,
+        mut errors: Vec<(HostId, WriteError)>,
+        may_be_applied: bool,
+    ) -> WriteError {
+        // The failures of nodes that are known to be down say nothing new.
+        errors.sort_by_key(|(host, error)| {
+            (
+                error.is_rejection(),
+                self.remote.is_up(*host),
+                !matches!(error, WriteError::Unreachable { .. }),
+            )
+        });
+        let failed = errors
+            .iter()
+            .filter(|(host, error)| self.remote.is_up(*host) && error.is_failure());
+        let responses = ResponseCounts {
+            required: quorum.required(),
+            received: quorum.received(),
+            failed: addresses(&self.local.state(), failed.map(|(host, _)| *host)),
+        };
+        match errors.pop() {
+            Some((_, WriteError::Unknown(cause) | WriteError::Unreachable(cause))) => {
+                WriteError::TooFewResponses {
+                    responses,
+                    cause: Box::new(cause),
+                }
+            }
+            Some((_, error)) if may_be_applied => WriteError::TooFewResponses {
+                responses,
+                cause: Box::new(error.into_cause()),
+            },
+            Some((_, error)) => error,
+            None => unreachable!("a reachable consistency level was missed without an error"),
+        }
+    }
+
+    /// Stops waiting for the replicas of the writes whose deadlines are no later than this one.
+    pub(crate) fn expire(&self, until: Deadline) {
+        let open = self.handlers.open.borrow();
+        let late = open.iter().filter(|(_, handler)| handler.deadline <= until);
+        let timed_out: Vec<_> = late
+            .flat_map(|(id, handler)| handler.quorum.pending().map(|host| (*id, host)))
+            .collect();
+        drop(open);
+        for (id, host) in timed_out {
+            self.count_response(
+                id,
+                host,
+                Err(WriteError::Unknown(WriteCause::NodeTimeout(host))),
+            );
+        }
+    }
+
+    /// Counts the responses of this node, and times out handlers; never ends.
+    ///
+    /// # Cancel safety
+    /// Writes in flight get no response.
+    pub(crate) async fn run(self: Rc<Self>) {
+        tokio::join!(
+            self.receive_syncs(),
+            self.receive_shard_responses(),
+            self.expire_periodically()
+        );
+    }
+
+    async fn receive_syncs(&self) {
+        let handlers = &self.handlers;
+        loop {
+            let next = handlers.unsynced.borrow_mut().pop_front();
+            let Some((position, id)) = next else {
+                handlers.has_unsynced.notified().await;
+                continue;
+            };
+            let durable = self.local.durable_at(position).await;
+            self.count_local_response(id, durable.map_err(|error| ApplyError::Log(error).into()));
+        }
+    }
+
+    async fn receive_shard_responses(self: &Rc<Self>) {
+        let (handlers, mut responses) = (&self.handlers, VecDeque::new());
+        loop {
+            handlers.mailbox.ready().await;
+            handlers.mailbox.drain_into(&mut responses);
+            for ShardResponse { tag, response } in responses.drain(..) {
+                match response.map(|response| response.written()) {
+                    Ok(Err(ApplyError::Moved(mutations))) => {
+                        let handler = handlers
+                            .open
+                            .borrow()
+                            .get(&tag)
+                            .map(|handler| (handler.origin, handler.deadline));
+                        if let Some((origin, deadline)) = handler {
+                            self.apply_local(tag, Write { mutations, origin }, deadline);
+                        }
+                    }
+                    Ok(written) => {
+                        self.count_local_response(tag, written.map_err(WriteError::from))
+                    }
+                    Err(error) => self.count_local_response(tag, Err(error.into())),
+                }
+            }
+        }
+    }
+
+    async fn expire_periodically(&self) {
+        let handlers = &self.handlers;
+        loop {
+            handlers.has_open.notified().await;
+            while !handlers.open.borrow().is_empty() {
+                // Taken before the sleep, so that responses go first: they say more.
+                let now = Deadline::after(Duration::ZERO);
+                tokio::time::sleep(EXPIRY_INTERVAL).await;
+                self.expire(now);
+            }
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! Writes to all replicas of a partition; the client gets its response when as many as its level requires have acknowledged.
+
+use std::pin::Pin;
+use std::rc::Rc;
+
+use cql_mutation::Mutation;
+use cql_types::{Consistency, WriteTime};
+use node_env::Deadline;
+use node_replica::truncation::{check_same_tables, fence_of, tables_of};
+use node_replica::{Fence, LocalShards, Origin, ShardView, ShardWrite, WriteError, group_by_shard};
+use smallvec::SmallVec;
+
+use super::in_flight::InFlightWrites;
+use super::response_handler::{Decision, HintPolicy, may_be_applied};
+use crate::hints::HintManager;
+use crate::quorum::Quorum;
+use crate::remote_replicas::RemoteReplicas;
+
+/// A write in flight.
+pub type PendingWrite = Pin<Box<dyn Future<Output = Result<(), WriteError>>>>;
+
+/// Where the parts of a write go.
+pub(crate) enum WriteTargets {
+    /// No table has remote replicas.
+    Shards(Vec<ShardWrite>),
+    /// To all replicas, this node perhaps among them.
+    Nodes(Vec<ReplicaGroup>),
+}
+
+/// Mutations of partitions that the same nodes keep, and what their level asks of these.
+#[derive(Debug)]
+pub(crate) struct ReplicaGroup {
+    pub(crate) quorum: Quorum,
+    pub(crate) mutations: Vec<Mutation>,
+}
+
+impl ReplicaGroup {
+    /// Puts a mutation into the group with its quorum.
+    pub(crate) fn add(groups: &mut Vec<Self>, quorum: Quorum, mutation: Mutation) {
+        match groups.iter_mut().find(|group| group.quorum == quorum) {
+            Some(group) => group.mutations.push(mutation),
+            None => groups.push(Self {
+                quorum,
+                mutations: vec![mutation],
+            }),
+        }
+    }
+}
+
+/// Writes mutations at a consistency level, wherever their replicas are.
+pub(crate) struct ReplicatedWriter {
+    pub(crate) local: Rc<LocalShards>,
+    pub(crate) remote: Rc<RemoteReplicas>,
+    pub(crate) hints: Rc<HintManager>,
+    pub(crate) in_flight: Rc<InFlightWrites>,
+}
+
+impl ReplicatedWriter {
+    /// Where mutations are to be written.
+    ///
+    /// # Errors
+    /// A table is gone, or too few replicas live. Nothing was written.
+    pub(crate) fn targets(
+        &self,
+        state: &ShardView,
+        mutations: Vec<Mutation>,
+        level: Consistency,
+    ) -> Result<WriteTargets, WriteError> {
+        let has_remote_replicas = |mutation: &Mutation| state.has_remote_replicas(mutation.table);
+        if mutations.iter().any(has_remote_replicas) {
+            return self
+                .group_by_replicas(state, mutations, level)
+                .map(WriteTargets::Nodes);
+        }
+        group_by_shard(state, mutations).map(WriteTargets::Shards)
+    }
+
+    /// Writes mutations where they belong.
+    pub(crate) fn write(
+        self: &Rc<Self>,
+        state: &Rc<ShardView>,
+        targets: WriteTargets,
+        assigned: Option<WriteTime>,
+        deadline: Deadline,
+    ) -> PendingWrite {
+        match targets {
+            WriteTargets::Shards(parts) => {
+                let (local, origin) = (
+                    Rc::clone(&self.local),
+                    Origin::planned(assigned, state.time()),
+                );
+                Box::pin(async move { local.write_shards(parts, origin, deadline).await })
+            }
+            WriteTargets::Nodes(groups) => {
+                self.write_groups(state, groups, assigned, HintPolicy::Hint, deadline)
+            }
+        }
+    }
+
+    /// Puts together what goes to the same nodes.
+    ///
+    /// # Errors
+    /// A table is gone, too few replicas of it live, or too many hints wait for the disk. Nothing was written.
+    fn group_by_replicas(
+        &self,
+        state: &ShardView,
+        mutations: Vec<Mutation>,
+        level: Consistency,
+    ) -> Result<Vec<ReplicaGroup>, WriteError> {
+        let quorum_of = |mutation: &Mutation| {
+            let table = state
+                .schema
+                .table_by_id(mutation.table)
+                .zip(state.route(mutation.table));
+            let quorum = table.and_then(|(table, route)| {
+                Quorum::for_table(state, table, level, route.hosts(mutation.token))
+            });
+            quorum.ok_or_else(|| WriteError::no_table(mutation.table))
+        };
+        let mut groups = Vec::with_capacity(1);
+        if let [one] = &mutations[..] {
+            groups.push(ReplicaGroup {
+                quorum: quorum_of(one)?,
+                mutations,
+            });
+        } else {
+            for mutation in mutations {
+                ReplicaGroup::add(&mut groups, quorum_of(&mutation)?, mutation);
+            }
+        }
+        for ReplicaGroup { quorum, .. } in &groups {
+            // At ANY a hint is as good as a replica.
+            let is_available = |host| {
+                self.remote.is_up(host)
+                    || level == Consistency::Any && self.hints.should_hint(state, host)
+            };
+            quorum
+                .check_alive(is_available)
+                .map_err(WriteError::Unavailable)?;
+            self.hints.check_memory(quorum.hosts())?;
+        }
+        Ok(groups)
+    }
+
+    /// Sends each group to its nodes now, as a write that begins in `state`.
+    ///
+    /// # Cancel safety
+    /// The write goes on, and leaves its hints.
+    pub(crate) fn write_groups(
+        self: &Rc<Self>,
+        state: &Rc<ShardView>,
+        groups: Vec<ReplicaGroup>,
+        assigned: Option<WriteTime>,
+        hint_policy: HintPolicy,
+        deadline: Deadline,
+    ) -> PendingWrite {
+        let fence = fence_of(
+            state,
+            groups.iter().flat_map(|group| tables_of(&group.mutations)),
+        );
+        let planned = state.time();
+        let level = groups.first().map(|group| group.quorum.level());
+        let begin = |ReplicaGroup { quorum, mutations }| {
+            self.in_flight
+                .send(state, quorum, mutations, assigned, hint_policy, deadline)
+        };
+        let mut sent: SmallVec<[_; 1]> = groups.into_iter().map(begin).collect();
+        let writer = Rc::clone(self);
+        Box::pin(async move {
+            let (mut failure, mut is_partial, mut is_stale) = (None, false, false);
+            for (_, decision) in &mut sent {
+                let Ok(Decision { mut written, hints }) = decision.await else {
+                    unreachable!("a write response handler was dropped without a decision")
+                };
+                if !hints.is_empty() && Box::pin(writer.hints.await_any_stored(hints)).await {
+                    written = Ok(());
+                }
+                is_partial |= may_be_applied(&written);
+                is_stale |= matches!(written, Err(WriteError::Stale));
+                failure = failure.or(written.err());
+            }
+            match (failure, level) {
+                (None, _) => Ok(()),
+                // Its client still waits, so the write may as well begin now: all of it, or a batch would be half there.
+                (Some(_), Some(level)) if is_stale && hint_policy == HintPolicy::Hint => {
+                    let mutations = sent
+                        .into_iter()
+                        .flat_map(|(request, _)| request.mutations())
+                        .collect();
+                    Box::pin(writer.retry_stale(
+                        (fence, planned),
+                        mutations,
+                        level,
+                        assigned,
+                        deadline,
+                    ))
+                    .await
+                    .map_err(WriteError::into_partial)
+                }
+                (Some(error), _) => Err(if is_partial {
+                    error.into_partial()
+                } else {
+                    error
+                }),
+            }
+        })
+    }
+
+    /// Repeats a write that was stale, with the same times, to the replicas of a newer state.
+    async fn retry_stale(
+        self: &Rc<Self>,
+        (stale, planned): (Fence, WriteTime),
+        mutations: Vec<Mutation>,
+        level: Consistency,
+        assigned: Option<WriteTime>,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        self.local
+            .await_newer_fence(&Vec::from_iter(tables_of(&mutations)), stale, deadline)
+            .await?;
+        let state = self.local.state();
+        check_same_tables(&state, &mutations, planned)?;
+        let targets = self.targets(&state, mutations, level)?;
+        let writing = self.write(&state, targets, assigned, deadline);
+        drop(state);
+        writing.await
+    }
+}

@@ -1,0 +1,238 @@
+//! Why a write failed, and whether it may have been applied.
+
+use cql_types::{HostId, TableId};
+use node_env::{DeadlinePassed, Injected};
+use node_rpc::CallError;
+use node_storage::{LogError, WriteError as StorageWriteError};
+use system_tables::TableError;
+use thiserror::Error;
+
+use super::message::{MessageError, ReplicaBehind};
+use super::quorum::{ResponseCounts, Unavailable};
+use super::shard::{ApplyError, NoResponse};
+
+/// Why a write failed.
+#[derive(Debug, Error)]
+pub enum WriteError {
+    /// Too few replicas are alive; nothing was written.
+    #[error(transparent)]
+    Unavailable(Unavailable),
+    /// The write is invalid as it is; nothing was written.
+    #[error(transparent)]
+    Rejected(WriteCause),
+    /// The node is overloaded; nothing was written, and the client should retry later.
+    #[error(transparent)]
+    Overloaded(WriteCause),
+    /// It may or may not have been applied.
+    #[error("the write may have been applied: {0}")]
+    Unknown(WriteCause),
+    /// The replica could not write; nothing was written.
+    #[error(transparent)]
+    Failed(WriteCause),
+    /// The write was not sent to a replica. That is no failure of the replica, so the client gets a timeout.
+    #[error(transparent)]
+    Unreachable(WriteCause),
+    /// The write exceeds a replica's message size limit; that replica has written nothing.
+    #[error("{0}; write less at a time, or give that node more `memory`")]
+    TooLarge(WriteCause),
+    /// Fewer replicas than the level requires have acknowledged it. It may be on some.
+    #[error("the write may have been applied: {responses}; {cause}")]
+    TooFewResponses {
+        /// How the replicas responded.
+        responses: ResponseCounts,
+        /// The most informative of their errors.
+        cause: Box<WriteCause>,
+    },
+    /// A replica has a newer truncation or topology than the coordinator. The write may be on other replicas.
+    #[error(
+        "the write may have been applied: this node has not applied the latest truncation or topology change yet; \
+         retry on another node"
+    )]
+    Stale,
+    /// No node has acknowledged the batchlog entry. The batch will be written completely or not at all.
+    #[error("the batch may have been logged, and will then be applied completely: {0}")]
+    NotLogged(Box<WriteError>),
+}
+
+/// What happened to a write. Large payloads are boxed, since every write returns a `Result` with this in it.
+#[derive(Debug, Error)]
+pub enum WriteCause {
+    /// The table was dropped.
+    #[error("unconfigured table (id {0})")]
+    NoTable(TableId),
+    /// The level is for lightweight transactions.
+    #[error("You must use conditional updates for serializable writes")]
+    SerialConsistency,
+    /// A batch mixes virtual and other tables.
+    #[error("a batch cannot write to virtual tables and to others")]
+    MixedVirtualBatch,
+    /// The implementation of a virtual table rejects it.
+    #[error(transparent)]
+    VirtualTable(Box<dyn std::error::Error + Send + Sync>),
+    /// A row does not fit its system table.
+    #[error(transparent)]
+    SystemTable(TableError),
+    /// The owning shard did not apply it.
+    #[error(transparent)]
+    Apply(Box<ApplyError>),
+    /// The owning shard did not respond.
+    #[error(transparent)]
+    Shard(NoResponse),
+    /// The owning shard did not admit it in time.
+    #[error("the shard is out of memory or disk space for writes; try again later")]
+    ShardFull,
+    /// The same, with the last error of a flush or compaction, as storage reports it.
+    #[error(
+        "the shard is out of memory or disk space for writes, and the last flush or compaction failed: {0}; writes resume \
+         when these succeed"
+    )]
+    MaintenanceFailed(Box<str>),
+    /// The request of another node cannot be decoded.
+    #[error(transparent)]
+    Malformed(MessageError),
+    /// The replica has an older cluster state.
+    #[error(transparent)]
+    Behind(ReplicaBehind),
+    /// The call to a replica failed.
+    #[error("node {0}: {1}")]
+    Call(HostId, Box<CallError>),
+    /// A replica is marked down.
+    #[error("node {0} is down")]
+    NodeDown(HostId),
+    /// A replica did not respond in time.
+    #[error("timed out waiting for node {0}")]
+    NodeTimeout(HostId),
+    /// The deadline passed.
+    #[error(transparent)]
+    Deadline(DeadlinePassed),
+    /// The error text in the response of another node.
+    #[error("{0}")]
+    Remote(Box<str>),
+    /// Another node responded with no bytes.
+    #[error("received an empty response from another node")]
+    EmptyResponse,
+    /// So many bytes of hints wait for the disk.
+    #[error("Too many in flight hints: {0} bytes; nothing was written, try again later")]
+    TooManyHints(usize),
+    /// Hints were not applied within the sender's margin.
+    #[error("the hints timed out before they were applied")]
+    HintsTimedOut,
+    /// Other parts of the write were applied.
+    #[error("one part was applied and another failed: {0}")]
+    Partial(Box<WriteError>),
+    /// So many partitions of an unlogged batch were written before the error.
+    #[error("failed after writing {0} partitions: {1}")]
+    AfterPartitions(usize, Box<WriteError>),
+    /// The batch failed after its batchlog entry was written.
+    #[error("{0}; the batch is logged, and will be replayed until it is applied completely")]
+    BatchLogged(Box<WriteCause>),
+    /// An error of another kind, which does not describe the whole write.
+    #[error(transparent)]
+    Nested(Box<WriteError>),
+    /// An injection point failed it.
+    #[error(transparent)]
+    Injected(Injected),
+}
+
+impl From<TableError> for WriteError {
+    fn from(error: TableError) -> Self {
+        Self::Rejected(WriteCause::SystemTable(error))
+    }
+}
+
+impl From<MessageError> for WriteError {
+    fn from(error: MessageError) -> Self {
+        Self::Rejected(WriteCause::Malformed(error))
+    }
+}
+
+impl From<ReplicaBehind> for WriteError {
+    fn from(error: ReplicaBehind) -> Self {
+        Self::Failed(WriteCause::Behind(error))
+    }
+}
+
+impl From<ApplyError> for WriteError {
+    #[cold]
+    fn from(error: ApplyError) -> Self {
+        let kind = match &error {
+            ApplyError::Stale => return Self::Stale,
+            ApplyError::Log(_) => Self::Unknown,
+            ApplyError::Storage(error) if error.is_unknown() => Self::Unknown,
+            ApplyError::NoTable(_)
+            | ApplyError::Storage(StorageWriteError::Log(LogError::TooLarge { .. })) => {
+                Self::Rejected
+            }
+            // Callers that can resend a moved write do so.
+            ApplyError::Moved(_) | ApplyError::Storage(_) => Self::Overloaded,
+        };
+        kind(WriteCause::Apply(Box::new(error)))
+    }
+}
+
+impl From<NoResponse> for WriteError {
+    fn from(error: NoResponse) -> Self {
+        let cause = WriteCause::Shard(error);
+        match error {
+            NoResponse::NotSent => Self::Overloaded(cause),
+            NoResponse::Stopping => Self::Failed(cause),
+            NoResponse::TimedOut | NoResponse::Dropped => Self::Unknown(cause),
+        }
+    }
+}
+
+impl WriteError {
+    /// The table was dropped.
+    #[must_use]
+    pub fn no_table(table: TableId) -> Self {
+        Self::Rejected(WriteCause::NoTable(table))
+    }
+
+    /// Whether it may have been applied, or may be later.
+    pub fn may_be_applied(&self) -> bool {
+        match self {
+            Self::Unknown { .. }
+            | Self::TooFewResponses { .. }
+            | Self::NotLogged { .. }
+            | Self::Stale => true,
+            Self::Unavailable(_)
+            | Self::Rejected { .. }
+            | Self::Overloaded { .. }
+            | Self::Failed { .. }
+            | Self::Unreachable { .. }
+            | Self::TooLarge { .. } => false,
+        }
+    }
+
+    /// Whether the write itself is the reason, and not the state of a node.
+    pub fn is_rejection(&self) -> bool {
+        matches!(self, Self::Rejected { .. } | Self::TooLarge { .. })
+    }
+
+    /// Whether a replica is known not to take the write, as opposed to one that has not responded.
+    pub fn is_failure(&self) -> bool {
+        !self.may_be_applied() && !matches!(self, Self::Unreachable { .. })
+    }
+
+    /// Whether the same write could succeed later.
+    pub fn is_retryable(&self) -> bool {
+        !matches!(self, Self::Rejected { .. })
+    }
+
+    /// The same, of a write whose other parts were done.
+    pub fn into_partial(self) -> Self {
+        if self.may_be_applied() {
+            return self;
+        }
+        Self::Unknown(WriteCause::Partial(Box::new(self)))
+    }
+
+    /// This error as the cause of another one that already says that the write may have been applied.
+    #[must_use]
+    pub fn into_cause(self) -> WriteCause {
+        match self {
+            Self::Unknown(cause) => cause,
+            other => WriteCause::Nested(Box::new(other)),
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! `hints`: a replica applies writes that it has missed, except those from before a truncation.
+
+use std::rc::Rc;
+
+use node_env::{Deadline, injected_bug};
+use node_rpc::{HandlerResult, Request};
+use node_storage::WriteBatch;
+
+use super::service::ReplicaService;
+use crate::error::{MessageError, WriteCause, WriteError};
+use crate::messages::response::encode_write;
+use crate::messages::{hints, write};
+use crate::truncation::tables_of;
+
+pub(super) async fn serve(service: Rc<ReplicaService>, request: Request) -> HandlerResult {
+    Ok(encode_write(
+        service.apply_hints(&request.body, request.deadline).await,
+    ))
+}
+
+impl ReplicaService {
+    /// Applies the request of the verb `hints`, which may come from this node.
+    ///
+    /// # Errors
+    /// It is malformed or too late, or the write fails.
+    ///
+    /// # Cancel safety
+    /// Some hints may be applied.
+    pub async fn apply_hints(&self, body: &[u8], deadline: Deadline) -> Result<(), WriteError> {
+        let (truncations, request) = hints::decode(body).ok_or(MessageError::HintCount)?;
+        let (mut fence, mutations) = write::decode(request)?;
+        self.admit_write(fence, &mutations, deadline).await?;
+        if deadline.has_passed() {
+            // The sender's margin for the call is used up: a tombstone that covers one may be gone.
+            return Err(WriteError::Failed(WriteCause::HintsTimedOut));
+        }
+        if truncations.len() != mutations.len() {
+            return Err(MessageError::HintCount.into());
+        }
+        let state = self.local.state();
+        let mut wanted = Vec::with_capacity(mutations.len());
+        for (truncation, mutation) in truncations.into_iter().zip(mutations) {
+            // Rejecting what this node's log can never take would hold up all hints behind it.
+            let fits = WriteBatch::bytes_of([&mutation]) <= self.local.batch_max();
+            if !fits {
+                tracing::warn!(
+                    table = %mutation.table,
+                    bytes = mutation.encoded_len(),
+                    "discarding a hint that is too large for the commit log; raise commitlog_segment_size_in_mb"
+                );
+            }
+            if fits
+                && (truncation == state.last_truncation([mutation.table])
+                    || injected_bug!(self.bugs, ReplayTruncatedHints))
+            {
+                wanted.push(mutation);
+            } else {
+                (self.on_hint_discarded)();
+            }
+        }
+        fence.truncation = Some(state.last_truncation(tables_of(&wanted)));
+        drop(state);
+        self.local
+            .write_in_frames(wanted, fence.into(), deadline)
+            .await
+    }
+}

@@ -1,0 +1,65 @@
+//! `write`: a replica applies mutations, and responds when they are durable.
+
+use std::rc::Rc;
+
+use node_env::injected_bug;
+use node_rpc::{Reply, Request};
+
+use super::service::ReplicaService;
+use crate::batchlog_entry::{redirect_late_entry, tables_in_entry};
+use crate::error::{ApplyError, WriteError};
+use crate::messages::response::encode_write;
+use crate::messages::write::decode;
+use crate::truncation::{fence_of, tables_of};
+use crate::write_routing::local_owner;
+
+pub(super) fn serve(
+    service: &Rc<ReplicaService>,
+    Request { body, deadline, .. }: Request,
+) -> Reply {
+    let failed = |error: WriteError| Reply::Now(Ok(encode_write(Err(error))));
+    let (mut fence, mut mutations) = match decode(&body) {
+        Ok(write) => write,
+        Err(error) => return failed(error.into()),
+    };
+    redirect_late_entry(&service.clock, &mut mutations);
+    let logged = tables_in_entry(&mutations);
+    let local = &*service.local;
+    let state = local.state();
+    if injected_bug!(service.bugs, SkipWriteFence) {
+        fence = fence_of(&state, tables_of(&mutations));
+    }
+    if local_owner(&state, &mutations) == Some(local.shard())
+        && Some(state.last_truncation(tables_of(&mutations))) >= fence.truncation
+        && logged
+            .iter()
+            .all(|table| state.schema.table_by_id(*table).is_some())
+        && local.replica().can_admit(&mutations)
+    {
+        mutations = match local.replica().apply(mutations, fence.into()) {
+            Ok(position) => return Reply::WhenDurable(position.0, encode_write(Ok(()))),
+            Err(ApplyError::Moved(mutations)) => mutations,
+            Err(error) => return failed(error.into()),
+        };
+    }
+    let service = Rc::clone(service);
+    Reply::later(async move {
+        // So a table that the node that stores a batch does not know later was dropped.
+        for table in logged {
+            if let Err(behind) = service.await_table(table, deadline).await {
+                return Ok(encode_write(Err(behind.into())));
+            }
+        }
+        Ok(encode_write(
+            match service.admit_write(fence, &mutations, deadline).await {
+                Ok(()) => {
+                    service
+                        .local
+                        .write_local(mutations, fence.into(), deadline)
+                        .await
+                }
+                Err(behind) => Err(behind.into()),
+            },
+        ))
+    })
+}

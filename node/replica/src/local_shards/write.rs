@@ -1,0 +1,138 @@
+//! Writes to this node: each shard applies what it owns, and what has moved meanwhile is sent again.
+//!
+//! ```text
+//!  mutations ─► grouped by shard ─► each shard applies its own ─► durable
+//!                    ▲                    │
+//!                    └── tablet moved ◄───┘
+//! ```
+
+use cql_mutation::Mutation;
+use cql_types::ShardId;
+use futures_util::future::join_all;
+use node_env::Deadline;
+
+use super::LocalShards;
+use crate::error::{ApplyError, WriteCause, WriteError};
+use crate::request::{Origin, ReplicaRequest, Write};
+use crate::write_routing::{ShardWrite, group_by_shard, split_into_frames};
+
+impl LocalShards {
+    /// Writes mutations to the shards of this node, whoever else keeps their tables.
+    pub async fn write_local(
+        &self,
+        mutations: Vec<Mutation>,
+        origin: Origin,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let parts = group_by_shard(&self.state(), mutations)?;
+        self.write_shards(parts, origin, deadline).await
+    }
+
+    /// The same, in as many frames of the logs as they need, for mutations that need not become visible together.
+    pub async fn write_in_frames(
+        &self,
+        mutations: Vec<Mutation>,
+        origin: Origin,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let parts = split_into_frames(group_by_shard(&self.state(), mutations)?, self.batch_max());
+        self.write_shards(parts, origin, deadline).await
+    }
+
+    /// Writes each part on its shard, and what has moved away from there on the shard where it is then.
+    ///
+    /// An error that says that nothing was written is true of all parts.
+    pub async fn write_shards(
+        &self,
+        mut parts: Vec<ShardWrite>,
+        origin: Origin,
+        deadline: Deadline,
+    ) -> Result<(), WriteError> {
+        let mut is_partial = false;
+        loop {
+            let one = match parts.len() {
+                1 => parts.pop(),
+                _ => None,
+            };
+            let results = match one {
+                Some((shard, mutations)) => {
+                    vec![self.write_shard(shard, mutations, origin, deadline).await]
+                }
+                None => {
+                    let writing = parts.into_iter().map(|(shard, mutations)| {
+                        self.write_shard(shard, mutations, origin, deadline)
+                    });
+                    join_all(writing).await
+                }
+            };
+            let mut moved = Vec::new();
+            let mut failed = None;
+            for result in results {
+                match result {
+                    Ok(left) => {
+                        is_partial |= left.is_empty();
+                        moved.extend(left);
+                    }
+                    // What is unknown outweighs what has failed.
+                    Err(error)
+                        if failed.is_none() || matches!(error, WriteError::Unknown { .. }) =>
+                    {
+                        failed = Some(error);
+                    }
+                    Err(_) => {}
+                }
+            }
+            let next = match failed {
+                Some(error) => Err(error),
+                None if moved.is_empty() => return Ok(()),
+                None => group_by_shard(&self.state(), moved),
+            };
+            parts = next.map_err(|error| {
+                if is_partial {
+                    error.into_partial()
+                } else {
+                    error
+                }
+            })?;
+        }
+    }
+
+    /// Writes on one shard; returns what is not there any more.
+    pub async fn write_shard(
+        &self,
+        shard: ShardId,
+        mutations: Vec<Mutation>,
+        origin: Origin,
+        deadline: Deadline,
+    ) -> Result<Vec<Mutation>, WriteError> {
+        let written = if shard == self.shard() {
+            let writing = self.replica.write(mutations, origin);
+            let Ok(applied) = deadline.run(writing).await else {
+                return Err(WriteError::Overloaded(self.overload_cause()));
+            };
+            match applied {
+                Ok(position) => {
+                    let durable = self.replica.store().durable(position).await;
+                    durable.map_err(ApplyError::Log)
+                }
+                Err(error) => Err(error),
+            }
+        } else {
+            let write = ReplicaRequest::Write(Write { mutations, origin });
+            let response = self.shard_client.call(shard, write, deadline).await;
+            response?.written()
+        };
+        match written {
+            Ok(()) => Ok(Vec::new()),
+            Err(ApplyError::Moved(mutations)) => Ok(mutations),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    fn overload_cause(&self) -> WriteCause {
+        match self.replica.store().maintenance_error() {
+            Some(error) => WriteCause::MaintenanceFailed(error.into()),
+            None => WriteCause::ShardFull,
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! The bodies of these verbs, for the targets in `tests/fuzz`, and the examples that pin their bytes.
+
+use std::ops::Bound;
+
+use bytes::Bytes;
+use cql_mutation::{
+    Narrowing, Partitions, ReadCommand, ReadResult, ReplicaRows, reconcile_narrowed,
+};
+use cql_types::Seconds;
+use system_tables::system::messina_hints::TABLE;
+
+use super::{hints, read, response, write};
+
+fn command() -> ReadCommand {
+    ReadCommand::all_of(
+        TABLE.schema(),
+        Partitions::Range {
+            start: Bound::Unbounded,
+            end: Bound::Unbounded,
+        },
+        Seconds(5),
+    )
+}
+
+/// Reads the bytes as each request and as each response, and merges what are rows.
+pub fn bodies(bytes: &Bytes) {
+    drop((
+        write::decode(bytes),
+        hints::decode(bytes),
+        read::decode(bytes),
+        response::decode_write(bytes),
+    ));
+    if let Ok(content) = response::decode_read(bytes) {
+        let command = ReadCommand {
+            narrowing: Some(Narrowing::new(1 << 10).into()),
+            ..command()
+        };
+        drop(ReadResult::decode_response(&content, &command));
+        if let Ok(rows) = ReplicaRows::decode(&content, &command, TABLE.schema()) {
+            drop(reconcile_narrowed(
+                &command,
+                TABLE.schema(),
+                &mut [rows.clone(), rows],
+            ));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::Write as _;
+
+    use cql_mutation::{PartitionRows, reconcile};
+    use cql_types::{Uuid, WriteTime};
+    use system_tables::system::messina_hints::{Key, Row, insert};
+
+    use super::*;
+    use crate::request::Fence;
+
+    #[test]
+    fn verbs_have_these_bytes() {
+        let row = Row {
+            written_at: 1,
+            mutation: vec![2],
+            truncation: 3,
+        };
+        let mutations = insert(
+            &Key {
+                shard: 0,
+                target: Uuid::nil(),
+            },
+            &row,
+            WriteTime(4),
+        )
+        .into_mutations()
+        .unwrap();
+        let write = write::WriteRequest::new(
+            Fence {
+                version: 7,
+                truncation: Some(WriteTime(9)),
+            },
+            &mutations,
+        );
+        let partitions = mutations.into_iter().map(|one| PartitionRows {
+            token: one.token,
+            key: one.key,
+            update: one.update,
+            narrowed: Default::default(),
+            complete_to: None,
+        });
+        let versions = [ReplicaRows {
+            partitions: partitions.collect(),
+            complete_to: None,
+        }];
+        let rows = reconcile(&command(), TABLE.schema(), &versions).result;
+        let read = response::encode_read(Ok(rows.clone()), ReadResult::encode);
+
+        let mut mint = goldenfile::Mint::new("testdata");
+        let mut file = mint.new_goldenfile("verbs.txt").unwrap();
+        for (name, bytes) in [
+            ("write", write.as_bytes()),
+            ("hints", &hints::encode(&[WriteTime(8)], &write)),
+            ("answer to both", &response::encode_write(Ok(()))),
+            (
+                "read, digest, versions",
+                &read::encode(Some(WriteTime(9)), &command()),
+            ),
+            ("answer to read", &read),
+            (
+                "answer to digest",
+                &response::encode_read(Ok(rows), read::encode_digest),
+            ),
+            (
+                "answer to versions",
+                &response::encode_read(Ok(versions[0].clone()), ReplicaRows::encode),
+            ),
+        ] {
+            writeln!(file, "{name}: {:x}", Bytes::copy_from_slice(bytes)).unwrap();
+        }
+
+        let other = ReadCommand {
+            partitions: Partitions::Keys(Vec::new()),
+            ..command()
+        };
+        assert!(ReadResult::decode_response(&read.slice(1..), &command()).is_ok());
+        assert!(ReadResult::decode_response(&read.slice(1..), &other).is_err());
+    }
+}

@@ -1,0 +1,94 @@
+//! The request of the verbs `read`, `digest` and `versions`, and the response to `digest`.
+//!
+//! The request is a `ReadCommand`. That of a table that was truncated follows `00` and the time of the truncation, an i64,
+//! little-endian.
+//!
+//! `read` returns a `ReadResult`, the live rows of a part of a page; `digest` 16 bytes, little-endian, that stand for these rows
+//! and for where they end; `versions`, the mutation read, `ReplicaRows` with the tombstones.
+
+use cql_mutation::{ReadCommand, ReadResult};
+use cql_types::WriteTime;
+
+use crate::error::{MessageError, ReadCause, ReadError};
+use crate::read_memory::ReadMode;
+
+/// No command begins with this.
+const NAMES_TRUNCATION: u8 = 0;
+
+/// Enough for most commands.
+const COMMAND_BYTES: usize = 128;
+
+/// A decoded request.
+pub(crate) struct ReadRequest {
+    /// The last truncation of the table that the coordinator knows.
+    pub(crate) truncation: WriteTime,
+    pub(crate) command: ReadCommand,
+    pub(crate) mode: ReadMode,
+}
+
+/// Encodes a request. Its [`ReadMode`] is implied by the limits of the command.
+#[must_use]
+pub fn encode(truncation: Option<WriteTime>, command: &ReadCommand) -> Vec<u8> {
+    let mut request = Vec::with_capacity(COMMAND_BYTES);
+    if let Some(WriteTime(time @ 1..)) = truncation {
+        request.push(NAMES_TRUNCATION);
+        request.extend(time.to_le_bytes());
+    }
+    command.encode(&mut request);
+    request
+}
+
+pub(crate) fn decode(body: &[u8]) -> Result<ReadRequest, ReadError> {
+    let (named, command) = match body.split_first_chunk::<9>() {
+        Some(([NAMES_TRUNCATION, time @ ..], rest)) => (i64::from_le_bytes(*time), rest),
+        Some(_) | None => (0, body),
+    };
+    let command = ReadCommand::decode(command)
+        .map_err(|error| ReadError::Failed(ReadCause::Malformed(error.into())))?;
+    Ok(ReadRequest {
+        truncation: WriteTime(named),
+        mode: ReadMode::decode(&command.page),
+        command,
+    })
+}
+
+pub(crate) fn encode_digest(rows: &ReadResult, out: &mut Vec<u8>) {
+    out.extend(rows.digest().to_le_bytes());
+}
+
+/// Decodes the content of a response to `digest`.
+///
+/// # Errors
+/// It has another length.
+pub fn decode_digest(content: &[u8]) -> Result<u128, MessageError> {
+    let digest = content
+        .try_into()
+        .map_err(|_| MessageError::DigestLength(content.len()))?;
+    Ok(u128::from_le_bytes(digest))
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_mutation::Partitions;
+    use cql_types::Seconds;
+    use system_tables::system::messina_hints::TABLE;
+
+    use super::*;
+
+    #[test]
+    fn the_read_mode_is_encoded_in_the_row_limit() {
+        let mut command =
+            ReadCommand::all_of(TABLE.schema(), Partitions::Keys(Vec::new()), Seconds(5));
+        assert_eq!(
+            decode(&encode(None, &command)).unwrap().mode,
+            ReadMode::Paged
+        );
+        command.page = ReadMode::short_row_limit(command.page);
+        // Older releases compare with this number.
+        assert_eq!(command.page.row_bytes, 8_192);
+        assert_eq!(
+            decode(&encode(None, &command)).unwrap().mode,
+            ReadMode::ShortRow
+        );
+    }
+}

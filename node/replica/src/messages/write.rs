@@ -1,0 +1,105 @@
+//! The request of the verb `write`.
+//!
+//! ```text
+//! topology version i64    truncation i64, if the top bit of the version is set    mutations, as in the batchlog
+//! little-endian
+//! ```
+
+use bytes::{Buf as _, Bytes};
+use cql_mutation::Mutation;
+use cql_types::WriteTime;
+use node_storage::WriteBatch;
+
+use super::mutations;
+use crate::error::MessageError;
+use crate::request::Fence;
+
+const NAMES_TRUNCATION: i64 = i64::MIN;
+
+/// A write, encoded once for all replicas; clones share the bytes.
+#[derive(Clone)]
+pub struct WriteRequest(Bytes);
+
+impl WriteRequest {
+    /// Encodes mutations with their fence.
+    #[must_use]
+    pub fn new(
+        Fence {
+            version,
+            truncation,
+        }: Fence,
+        mutations: &[Mutation],
+    ) -> Self {
+        let mut out = Vec::with_capacity(16 + WriteBatch::bytes_of(mutations));
+        out.extend(
+            truncation
+                .map_or(version, |_| version | NAMES_TRUNCATION)
+                .to_le_bytes(),
+        );
+        out.extend(truncation.iter().flat_map(|time| time.0.to_le_bytes()));
+        mutations::encode(mutations, &mut out);
+        Self(out.into())
+    }
+
+    /// The mutations once more, for a replica that has missed them.
+    #[must_use]
+    pub fn mutations(&self) -> Vec<Mutation> {
+        match decode(&self.0) {
+            Ok((_, mutations)) => mutations,
+            Err(error) => unreachable!("failed to decode a write that this node encoded: {error}"),
+        }
+    }
+
+    /// The body of the request.
+    #[must_use]
+    #[inline]
+    pub fn as_bytes(&self) -> &[u8] {
+        &self.0
+    }
+}
+
+pub(crate) fn decode(mut bytes: &[u8]) -> Result<(Fence, Vec<Mutation>), MessageError> {
+    let mut number = || bytes.try_get_i64_le().map_err(|_| MessageError::Truncated);
+    let version = number()?;
+    let truncation = (version & NAMES_TRUNCATION != 0)
+        .then(number)
+        .transpose()?
+        .map(WriteTime);
+    Ok((
+        Fence {
+            version: version & !NAMES_TRUNCATION,
+            truncation,
+        },
+        mutations::decode(bytes)?,
+    ))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_write_that_is_none_is_named() {
+        let empty = WriteRequest::new(
+            Fence {
+                version: 7,
+                truncation: None,
+            },
+            &[],
+        );
+        assert_eq!(empty.as_bytes(), [7, 0, 0, 0, 0, 0, 0, 0]);
+        assert_eq!(decode(empty.as_bytes()).unwrap().0.truncation, None);
+        let fence = Fence {
+            version: 7,
+            truncation: Some(WriteTime(9)),
+        };
+        let named = WriteRequest::new(fence, &[]);
+        assert_eq!(
+            named.as_bytes(),
+            [7, 0, 0, 0, 0, 0, 0, 0x80, 9, 0, 0, 0, 0, 0, 0, 0]
+        );
+        assert_eq!(decode(named.as_bytes()).unwrap().0, fence);
+        assert!(decode(b"short").is_err());
+        assert!(decode(&[9; 40]).is_err());
+    }
+}

@@ -1,0 +1,334 @@
+//! Paging: a page is assembled from the small responses of shards or replicas, until it is full or half of its time is over.
+//!
+//! ```text
+//!  command ─► permit ─► part of the partitions ─► responses of its target ─► next part ─► page
+//!          (read_memory)   (read_routing)           └ again, from where the last one ended
+//! ```
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_mutation::{PageLimit, Position, ReadCommand, ReadResult, ReadStats};
+use cql_schema::Table;
+use cql_types::{HostId, ShardId};
+use node_env::Deadline;
+use node_storage::{LogPosition, StorageError};
+use system_tables::system::{batchlog_v2, messina_hints};
+
+use crate::error::{FetchError, ReadCause, ReadError};
+use crate::local_shards::LocalShards;
+use crate::read_memory::{PART_BYTES_MAX, ReadMemory, ReadPermit};
+use crate::read_routing::{ReadTarget, RoutedPart, RoutedParts, Scope, route_read};
+use crate::request::{Read, ReplicaRequest};
+
+/// Rows and partitions that storage looks at before the coordinator looks at the time. Their response is encoded in one poll.
+const VISITS_PER_RESPONSE: u64 = 2_048;
+
+/// No commit log takes a longer write, whatever its options are.
+const LONGEST_WRITE: u64 = 256 << 20;
+
+/// A page of rows, and the memory that it takes.
+#[derive(Debug, Default)]
+pub struct ReadPage {
+    /// The rows, in order. None of them says where to go on.
+    pub parts: Vec<ReadResult>,
+    /// Where to go on; `None` if nothing is left.
+    pub more: Option<Box<Position>>,
+    /// What the page cost.
+    pub stats: ReadStats,
+    /// It may leave when this position of the shard's log is durable.
+    pub depends_on: LogPosition,
+    /// It is released when this is dropped; a response made of the page may keep its part.
+    pub permit: Option<ReadPermit>,
+}
+
+impl ReadPage {
+    /// A page that was found at once.
+    #[must_use]
+    #[inline]
+    pub fn of(mut result: ReadResult, depends_on: LogPosition) -> Self {
+        let mut page = Self {
+            more: result.more.take(),
+            ..Self::default()
+        };
+        page.add(result, depends_on);
+        page
+    }
+
+    /// Bytes of the rows.
+    #[must_use]
+    pub fn byte_count(&self) -> u64 {
+        let bytes = self.parts.iter().map(|part| part.byte_count() as u64);
+        bytes.sum()
+    }
+
+    /// The rows as one response.
+    #[must_use]
+    pub fn into_result(mut self) -> ReadResult {
+        let mut whole = ReadResult::whole(std::mem::take(&mut self.parts));
+        whole.more = self.more.take();
+        // Also of parts without a row.
+        whole.stats = self.stats;
+        whole
+    }
+
+    fn add(&mut self, part: ReadResult, depends_on: LogPosition) {
+        self.stats.add(part.stats);
+        self.depends_on = self.depends_on.max(depends_on);
+        if part.row_count() > 0 {
+            self.parts.push(part);
+        }
+    }
+
+    /// The position behind the last partition that has a row in the page.
+    fn behind_last_partition(&self, remaining_rows: Option<u64>) -> Option<Box<Position>> {
+        let part = self.parts.last()?;
+        let last = part.iter().last()?;
+        Some(Box::new(Position {
+            token: last.partition.token,
+            key: part.partition_key(&last.partition)?,
+            clustering: None,
+            partition_has_rows: true,
+            remaining_rows,
+            remaining_in_partition: None,
+        }))
+    }
+}
+
+/// By when a page must be complete.
+#[derive(Clone, Copy)]
+pub struct ReadDeadline {
+    /// The point in time.
+    pub at: Deadline,
+    /// The time that the page had in all.
+    pub timeout: Duration,
+}
+
+impl ReadDeadline {
+    /// For a page that begins now.
+    #[must_use]
+    pub fn after(timeout: Duration) -> Self {
+        Self {
+            at: Deadline::after(timeout),
+            timeout,
+        }
+    }
+
+    /// The error of a page that has missed it.
+    #[must_use]
+    pub fn timed_out(self) -> ReadError {
+        ReadError::Timeout(ReadCause::Deadline(self.timeout))
+    }
+
+    /// Whether a page that may end anywhere should end here, so that it arrives in time.
+    fn is_half_over(self) -> bool {
+        self.at.remaining() < self.timeout / 2
+    }
+}
+
+/// Reads one page, for a client or for a coordinator.
+pub struct Pager<'p, R> {
+    /// Serves the parts that a shard of this node can serve alone.
+    pub local: &'p LocalShards,
+    /// Reads a part from these nodes. Never called in [`Scope::Node`].
+    pub read_replicas: R,
+    /// The budget that the permit is from.
+    pub memory: &'p ReadMemory,
+    /// The table, in the schema that the command was bound with.
+    pub table: &'p Arc<Table>,
+    /// Whose partitions are read.
+    pub scope: Scope,
+    /// Whether the caller can resume where the page ends.
+    pub may_end: bool,
+    /// The caller enforces it; the pager only ends a page early.
+    pub deadline: ReadDeadline,
+}
+
+impl<R: AsyncFn(&[HostId], &ReadCommand) -> Result<ReadResult, ReadError>> Pager<'_, R> {
+    /// Reads one part after the other until the page is full.
+    ///
+    /// # Errors
+    /// That of a part, too many tombstones, or no slot for a large response in time.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn read_page(
+        &self,
+        mut command: ReadCommand,
+        RoutedParts(mut parts): RoutedParts,
+        mut permit: ReadPermit,
+    ) -> Result<ReadPage, ReadError> {
+        let Self {
+            memory,
+            table,
+            may_end,
+            ..
+        } = *self;
+        let deadline = self.deadline.at;
+        let mut limit = command.page;
+        if may_end {
+            limit.bytes = limit.bytes.min(permit.response_bytes());
+        }
+        let limited = command.row_limit.is_some();
+        let mut rows_left = command.rows_left();
+        let mut left = Some(limit);
+        let mut page = ReadPage::default();
+        while let Some(RoutedPart { part, moves }) = parts.pop_front() {
+            let Some(mut page_left) = left else {
+                page.more = page.behind_last_partition(limited.then_some(rows_left));
+                break;
+            };
+            command.partitions = part.partitions;
+            command.row_limit = limited.then_some(rows_left);
+            command.resume = part.resume;
+            if let Some(position) = &mut command.resume {
+                position.remaining_rows = limited.then_some(rows_left);
+            }
+            loop {
+                debug_assert!(
+                    page_left.bytes <= limit.bytes,
+                    "more of a page is left than it had"
+                );
+                if limit.bytes - page_left.bytes >= permit.response_bytes() {
+                    memory
+                        .acquire_large(&mut permit, page.byte_count(), deadline)
+                        .await?;
+                }
+                command.page = self.response_limit(page_left, &permit);
+                let response = self.read_part(&part.target, &command, moves).await?;
+                if let Err(FetchError::Moved) = response {
+                    // What is left of this part may be elsewhere now. The parts behind it find out when it is their turn.
+                    let RoutedParts(mut again) =
+                        route_read(&self.local.state(), table, &command, self.scope)?;
+                    again.append(&mut parts);
+                    (parts, left) = (again, Some(page_left));
+                    break;
+                }
+                let is_too_long = matches!(
+                    response,
+                    Err(FetchError::Storage(StorageError::RowOutgrowsPage))
+                );
+                if is_too_long && command.page.row_bytes == limit.row_bytes {
+                    // The limit is that of the coordinator that sent the read, which must get a larger permit itself.
+                    return Err(ReadError::RowOutgrowsPage);
+                }
+                if is_too_long && !permit.is_large() {
+                    // Storage does not wait for memory itself: two shards could wait for each other.
+                    memory
+                        .acquire_large(&mut permit, page.byte_count(), deadline)
+                        .await?;
+                    continue;
+                }
+                let response =
+                    response.map_err(|error| ReadError::from_fetch(error, &command.page));
+                let (mut response, position) = response?;
+                let more = response.more.take();
+                left = page_left.remaining_after(&response);
+                rows_left = rows_left.saturating_sub(response.row_count());
+                page.add(response, position);
+                check_tombstones(&page.stats, &limit)?;
+                match (more, left) {
+                    (None, _) => break,
+                    (Some(more), Some(left)) if !(may_end && self.deadline.is_half_over()) => {
+                        command.resume = Some(more);
+                        page_left = left;
+                    }
+                    (more, _) => {
+                        page.more = more;
+                        page.permit = Some(permit);
+                        return Ok(page);
+                    }
+                }
+            }
+            if rows_left == 0 {
+                break;
+            }
+        }
+        page.permit = Some(permit);
+        Ok(page)
+    }
+
+    /// The limits of the next response: what is left of the page, as far as the permit allows.
+    fn response_limit(&self, left: PageLimit, permit: &ReadPermit) -> PageLimit {
+        PageLimit {
+            bytes: left.bytes.min(permit.response_bytes()).min(PART_BYTES_MAX),
+            visits: VISITS_PER_RESPONSE,
+            row_bytes: row_bytes(self.memory, permit, self.table).min(left.row_bytes),
+            ..left
+        }
+    }
+
+    /// Reads a part once. The inner error is that of a shard, with which the page may be able to continue.
+    async fn read_part(
+        &self,
+        target: &ReadTarget,
+        command: &ReadCommand,
+        moves: u64,
+    ) -> Result<Result<(ReadResult, LogPosition), FetchError>, ReadError> {
+        let hosts = match target {
+            ReadTarget::Shard(shard) => {
+                let read = self.read_shard(*shard, command, moves).await;
+                return Ok(read.inspect(|(rows, _)| self.local.tracer().note_read(*shard, rows)));
+            }
+            ReadTarget::Nodes(hosts) => hosts,
+        };
+        // On the heap, so that a single node does not carry it in every read.
+        match Box::pin((self.read_replicas)(hosts, command)).await {
+            Err(ReadError::RowOutgrowsPage) => {
+                Ok(Err(FetchError::Storage(StorageError::RowOutgrowsPage)))
+            }
+            found => Ok(Ok((found?, LogPosition::NONE))),
+        }
+    }
+
+    async fn read_shard(
+        &self,
+        shard: ShardId,
+
+        command: &ReadCommand,
+        moves: u64,
+    ) -> Result<(ReadResult, LogPosition), FetchError> {
+        let (table, deadline) = (self.table, self.deadline.at);
+        if shard == self.local.shard() {
+            let response = self.local.replica().read(table, command, moves).await?;
+            return Ok((response.result, response.depends_on));
+        }
+        let read = ReplicaRequest::Read(Box::new(Read {
+            table: Arc::clone(table),
+            command: command.clone(),
+            moves,
+        }));
+        let response = self.local.shard_client().call(shard, read, deadline).await;
+        let rows = response.map_err(FetchError::NoResponse)?.rows()?;
+        // The other shard responds when what it read is durable there.
+        Ok((rows, LogPosition::NONE))
+    }
+}
+
+/// The most bytes of one row in a response with this permit.
+fn row_bytes(memory: &ReadMemory, permit: &ReadPermit, table: &Table) -> u64 {
+    // A row of a queue is one write, of a run that may have had higher limits. Unread, it would block those behind it.
+    let is_queue = || {
+        [
+            messina_hints::TABLE.schema().id,
+            batchlog_v2::TABLE.schema().id,
+        ]
+        .contains(&table.id)
+    };
+    if permit.is_large() && is_queue() {
+        return LONGEST_WRITE;
+    }
+    memory.row_bytes(permit)
+}
+
+/// Fails a page that has scanned as many tombstones as its limit.
+///
+/// # Errors
+/// [`ReadError::Tombstones`].
+#[inline]
+pub fn check_tombstones(stats: &ReadStats, limit: &PageLimit) -> Result<(), ReadError> {
+    if stats.tombstones < limit.tombstones {
+        return Ok(());
+    }
+    Err(ReadError::Tombstones(stats.tombstones))
+}

@@ -1,0 +1,193 @@
+//! Splits a read by the shards or nodes that own its partitions. Pure.
+
+use std::collections::VecDeque;
+use std::ops::Bound;
+use std::rc::Rc;
+
+use cql_mutation::{Partitions, Position, ReadCommand};
+use cql_schema::Table;
+use cql_types::{HostId, ShardId, Token};
+
+use crate::error::ReadError;
+use crate::view::{Route, ShardView};
+
+/// Where a part of a read is sent.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum ReadTarget {
+    /// This shard can respond alone.
+    Shard(ShardId),
+    /// These nodes.
+    Nodes(Rc<[HostId]>),
+}
+
+/// Whose partitions are read.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// Those that this node keeps, for another one.
+    Node,
+    /// All of the cluster's; one replica is enough.
+    Nearest,
+    /// All of the cluster's; several replicas are compared.
+    Several,
+}
+
+impl Scope {
+    fn target(self, route: &Route, token: Token) -> Option<ReadTarget> {
+        let shard = route.owner(token).map(ReadTarget::Shard);
+        match self {
+            Self::Node => shard,
+            _ if !route.has_remote_replicas() => shard,
+            Self::Nearest if shard.is_some() => shard,
+            Self::Nearest | Self::Several => Some(ReadTarget::Nodes(route.hosts(token).collect())),
+        }
+    }
+}
+
+/// A part of a read that has one target.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ReadPart {
+    /// Who has the partitions.
+    pub(crate) target: ReadTarget,
+    /// The partitions.
+    pub(crate) partitions: Partitions,
+    /// Where to go on, if the page before ended in this part.
+    pub(crate) resume: Option<Box<Position>>,
+}
+
+/// The parts of a read in the order of the response, without those that earlier pages have returned; `None` if the table has
+/// no owner.
+pub(crate) fn split(
+    state: &ShardView,
+    table: &Table,
+    command: &ReadCommand,
+    scope: Scope,
+) -> Option<Vec<ReadPart>> {
+    let route = state.route(table.id)?;
+    match &command.partitions {
+        Partitions::Keys(keys) => {
+            let resume = command.resume.as_ref();
+            let done = resume.and_then(|at| keys.iter().position(|key| *key == at.key));
+            let mut parts: Vec<ReadPart> = Vec::new();
+            for key in keys.iter().skip(done.unwrap_or(0)) {
+                let target = scope.target(&route, table.token(key))?;
+                let resume = resume.filter(|at| at.key == *key).cloned();
+                match parts.last_mut() {
+                    Some(ReadPart {
+                        target: last,
+                        partitions: Partitions::Keys(keys),
+                        ..
+                    }) if *last == target => keys.push(key.clone()),
+                    _ => parts.push(ReadPart {
+                        target,
+                        partitions: Partitions::Keys(vec![key.clone()]),
+                        resume,
+                    }),
+                }
+            }
+            Some(parts)
+        }
+        Partitions::Range { start, end } => {
+            let map = state.tablets.get(table.id)?;
+            let from = command.resume.as_ref().map(|position| position.token);
+            let mut parts: Vec<ReadPart> = Vec::new();
+            let mut below = Bound::Unbounded;
+            for tablet in map.tablets() {
+                let tablet_start =
+                    std::mem::replace(&mut below, Bound::Excluded(tablet.last_token));
+                let tablet_end = Bound::Included(tablet.last_token);
+                let (low, high) = (higher(*start, tablet_start), lower(*end, tablet_end));
+                if is_empty(low, high) || from.is_some_and(|token| token > tablet.last_token) {
+                    continue;
+                }
+                let target = scope.target(&route, tablet.last_token)?;
+                match parts.last_mut() {
+                    // Neighbours with one target are one range.
+                    Some(ReadPart {
+                        target: last,
+                        partitions: Partitions::Range { end, .. },
+                        ..
+                    }) if *last == target => *end = high,
+                    _ => parts.push(ReadPart {
+                        target,
+                        partitions: Partitions::Range {
+                            start: low,
+                            end: high,
+                        },
+                        resume: command.resume.clone().filter(|_| parts.is_empty()),
+                    }),
+                }
+            }
+            Some(parts)
+        }
+    }
+}
+
+/// The parts of a read that are still to be sent, in order.
+pub struct RoutedParts(pub(crate) VecDeque<RoutedPart>);
+
+pub(crate) struct RoutedPart {
+    pub(crate) part: ReadPart,
+    /// The moves of the tablets by which the shard was found.
+    pub(crate) moves: u64,
+}
+
+/// Splits a read by its targets in this state.
+///
+/// # Errors
+/// The table was dropped.
+pub fn route_read(
+    state: &ShardView,
+    table: &Table,
+    command: &ReadCommand,
+    scope: Scope,
+) -> Result<RoutedParts, ReadError> {
+    let parts = split(state, table, command, scope).ok_or_else(|| ReadError::no_table(table))?;
+    let moves = state.tablets.moves();
+    let parts = parts.into_iter().map(|part| RoutedPart { part, moves });
+    Ok(RoutedParts(parts.collect()))
+}
+
+/// The smallest token that a lower bound lets in.
+fn first(bound: Bound<Token>) -> i128 {
+    match bound {
+        Bound::Unbounded => i128::from(i64::MIN),
+        Bound::Included(token) => i128::from(token.0),
+        Bound::Excluded(token) => i128::from(token.0) + 1,
+    }
+}
+
+/// The largest token that an upper bound lets in.
+fn last(bound: Bound<Token>) -> i128 {
+    match bound {
+        Bound::Unbounded => i128::from(i64::MAX),
+        Bound::Included(token) => i128::from(token.0),
+        Bound::Excluded(token) => i128::from(token.0) - 1,
+    }
+}
+
+fn higher(a: Bound<Token>, b: Bound<Token>) -> Bound<Token> {
+    if first(a) >= first(b) { a } else { b }
+}
+
+fn lower(a: Bound<Token>, b: Bound<Token>) -> Bound<Token> {
+    if last(a) <= last(b) { a } else { b }
+}
+
+fn is_empty(low: Bound<Token>, high: Bound<Token>) -> bool {
+    first(low) > last(high)
+}
+
+/// The shard that owns all partitions that a read names, if one does.
+#[inline]
+pub fn read_owner(
+    table: &Table,
+    command: &ReadCommand,
+    owner: impl Fn(Token) -> Option<ShardId>,
+) -> Option<ShardId> {
+    let Partitions::Keys(keys) = &command.partitions else {
+        return None;
+    };
+    let mut owners = keys.iter().map(|key| owner(table.token(key)));
+    let first = owners.next()??;
+    owners.all(|owner| owner == Some(first)).then_some(first)
+}

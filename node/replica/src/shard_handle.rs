@@ -1,0 +1,204 @@
+//! The queues of a shard: requests with numbered slots for their responses, and control messages of the node.
+//!
+//! ```text
+//!  shard A                                    shard B
+//!  slots ─ request, number of the slot ─────► queue ─► Replica
+//!    ▲                                                    │
+//!    └─────── response, number of the slot ◄──────────────┘
+//! ```
+//!
+//! Requests wait in a bounded queue; responses never wait, since there are no more of them than slots. So two full queues
+//! cannot wait for each other.
+
+use std::fmt;
+use std::sync::Arc;
+
+use cql_types::{ShardId, TableId, Token};
+use node_env::Metric;
+use node_env::scheduler::Share;
+use node_storage::{SpaceRange, UnflushedRows};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::error::{FetchError, NoResponse};
+use crate::request::{ReplicaRequest, ReplicaResponse};
+
+/// Requests that may wait for one shard. Beyond this, senders wait, each within its own deadline.
+const QUEUE_MAX: usize = 4_096;
+
+/// The number of a slot on the shard that asks.
+pub(crate) type SlotNumber = usize;
+
+/// A request of another shard.
+#[derive(Debug)]
+pub(crate) struct RequestEnvelope {
+    pub(crate) from: ShardId,
+    pub(crate) slot: SlotNumber,
+    pub(crate) request: ReplicaRequest,
+    /// Whose time it takes.
+    pub(crate) share: Option<Arc<Share>>,
+}
+
+/// A response to a request of this shard.
+pub(crate) struct ResponseEnvelope {
+    pub(crate) slot: SlotNumber,
+    pub(crate) response: Result<ReplicaResponse, NoResponse>,
+}
+
+/// A node's control message to a shard, as opposed to a request.
+#[derive(Debug)]
+pub(crate) enum Control {
+    /// Let go of tablets that have left, and make what was written to these ranges readable for others. There is no response if
+    /// the log fails.
+    ReleaseTablets(Arc<[SpaceRange]>, oneshot::Sender<ReleasedRows>),
+    /// Respond when the tablet with this token can migrate without waiting, or belongs to another shard.
+    AwaitMigratable(TableId, Token, oneshot::Sender<()>),
+    /// Respond when the tablet with this token is served here, or belongs to another shard.
+    AwaitTablet(TableId, Token, oneshot::Sender<()>),
+    /// Bring everything written so far into the engine.
+    Flush(oneshot::Sender<Result<(), FetchError>>),
+    /// How the shard's store is doing.
+    Stats(oneshot::Sender<ShardStats>),
+}
+
+#[derive(Debug)]
+pub(crate) enum Incoming {
+    Request(RequestEnvelope),
+    Control(Control),
+}
+
+/// The rows that a shard lets other shards read.
+#[derive(Debug)]
+pub struct ReleasedRows {
+    /// The moves of tablets that the shard has seen.
+    pub moves: u64,
+    /// Accepted rows that the engine does not have yet. They are durable.
+    pub rows: UnflushedRows,
+}
+
+/// How the store of one shard is doing.
+#[derive(Debug, Clone)]
+pub struct ShardStats {
+    /// The shard that was measured.
+    pub shard: ShardId,
+    /// The metrics of the shard's store.
+    pub metrics: Vec<Metric>,
+    /// Its store at this moment.
+    pub status: node_storage::StoreStatus,
+}
+
+/// Leads to a shard. Clones lead to the same.
+#[derive(Clone)]
+pub struct ShardHandle {
+    incoming: mpsc::Sender<Incoming>,
+    responses: mpsc::UnboundedSender<ResponseEnvelope>,
+}
+
+impl fmt::Debug for ShardHandle {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("ShardHandle").finish_non_exhaustive()
+    }
+}
+
+/// A shard's incoming requests and responses from the other shards of its node.
+pub struct ShardInbox {
+    /// Requests, for [`Replica::serve`](crate::Replica::serve).
+    pub requests: RequestQueue,
+    /// Responses, for [`ShardClient::receive`](crate::ShardClient::receive).
+    pub responses: ResponseQueue,
+}
+
+/// Requests of other shards, in order.
+pub struct RequestQueue(pub(crate) mpsc::Receiver<Incoming>);
+
+/// Responses of other shards.
+pub struct ResponseQueue(pub(crate) mpsc::UnboundedReceiver<ResponseEnvelope>);
+
+impl ShardHandle {
+    /// The two ends of a shard's queues.
+    #[must_use]
+    pub fn new() -> (Self, ShardInbox) {
+        let (incoming, requests) = mpsc::channel(QUEUE_MAX);
+        let (responses, received) = mpsc::unbounded_channel();
+        let inbox = ShardInbox {
+            requests: RequestQueue(requests),
+            responses: ResponseQueue(received),
+        };
+        (
+            Self {
+                incoming,
+                responses,
+            },
+            inbox,
+        )
+    }
+
+    /// Reserves an entry of the queue, unless that is full.
+    pub(crate) fn try_reserve(&self) -> Option<mpsc::Permit<'_, Incoming>> {
+        self.incoming.try_reserve().ok()
+    }
+
+    /// Waits for a free entry of the queue; `None` when the shard stops.
+    pub(crate) async fn reserve(&self) -> Option<mpsc::Permit<'_, Incoming>> {
+        self.incoming.reserve().await.ok()
+    }
+
+    /// Serves a request of the shard. One that stops needs no response.
+    pub(crate) fn respond(&self, slot: SlotNumber, response: Result<ReplicaResponse, NoResponse>) {
+        let _ = self.responses.send(ResponseEnvelope { slot, response });
+    }
+
+    /// Makes the shard let go of tablets that have left it, and of what it has in these ranges; `None` when it stops or its
+    /// log fails.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn release_tablets(&self, ranges: &Arc<[SpaceRange]>) -> Option<ReleasedRows> {
+        self.control(|reply| Control::ReleaseTablets(Arc::clone(ranges), reply))
+            .await
+    }
+
+    /// Waits until the tablet with this token can migrate without waiting, or belongs to another one; `None` when it stops.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn await_migratable(&self, table: TableId, token: Token) -> Option<()> {
+        self.control(|reply| Control::AwaitMigratable(table, token, reply))
+            .await
+    }
+
+    /// Waits until the shard serves the tablet with this token, unless that belongs to another one; `None` when it stops.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn await_tablet(&self, table: TableId, token: Token) -> Option<()> {
+        self.control(|reply| Control::AwaitTablet(table, token, reply))
+            .await
+    }
+
+    /// Flushes the shard.
+    ///
+    /// # Errors
+    /// [`FetchError`] if the flush fails or the shard is stopping.
+    ///
+    /// # Cancel safety
+    /// Safe; the flush goes on.
+    pub async fn flush(&self) -> Result<(), FetchError> {
+        let flushed = self.control(Control::Flush).await;
+        flushed.unwrap_or(Err(FetchError::NoResponse(NoResponse::Stopping)))
+    }
+
+    /// How the shard is doing; `None` when it stops.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn stats(&self) -> Option<ShardStats> {
+        self.control(Control::Stats).await
+    }
+
+    async fn control<T>(&self, message: impl FnOnce(oneshot::Sender<T>) -> Control) -> Option<T> {
+        let (reply, response) = oneshot::channel();
+        let message = Incoming::Control(message(reply));
+        self.incoming.send(message).await.ok()?;
+        response.await.ok()
+    }
+}
