@@ -197,10 +197,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     fn collect_shard_responses(&mut self) {
         self.mailbox.drain_into(&mut self.shard_responses);
         while !self.slice.is_over()
-            && let Some(ShardResponse {
-                tag,
-                response: response,
-            }) = self.shard_responses.pop_front()
+            && let Some(ShardResponse { tag, response }) = self.shard_responses.pop_front()
         {
             let ShardRequest {
                 request,
