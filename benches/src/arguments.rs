@@ -1,62 +1,96 @@
-//! Arguments of a program: pairs of `--name value`.
+//! Command lines of the benchmarks.
 
-use std::collections::BTreeMap;
+use std::error::Error;
 use std::path::PathBuf;
 use std::str::FromStr;
 
-use crate::Outcome;
+use clap::{Arg, ArgMatches, Command};
 
-/// The pairs, by name.
+use crate::BenchResult;
+
+/// `--name VALUE`, parsed as a `T`.
+#[must_use]
+pub fn option<T>(name: &'static str, help: &'static str) -> Arg
+where
+    T: FromStr + Clone + Send + Sync + 'static,
+    T::Err: Error + Send + Sync + 'static,
+{
+    Arg::new(name)
+        .long(name)
+        .value_name("VALUE")
+        .help(help)
+        .value_parser(str::parse::<T>)
+}
+
+/// `--program`, read by [`Arguments::program`].
+#[must_use]
+pub fn program() -> Arg {
+    option::<PathBuf>(
+        "program",
+        "The server binary [default: messina, beside this benchmark]",
+    )
+}
+
+/// `--memory` of the node.
+#[must_use]
+pub fn memory() -> Arg {
+    option::<String>("memory", "Memory of the node").default_value("128MB")
+}
+
+/// `--smp` of the node.
+#[must_use]
+pub fn smp() -> Arg {
+    option::<u16>("smp", "Shards of the node")
+}
+
+/// `--sync`, the node's `commitlog_sync`.
+#[must_use]
+pub fn sync() -> Arg {
+    option::<String>("sync", "Commit log sync mode").value_parser(["batch", "periodic"])
+}
+
+/// `--value`, the size of the values written.
+#[must_use]
+pub fn value_bytes() -> Arg {
+    option::<usize>("value", "Random bytes per row")
+}
+
+/// The parsed command line.
 #[derive(Debug)]
-pub struct Arguments(BTreeMap<String, String>);
+pub struct Arguments(ArgMatches);
 
 impl Arguments {
-    /// Those of this process.
+    /// Parses the command line of this process; prints the help or a usage error and exits if there is one.
+    pub fn parse(about: &'static str, options: impl IntoIterator<Item = Arg>) -> Self {
+        let command = Command::new(env!("CARGO_PKG_NAME"))
+            .about(about)
+            .args_override_self(true)
+            .args(options);
+        Self(command.get_matches())
+    }
+
+    /// The value of an option without a default.
+    #[must_use]
+    pub fn optional<T: Clone + Send + Sync + 'static>(&self, name: &str) -> Option<T> {
+        self.0.get_one(name).cloned()
+    }
+
+    /// The value of an option, or its default.
     ///
     /// # Errors
-    /// A name is not among `known`, or has no value.
-    pub fn read(known: &[&str]) -> Outcome<Self> {
-        let mut pairs = BTreeMap::new();
-        let mut arguments = std::env::args().skip(1);
-        while let Some(argument) = arguments.next() {
-            let name = argument
-                .strip_prefix("--")
-                .filter(|name| known.contains(name));
-            let Some(name) = name else {
-                return Err(format!("{argument:?} is none of --{}", known.join(", --")).into());
-            };
-            let value = arguments.next().ok_or(format!("{argument} has no value"))?;
-            pairs.insert(name.to_owned(), value);
+    /// It has neither.
+    pub fn get<T: Clone + Send + Sync + 'static>(&self, name: &str) -> BenchResult<T> {
+        Ok(self.optional(name).ok_or(format!("--{name} is required"))?)
+    }
+
+    /// The server to start: `--program`, or `messina` beside this benchmark.
+    ///
+    /// # Errors
+    /// The path of this executable is unknown.
+    pub fn program(&self) -> BenchResult<PathBuf> {
+        match self.optional("program") {
+            Some(program) => Ok(program),
+            None => Ok(std::env::current_exe()?.with_file_name("messina")),
         }
-        Ok(Self(pairs))
-    }
-
-    /// A value, if it was given.
-    ///
-    /// # Errors
-    /// It is not of that type.
-    pub fn get<T: FromStr>(&self, name: &str) -> Outcome<Option<T>> {
-        let parse = |text: &String| {
-            text.parse()
-                .map_err(|_| format!("--{name} {text}: not a value of this option"))
-        };
-        Ok(self.0.get(name).map(parse).transpose()?)
-    }
-
-    /// A value, or its default.
-    ///
-    /// # Errors
-    /// It is not of that type.
-    pub fn or<T: FromStr>(&self, name: &str, default: T) -> Outcome<T> {
-        Ok(self.get(name)?.unwrap_or(default))
-    }
-
-    /// The node to start: `--program`, or `messina` beside this program.
-    ///
-    /// # Errors
-    /// This program does not know where it is.
-    pub fn program(&self) -> Outcome<PathBuf> {
-        let beside = std::env::current_exe()?.with_file_name("messina");
-        self.or("program", beside)
     }
 }

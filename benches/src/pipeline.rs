@@ -1,6 +1,6 @@
 //! A client that costs little: one blocking connection that keeps many requests in flight.
 //!
-//! Answers are not looked into beyond their header, but an error ends the run.
+//! Responses are not decoded beyond their header, but an error ends the run.
 
 use std::io::{self, Read as _, Write as _};
 use std::net::{SocketAddr, TcpStream};
@@ -12,9 +12,9 @@ use cql_protocol::{
 };
 use cql_types::Bound;
 
-use crate::Outcome;
+use crate::BenchResult;
 
-/// Room for one read of the socket.
+/// Buffer size for one read of the socket.
 const READ_BYTES: usize = 64 << 10;
 
 /// Encodes requests as these programs send them: version 4, nothing compressed.
@@ -37,7 +37,7 @@ impl Pipeline {
     ///
     /// # Errors
     /// Nobody listens, or it is no CQL server.
-    pub fn open(address: SocketAddr) -> Outcome<Self> {
+    pub fn open(address: SocketAddr) -> BenchResult<Self> {
         let socket = TcpStream::connect(address)?;
         socket.set_nodelay(true)?;
         let mut decoder = FrameDecoder::new(Peer::Server, Limits::default());
@@ -52,11 +52,11 @@ impl Pipeline {
         Ok(connection)
     }
 
-    /// Runs a statement and waits for its answer.
+    /// Runs a statement and waits for its response.
     ///
     /// # Errors
-    /// The server refuses it.
-    pub fn query(&mut self, statement: &str) -> Outcome<Response> {
+    /// The server rejects it.
+    pub fn query(&mut self, statement: &str) -> BenchResult<Response> {
         let parameters = OutgoingParameters::new(Consistency::One);
         self.call(|out| ENCODER.query(out, 0, statement, &parameters))
     }
@@ -64,11 +64,11 @@ impl Pipeline {
     /// Prepares a statement and gives its id.
     ///
     /// # Errors
-    /// The server refuses it.
-    pub fn prepare(&mut self, statement: &str) -> Outcome<Vec<u8>> {
+    /// The server rejects it.
+    pub fn prepare(&mut self, statement: &str) -> BenchResult<Vec<u8>> {
         match self.call(|out| ENCODER.prepare(out, 0, statement))? {
             Response::Result(ResultBody::Prepared(prepared)) => Ok(prepared.id),
-            other => Err(format!("PREPARE gave {other:?}").into()),
+            other => Err(format!("unexpected response to PREPARE: {other:?}").into()),
         }
     }
 
@@ -76,7 +76,7 @@ impl Pipeline {
     ///
     /// # Errors
     /// The connection breaks.
-    pub fn ping(&mut self) -> Outcome {
+    pub fn ping(&mut self) -> BenchResult {
         self.call(|out| ENCODER.options(out, 0))?;
         Ok(())
     }
@@ -89,7 +89,7 @@ impl Pipeline {
         &mut self,
         window: i16,
         mut next: impl FnMut(&mut BytesMut, i16) -> Next,
-    ) -> Outcome {
+    ) -> BenchResult {
         let mut free: Vec<i16> = (0..window).collect();
         let mut more = Next::Written;
         loop {
@@ -112,28 +112,28 @@ impl Pipeline {
         }
     }
 
-    fn call(&mut self, write: impl FnOnce(&mut BytesMut)) -> Outcome<Response> {
+    fn call(&mut self, write: impl FnOnce(&mut BytesMut)) -> BenchResult<Response> {
         write(&mut self.output);
         self.send()?;
         let frame = self.receive()?;
         Ok(Response::decode(&frame).map(|(_, response)| response)?)
     }
 
-    fn send(&mut self) -> Outcome {
+    fn send(&mut self) -> BenchResult {
         self.socket.write_all(&self.output)?;
         self.output.clear();
         Ok(())
     }
 
-    fn receive(&mut self) -> Outcome<Frame> {
+    fn receive(&mut self) -> BenchResult<Frame> {
         loop {
             if let Some(frame) = self.decoded()? {
                 return Ok(frame);
             }
             let filled = self.input.len();
             self.input.resize(filled + READ_BYTES, 0);
-            let room = self.input.get_mut(filled..).unwrap_or_default();
-            let read = self.socket.read(room)?;
+            let spare = self.input.get_mut(filled..).unwrap_or_default();
+            let read = self.socket.read(spare)?;
             self.input.truncate(filled + read);
             if read == 0 {
                 return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
@@ -141,14 +141,14 @@ impl Pipeline {
         }
     }
 
-    /// The next frame of those that have arrived; a refusal is an error.
-    fn decoded(&mut self) -> Outcome<Option<Frame>> {
+    /// The next frame of those that have arrived; an ERROR frame is an error.
+    fn decoded(&mut self) -> BenchResult<Option<Frame>> {
         let Some(frame) = self.decoder.decode(&mut self.input)? else {
             return Ok(None);
         };
         if frame.opcode == Opcode::Error {
             let (_, response) = Response::decode(&frame)?;
-            return Err(format!("the server refused: {response:?}").into());
+            return Err(format!("request failed: {response:?}").into());
         }
         Ok(Some(frame))
     }
@@ -177,8 +177,8 @@ pub fn execute_at(
     values: &[&[u8]],
 ) {
     let mut bound: [Bound<&[u8]>; 8] = [Bound::Null; 8];
-    for (place, value) in bound.iter_mut().zip(values) {
-        *place = Bound::Value(value);
+    for (slot, value) in bound.iter_mut().zip(values) {
+        *slot = Bound::Value(value);
     }
     let mut parameters = OutgoingParameters::new(level);
     parameters.values = OutgoingValues::Positional(bound.get(..values.len()).unwrap_or_default());

@@ -1,4 +1,4 @@
-//! A node as a process of its own, seen from outside: its memory, its processor time, its files.
+//! A node as a process of its own, seen from outside: its memory, its CPU time, its files.
 //!
 //! Figures come from `/proc`, so these programs run on Linux.
 
@@ -13,26 +13,26 @@ use perf_event::events::Software;
 use perf_event::{Builder, Counter};
 use tempfile::TempDir;
 
-use crate::Outcome;
+use crate::BenchResult;
 use crate::arguments::Arguments;
 use crate::pipeline::Pipeline;
-use crate::stopwatch::{Stopwatch, pause};
+use crate::stopwatch::{Stopwatch, sleep};
 
-/// How long a node may take to answer.
-const PATIENCE: Duration = Duration::from_secs(300);
+/// How long a node may take to start.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Between two attempts to reach it.
-const PAUSE: Duration = Duration::from_micros(200);
+const RETRY_INTERVAL: Duration = Duration::from_micros(200);
 
 /// Ticks of a second in `/proc/PID/stat`: what Linux shows to programs, whatever it counts in.
 const TICKS: u64 = 100;
 
-/// A node in a folder of its own; it is killed when this is dropped.
+/// A node in a directory of its own; it is killed when this is dropped.
 #[derive(Debug)]
 pub struct Node {
     program: PathBuf,
     arguments: Vec<String>,
-    folder: TempDir,
+    directory: TempDir,
     ip: Ipv4Addr,
     cql: u16,
     metrics: u16,
@@ -41,11 +41,11 @@ pub struct Node {
 }
 
 impl Node {
-    /// Starts a node on an empty folder and does not wait for it.
+    /// Starts a node on an empty directory and does not wait for it.
     ///
     /// # Errors
-    /// There is no such program, no folder or no port.
-    pub fn spawn(program: &Path, arguments: &[&str]) -> Outcome<Self> {
+    /// There is no such program, no directory or no port.
+    pub fn spawn(program: &Path, arguments: &[&str]) -> BenchResult<Self> {
         Self::spawn_at(Ipv4Addr::LOCALHOST, free_port()?, program, arguments)
     }
 
@@ -53,7 +53,7 @@ impl Node {
     ///
     /// # Errors
     /// As [`Node::spawn`].
-    pub fn spawn_cluster(nodes: u8, program: &Path, arguments: &[&str]) -> Outcome<Vec<Self>> {
+    pub fn spawn_cluster(nodes: u8, program: &Path, arguments: &[&str]) -> BenchResult<Vec<Self>> {
         let storage = free_port()?;
         (1..=nodes)
             .map(|number| {
@@ -71,7 +71,7 @@ impl Node {
     ///
     /// # Errors
     /// As [`Node::spawn`].
-    pub fn spawn_peer(&self, number: u8, arguments: &[&str]) -> Outcome<Self> {
+    pub fn spawn_peer(&self, number: u8, arguments: &[&str]) -> BenchResult<Self> {
         Self::spawn_at(
             Ipv4Addr::new(127, 0, 0, number),
             self.storage,
@@ -80,8 +80,13 @@ impl Node {
         )
     }
 
-    fn spawn_at(ip: Ipv4Addr, storage: u16, program: &Path, arguments: &[&str]) -> Outcome<Self> {
-        let folder = tempfile::Builder::new()
+    fn spawn_at(
+        ip: Ipv4Addr,
+        storage: u16,
+        program: &Path,
+        arguments: &[&str],
+    ) -> BenchResult<Self> {
+        let directory = tempfile::Builder::new()
             .prefix("messina-bench-")
             .tempdir()?;
         let (cql, metrics) = (free_port()?, free_port()?);
@@ -89,7 +94,7 @@ impl Node {
         for (name, value) in [
             (
                 "--workdir",
-                folder.path().join("data").display().to_string(),
+                directory.path().join("data").display().to_string(),
             ),
             ("--native-transport-port", cql.to_string()),
             ("--native-shard-aware-transport-port", "0".to_owned()),
@@ -102,12 +107,12 @@ impl Node {
         ] {
             all.extend([name.to_owned(), value]);
         }
-        all.extend(arguments.iter().map(|&each| each.to_owned()));
-        let child = start(program, &all, folder.path())?;
+        all.extend(arguments.iter().map(|&argument| argument.to_owned()));
+        let child = start(program, &all, directory.path())?;
         Ok(Self {
             program: program.to_owned(),
             arguments: all,
-            folder,
+            directory,
             ip,
             cql,
             metrics,
@@ -116,17 +121,14 @@ impl Node {
         })
     }
 
-    /// Starts one with the options that most programs take: `--memory` (128MB), `--smp`, `--sync` of the commit log.
+    /// Starts one with `shards`, and with the `--program`, `--memory` and `--sync` of the command line.
     ///
     /// # Errors
-    /// As [`Node::spawn`]; an argument is not a value of its option.
-    pub fn spawn_with(arguments: &Arguments, smp: &str, sync: &str) -> Outcome<Self> {
-        let option = |name: &str, default: &str| arguments.or(name, default.to_owned());
-        let (memory, smp, sync) = (
-            option("memory", "128MB")?,
-            option("smp", smp)?,
-            option("sync", sync)?,
-        );
+    /// As [`Node::spawn`].
+    pub fn spawn_with(arguments: &Arguments, shards: u16) -> BenchResult<Self> {
+        let memory: String = arguments.get("memory")?;
+        let sync: String = arguments.get("sync")?;
+        let smp = shards.to_string();
         let options = [
             "--memory",
             &memory,
@@ -142,18 +144,18 @@ impl Node {
     ///
     /// # Errors
     /// The process cannot be killed.
-    pub fn kill(&mut self) -> Outcome {
+    pub fn kill(&mut self) -> BenchResult {
         self.child.kill()?;
         self.child.wait()?;
         Ok(())
     }
 
-    /// Starts the killed node again on its folder and does not wait for it.
+    /// Starts the killed node again on its directory and does not wait for it.
     ///
     /// # Errors
     /// The program has gone.
-    pub fn spawn_again(&mut self) -> Outcome {
-        self.child = start(&self.program, &self.arguments, self.folder.path())?;
+    pub fn restart(&mut self) -> BenchResult {
+        self.child = start(&self.program, &self.arguments, self.directory.path())?;
         Ok(())
     }
 
@@ -167,18 +169,18 @@ impl Node {
     ///
     /// # Errors
     /// It ends, or does not answer in time.
-    pub fn connect(&mut self) -> Outcome<Pipeline> {
+    pub fn connect(&mut self) -> BenchResult<Pipeline> {
         let watch = Stopwatch::start();
         loop {
             match Pipeline::open(self.address()) {
                 Ok(connection) => return Ok(connection),
-                Err(error) if watch.elapsed() > PATIENCE => return Err(error),
+                Err(error) if watch.elapsed() > STARTUP_TIMEOUT => return Err(error),
                 Err(_) => {}
             }
             if let Some(status) = self.child.try_wait()? {
-                return Err(format!("the node ended with {status}: {}", self.log()).into());
+                return Err(format!("the node exited with {status}: {}", self.log()).into());
             }
-            pause(PAUSE);
+            sleep(RETRY_INTERVAL);
         }
     }
 
@@ -192,7 +194,7 @@ impl Node {
     ///
     /// # Errors
     /// The node does not answer, or has no such metric.
-    pub fn metric(&self, name: &str) -> Outcome<f64> {
+    pub fn metric(&self, name: &str) -> BenchResult<f64> {
         let mut stream = TcpStream::connect((self.ip, self.metrics))?;
         stream
             .write_all(b"GET /metrics HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n")?;
@@ -207,21 +209,21 @@ impl Node {
                 *found.get_or_insert(0.0) += value.parse::<f64>()?;
             }
         }
-        found.ok_or_else(|| format!("no metric {name}").into())
+        found.ok_or_else(|| format!("metric {name} not found").into())
     }
 
     /// Bytes of its files that are allocated on disk.
     ///
     /// # Errors
-    /// The folder cannot be read.
-    pub fn disk_bytes(&self) -> Outcome<u64> {
-        Ok(allocated(&self.folder.path().join("data"))?)
+    /// The directory cannot be read.
+    pub fn disk_bytes(&self) -> BenchResult<u64> {
+        Ok(allocated(&self.directory.path().join("data"))?)
     }
 
     /// What it has logged.
     #[must_use]
     pub fn log(&self) -> String {
-        std::fs::read_to_string(self.folder.path().join("node.log")).unwrap_or_default()
+        std::fs::read_to_string(self.directory.path().join("node.log")).unwrap_or_default()
     }
 }
 
@@ -247,7 +249,7 @@ impl Usage {
     ///
     /// # Errors
     /// The process has gone.
-    pub fn resident(self) -> Outcome<u64> {
+    pub fn resident(self) -> BenchResult<u64> {
         self.status("VmRSS:")
     }
 
@@ -255,18 +257,20 @@ impl Usage {
     ///
     /// # Errors
     /// The process has gone.
-    pub fn resident_peak(self) -> Outcome<u64> {
+    pub fn resident_peak(self) -> BenchResult<u64> {
         self.status("VmHWM:")
     }
 
-    /// Processor time of all its threads, in user and kernel mode, to 10 ms.
+    /// CPU time of all its threads, in user and kernel mode, to 10 ms.
     ///
     /// # Errors
     /// The process has gone.
-    pub fn processor(self) -> Outcome<Duration> {
+    pub fn cpu_time(self) -> BenchResult<Duration> {
         let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.0))?;
         // The name in parentheses may hold anything; utime and stime are the 12th and 13th words after it.
-        let (_, after) = stat.rsplit_once(')').ok_or("no process name")?;
+        let (_, after) = stat
+            .rsplit_once(')')
+            .ok_or("failed to parse /proc/PID/stat")?;
         let ticks = after
             .split_whitespace()
             .skip(11)
@@ -276,21 +280,24 @@ impl Usage {
         Ok(Duration::from_millis(ticks * 1_000 / TICKS))
     }
 
-    /// Processor time of its first thread; while it runs, as of the kernel's last tick.
+    /// CPU time of its first thread; while it runs, as of the kernel's last tick.
     ///
     /// # Errors
     /// The process has gone.
-    pub fn first_thread_processor(self) -> Outcome<Duration> {
+    pub fn main_thread_cpu_time(self) -> BenchResult<Duration> {
         let text = std::fs::read_to_string(format!("/proc/{0}/task/{0}/schedstat", self.0))?;
-        let nanos = text.split_whitespace().next().ok_or("no schedstat")?;
+        let nanos = text
+            .split_whitespace()
+            .next()
+            .ok_or("failed to parse schedstat")?;
         Ok(Duration::from_nanos(nanos.parse()?))
     }
 
-    /// A clock that counts the processor time of its thread of that name.
+    /// A clock that counts the CPU time of its thread of that name.
     ///
     /// # Errors
     /// There is no such thread, or the kernel lets nobody count (`sysctl kernel.perf_event_paranoid=1` allows it).
-    pub fn thread(self, name: &str) -> Outcome<ThreadClock> {
+    pub fn thread(self, name: &str) -> BenchResult<ThreadClock> {
         for entry in std::fs::read_dir(format!("/proc/{}/task", self.0))? {
             let entry = entry?;
             if std::fs::read_to_string(entry.path().join("comm"))?.trim() == name {
@@ -303,21 +310,21 @@ impl Usage {
                 return Ok(ThreadClock(clock));
             }
         }
-        Err(format!("no thread {name:?}").into())
+        Err(format!("thread {name:?} not found").into())
     }
 
     /// Waits until the process does next to nothing for three seconds in a row.
     ///
     /// # Errors
     /// The process has gone.
-    pub fn settle(self) -> Outcome {
-        let mut quiet = 0;
-        while quiet < 3 {
-            let before = self.processor()?;
-            pause(Duration::from_secs(1));
-            let busy = self.processor()? - before;
-            quiet = if busy < Duration::from_millis(50) {
-                quiet + 1
+    pub fn wait_until_idle(self) -> BenchResult {
+        let mut idle = 0;
+        while idle < 3 {
+            let before = self.cpu_time()?;
+            sleep(Duration::from_secs(1));
+            let busy = self.cpu_time()? - before;
+            idle = if busy < Duration::from_millis(50) {
+                idle + 1
             } else {
                 0
             };
@@ -325,40 +332,47 @@ impl Usage {
         Ok(())
     }
 
-    fn status(self, field: &str) -> Outcome<u64> {
+    fn status(self, field: &str) -> BenchResult<u64> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.0))?;
         let line = status.lines().find_map(|line| line.strip_prefix(field));
         let kib = line.and_then(|rest| rest.split_whitespace().next());
-        let kib: u64 = kib.ok_or(format!("no {field}"))?.parse()?;
+        let kib: u64 = kib
+            .ok_or(format!("{field} not found in /proc/PID/status"))?
+            .parse()?;
         Ok(kib << 10)
     }
 }
 
-/// Counts the processor time of a thread, exactly, also while it runs.
+/// Counts the CPU time of a thread, exactly, also while it runs.
 pub struct ThreadClock(Counter);
 
 impl ThreadClock {
-    /// Processor time since the clock was made.
+    /// CPU time since the clock was made.
     ///
     /// # Errors
     /// The kernel's error if the clock cannot be read.
-    pub fn read(&mut self) -> Outcome<Duration> {
+    pub fn read(&mut self) -> BenchResult<Duration> {
         Ok(Duration::from_nanos(self.0.read()?))
     }
 }
 
-fn start(program: &Path, arguments: &[String], folder: &Path) -> Outcome<Child> {
+fn start(program: &Path, arguments: &[String], directory: &Path) -> BenchResult<Child> {
     let log = File::options()
         .create(true)
         .append(true)
-        .open(folder.join("node.log"))?;
+        .open(directory.join("node.log"))?;
     let child = Command::new(program)
         .args(arguments)
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)
         .spawn()
-        .map_err(|error| format!("{}: {error}; build it first", program.display()))?;
+        .map_err(|error| {
+            format!(
+                "failed to start {}: {error}; build it first",
+                program.display()
+            )
+        })?;
     Ok(child)
 }
 
@@ -367,10 +381,10 @@ fn free_port() -> io::Result<u16> {
     Ok(listener.local_addr()?.port())
 }
 
-fn allocated(folder: &Path) -> io::Result<u64> {
+fn allocated(directory: &Path) -> io::Result<u64> {
     use std::os::unix::fs::MetadataExt as _;
     let mut bytes = 0;
-    for entry in std::fs::read_dir(folder)? {
+    for entry in std::fs::read_dir(directory)? {
         let entry = entry?;
         bytes += if entry.file_type()?.is_dir() {
             allocated(&entry.path())?

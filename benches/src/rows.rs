@@ -2,9 +2,9 @@
 
 use bytes::BytesMut;
 
-use crate::Outcome;
-use crate::figures::{MIB, each};
+use crate::BenchResult;
 use crate::pipeline::{Next, Pipeline, execute};
+use crate::stats::{MIB, per_op};
 
 /// Requests in flight.
 pub const WINDOW: i16 = 256;
@@ -15,8 +15,8 @@ pub const KEYSPACE: &str = "CREATE KEYSPACE IF NOT EXISTS bench WITH replication
 /// How many rows make so many mebibytes of keys and values.
 ///
 /// # Errors
-/// A value is larger than a number can say.
-pub fn rows_in(megabytes: u64, value_bytes: usize) -> Outcome<u64> {
+/// `value_bytes` does not fit in 64 bits.
+pub fn rows_in(megabytes: u64, value_bytes: usize) -> BenchResult<u64> {
     const KEY_BYTES: u64 = 8;
     Ok(megabytes * MIB / (u64::try_from(value_bytes)? + KEY_BYTES))
 }
@@ -27,15 +27,15 @@ pub struct Rows {
     insert: Vec<u8>,
     select: Vec<u8>,
     value: Vec<u8>,
-    dice: Dice,
+    rng: Rng,
 }
 
 impl Rows {
     /// Makes the table; values will have so many bytes.
     ///
     /// # Errors
-    /// The server refuses a statement.
-    pub fn create(connection: &mut Pipeline, value_bytes: usize) -> Outcome<Self> {
+    /// The server rejects a statement.
+    pub fn create(connection: &mut Pipeline, value_bytes: usize) -> BenchResult<Self> {
         connection.query(KEYSPACE)?;
         connection.query("DROP TABLE IF EXISTS bench.rows")?;
         connection.query("CREATE TABLE bench.rows (key bigint PRIMARY KEY, value blob)")?;
@@ -43,7 +43,7 @@ impl Rows {
             insert: connection.prepare("INSERT INTO bench.rows (key, value) VALUES (?, ?)")?,
             select: connection.prepare("SELECT value FROM bench.rows WHERE key = ?")?,
             value: vec![0; value_bytes],
-            dice: Dice::new(1),
+            rng: Rng::new(1),
         })
     }
 
@@ -55,7 +55,7 @@ impl Rows {
         &mut self,
         connection: &mut Pipeline,
         keys: impl IntoIterator<Item = u64>,
-    ) -> Outcome {
+    ) -> BenchResult {
         let mut keys = keys.into_iter();
         connection.run(WINDOW, |out, stream| {
             let Some(key) = keys.next() else {
@@ -74,15 +74,15 @@ impl Rows {
         &mut self,
         connection: &mut Pipeline,
         keys: u64,
-        mut go_on: impl FnMut() -> bool,
-    ) -> Outcome<u64> {
+        mut keep_running: impl FnMut() -> bool,
+    ) -> BenchResult<u64> {
         let mut sent = 0_u64;
         connection.run(WINDOW, |out, stream| {
-            if !go_on() {
+            if !keep_running() {
                 return Next::End;
             }
             sent += 1;
-            let key = self.dice.below(keys);
+            let key = self.rng.below(keys);
             if sent.is_multiple_of(2) {
                 execute(out, stream, &self.select, &[&key.to_be_bytes()]);
             } else {
@@ -95,7 +95,7 @@ impl Rows {
 
     fn write_one(&mut self, out: &mut BytesMut, stream: i16, key: u64) {
         for bytes in self.value.chunks_mut(8) {
-            let random = self.dice.throw().to_le_bytes();
+            let random = self.rng.next_u64().to_le_bytes();
             let part = random.get(..bytes.len()).unwrap_or_default();
             bytes.copy_from_slice(part);
         }
@@ -108,11 +108,11 @@ impl Rows {
     }
 }
 
-/// Numbers that look random and are the same in each run.
+/// A seeded xorshift generator, so that runs repeat.
 #[derive(Debug, Clone)]
-pub struct Dice(u64);
+pub struct Rng(u64);
 
-impl Dice {
+impl Rng {
     /// From a seed that is not 0.
     #[must_use]
     pub fn new(seed: u64) -> Self {
@@ -120,7 +120,7 @@ impl Dice {
     }
 
     /// The next one.
-    pub fn throw(&mut self) -> u64 {
+    pub fn next_u64(&mut self) -> u64 {
         self.0 ^= self.0 << 13;
         self.0 ^= self.0 >> 7;
         self.0 ^= self.0 << 17;
@@ -129,12 +129,12 @@ impl Dice {
 
     /// The next one below a limit, which is not 0.
     pub fn below(&mut self, limit: u64) -> u64 {
-        self.throw() % limit
+        self.next_u64() % limit
     }
 }
 
 /// Microseconds an operation.
 #[must_use]
-pub fn micros_each(time: std::time::Duration, operations: u64) -> String {
-    format!("{:.1}", each(time.as_secs_f64() * 1e6, operations))
+pub fn micros_per_op(time: std::time::Duration, operations: u64) -> String {
+    format!("{:.1}", per_op(time.as_secs_f64() * 1e6, operations))
 }

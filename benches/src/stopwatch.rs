@@ -26,6 +26,6 @@ impl Stopwatch {
     clippy::disallowed_methods,
     reason = "a program that measures from outside has nothing else to wait for"
 )]
-pub fn pause(time: Duration) {
+pub fn sleep(time: Duration) {
     std::thread::sleep(time);
 }

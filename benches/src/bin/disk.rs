@@ -1,12 +1,12 @@
-//! What the disk below the other figures does: how long one `fdatasync` takes.
+//! Latency of `fdatasync` on the disk of `TMPDIR`.
 //!
-//! Overwrites 4 KiB at a time in a zero-filled, synced file of 32 MiB in `TMPDIR`, as the commit log does, and syncs after each, `--syncs` (2000) times.
+//! Like the commit log, it overwrites a zero-filled, synced file, 4 KiB per sync.
 
 use std::io::{Seek as _, SeekFrom, Write as _};
 
-use messina_benches::Outcome;
-use messina_benches::arguments::Arguments;
-use messina_benches::figures::{Samples, Table, ms};
+use messina_benches::BenchResult;
+use messina_benches::arguments::{Arguments, option};
+use messina_benches::stats::{Samples, Table, ms};
 use messina_benches::stopwatch::Stopwatch;
 
 /// Bytes of the file.
@@ -15,9 +15,12 @@ const FILE_BYTES: usize = 32 << 20;
 /// Bytes of a write.
 const WRITE_BYTES: usize = 4 << 10;
 
-fn main() -> Outcome {
-    let arguments = Arguments::read(&["syncs"])?;
-    let syncs = arguments.or("syncs", 2_000_u32)?;
+fn main() -> BenchResult {
+    let arguments = Arguments::parse(
+        "Latency of fdatasync on the disk of TMPDIR",
+        [option::<u32>("syncs", "Syncs to time").default_value("2000")],
+    );
+    let syncs: u32 = arguments.get("syncs")?;
     let mut file = tempfile::tempfile()?;
     file.write_all(&vec![0; FILE_BYTES])?;
     file.sync_all()?;
@@ -34,7 +37,7 @@ fn main() -> Outcome {
         samples.add(watch.elapsed());
     }
     let mut table = Table::new(&["4 KiB and fdatasync", "ms"]);
-    for (name, per_mille) in [("median", 500), ("p99", 990), ("worst", 1_000)] {
+    for (name, per_mille) in [("median", 500), ("p99", 990), ("max", 1_000)] {
         table.row([
             name.to_owned(),
             format!("{:.2}", ms(samples.percentile(per_mille))),

@@ -1,33 +1,46 @@
-//! How fast a node reads its commit log after `kill -9`.
+//! Commit log replay rate after `kill -9`.
 //!
-//! Writes `--megabytes` (512) of rows with values of `--value` (1000) bytes into a node that has so much memory that nothing is flushed, kills it, starts it again `--runs` (3) times and takes the time to its first answer.
-//! From that it subtracts the time that the same node needs on an empty directory.
-//! A node flushes when its log grows long, so less than everything is replayed; the table says how much.
-//! The rate a second of processor time is that of the thread that reads the log, also without an empty start; other work on the machine changes it least.
+//! Writes rows, kills the node, and times each restart up to its first response, minus a startup on an empty directory.
+//! The node flushes when its log grows long, so only a part is replayed; the table says how much.
+//! The rate per CPU second is that of the replaying thread, and depends least on other load.
 //!
-//! Goal: 500 MB/s.
-//! The log is in the page cache of the operating system, so this measures the node, not the disk.
+//! Goal: 500 MB/s. The log is in the page cache, so this measures the node, not the disk.
 
-use messina_benches::Outcome;
-use messina_benches::arguments::Arguments;
-use messina_benches::figures::{Table, mib, ms};
+use messina_benches::BenchResult;
+use messina_benches::arguments::{self, Arguments, option};
 use messina_benches::process::Node;
 use messina_benches::rows::{Rows, rows_in};
+use messina_benches::stats::{Table, mib, ms};
 use messina_benches::stopwatch::Stopwatch;
 
-fn main() -> Outcome {
-    let arguments = Arguments::read(&["program", "megabytes", "value", "memory", "smp", "runs"])?;
-    let megabytes = arguments.or("megabytes", 512_u64)?;
-    let value_bytes = arguments.or("value", 1_000_usize)?;
-    let memory = arguments.or("memory", format!("{}MB", megabytes * 8))?;
-    let smp = arguments.or("smp", "2".to_owned())?;
-    let runs = arguments.or("runs", 3_u32)?;
+fn main() -> BenchResult {
+    let arguments = Arguments::parse(
+        "Commit log replay rate after kill -9",
+        [
+            arguments::program(),
+            option::<u64>("megabytes", "MiB of keys and values to write").default_value("512"),
+            arguments::value_bytes().default_value("1000"),
+            option::<String>(
+                "memory",
+                "Memory of the node [default: 8 times --megabytes]",
+            ),
+            arguments::smp().default_value("2"),
+            option::<u32>("runs", "Restarts to time").default_value("3"),
+        ],
+    );
+    let megabytes: u64 = arguments.get("megabytes")?;
+    let value_bytes: usize = arguments.get("value")?;
+    let memory = arguments
+        .optional("memory")
+        .unwrap_or(format!("{}MB", megabytes * 8));
+    let smp = arguments.get::<u16>("smp")?.to_string();
+    let runs: u32 = arguments.get("runs")?;
     let options = ["--memory", memory.as_str(), "--smp", &smp];
     let watch = Stopwatch::start();
     let mut node = Node::spawn(&arguments.program()?, &options)?;
     let mut connection = node.connect()?;
     let empty_start = watch.elapsed();
-    let empty_processor = node.usage().first_thread_processor()?;
+    let empty_cpu_time = node.usage().main_thread_cpu_time()?;
     let mut rows = Rows::create(&mut connection, value_bytes)?;
     let count = rows_in(megabytes, value_bytes)?;
     rows.write(&mut connection, 0..count)?;
@@ -51,13 +64,13 @@ fn main() -> Outcome {
     for run in 1..=runs {
         node.kill()?;
         let watch = Stopwatch::start();
-        node.spawn_again()?;
+        node.restart()?;
         drop(node.connect()?);
         let start = watch.elapsed();
-        let processor = node
+        let cpu_time = node
             .usage()
-            .first_thread_processor()?
-            .saturating_sub(empty_processor);
+            .main_thread_cpu_time()?
+            .saturating_sub(empty_cpu_time);
         let replayed = node.metric("messina_replay_bytes_total")? / mib_bytes();
         let time = start.saturating_sub(empty_start).as_secs_f64();
         table.row([
@@ -65,7 +78,7 @@ fn main() -> Outcome {
             format!("{:.0}", ms(start)),
             format!("{replayed:.1}"),
             format!("{:.0}", replayed / time),
-            format!("{:.0}", replayed / processor.as_secs_f64()),
+            format!("{:.0}", replayed / cpu_time.as_secs_f64()),
             format!("{:.0}", mib(node.usage().resident()?)),
         ]);
     }

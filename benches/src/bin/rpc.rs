@@ -1,6 +1,6 @@
-//! What a call between nodes costs at both ends together: two endpoints on this thread, TCP on loopback between them.
+//! CPU cost of an RPC, both ends together: two endpoints on one thread, over loopback TCP.
 //!
-//! `--calls` (1000000) echoes of `--bytes` (100), 64 in flight, without TLS and with it. Goals: 1.2 µs and 1.3 µs.
+//! Echoes with 64 in flight, without and with TLS. Goals: 1.2 µs and 1.3 µs.
 
 use std::cell::Cell;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -10,11 +10,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cql_types::{HostId, ShardId, Uuid};
-use messina_benches::Outcome;
-use messina_benches::arguments::Arguments;
-use messina_benches::figures::Table;
+use messina_benches::BenchResult;
+use messina_benches::arguments::{Arguments, option};
 use messina_benches::process::Usage;
-use messina_benches::rows::micros_each;
+use messina_benches::rows::micros_per_op;
+use messina_benches::stats::Table;
 use node_env::{Deadline, Env, Published, TaskGroup};
 use node_rpc::verb::SHARD_ECHO;
 use node_rpc::{
@@ -31,15 +31,15 @@ static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 #[derive(Default)]
 struct Window {
-    taken: Cell<u32>,
-    has_room: Notify,
+    in_flight: Cell<u32>,
+    has_capacity: Notify,
 }
 
 impl ResponseCallback for Window {
-    fn on_response(&self, _: usize, _: Peer, answer: Result<Bytes, CallError>) {
-        assert!(answer.is_ok(), "{answer:?}");
-        self.taken.update(|taken| taken - 1);
-        self.has_room.notify_one();
+    fn on_response(&self, _: usize, _: Peer, response: Result<Bytes, CallError>) {
+        assert!(response.is_ok(), "{response:?}");
+        self.in_flight.update(|in_flight| in_flight - 1);
+        self.has_capacity.notify_one();
     }
 }
 
@@ -73,26 +73,29 @@ fn endpoint(
     )
 }
 
-async fn measure(tls: Option<Published<NodeTls>>, calls: u64, body: &[u8]) -> Outcome<Duration> {
+async fn measure(
+    tls: Option<Published<NodeTls>>,
+    calls: u64,
+    body: &[u8],
+) -> BenchResult<Duration> {
     let (env, tasks) = (Env::real(Default::default())?, TaskGroup::new("peer"));
     let listener = tokio::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).await?;
     let peer = Peer {
         address: listener.local_addr()?,
         host_id: None,
     };
-    let [asking, answering] =
-        [1, 2].map(|number| endpoint(number, peer.address, tls.clone(), &env));
-    let ((control, mut arrivals), door) = (mpsc::channel(1), answering.clone());
+    let [client, server] = [1, 2].map(|number| endpoint(number, peer.address, tls.clone(), &env));
+    let ((control, mut arrivals), acceptor) = (mpsc::channel(1), server.clone());
     let threads = ServerThreads {
         shards: vec![control.clone()],
         control,
     };
-    tasks.spawn("door", async move {
-        door.listen(Box::new(listener), threads).await
+    tasks.spawn("listener", async move {
+        acceptor.listen(Box::new(listener), threads).await
     })?;
-    tasks.spawn("answers", async move {
+    tasks.spawn("server", async move {
         if let Some(arrival) = arrivals.recv().await {
-            answering
+            server
                 .serve(
                     arrival,
                     Rc::new(Handlers::default().with(&SHARD_ECHO, echo)),
@@ -102,7 +105,7 @@ async fn measure(tls: Option<Published<NodeTls>>, calls: u64, body: &[u8]) -> Ou
     })?;
 
     let (peers, window, wait) = (
-        Peers::new(asking, ShardId(0)),
+        Peers::new(client, ShardId(0)),
         Rc::new(Window::default()),
         Duration::from_secs(2),
     );
@@ -110,12 +113,12 @@ async fn measure(tls: Option<Published<NodeTls>>, calls: u64, body: &[u8]) -> Ou
         .call(peer, &SHARD_ECHO, body, Deadline::after(wait))
         .await?;
     let usage = Usage::of(std::process::id());
-    let began = usage.processor()?;
+    let began = usage.cpu_time()?;
     for _ in 0..calls {
-        while window.taken.get() == IN_FLIGHT {
-            window.has_room.notified().await;
+        while window.in_flight.get() == IN_FLIGHT {
+            window.has_capacity.notified().await;
         }
-        window.taken.update(|taken| taken + 1);
+        window.in_flight.update(|in_flight| in_flight + 1);
         assert!(peers.try_send(
             peer,
             &SHARD_ECHO,
@@ -125,15 +128,19 @@ async fn measure(tls: Option<Published<NodeTls>>, calls: u64, body: &[u8]) -> Ou
             0
         ));
     }
-    Ok(usage.processor()? - began)
+    Ok(usage.cpu_time()? - began)
 }
 
-fn main() -> Outcome {
-    let arguments = Arguments::read(&["calls", "bytes"])?;
-    let (calls, body) = (
-        arguments.or("calls", 1_000_000)?,
-        vec![7; arguments.or("bytes", 100)?],
+fn main() -> BenchResult {
+    let arguments = Arguments::parse(
+        "CPU cost of an RPC, without and with TLS",
+        [
+            option::<u64>("calls", "Calls to time").default_value("1000000"),
+            option::<usize>("bytes", "Bytes of a request and of a response").default_value("100"),
+        ],
     );
+    let calls: u64 = arguments.get("calls")?;
+    let body = vec![7; arguments.get("bytes")?];
     let tls = NodeTls::new(
         Credentials {
             certificate: include_bytes!("../../../node/rpc/testdata/node.pem"),
@@ -150,7 +157,7 @@ fn main() -> Outcome {
     for (name, tls) in [("TCP", None), ("TLS", Some(Published::new(tls)))] {
         table.row([
             name.to_owned(),
-            micros_each(runtime.block_on(measure(tls, calls, &body))?, calls),
+            micros_per_op(runtime.block_on(measure(tls, calls, &body))?, calls),
         ]);
     }
     table.print();

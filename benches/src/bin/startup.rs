@@ -1,26 +1,32 @@
-//! How long a node needs from its start on an empty directory, and what it holds when nobody asks anything.
+//! Startup time on an empty directory, and idle memory.
 //!
-//! Prints the median and the worst of `--runs` (11) starts: to a row of `system.local`, to an accepted INSERT into a new table of a new keyspace, and the memory that is resident `--idle` (5) seconds later in the last run.
-//!
+//! Times a read of `system.local`, then an INSERT into a new table of a new keyspace; memory is that of the last run.
+//! The node runs with its defaults, and the client tries to connect every 0.2 ms.
 //! Goals: 100 ms, 64 MiB.
-//! The node runs with its defaults; `--smp N` gives it another number of shards.
-//! Client and node share the machine, and an attempt to connect comes every 0.2 ms.
 
 use std::time::Duration;
 
-use messina_benches::Outcome;
-use messina_benches::arguments::Arguments;
-use messina_benches::figures::{Samples, Table, mib, ms};
+use messina_benches::BenchResult;
+use messina_benches::arguments::{self, Arguments, option};
 use messina_benches::process::Node;
 use messina_benches::rows::KEYSPACE;
-use messina_benches::stopwatch::{Stopwatch, pause};
+use messina_benches::stats::{Samples, Table, mib, ms};
+use messina_benches::stopwatch::{Stopwatch, sleep};
 
-fn main() -> Outcome {
-    let arguments = Arguments::read(&["program", "runs", "idle", "smp"])?;
+fn main() -> BenchResult {
+    let arguments = Arguments::parse(
+        "Startup time on an empty directory, and idle memory",
+        [
+            arguments::program(),
+            option::<u32>("runs", "Startups to time").default_value("11"),
+            option::<u64>("idle", "Seconds to wait before reading memory use").default_value("5"),
+            arguments::smp(),
+        ],
+    );
     let program = arguments.program()?;
-    let runs = arguments.or("runs", 11_u32)?;
-    let idle = Duration::from_secs(arguments.or("idle", 5)?);
-    let smp: Option<String> = arguments.get("smp")?;
+    let runs: u32 = arguments.get("runs")?;
+    let idle = Duration::from_secs(arguments.get("idle")?);
+    let smp = arguments.optional::<u16>("smp").map(|smp| smp.to_string());
     let options: Vec<&str> = smp.iter().flat_map(|smp| ["--smp", smp]).collect();
     let mut row = Samples::default();
     let mut insert = Samples::default();
@@ -37,14 +43,14 @@ fn main() -> Outcome {
         insert.add(watch.elapsed());
         if run == runs {
             drop(connection);
-            pause(idle);
+            sleep(idle);
             resident = vec![node.usage().resident()?, node.usage().resident_peak()?];
         }
     }
-    let mut table = Table::new(&["from start to", "median ms", "worst ms"]);
+    let mut table = Table::new(&["from startup to", "median ms", "max ms"]);
     for (what, samples) in [
         ("a row of system.local", &mut row),
-        ("an accepted INSERT", &mut insert),
+        ("an acknowledged INSERT", &mut insert),
     ] {
         table.row([
             what.to_owned(),
@@ -54,10 +60,7 @@ fn main() -> Outcome {
     }
     table.print();
     let mut table = Table::new(&["memory", "MiB"]);
-    for (what, bytes) in ["resident when idle", "most ever resident"]
-        .iter()
-        .zip(resident)
-    {
+    for (what, bytes) in ["resident when idle", "peak resident"].iter().zip(resident) {
         table.row([(*what).to_owned(), format!("{:.1}", mib(bytes))]);
     }
     table.print();

@@ -3,7 +3,7 @@
 use bytes::BytesMut;
 use cql_protocol::OutgoingParameters;
 use cql_types::Consistency;
-use messina_benches::Outcome;
+use messina_benches::BenchResult;
 use messina_benches::pipeline::{ENCODER, execute_at};
 
 use crate::node::InProcess;
@@ -14,7 +14,7 @@ const WINDOW: usize = 256;
 /// Bytes of each of the five columns.
 const COLUMN_BYTES: usize = 34;
 
-/// A question, in the order in which they are asked.
+/// A kind of request, in the order in which they run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Case {
     /// OPTIONS: a request that does nothing.
@@ -97,8 +97,8 @@ pub(crate) struct Statements {
     level: Consistency,
 }
 
-/// Makes the tables.
-pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> Outcome<Statements> {
+/// Creates the tables.
+pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> BenchResult<Statements> {
     let keyspace = format!(
         "CREATE KEYSPACE bench WITH replication = {{'class': 'SimpleStrategy', 'replication_factor': {replicas}}}"
     );
@@ -261,8 +261,8 @@ fn constant(blob: &[u8]) -> String {
 
 fn row_key(number: u64) -> [u8; 10] {
     let mut key = [0; 10];
-    if let Some(place) = key.last_chunk_mut() {
-        *place = number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
+    if let Some(suffix) = key.last_chunk_mut() {
+        *suffix = number.wrapping_mul(0x9e37_79b9_7f4a_7c15).to_be_bytes();
     }
     key
 }
@@ -283,7 +283,7 @@ fn column_bytes(number: u64, seed: u64) -> [u8; COLUMN_BYTES] {
 }
 
 /// Makes the role of the measured connection, and logs that in.
-pub(crate) fn log_in(node: &mut InProcess, role: Option<&str>) -> Outcome {
+pub(crate) fn log_in(node: &mut InProcess, role: Option<&str>) -> BenchResult {
     let level = match role {
         None => return Ok(()),
         Some("granted") => None,
@@ -305,7 +305,7 @@ pub(crate) fn log_in(node: &mut InProcess, role: Option<&str>) -> Outcome {
     })?;
     let mut out = BytesMut::new();
     ENCODER.auth_response(&mut out, 0, Some(b"\0ann\0ann"));
-    node.pump(&Frames {
+    node.send_all(&Frames {
         windows: vec![(out, 1)],
     })
     .map(drop)

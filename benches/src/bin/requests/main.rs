@@ -1,27 +1,23 @@
-//! What a request costs in a node without sockets: processor time and allocations for each operation, on one core.
+//! CPU time and allocations per request, on one core and without client sockets.
 //!
 //! ```text
-//!  frames encoded before ─► pipe ─► node_query::serve ─► executor ─► shard ─► answers ─► pipe ─► counted
+//!  pre-encoded frames ─► pipe ─► node_query::serve ─► executor ─► shard ─► responses ─► pipe ─► counted
 //! ```
 //!
-//! A node with one shard is booted in this process, on real files, with the default engine and a periodic commit log.
-//! Everything but the log, flushes and the engine's work runs on this thread, whose processor time is taken; the pipe's copies and the counting of answers are part of it.
-//! Allocations are those of all threads.
+//! A node with one shard boots in this process, on real files, with the default engine and a periodic commit log.
+//! CPU time is that of this thread, which runs everything but the log, flushes and the engine's background work, and includes the pipe.
+//! Allocations are those of all threads. 256 requests are in flight.
 //!
-//! `--rows` (100000) rows in the shape of `cassandra-stress`, `--passes` (5) over them in each case, 256 requests in flight; `--points` (100) rows in each partition of the wide table.
-//! The *read* cases ask for rows in the memtable, the *engine* cases for the same rows after a flush.
-//!
-//! `--case NAME` measures one case only. With `--nodes 3` as many replicas share the thread and talk over TCP, and the level is QUORUM.
-//! `--as granted` asks as a role that inherits its permissions on the tables; `--as leveled` the same beside a service level that nobody has.
-//! Instructions: `valgrind --tool=callgrind --toggle-collect='*measured_instructions*' requests --case read --rows 5000 --passes 2` counts those of the measured part alone.
+//! Rows have the shape of `cassandra-stress`. The *read* cases find them in the memtable, the *engine* cases after a flush.
+//! `benches/instructions` runs this program under callgrind, and depends on the name `measured_instructions` and on the table's headings.
 
 mod allocations;
 mod cases;
 mod node;
 
-use messina_benches::Outcome;
-use messina_benches::arguments::Arguments;
-use messina_benches::figures::{Table, each};
+use messina_benches::BenchResult;
+use messina_benches::arguments::{Arguments, option};
+use messina_benches::stats::{Table, per_op};
 
 use crate::cases::{Case, Frames};
 use crate::node::InProcess;
@@ -29,14 +25,37 @@ use crate::node::InProcess;
 #[global_allocator]
 static ALLOCATOR: allocations::Counting = allocations::Counting;
 
-fn main() -> Outcome {
-    let arguments = Arguments::read(&["rows", "passes", "points", "case", "nodes", "as"])?;
-    let rows = arguments.or("rows", 100_000_u64)?;
-    let passes = arguments.or("passes", 5_u32)?;
-    let points = arguments.or("points", 100_u64)?;
-    let only: Option<String> = arguments.get("case")?;
-    let nodes = arguments.or("nodes", 1)?;
-    let role: Option<String> = arguments.get("as")?;
+fn parse_arguments() -> Arguments {
+    Arguments::parse(
+        "CPU time and allocations per request, without client sockets",
+        [
+            option::<u64>("rows", "Rows in each table").default_value("100000"),
+            option::<u32>("passes", "Passes over the rows in each case").default_value("5"),
+            option::<u64>("points", "Rows per partition of the wide table").default_value("100"),
+            option::<String>("case", "Measure only this case")
+                .value_parser(Case::ALL.map(Case::name)),
+            option::<u8>(
+                "nodes",
+                "Replicas, on one thread and over TCP; several use QUORUM",
+            )
+            .default_value("1"),
+            option::<String>(
+                "as",
+                "Log in as a role with inherited grants; leveled adds an unused service level",
+            )
+            .value_parser(["granted", "leveled"]),
+        ],
+    )
+}
+
+fn main() -> BenchResult {
+    let arguments = parse_arguments();
+    let rows: u64 = arguments.get("rows")?;
+    let passes: u32 = arguments.get("passes")?;
+    let points: u64 = arguments.get("points")?;
+    let only: Option<String> = arguments.optional("case");
+    let nodes: u8 = arguments.get("nodes")?;
+    let role: Option<String> = arguments.optional("as");
     let mut node = InProcess::boot(nodes, role.is_some())?;
     let statements = cases::prepare(&mut node, nodes)?;
     cases::log_in(&mut node, role.as_deref())?;
@@ -46,36 +65,48 @@ fn main() -> Outcome {
         "µs CPU/op",
         "allocations/op",
         "bytes allocated/op",
-        "bytes answered/op",
+        "response bytes/op",
     ]);
     for case in Case::ALL {
         if case.is_after_flush() {
             node.flush()?;
         }
         let frames = Frames::encode(case, &statements, rows, points);
-        // A case that fills the table for others runs once even if it is not asked for.
+        // A case that fills the table for others runs once even if it is not selected.
         let wanted = only.as_deref().is_none_or(|name| name == case.name());
         if !wanted {
             if case.fills() {
-                node.pump(&frames)?;
+                node.send_all(&frames)?;
             }
             continue;
         }
         let passes = if case.fills() { 1 } else { passes };
         if !case.fills() {
-            node.pump(&frames)?;
+            node.send_all(&frames)?;
         }
-        let figures = measured_instructions(&mut node, &frames, passes)?;
+        let measurement = measured_instructions(&mut node, &frames, passes)?;
         table.row([
             case.name().to_owned(),
-            figures.operations.to_string(),
+            measurement.operations.to_string(),
             format!(
                 "{:.2}",
-                each(figures.processor.as_secs_f64() * 1e6, figures.operations)
+                per_op(
+                    measurement.cpu_time.as_secs_f64() * 1e6,
+                    measurement.operations
+                )
             ),
-            format!("{:.2}", each(figures.allocations, figures.operations)),
-            format!("{:.0}", each(figures.allocated, figures.operations)),
-            format!("{:.0}", each(figures.answered, figures.operations)),
+            format!(
+                "{:.2}",
+                per_op(measurement.allocations, measurement.operations)
+            ),
+            format!(
+                "{:.0}",
+                per_op(measurement.allocated, measurement.operations)
+            ),
+            format!(
+                "{:.0}",
+                per_op(measurement.response_bytes, measurement.operations)
+            ),
         ]);
     }
     table.print();
@@ -83,31 +114,35 @@ fn main() -> Outcome {
 }
 
 /// What a case took.
-struct Figures {
+struct Measurement {
     operations: u64,
-    processor: std::time::Duration,
+    cpu_time: std::time::Duration,
     allocations: f64,
     allocated: f64,
-    answered: f64,
+    response_bytes: f64,
 }
 
 /// The measured part alone, under a name that a profiler can be told.
 #[inline(never)]
 #[expect(clippy::cast_precision_loss, reason = "figures for readers")]
-fn measured_instructions(node: &mut InProcess, frames: &Frames, passes: u32) -> Outcome<Figures> {
+fn measured_instructions(
+    node: &mut InProcess,
+    frames: &Frames,
+    passes: u32,
+) -> BenchResult<Measurement> {
     let allocations = allocations::counted();
-    let processor = node::thread_processor()?;
-    let mut answered = 0;
+    let cpu_time = node::thread_cpu_time()?;
+    let mut response_bytes = 0;
     for _ in 0..passes {
-        answered += node.pump(frames)?;
+        response_bytes += node.send_all(frames)?;
     }
-    let processor = node::thread_processor()? - processor;
+    let cpu_time = node::thread_cpu_time()? - cpu_time;
     let after = allocations::counted();
-    Ok(Figures {
+    Ok(Measurement {
         operations: frames.count() * u64::from(passes),
-        processor,
+        cpu_time,
         allocations: (after.calls - allocations.calls) as f64,
         allocated: (after.bytes - allocations.bytes) as f64,
-        answered: answered as f64,
+        response_bytes: response_bytes as f64,
     })
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use backend_lsm::LsmFactory;
 use messina::boot::{Control, Identity, NodeOptions, Shard, Transport, boot};
-use messina_benches::Outcome;
+use messina_benches::BenchResult;
 use messina_tests::client::{Connection, SUPERUSER};
 use node_config::{Authenticator, Authorizer, Bytes, Config, Host, Machine, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeResponses};
@@ -33,13 +33,13 @@ const HEADER_BYTES: usize = 9;
 /// A node and the runtime it lives in.
 pub(crate) struct InProcess {
     runtime: LocalRuntime,
-    /// The one that is asked.
+    /// Receives the requests.
     coordinator: Node,
     others: Vec<Node>,
     connections: TaskGroup,
     client: DuplexStream,
     input: Vec<u8>,
-    _folder: TempDir,
+    _directory: TempDir,
 }
 
 struct Node {
@@ -50,12 +50,17 @@ struct Node {
 
 impl Node {
     /// Boots the one on 127.0.0.`number`; the first chooses the `port` of all.
-    async fn boot(folder: &Path, number: u8, port: &mut u16, has_logins: bool) -> Outcome<Self> {
+    async fn boot(
+        directory: &Path,
+        number: u8,
+        port: &mut u16,
+        has_logins: bool,
+    ) -> BenchResult<Self> {
         let address = Ipv4Addr::new(127, 0, 0, number).into();
         let listener = tokio::net::TcpListener::bind((address, *port)).await?;
         *port = listener.local_addr()?.port();
         let env = Env::real(RealSpawnOptions::default())?;
-        let mut options = options(&folder.join(number.to_string()), address, *port)?;
+        let mut options = options(&directory.join(number.to_string()), address, *port)?;
         if has_logins {
             let given = &mut options.config.options;
             (given.authenticator, given.authorizer) =
@@ -72,7 +77,7 @@ impl Node {
             running,
             tasks,
         } = control;
-        let seed = seeds.into_iter().next().ok_or("no shard")?;
+        let seed = seeds.into_iter().next().ok_or("the node has no shard")?;
         let shard = seed.start()?;
         shard.replay_batchlog().await;
         let stop = tasks.stop_token();
@@ -80,7 +85,7 @@ impl Node {
             .spawn("group 0", async move {
                 stop.run_until_cancelled_owned(running.run()).await;
             })
-            .map_err(|_| "the node stops")?;
+            .map_err(|_| "the node is shutting down")?;
 
         Ok(Self {
             shard,
@@ -91,18 +96,18 @@ impl Node {
 }
 
 impl InProcess {
-    /// Boots so many nodes, in a folder of their own.
-    pub(crate) fn boot(nodes: u8, has_logins: bool) -> Outcome<Self> {
+    /// Boots so many nodes, in a directory of their own.
+    pub(crate) fn boot(nodes: u8, has_logins: bool) -> BenchResult<Self> {
         let runtime = Builder::new_current_thread()
             .enable_all()
             .build_local(LocalOptions::default())?;
-        let folder = tempfile::tempdir()?;
+        let directory = tempfile::tempdir()?;
         let connections = TaskGroup::new("connections");
         let mut port = 0;
         let mut start =
-            |number| runtime.block_on(Node::boot(folder.path(), number, &mut port, has_logins));
+            |number| runtime.block_on(Node::boot(directory.path(), number, &mut port, has_logins));
         let coordinator = start(1)?;
-        let others = (2..=nodes).map(start).collect::<Outcome<_>>()?;
+        let others = (2..=nodes).map(start).collect::<BenchResult<_>>()?;
         let client = runtime.block_on(async { pipe(&coordinator.shard, &connections) })?;
         let mut node = Self {
             runtime,
@@ -111,17 +116,17 @@ impl InProcess {
             connections,
             client,
             input: vec![0; PIPE_BYTES],
-            _folder: folder,
+            _directory: directory,
         };
-        node.pump(&Frames::startup())?;
+        node.send_all(&Frames::startup())?;
         Ok(node)
     }
 
     /// Runs `work` with a connection of the ordinary client.
     pub(crate) fn with_client<T>(
         &mut self,
-        work: impl AsyncFnOnce(&mut Connection<DuplexStream>) -> Outcome<T>,
-    ) -> Outcome<T> {
+        work: impl AsyncFnOnce(&mut Connection<DuplexStream>) -> BenchResult<T>,
+    ) -> BenchResult<T> {
         let stream = self
             .runtime
             .block_on(async { pipe(&self.coordinator.shard, &self.connections) })?;
@@ -134,8 +139,8 @@ impl InProcess {
         })
     }
 
-    /// Sends the frames, a window at a time, and reads an answer for each; gives the bytes of the answers.
-    pub(crate) fn pump(&mut self, frames: &Frames) -> Outcome<u64> {
+    /// Sends the frames, a window at a time, and reads a response for each; returns the bytes of the responses.
+    pub(crate) fn send_all(&mut self, frames: &Frames) -> BenchResult<u64> {
         let Self {
             runtime,
             client,
@@ -153,7 +158,7 @@ impl InProcess {
     }
 
     /// Writes the memtable into the engine.
-    pub(crate) fn flush(&mut self) -> Outcome {
+    pub(crate) fn flush(&mut self) -> BenchResult {
         for node in self.others.iter().chain([&self.coordinator]) {
             self.runtime.block_on(node.shard.replica.store().flush())?;
         }
@@ -161,8 +166,8 @@ impl InProcess {
     }
 
     /// Stops it.
-    pub(crate) fn stop(self) -> Outcome {
-        let patience = || Deadline::after(Duration::from_secs(10));
+    pub(crate) fn stop(self) -> BenchResult {
+        let deadline = || Deadline::after(Duration::from_secs(10));
         let Self {
             runtime,
             coordinator,
@@ -171,17 +176,17 @@ impl InProcess {
             ..
         } = self;
         runtime.block_on(async move {
-            connections.close(patience()).await;
+            connections.close(deadline()).await;
             for Node {
                 shard,
                 storage,
                 control,
             } in others.into_iter().chain([coordinator])
             {
-                shard.replica.store().close(patience()).await?;
-                shard.tasks.close(patience()).await;
-                control.close(patience()).await;
-                storage.close(patience()).await?;
+                shard.replica.store().close(deadline()).await?;
+                shard.tasks.close(deadline()).await;
+                control.close(deadline()).await;
+                storage.close(deadline()).await?;
             }
             Ok(())
         })
@@ -189,7 +194,7 @@ impl InProcess {
 }
 
 /// A new connection to the shard; must be called inside of its runtime.
-fn pipe(shard: &Shard, connections: &TaskGroup) -> Outcome<DuplexStream> {
+fn pipe(shard: &Shard, connections: &TaskGroup) -> BenchResult<DuplexStream> {
     let (ours, theirs) = tokio::io::duplex(PIPE_BYTES);
     let service = Rc::clone(&shard.service);
     let stop = connections.stop_token();
@@ -198,15 +203,15 @@ fn pipe(shard: &Shard, connections: &TaskGroup) -> Outcome<DuplexStream> {
         .spawn("connection", async move {
             node_query::serve(theirs, client, None, service, stop).await;
         })
-        .map_err(|_| "the node stops")?;
+        .map_err(|_| "the node is shutting down")?;
     Ok(ours)
 }
 
-/// Reads so many answers; an error among them ends the program.
-async fn receive(client: &mut DuplexStream, input: &mut Vec<u8>, count: u64) -> Outcome<u64> {
-    let (mut answers, mut total) = (0, 0);
+/// Reads `count` responses; an error among them ends the program.
+async fn receive(client: &mut DuplexStream, input: &mut Vec<u8>, count: u64) -> BenchResult<u64> {
+    let (mut responses, mut total) = (0, 0);
     let (mut start, mut end) = (0, 0);
-    while answers < count {
+    while responses < count {
         let header = input
             .get(start..end)
             .and_then(|bytes| bytes.get(..HEADER_BYTES));
@@ -215,7 +220,7 @@ async fn receive(client: &mut DuplexStream, input: &mut Vec<u8>, count: u64) -> 
             Some(length) if end - start >= length => {
                 check(input.get(start..start + length).unwrap_or_default())?;
                 start += length;
-                answers += 1;
+                responses += 1;
                 total += u64::try_from(length)?;
             }
             _ => {
@@ -224,8 +229,8 @@ async fn receive(client: &mut DuplexStream, input: &mut Vec<u8>, count: u64) -> 
                 if end == input.len() {
                     input.resize(end * 2, 0);
                 }
-                let room = input.get_mut(end..).unwrap_or_default();
-                let read = client.read(room).await?;
+                let spare = input.get_mut(end..).unwrap_or_default();
+                let read = client.read(spare).await?;
                 if read == 0 {
                     return Err("the node closed the connection".into());
                 }
@@ -242,21 +247,24 @@ fn frame_bytes(header: &[u8]) -> Option<usize> {
     Some(HEADER_BYTES + usize::try_from(length).ok()?)
 }
 
-fn check(frame: &[u8]) -> Outcome {
+fn check(frame: &[u8]) -> BenchResult {
     if frame.get(4) == Some(&cql_protocol::Opcode::Error.code()) {
-        return Err(format!("refused: {}", String::from_utf8_lossy(frame)).into());
+        return Err(format!("request failed: {}", String::from_utf8_lossy(frame)).into());
     }
     Ok(())
 }
 
-/// Processor time of this thread.
-pub(crate) fn thread_processor() -> Outcome<Duration> {
+/// CPU time of this thread.
+pub(crate) fn thread_cpu_time() -> BenchResult<Duration> {
     let text = std::fs::read_to_string("/proc/thread-self/schedstat")?;
-    let nanos = text.split_whitespace().next().ok_or("no schedstat")?;
+    let nanos = text
+        .split_whitespace()
+        .next()
+        .ok_or("failed to parse schedstat")?;
     Ok(Duration::from_nanos(nanos.parse()?))
 }
 
-fn options(folder: &Path, address: IpAddr, storage_port: u16) -> Outcome<NodeOptions> {
+fn options(directory: &Path, address: IpAddr, storage_port: u16) -> BenchResult<NodeOptions> {
     let machine = Machine {
         processors: 1,
         memory: Bytes(1 << 30),
@@ -280,14 +288,14 @@ fn options(folder: &Path, address: IpAddr, storage_port: u16) -> Outcome<NodeOpt
             ignore_msb: 12,
         },
         storage: StorageOptions {
-            log_directory: folder.join("commitlog"),
+            log_directory: directory.join("commitlog"),
             memtable_bytes: 1 << 30,
             cache_bytes: 256 << 20,
             log: LogOptions {
                 sync: SyncMode::Periodic(Duration::from_secs(10)),
                 ..LogOptions::default()
             },
-            ..StorageOptions::new(folder.join("data"), 1)
+            ..StorageOptions::new(directory.join("data"), 1)
         },
         group0: Group0Options {
             timeouts: ChangeTimeouts {

@@ -1,4 +1,4 @@
-//! Figures: percentiles, and the table that a program prints.
+//! Rates, percentiles, and the table that a benchmark prints.
 
 use std::time::Duration;
 
@@ -12,10 +12,10 @@ pub fn mib(bytes: u64) -> f64 {
     bytes as f64 / MIB as f64
 }
 
-/// Something for each of so many operations; 0 for none.
+/// A total per operation; 0 without operations.
 #[must_use]
 #[expect(clippy::cast_precision_loss, reason = "a figure for readers")]
-pub fn each(total: f64, operations: u64) -> f64 {
+pub fn per_op(total: f64, operations: u64) -> f64 {
     if operations == 0 {
         return 0.0;
     }
