@@ -1,0 +1,1 @@
+"""Compares instructions and allocations per request with a baseline. Start it with `run`."""
