@@ -1,0 +1,1 @@
+"""Compares Messina with Apache Cassandra under latte workloads. Start it with `run`."""

@@ -1,0 +1,92 @@
+"""Installs Cassandra, latte and matplotlib into the user's cache, each once and pinned."""
+
+import os
+import shutil
+import sys
+from collections.abc import Callable
+from pathlib import Path
+
+from harness.process import progress, require, run
+
+CASSANDRA_VERSION = "5.0.8"
+LATTE_VERSION = "0.29.0"
+MATPLOTLIB_VERSION = "3.10.7"
+
+DOWNLOAD_TIMEOUT_S = 20 * 60
+COMPILE_TIMEOUT_S = 2 * 60 * 60
+
+POM = f"""\
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>messina</groupId>
+  <artifactId>versus</artifactId>
+  <version>0</version>
+  <dependencies>
+    <dependency>
+      <groupId>org.apache.cassandra</groupId>
+      <artifactId>cassandra-all</artifactId>
+      <version>{CASSANDRA_VERSION}</version>
+    </dependency>
+  </dependencies>
+</project>
+"""
+
+
+def cassandra() -> Path:
+    """The directory of Cassandra's jars."""
+
+    def download(home: Path) -> None:
+        require("mvn", "Maven")
+        (home / "pom.xml").write_text(POM)
+        goal = ["dependency:copy-dependencies", "-DincludeScope=runtime", "-DoutputDirectory=lib"]
+        run("Maven", ["mvn", "--batch-mode", "--quiet", *goal], home, DOWNLOAD_TIMEOUT_S)
+
+    return _cached(f"cassandra-{CASSANDRA_VERSION}", download) / "lib"
+
+
+def latte() -> Path:
+    """The latte executable."""
+
+    def compile_crate(home: Path) -> None:
+        require("cargo", "Rust")
+        progress("compiling latte takes several minutes, and needs OpenSSL's headers and make")
+        command = ["cargo", "install", "latte-cli", "--locked", "--version", LATTE_VERSION]
+        command += ["--root", str(home), "--target-dir", str(home / "target")]
+        # latte's own profile, with fat LTO and one codegen unit, takes much longer to build.
+        profile = {
+            "CARGO_PROFILE_RELEASE_LTO": "false",
+            "CARGO_PROFILE_RELEASE_CODEGEN_UNITS": "16",
+            "CARGO_PROFILE_RELEASE_OPT_LEVEL": "2",
+        }
+        run("cargo install", command, home, COMPILE_TIMEOUT_S, profile)
+        shutil.rmtree(home / "target")
+
+    return _cached(f"latte-{LATTE_VERSION}", compile_crate) / "bin/latte"
+
+
+def matplotlib() -> Path:
+    """A Python interpreter that has matplotlib."""
+
+    def create_venv(home: Path) -> None:
+        run("venv", [sys.executable, "-m", "venv", home], home, DOWNLOAD_TIMEOUT_S)
+        command = [str(home / "bin/pip"), "install", f"matplotlib=={MATPLOTLIB_VERSION}"]
+        run("pip", command, home, DOWNLOAD_TIMEOUT_S)
+
+    return _cached(f"matplotlib-{MATPLOTLIB_VERSION}", create_venv) / "bin/python"
+
+
+def _cached(name: str, install: Callable[[Path], None]) -> Path:
+    cache = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "messina/versus"
+    home = cache / name
+    marker = home / "installed"
+    if not marker.exists():
+        progress(f"installing {name} into {cache}")
+        shutil.rmtree(home, ignore_errors=True)
+        home.mkdir(parents=True)
+        try:
+            install(home)
+        except BaseException:
+            shutil.rmtree(home, ignore_errors=True)
+            raise
+        marker.touch()
+    return home

@@ -1,0 +1,123 @@
+"""Runs latte against a cluster, and reads its reports."""
+
+import json
+import time
+from dataclasses import dataclass
+from pathlib import Path
+
+from harness.process import BenchmarkError, spawn
+
+from versus.cluster import Cluster
+from versus.options import Options
+from versus.procfs import Usage
+from versus.results import Sample
+from versus.servers import REQUEST_TIMEOUT_MS
+from versus.workloads import Script, Workload
+
+LOAD_TIMEOUT_S = 30 * 60
+# What a run may take beyond its duration: connecting, late responses, statistics.
+GRACE_S = 180
+
+# The order of the list `percentiles` in a report.
+PERCENTILES = (0, 1, 2, 5, 10, 25, 50, 75, 90, 95, 98, 99, 99.9, 99.99, 100)
+
+
+@dataclass(frozen=True)
+class Report:
+    operations: int
+    rows: int
+    elapsed_s: float
+    client_cpu_s: float
+    p50_ms: float
+    p99_ms: float
+
+
+def parse_report(text: str) -> Report:
+    """Rejects a run with a failed request: latte itself exits with 0 after one."""
+    try:
+        result = json.loads(text)["result"]
+        if result["error_count"] or result["errors"]:
+            causes = "; ".join(result["errors"][:3])
+            raise BenchmarkError(f"{result['error_count']} requests failed: {causes}")
+        if not result["cycle_count"]:
+            raise BenchmarkError("no operation completed")
+        latency = dict(zip(PERCENTILES, result["cycle_latency"]["percentiles"], strict=True))
+        return Report(
+            operations=result["cycle_count"],
+            rows=result["row_count"],
+            elapsed_s=result["elapsed_time_s"],
+            client_cpu_s=result["cpu_time_s"],
+            p50_ms=latency[50]["value"],
+            p99_ms=latency[99]["value"],
+        )
+    except (KeyError, TypeError, ValueError) as error:
+        raise BenchmarkError(f"failed to parse latte's report: {error!r}") from None
+
+
+def to_sample(report: Report, before: Usage, after: Usage) -> Sample:
+    cpu_s = after.cpu_s - before.cpu_s
+    if cpu_s <= 0:
+        raise BenchmarkError("the server used no measurable CPU time; the run is too short")
+    return Sample(
+        ops_per_s=report.operations / report.elapsed_s,
+        p50_ms=report.p50_ms,
+        p99_ms=report.p99_ms,
+        cpu_us_per_op=cpu_s * 1e6 / report.operations,
+        resident_mib=after.resident_bytes / 2**20,
+        rows_per_op=report.rows / report.operations,
+        jit_share=(after.jit_cpu_s - before.jit_cpu_s) / cpu_s,
+        client_utilization=report.client_cpu_s / report.elapsed_s,
+    )
+
+
+@dataclass
+class Latte:
+    binary: Path
+    cluster: Cluster
+    options: Options
+    # Each run continues where the last one ended; else all would draw the same keys.
+    next_cycle: int = 0
+
+    def load(self, script: Script) -> None:
+        self._execute("schema", script, [], GRACE_S)
+        # At ALL, so that no measurement pays for hints or read repair.
+        flags = ["--quiet", f"--concurrency={self.options.in_flight}", "--consistency=ALL"]
+        self._execute("load", script, flags, LOAD_TIMEOUT_S)
+
+    def run(self, workload: Workload, seconds: int) -> Sample:
+        path = self.cluster.directory / "report.json"
+        path.unlink(missing_ok=True)
+        flags = [
+            "--quiet",
+            f"--functions={workload.function}",
+            f"--concurrency={self.options.in_flight}",
+            f"--consistency={'QUORUM' if self.options.nodes > 1 else 'ONE'}",
+            "--warmup=0",
+            f"--duration={seconds}s",
+            f"--start-cycle={self.next_cycle}",
+            f"--output={path}",
+        ]
+        before = self.cluster.usage()
+        self._execute("run", workload.script, flags, seconds + GRACE_S)
+        after = self.cluster.usage()
+        report = parse_report(path.read_text())
+        self.next_cycle += report.operations
+        return to_sample(report, before, after)
+
+    def _execute(self, verb: str, script: Script, flags: list[str], timeout_s: int) -> None:
+        options = self.options
+        parameters = {"replication_factor": options.nodes}
+        parameters.update(script.quick_parameters if options.quick else {})
+        command = ["taskset", "--cpu-list", str(options.client_cpu), str(self.binary), verb]
+        command += [*flags, "--retries=0", f"--request-timeout={REQUEST_TIMEOUT_MS}ms"]
+        command += [f"-P{name}={value}" for name, value in parameters.items()]
+        command += [str(script.path), f"{options.addresses[0]}:{options.cql_port}"]
+        deadline = time.monotonic() + timeout_s
+        with spawn(f"latte {verb}", command, self.cluster.directory) as latte:
+            while latte.process.poll() is None:
+                self.cluster.check_alive()
+                if time.monotonic() > deadline:
+                    raise latte.error(f"did not finish within {timeout_s} s")
+                time.sleep(0.1)
+            self.cluster.check_alive()  # A dead server is the cause of whatever latte says.
+            latte.wait(0)

@@ -1,0 +1,122 @@
+"""The command line."""
+
+import argparse
+import os
+from collections.abc import Sequence
+from dataclasses import dataclass
+from ipaddress import IPv4Address
+from pathlib import Path
+from typing import Any
+
+from harness.cargo import ROOT
+
+from versus import warmup
+from versus.workloads import WORKLOADS
+
+DESCRIPTION = f"""\
+Runs latte workloads against Messina and Apache Cassandra in turn, on the same CPU, and prints
+the figures of both and their ratios. Each workload is repeated until it is steady: {warmup.RULE}.
+Needs two CPUs, JDK 17, Maven and cargo; installs Cassandra, latte and matplotlib into
+$XDG_CACHE_HOME/messina/versus. The data of the servers is kept below $TMPDIR and removed."""
+
+# Seconds: default, and with `--quick`.
+DURATIONS = {"window": (4, 1), "max_warmup": (80, 2), "duration": (10, 2)}
+
+
+@dataclass(frozen=True)
+class Options:
+    workloads: list[str]
+    nodes: int
+    sync: str
+    memory: int
+    in_flight: int
+    window: int
+    max_warmup: int
+    duration: int
+    quick: bool
+    server_cpus: list[int]
+    client_cpu: int
+    address: IPv4Address
+    cql_port: int
+    storage_port: int
+    binary: Path | None
+    output: Path
+
+    @property
+    def addresses(self) -> list[str]:
+        return [str(self.address + node) for node in range(self.nodes)]
+
+    def cpu_of(self, node: int) -> int:
+        return self.server_cpus[node % len(self.server_cpus)]
+
+
+def positive(text: str) -> int:
+    if not text.isdecimal() or int(text) == 0:
+        raise argparse.ArgumentTypeError(f"{text!r} is not a positive integer")
+    return int(text)
+
+
+def port(text: str) -> int:
+    if positive(text) > 65535:
+        raise argparse.ArgumentTypeError(f"{text} is not a port")
+    return int(text)
+
+
+def cpu_list(text: str) -> list[int]:
+    return [int(cpu) for cpu in text.split(",")]
+
+
+def parse(arguments: Sequence[str], available_cpus: Sequence[int]) -> Options:
+    parser = _parser(available_cpus)
+    given = vars(parser.parse_args(arguments))
+    for name, (default, quick) in DURATIONS.items():
+        given[name] = given[name] or (quick if given["quick"] else default)
+    given["workloads"] = list(dict.fromkeys(given["workloads"] or WORKLOADS))
+    options = Options(**given)
+
+    if unknown := [name for name in options.workloads if name not in WORKLOADS]:
+        parser.error(f"unknown workload {unknown[0]!r}; choose from {', '.join(WORKLOADS)}")
+    if not (options.address.is_loopback and (options.address + options.nodes).is_loopback):
+        parser.error(f"--address {options.address}: the nodes need loopback addresses")
+    if options.cql_port == options.storage_port:
+        parser.error("--cql-port and --storage-port must differ")
+    if len(options.server_cpus) not in (1, options.nodes):
+        parser.error("--server-cpus takes one CPU, or one for each node")
+    if not {*options.server_cpus, options.client_cpu} <= set(available_cpus):
+        parser.error(f"only these CPUs are available: {', '.join(map(str, available_cpus))}")
+    if options.client_cpu in options.server_cpus:
+        parser.error("the client needs a CPU that no server uses")
+    return options
+
+
+def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
+    parser = argparse.ArgumentParser(
+        prog="benches/versus/run", description=DESCRIPTION, allow_abbrev=False
+    )
+
+    def option(name: str, text: str, **settings: Any) -> None:
+        default = " (%(default)s)" if "default" in settings else ""
+        parser.add_argument(name, help=text + default, **settings)
+
+    def seconds(name: str, text: str) -> None:
+        default, quick = DURATIONS[name[2:].replace("-", "_")]
+        option(name, f"{text} ({default}; {quick} with --quick)", type=positive, metavar="SECONDS")
+
+    option("workloads", f"{', '.join(WORKLOADS)} (all)", nargs="*", metavar="WORKLOAD")
+    option("--quick", "little data and cold servers, to try the set-up", action="store_true")
+    option("--nodes", "3 means RF 3 and QUORUM", type=int, choices=[1, 3], default=1)
+    option("--sync", "commitlog_sync of both", choices=["periodic", "batch"], default="periodic")
+    option("--memory", "MiB per node: --memory, or the JVM's heap", type=positive, default=1024)
+    option("--in-flight", "concurrent requests", type=positive, default=256, metavar="COUNT")
+    seconds("--window", "length of a warm-up window")
+    seconds("--max-warmup", "longest warm-up of a workload")
+    seconds("--duration", "length of the measurement")
+    option("--server-cpus", "one CPU, or one per node: 0,1,2", type=cpu_list, default=str(cpus[0]))
+    option("--client-cpu", "the CPU of latte", type=int, default=cpus[-1], metavar="CPU")
+    option("--address", "of the first node; others follow", type=IPv4Address, default="127.0.0.1")
+    option("--cql-port", "port for clients", type=port, default=9142, metavar="PORT")
+    option("--storage-port", "port between nodes", type=port, default=7100, metavar="PORT")
+    option("--binary", "a built messina, in place of a build with the profile dist", type=Path)
+    output = os.path.relpath(ROOT / "target/versus")
+    option("--output", "directory for report, JSON and plot", type=Path, default=output)
+    return parser

@@ -1,0 +1,68 @@
+"""CPU time and memory, from `/proc`."""
+
+import contextlib
+import os
+import time
+from collections.abc import Collection
+from dataclasses import dataclass
+from pathlib import Path
+
+TICKS_PER_S = os.sysconf("SC_CLK_TCK")
+PAGE_BYTES = os.sysconf("SC_PAGE_SIZE")
+JIT_THREADS = ("C1 Compiler", "C2 Compiler")
+
+
+@dataclass(frozen=True)
+class Stat:
+    """The `stat` file of a process or a thread."""
+
+    name: str
+    cpu_s: float
+    resident_bytes: int
+
+
+@dataclass(frozen=True)
+class Usage:
+    cpu_s: float
+    jit_cpu_s: float
+    resident_bytes: int
+
+
+def parse_stat(text: str) -> Stat:
+    # The name may contain spaces and parentheses. proc(5) numbers the field after it 3.
+    head, _, tail = text.rpartition(")")
+    fields = dict(enumerate(tail.split(), start=3))
+    ticks = int(fields[14]) + int(fields[15])
+    return Stat(head.partition("(")[2], ticks / TICKS_PER_S, int(fields[24]) * PAGE_BYTES)
+
+
+def usage(pids: Collection[int]) -> Usage:
+    """The sum over the processes, in user and kernel mode."""
+    processes = [parse_stat(Path(f"/proc/{pid}/stat").read_text()) for pid in pids]
+    threads = [thread for pid in pids for thread in _threads(pid)]
+    return Usage(
+        cpu_s=sum(process.cpu_s for process in processes),
+        jit_cpu_s=sum(thread.cpu_s for thread in threads if thread.name.startswith(JIT_THREADS)),
+        resident_bytes=sum(process.resident_bytes for process in processes),
+    )
+
+
+def utilization(cpus: Collection[int]) -> float:
+    """The part of the next second in which these CPUs are not idle."""
+
+    def idle_s() -> float:
+        names = {f"cpu{cpu}" for cpu in cpus}
+        lines = [line.split() for line in Path("/proc/stat").read_text().splitlines()]
+        return sum(int(line[4]) + int(line[5]) for line in lines if line[0] in names) / TICKS_PER_S
+
+    before = idle_s()
+    time.sleep(1)
+    return max(0, 1 - (idle_s() - before) / len(cpus))
+
+
+def _threads(pid: int) -> list[Stat]:
+    threads = []
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # The thread has ended.
+            threads.append(parse_stat((task / "stat").read_text()))
+    return threads

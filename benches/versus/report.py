@@ -1,0 +1,105 @@
+"""The comparison as Markdown and as JSON, with what a reader must know to judge it."""
+
+import json
+import math
+from dataclasses import asdict, dataclass
+
+from harness import markdown
+
+from versus import warmup
+from versus.options import Options
+from versus.results import METRICS, Comparison
+
+CLIENT_UTILIZATION_MAX = 0.9
+BACKGROUND_UTILIZATION_MAX = 0.2
+ROWS_TOLERANCE = 0.05
+
+
+def number(value: float) -> str:
+    """Three significant digits, without an exponent."""
+    decimals = 2 - math.floor(math.log10(value)) if value > 0 else 0
+    return f"{round(value, decimals):,.{max(decimals, 0)}f}"
+
+
+@dataclass(frozen=True)
+class Report:
+    options: Options
+    hardware: str
+    versions: list[str]
+    # The most that other programs used of the chosen CPUs, just before a server started.
+    background_utilization: float
+    comparisons: list[Comparison]
+
+    def setup(self) -> str:
+        options = self.options
+        nodes = "One node" if options.nodes == 1 else "Three nodes, RF 3, QUORUM,"
+        cpus = ", ".join(map(str, options.server_cpus))
+        return (
+            f"{nodes} on CPU {cpus}, {options.memory} MiB per node, commit log {options.sync},"
+            f" {options.in_flight} requests in flight for {options.duration} s."
+        )
+
+    def caveats(self) -> list[str]:
+        options, notes = self.options, []
+        if options.quick:
+            notes.append("A trial run (--quick): the servers are cold. Do not quote these figures.")
+        if self.background_utilization > BACKGROUND_UTILIZATION_MAX:
+            percent = self.background_utilization * 100
+            notes.append(f"Other programs used {percent:.0f} % of the CPUs; repeat when idle.")
+        for server in "Messina", "Cassandra":
+            results = {each.workload: each.by_server()[server] for each in self.comparisons}
+            if cold := [name for name, result in results.items() if not result.steady]:
+                effect = " A cold JVM flatters Messina." if server == "Cassandra" else ""
+                notes.append(
+                    f"† {server} was not steady after {options.max_warmup} s of warm-up in"
+                    f" {', '.join(cold)}.{effect}"
+                )
+            if limited := [
+                name
+                for name, result in results.items()
+                if result.sample.client_utilization > CLIENT_UTILIZATION_MAX
+            ]:
+                notes.append(
+                    f"latte's CPU, not {server}, limited throughput and latency in"
+                    f" {', '.join(limited)}."
+                )
+        if len(set(options.server_cpus)) < options.nodes:
+            jit = max(each.cassandra.sample.jit_share for each in self.comparisons) * 100
+            notes.append(
+                "Three JVMs on a shared CPU flatter Messina in every column but memory: each"
+                f" compiles the same code (up to {jit:.0f} % of the measured CPU time), and"
+                " their threads and garbage collectors delay each other."
+            )
+        for each in self.comparisons:
+            messina, cassandra = each.pair("rows_per_op")
+            if not math.isclose(messina, cassandra, rel_tol=ROWS_TOLERANCE):
+                notes.append(
+                    f"{each.workload} is not comparable: an operation returned {number(messina)}"
+                    f" rows from Messina and {number(cassandra)} from Cassandra."
+                )
+        return notes
+
+    def to_markdown(self) -> str:
+        heading = ["Messina / Cassandra (ratio)", *METRICS.values()]
+        parts = [
+            f"{self.setup()}\n{', '.join(self.versions)}; {self.hardware}.",
+            markdown.table(heading, map(_row, self.comparisons)),
+            "\n".join(f"- {note}" for note in self.caveats()),
+        ]
+        return "\n\n".join(filter(None, parts)) + "\n"
+
+    def to_json(self) -> str:
+        document = asdict(self)
+        for entry, comparison in zip(document["comparisons"], self.comparisons, strict=True):
+            entry["ratios"] = {metric: comparison.ratio(metric) for metric in METRICS}
+        document.update(setup=self.setup(), steady_when=warmup.RULE, caveats=self.caveats())
+        return json.dumps(document, indent=2, ensure_ascii=False, default=str) + "\n"
+
+
+def _row(comparison: Comparison) -> list[str]:
+    steady = comparison.messina.steady and comparison.cassandra.steady
+    cells = [comparison.workload + ("" if steady else " †")]
+    for metric in METRICS:
+        messina, cassandra = map(number, comparison.pair(metric))
+        cells.append(f"{messina} / {cassandra} ({comparison.ratio(metric):.2f})")
+    return cells

@@ -1,0 +1,56 @@
+"""What is measured."""
+
+from dataclasses import dataclass
+
+
+@dataclass(frozen=True)
+class Sample:
+    """One run of latte. CPU time and memory are sums over all nodes."""
+
+    ops_per_s: float
+    p50_ms: float
+    p99_ms: float
+    cpu_us_per_op: float
+    resident_mib: float
+    rows_per_op: float
+    # The part of the server's CPU time that JIT compilers took.
+    jit_share: float
+    # The part of the run in which latte kept its CPU busy.
+    client_utilization: float
+
+
+@dataclass(frozen=True)
+class Measurement:
+    """One workload on one server."""
+
+    sample: Sample
+    steady: bool
+    warmup: list[Sample]
+
+
+@dataclass(frozen=True)
+class Comparison:
+    workload: str
+    messina: Measurement
+    cassandra: Measurement
+
+    def pair(self, metric: str) -> tuple[float, float]:
+        return getattr(self.messina.sample, metric), getattr(self.cassandra.sample, metric)
+
+    def ratio(self, metric: str) -> float:
+        """Messina's figure divided by Cassandra's."""
+        messina, cassandra = self.pair(metric)
+        return messina / cassandra
+
+    def by_server(self) -> dict[str, Measurement]:
+        return {"Messina": self.messina, "Cassandra": self.cassandra}
+
+
+# The fields of `Sample` that the table and the plot compare, with their headings.
+METRICS = {
+    "ops_per_s": "throughput, ops/s",
+    "p50_ms": "p50, ms",
+    "p99_ms": "p99, ms",
+    "cpu_us_per_op": "server CPU, µs/op",
+    "resident_mib": "resident, MiB",
+}

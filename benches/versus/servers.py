@@ -1,0 +1,156 @@
+"""The command lines of the two servers, with equal settings."""
+
+import json
+import re
+import shutil
+from dataclasses import dataclass
+from pathlib import Path
+from typing import ClassVar, Protocol
+
+from harness import machine
+from harness.process import BenchmarkError, Command, require, run
+
+from versus.install import CASSANDRA_VERSION
+from versus.options import Options
+
+# Long, because a cold JVM on a shared CPU misses the defaults, and any failure ends the run.
+REQUEST_TIMEOUT_MS = 60_000
+SYNC_PERIOD_MS = 10_000
+
+# The JDK's internal packages that Cassandra uses.
+JDK_PACKAGES = {
+    "java.base": [
+        *("java.io", "java.lang", "java.lang.module", "java.lang.ref", "java.lang.reflect"),
+        *("java.net", "java.nio", "java.util", "java.util.concurrent", "sun.nio.ch"),
+        *("java.util.concurrent.atomic", "jdk.internal.loader", "jdk.internal.math"),
+        *("jdk.internal.misc", "jdk.internal.module", "jdk.internal.ref", "jdk.internal.reflect"),
+    ],
+    "java.management": ["com.sun.jmx.remote.security"],
+    "java.rmi": ["sun.rmi.registry", "sun.rmi.server"],
+    "java.sql": ["java.sql"],
+    "jdk.management": ["com.sun.management.internal"],
+}
+
+LOGBACK = """\
+<configuration>
+  <appender name="console" class="ch.qos.logback.core.ConsoleAppender">
+    <encoder><pattern>%level %msg%n</pattern></encoder>
+  </appender>
+  <root level="WARN"><appender-ref ref="console"/></root>
+</configuration>
+"""
+
+
+class Server(Protocol):
+    name: ClassVar[str]
+
+    def version(self) -> str: ...
+
+    def configure(self, options: Options, node: int, directory: Path) -> Command:
+        """Prepares the node's empty directory, and returns the command that starts it."""
+
+
+@dataclass(frozen=True)
+class Messina:
+    name: ClassVar[str] = "Messina"
+    binary: Path
+
+    def version(self) -> str:
+        output = run("messina --version", [self.binary, "--version"], Path.cwd(), 60)
+        found = re.match(r"messina (.+)", output)
+        if not found:
+            raise BenchmarkError(f"{self.binary} is not messina: --version printed {output[:80]!r}")
+        return f"Messina {found[1]} ({machine.compiler(self.binary)})"
+
+    def configure(self, options: Options, node: int, directory: Path) -> Command:
+        flags = {
+            "workdir": directory,
+            "smp": 1,
+            "memory": f"{options.memory}MB",
+            "listen-address": options.addresses[node],
+            "rpc-address": options.addresses[node],
+            "seeds": options.addresses[0],
+            "native-transport-port": options.cql_port,
+            "storage-port": options.storage_port,
+            "native-shard-aware-transport-port": 0,
+            "api-port": 0,
+            "prometheus-port": 0,
+            "commitlog-sync": options.sync,
+            "commitlog-sync-period-in-ms": SYNC_PERIOD_MS,
+            "read-request-timeout-in-ms": REQUEST_TIMEOUT_MS,
+            "write-request-timeout-in-ms": REQUEST_TIMEOUT_MS,
+        }
+        return [self.binary, *(f"--{name}={value}" for name, value in flags.items())]
+
+
+@dataclass(frozen=True)
+class Cassandra:
+    name: ClassVar[str] = "Cassandra"
+    jars: Path
+
+    def version(self) -> str:
+        require("java", "JDK 17")
+        output = run("java -version", ["java", "-version"], Path.cwd(), 60)
+        found = re.search(r'version "(17\b[^"]*)"', output)
+        if not found:
+            raise BenchmarkError(f"{shutil.which('java')} is not JDK 17; put one first in PATH")
+        return f"Cassandra {CASSANDRA_VERSION} (JDK {found[1]}, G1)"
+
+    def configure(self, options: Options, node: int, directory: Path) -> Command:
+        # JSON is YAML.
+        (directory / "cassandra.yaml").write_text(json.dumps(self.settings(options, node)))
+        (directory / "logback.xml").write_text(LOGBACK)
+        command = ["java", f"-Xms{options.memory}m", f"-Xmx{options.memory}m"]
+        # On one CPU the JVM would choose the serial collector; Cassandra 5.0 ships with G1.
+        command += ["-XX:+UseG1GC", "-XX:MaxGCPauseMillis=300", "-XX:+AlwaysPreTouch"]
+        # A compiler thread that exits takes its CPU time with it, and the warm-up reads that.
+        command += ["-XX:-UseDynamicNumberOfCompilerThreads", "-XX:+PerfDisableSharedMem"]
+        command += ["-XX:+ExitOnOutOfMemoryError"]
+        command += [f"-javaagent:{jar}" for jar in self.jars.glob("jamm-*.jar")]
+        for module, packages in JDK_PACKAGES.items():
+            command += [f"--add-opens={module}/{package}=ALL-UNNAMED" for package in packages]
+        properties: dict[str, object] = {
+            "cassandra.config": (directory / "cassandra.yaml").as_uri(),
+            "cassandra.storagedir": directory,
+            "cassandra-foreground": "yes",
+            "io.netty.tryReflectionSetAccessible": "true",
+            "java.io.tmpdir": directory,
+            "jna.tmpdir": directory,
+            "logback.configurationFile": directory / "logback.xml",
+        }
+        if node == 0:
+            properties["cassandra.skip_wait_for_gossip_to_settle"] = 0
+        command += [f"-D{name}={value}" for name, value in properties.items()]
+        return [*command, "-cp", self.jars / "*", "org.apache.cassandra.service.CassandraDaemon"]
+
+    @staticmethod
+    def settings(options: Options, node: int) -> dict[str, object]:
+        """`cassandra.yaml`; storage is left at its defaults."""
+        settings: dict[str, object] = {
+            "cluster_name": "versus",
+            "partitioner": "org.apache.cassandra.dht.Murmur3Partitioner",
+            "endpoint_snitch": "SimpleSnitch",
+            "num_tokens": 1,
+            "initial_token": str(2**64 * (2 * node + 1) // (2 * options.nodes) - 2**63),
+            "auto_bootstrap": False,
+            "auto_snapshot": False,
+            "listen_address": options.addresses[node],
+            "rpc_address": options.addresses[node],
+            "seed_provider": [
+                {
+                    "class_name": "org.apache.cassandra.locator.SimpleSeedProvider",
+                    "parameters": [{"seeds": f"{options.addresses[0]}:{options.storage_port}"}],
+                }
+            ],
+            "native_transport_port": options.cql_port,
+            "storage_port": options.storage_port,
+            "commitlog_sync": options.sync,
+            "read_request_timeout": f"{REQUEST_TIMEOUT_MS}ms",
+            "write_request_timeout": f"{REQUEST_TIMEOUT_MS}ms",
+            "native_transport_timeout": f"{REQUEST_TIMEOUT_MS}ms",
+            # Nodes that share a CPU must not mark each other down.
+            "phi_convict_threshold": 16,
+        }
+        if options.sync == "periodic":
+            settings["commitlog_sync_period"] = f"{SYNC_PERIOD_MS}ms"
+        return settings

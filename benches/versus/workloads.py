@@ -1,0 +1,41 @@
+"""The named workloads.
+
+To add one, put a latte script into `benches/workloads` and an entry into `WORKLOADS`.
+The script needs `schema`, and takes the parameter `replication_factor`. Its `schema` and `load`
+run once per server, before the first workload that uses it.
+"""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from pathlib import Path
+
+from harness.cargo import ROOT
+
+
+@dataclass(frozen=True)
+class Script:
+    file: str
+    # Parameters that shrink the data set for `--quick`.
+    quick_parameters: Mapping[str, int] = field(default_factory=dict)
+
+    @property
+    def path(self) -> Path:
+        return ROOT / "benches/workloads" / self.file
+
+
+@dataclass(frozen=True)
+class Workload:
+    script: Script
+    function: str
+
+
+ROWS = Script("rows.rn", {"rows": 5_000})
+SERIES = Script("series.rn", {"series": 10})
+
+WORKLOADS = {
+    "rows-write": Workload(ROWS, "write"),
+    "rows-read": Workload(ROWS, "read"),
+    "rows-mixed": Workload(ROWS, "mixed"),
+    "series-write": Workload(SERIES, "write"),
+    "series-slice": Workload(SERIES, "slice"),
+}

@@ -1,0 +1,200 @@
+"""`benches/versus` without servers: options, steadiness, parsing and the report."""
+
+# The linters' environment may lack pytest, and with it the types of its decorators.
+# mypy: allow-untyped-decorators
+
+import json
+import re
+import socket
+from dataclasses import replace
+from pathlib import Path
+
+import pytest
+from harness.process import BenchmarkError
+from versus import cluster, latte, procfs, warmup
+from versus.options import Options, parse
+from versus.procfs import Usage
+from versus.report import Report, number
+from versus.results import Comparison, Measurement, Sample
+from versus.servers import Cassandra, Messina
+from versus.workloads import WORKLOADS
+
+SAMPLE = Sample(
+    ops_per_s=20_000,
+    p50_ms=10,
+    p99_ms=40,
+    cpu_us_per_op=50,
+    resident_mib=1_500,
+    rows_per_op=1,
+    jit_share=0,
+    client_utilization=0.5,
+)
+FASTER = replace(SAMPLE, ops_per_s=100_000, p50_ms=2, p99_ms=4, cpu_us_per_op=5, resident_mib=150)
+
+
+def options(line: str = "") -> Options:
+    return parse(line.split(), [0, 1, 2, 3])
+
+
+def report(line: str = "", messina: Sample = FASTER, *, steady: bool = True) -> Report:
+    comparison = Comparison(
+        "rows-read", Measurement(messina, True, []), Measurement(SAMPLE, steady, [])
+    )
+    return Report(options(line), "a machine", ["a version"], 0, [comparison])
+
+
+def latte_report(**changes: object) -> str:
+    result = {
+        "cycle_count": 40_000,
+        "row_count": 80_000,
+        "elapsed_time_s": 2.0,
+        "cpu_time_s": 1.0,
+        "error_count": 0,
+        "errors": [],
+        "cycle_latency": {"percentiles": [{"value": float(index)} for index in range(15)]},
+    }
+    return json.dumps({"result": result | changes})
+
+
+@pytest.mark.parametrize(
+    ("throughputs", "steady"),
+    [
+        ([100, 100, 100], False),
+        ([100, 100, 100, 100], True),
+        ([10, 50, 100, 104, 108, 112], True),
+        ([80, 120, 120, 80], True),
+        ([100, 107, 114, 121], False),
+        ([121, 114, 100, 93], False),
+    ],
+)
+def test_steady_means_no_drift_over_four_windows(throughputs: list[int], steady: bool) -> None:
+    assert warmup.is_steady([replace(SAMPLE, ops_per_s=each) for each in throughputs]) == steady
+
+
+def test_falling_cpu_time_is_not_steady_when_the_client_limits_throughput() -> None:
+    assert not warmup.is_steady([replace(SAMPLE, cpu_us_per_op=each) for each in (60, 55, 50, 45)])
+
+
+def test_a_plateau_is_not_steady_while_the_jit_compiles() -> None:
+    compiling = replace(SAMPLE, jit_share=0.3)
+    assert not warmup.is_steady([SAMPLE, SAMPLE, compiling, SAMPLE])
+    assert warmup.is_steady([compiling, compiling, SAMPLE, SAMPLE])
+
+
+def test_warm_up_ends_when_steady_or_at_its_bound() -> None:
+    assert len(warmup.warm_up(lambda: SAMPLE, 20)) == 4
+    assert len(warmup.warm_up(lambda: replace(SAMPLE, jit_share=0.3), 20)) == 20
+
+
+def test_a_sample_joins_the_latte_report_with_the_usage_of_the_server() -> None:
+    before, after = Usage(10, 1, 0), Usage(12, 1.5, 64 << 20)
+    assert latte.to_sample(latte.parse_report(latte_report()), before, after) == Sample(
+        ops_per_s=20_000,
+        p50_ms=6,
+        p99_ms=11,
+        cpu_us_per_op=50,
+        resident_mib=64,
+        rows_per_op=2,
+        jit_share=0.25,
+        client_utilization=0.5,
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "message"),
+    [
+        (latte_report(error_count=2, errors=["timed out"]), "2 requests failed: timed out"),
+        (latte_report(cycle_count=0), "no operation completed"),
+        (latte_report(cycle_latency={"percentiles": []}), "failed to parse"),
+        ("{", "failed to parse"),
+    ],
+)
+def test_a_failed_run_is_never_a_figure(text: str, message: str) -> None:
+    with pytest.raises(BenchmarkError, match=message):
+        latte.parse_report(text)
+
+
+def test_stat_is_parsed_whatever_the_name() -> None:
+    text = "7 (a) (b c) S 1 7 7 0 -1 4194304 90 0 0 0 250 50 8 9 20 0 3 0 123 456789 10 0\n"
+    expected = procfs.Stat("a) (b c", 300 / procfs.TICKS_PER_S, 10 * procfs.PAGE_BYTES)
+    assert procfs.parse_stat(text) == expected
+
+
+@pytest.mark.parametrize(
+    ("value", "text"), [(123_456.0, "123,000"), (37.24, "37.2"), (0.1234, "0.123"), (0.0, "0")]
+)
+def test_numbers_have_three_significant_digits(value: float, text: str) -> None:
+    assert number(value) == text
+
+
+def test_ratios_are_messina_over_cassandra() -> None:
+    assert report().to_markdown().splitlines()[-1] == (
+        "| rows-read | 100,000 / 20,000 (5.00) | 2.00 / 10.0 (0.20) | 4.00 / 40.0 (0.10)"
+        " | 5.00 / 50.0 (0.10) | 150 / 1,500 (0.10) |"
+    )
+    ratios = json.loads(report().to_json())["comparisons"][0]["ratios"]
+    assert (ratios["ops_per_s"], ratios["cpu_us_per_op"]) == (5, 0.1)
+
+
+@pytest.mark.parametrize(
+    ("given", "text"),
+    [
+        (report(steady=False), "| rows-read † |"),
+        (report(steady=False), "Cassandra was not steady after 80 s of warm-up in rows-read"),
+        (report("--nodes 3"), "Three JVMs on a shared CPU flatter Messina"),
+        (report("--quick"), "Do not quote"),
+        (report(messina=replace(FASTER, client_utilization=0.98)), "latte's CPU, not Messina"),
+        (report(messina=replace(FASTER, rows_per_op=0)), "rows-read is not comparable"),
+        (replace(report(), background_utilization=0.6), "Other programs used 60 %"),
+    ],
+)
+def test_the_report_says_what_distorts_it(given: Report, text: str) -> None:
+    assert text in given.to_markdown()
+
+
+def test_three_nodes_on_their_own_cpus_need_no_caveat() -> None:
+    assert report("--nodes 3 --server-cpus 0,1,2").caveats() == []
+
+
+@pytest.mark.parametrize("sync", ["batch", "periodic"])
+def test_both_servers_get_the_same_durability(sync: str) -> None:
+    given = options(f"--sync {sync}")
+    assert f"--commitlog-sync={sync}" in Messina(Path("messina")).configure(given, 0, Path())
+    assert Cassandra.settings(given, 0)["commitlog_sync"] == sync
+
+
+@pytest.mark.parametrize(
+    ("line", "message"),
+    [
+        ("rows", "unknown workload 'rows'"),
+        ("--address 192.0.2.1", "loopback"),
+        ("--client-cpu 0", "a CPU that no server uses"),
+        ("--client-cpu 9", "only these CPUs"),
+        ("--server-cpus 0,1", "one for each node"),
+        ("--duration 0", "not a positive integer"),
+        ("--cql-port 70000", "not a port"),
+        ("--cql-port 7100", "must differ"),
+    ],
+)
+def test_bad_options_are_explained(
+    line: str, message: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    with pytest.raises(SystemExit):
+        options(line)
+    assert message in capsys.readouterr().err
+
+
+def test_a_busy_port_is_an_error() -> None:
+    with socket.create_server(("127.0.28.200", 0)) as listener:
+        address, port = listener.getsockname()
+        with pytest.raises(BenchmarkError, match=f"{port}: .* --cql-port"):
+            cluster.check_ports(options(f"--address {address} --cql-port {port}"))
+
+
+@pytest.mark.parametrize("name", WORKLOADS)
+def test_the_script_of_a_workload_has_its_function_and_parameters(name: str) -> None:
+    workload = WORKLOADS[name]
+    text = workload.script.path.read_text()
+    assert f"pub async fn {workload.function}(" in text
+    parameters = set(re.findall(r'param!\("(\w+)"', text))
+    assert {"replication_factor", *workload.script.quick_parameters} <= parameters
