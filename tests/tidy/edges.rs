@@ -17,7 +17,7 @@ const LOWEST: &[&str] = &["node/env", "node/config"];
 const FOR_TESTS: &[&str] = &["backend-memory", "backend-trials"];
 
 /// Libraries that are named in one place only, so that they can be replaced.
-const ONE_DOOR: &[(&str, &str)] = &[
+const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
     ("lsm-tree", "backends/lsm"),
     ("fjall", "backends/fjall"),
     ("raft", "node/raft"),
@@ -147,7 +147,7 @@ pub(crate) fn leaked_libraries(tree: &Tree) -> Vec<String> {
             if dependency.dev || matches!(folder(manifest), "tests" | "benches") {
                 continue;
             }
-            for (library, home) in ONE_DOOR {
+            for (library, home) in WRAPPED_LIBRARIES {
                 if dependency.name == *library && folder(manifest) != *home {
                     findings.push(format!(
                         "{}:{}: {library} is known to {home} only",

@@ -1,16 +1,18 @@
-//! The house rules that no compiler checks: which crate may know which, how long a file may be, which words and calls are banned, who has a module doc.
+//! The rules that no compiler checks: which crate may know which, how long a file may be, which words and calls are banned, who has a module doc.
 //!
-//! Each rule is a function from the tree to a list of findings; a finding names the file, the line and the cure.
+//! Each rule is a function from the tree to a list of findings; a finding names the file, the line and the remedy.
 #![expect(
     clippy::unwrap_used,
     clippy::indexing_slicing,
     reason = "a test may stop at the first surprise"
 )]
 
-mod circles;
+mod cycles;
 mod edges;
+mod methods;
 mod modules;
 mod source;
+mod tokens;
 mod tree;
 
 use tree::Tree;
@@ -32,7 +34,7 @@ fn crates_use_only_what_the_architecture_allows() {
 }
 
 #[test]
-fn outside_crates_stay_behind_one_door() {
+fn wrapped_libraries_are_named_by_one_crate() {
     check(edges::leaked_libraries);
 }
 
@@ -42,7 +44,7 @@ fn every_outside_dependency_is_versioned_once() {
 }
 
 #[test]
-fn the_top_level_is_the_agreed_one() {
+fn the_top_level_is_fixed() {
     check(tree::foreign_top_level);
 }
 
@@ -57,8 +59,13 @@ fn imports_have_one_order() {
 }
 
 #[test]
-fn no_circle_has_more_than_two_files() {
-    check(circles::circles);
+fn no_cycle_has_more_than_two_files() {
+    check(cycles::cycles);
+}
+
+#[test]
+fn a_type_has_impl_blocks_in_few_files() {
+    check(cycles::scattered_types);
 }
 
 #[test]
@@ -87,7 +94,7 @@ fn booleans_are_asked_with_if() {
 }
 
 #[test]
-fn the_outside_world_enters_by_the_seams() {
+fn io_goes_through_the_simulated_interfaces() {
     check(source::banned_calls);
 }
 

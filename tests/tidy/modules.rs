@@ -23,7 +23,7 @@ pub(crate) fn old_module_form(tree: &Tree) -> Vec<String> {
         .collect()
 }
 
-/// Imports in another order than the rest of the house.
+/// Imports in another order than the rest of the code.
 pub(crate) fn unordered_imports(tree: &Tree) -> Vec<String> {
     tree.rust()
         .filter(|file| !file.path.contains("/testdata/"))

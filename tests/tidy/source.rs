@@ -15,7 +15,7 @@ const LONG_FUNCTION_REASON: &str = "One thing:";
 const BANNED_WORDS: &[(&str, &str)] = &[
     (
         concat!("FIX", "ME"),
-        "mend it, or write it into docs/guide/limits.md",
+        "fix it, or write it into docs/guide/limits.md",
     ),
     (
         concat!("TO", "DO"),
@@ -29,7 +29,7 @@ const BANNED_WORDS: &[(&str, &str)] = &[
     (concat!("/ro", "ot/"), "no paths of a machine"),
 ];
 
-/// Calls that reach past a seam, and the folders that hold the seam.
+/// Calls that bypass a simulated interface, and the folders that implement it.
 const BANNED_CALLS: &[(&str, &[&str])] = &[
     ("SystemTime::now", &["node/env/"]),
     ("Instant::now", &["node/env/"]),
@@ -150,9 +150,9 @@ pub(crate) fn banned_words(tree: &Tree) -> Vec<String> {
             continue;
         }
         for (index, line) in file.text.lines().enumerate() {
-            for (word, cure) in BANNED_WORDS {
+            for (word, remedy) in BANNED_WORDS {
                 if line.contains(word) {
-                    findings.push(format!("{}:{}: `{word}`: {cure}", file.path, index + 1));
+                    findings.push(format!("{}:{}: `{word}`: {remedy}", file.path, index + 1));
                 }
             }
         }
@@ -160,7 +160,7 @@ pub(crate) fn banned_words(tree: &Tree) -> Vec<String> {
     findings
 }
 
-/// Calls past the seams.
+/// Calls that bypass the simulated interfaces.
 pub(crate) fn banned_calls(tree: &Tree) -> Vec<String> {
     lines_matching(
         tree,

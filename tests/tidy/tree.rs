@@ -109,6 +109,6 @@ pub(crate) fn foreign_top_level(tree: &Tree) -> Vec<String> {
         .collect();
     tops.dedup();
     tops.into_iter()
-        .map(|top| format!("{top}: not in the agreed top level; put it into one of {KNOWN:?}"))
+        .map(|top| format!("{top}: not in the fixed top level; put it into one of {KNOWN:?}"))
         .collect()
 }

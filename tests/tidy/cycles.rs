@@ -1,14 +1,19 @@
-//! Circles: files of one crate that need each other, so that none of them can be read alone.
+//! Cycles: files of one crate that need each other, so that none of them can be read alone.
 //!
-//! A file needs another one if it names something of it, in an import or in place. A re-export alone is no need: names
-//! are followed through it to the file that defines them.
+//! A file needs another one if it names something of it, in an import or in place, or calls a method that it
+//! defines. A re-export alone is no need: names are followed through it to the file that defines them.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::methods::Methods;
+use crate::tokens::{code_lines, is_name, tokens};
 use crate::tree::{File, Tree};
 
 /// Two files may need each other: a type and its printed name, a module and its helper.
-const CIRCLE_MAX: usize = 2;
+const CYCLE_MAX: usize = 2;
+
+/// A type whose methods fill more files has more than one job.
+const IMPL_FILES_MAX: usize = 5;
 
 /// Names from the root of a crate.
 type Path = Vec<String>;
@@ -21,13 +26,14 @@ struct Module {
     named: Vec<Path>,
     /// What its imports and re-exports stand for.
     imported: BTreeMap<String, Path>,
+    methods: Methods,
 }
 
 /// The files of one crate.
 type Crate = BTreeMap<Path, Module>;
 
-/// Circles of too many files.
-pub(crate) fn circles(tree: &Tree) -> Vec<String> {
+/// Cycles of too many files.
+pub(crate) fn cycles(tree: &Tree) -> Vec<String> {
     let mut findings = Vec::new();
     for (folder, modules) in crates(tree) {
         let needs: BTreeMap<&Path, BTreeSet<&Path>> = modules
@@ -41,21 +47,43 @@ pub(crate) fn circles(tree: &Tree) -> Vec<String> {
         let mut seen = BTreeSet::new();
         for path in modules.keys() {
             let back = |other: &&&Path| reached[**other].contains(path);
-            let circle: Vec<&Path> = reached[path].iter().filter(back).copied().collect();
-            if circle.len() <= CIRCLE_MAX || !seen.insert(circle.clone()) {
+            let cycle: Vec<&Path> = reached[path].iter().filter(back).copied().collect();
+            if cycle.len() <= CYCLE_MAX || !seen.insert(cycle.clone()) {
                 continue;
             }
-            let arrows = circle.iter().map(|from| {
-                let to = needs[*from].iter().filter(|to| circle.contains(to));
+            let arrows = cycle.iter().map(|from| {
+                let to = needs[*from].iter().filter(|to| cycle.contains(to));
                 let to: Vec<&str> = to.map(|to| modules[*to].file.as_str()).collect();
                 format!("\n    {} needs {}", modules[*from].file, to.join(", "))
             });
             findings.push(format!(
                 "{folder}: {} files need each other; move what several of them use into a file that needs none of them{}",
-                circle.len(),
+                cycle.len(),
                 arrows.collect::<String>()
             ));
         }
+    }
+    findings
+}
+
+/// Types with `impl` blocks in too many files.
+pub(crate) fn scattered_types(tree: &Tree) -> Vec<String> {
+    let mut findings = Vec::new();
+    for (folder, modules) in crates(tree) {
+        let mut types: BTreeMap<(&Path, &str), Vec<&str>> = BTreeMap::new();
+        for (path, module) in &modules {
+            for name in &module.methods.types {
+                let files = types.entry((type_home(&modules, path, name), name));
+                files.or_default().push(&module.file);
+            }
+        }
+        types.retain(|_, files| files.len() > IMPL_FILES_MAX);
+        findings.extend(types.iter().map(|((_, name), files)| {
+            format!(
+                "{folder}: `{name}` has impl blocks in {}; extract types that receive what they use",
+                files.join(", ")
+            )
+        }));
     }
     findings
 }
@@ -92,12 +120,8 @@ fn crates(tree: &Tree) -> BTreeMap<&str, Crate> {
 
 /// Finds the names that begin with `crate`, `super`, `self` or a module that the file declares.
 fn read(file: &File, name: &str, path: &Path) -> Module {
-    let code: Vec<&str> = file
-        .source_lines()
-        .map(|(_, line)| line.split("//").next().unwrap_or_default())
-        .collect();
-    let code = code.join("\n");
-    let words = words(&code);
+    let code = code_lines(file).join("\n");
+    let words = tokens(&code);
     let children: BTreeSet<&str> = words
         .windows(3)
         .filter(|words| words[0] == "mod" && words[2] == ";")
@@ -105,6 +129,7 @@ fn read(file: &File, name: &str, path: &Path) -> Module {
         .collect();
     let mut module = Module {
         file: format!("{name}.rs"),
+        methods: Methods::of(file),
         ..Module::default()
     };
     let mut at = 0;
@@ -134,24 +159,6 @@ fn read(file: &File, name: &str, path: &Path) -> Module {
     module
 }
 
-/// Words and signs; `::` is one sign.
-fn words(code: &str) -> Vec<&str> {
-    let is_word = |c: char| c.is_alphanumeric() || c == '_';
-    let mut words = Vec::new();
-    let mut rest = code.trim_start();
-    while let Some(first) = rest.chars().next() {
-        let length = match rest.find(|c| !is_word(c)).unwrap_or(rest.len()) {
-            0 if rest.starts_with("::") => 2,
-            0 => first.len_utf8(),
-            length => length,
-        };
-        let (word, behind) = rest.split_at(length);
-        words.push(word);
-        rest = behind.trim_start();
-    }
-    words
-}
-
 /// Reads `a::{b, c::D as E}` from `at` on: all names in full, each with the last word that stands for it. Answers where it ends.
 fn expand(words: &[&str], mut at: usize, before: &Path, found: &mut Vec<(Path, String)>) -> usize {
     let mut path = before.clone();
@@ -165,7 +172,7 @@ fn expand(words: &[&str], mut at: usize, before: &Path, found: &mut Vec<(Path, S
             }
             return at + 1;
         }
-        let is_name = word.starts_with(|c: char| c.is_alphabetic() || c == '_');
+        let is_name = is_name(word);
         if is_name {
             path.push(word.to_owned());
         }
@@ -194,10 +201,24 @@ fn from_root(path: &Path, names: &[String]) -> Path {
     }
 }
 
-/// The files that define what a module names.
+/// The files that define what a module names or calls.
 fn needs<'a>(modules: &'a Crate, path: &Path, module: &Module) -> BTreeSet<&'a Path> {
     let homes = module.named.iter().map(|names| home(modules, names));
-    homes.filter(|home| *home != path).collect()
+    let called = modules.iter().filter(|(other, defining)| {
+        let mut common = module
+            .methods
+            .called
+            .intersection(&defining.methods.defined);
+        // Two types of a crate may share a name.
+        common.any(|(name, _)| type_home(modules, path, name) == type_home(modules, other, name))
+    });
+    let needed = homes.chain(called.map(|(other, _)| other));
+    needed.filter(|home| *home != path).collect()
+}
+
+/// The file that defines the type which the module `path` knows by this name.
+fn type_home<'a>(modules: &'a Crate, path: &Path, name: &str) -> &'a Path {
+    home(modules, &[path.as_slice(), &[name.to_owned()]].concat())
 }
 
 /// The file that defines a thing: the longest part of its names that is a file, or where the import there leads.
@@ -228,4 +249,41 @@ fn reached<'a>(needs: &BTreeMap<&'a Path, BTreeSet<&'a Path>>, from: &Path) -> B
         }
     }
     reached
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A crate with one type, and a file for each `(name, method body)`.
+    fn tree_of(methods: &[(&str, &str)]) -> Tree {
+        let file = |name: &str, text: String| File {
+            path: format!("node/x/src/{name}.rs"),
+            text,
+        };
+        let mut files = vec![file("lib", "pub struct Big;\n".to_owned())];
+        files.extend(methods.iter().map(|(name, body)| {
+            let block = format!("impl Big {{\n    fn {name}(&self) {{\n{body}\n    }}\n}}\n");
+            file(name, format!("use crate::Big;\n\n{block}"))
+        }));
+        Tree { files }
+    }
+
+    #[test]
+    fn a_cycle_through_methods_is_found() {
+        let chain = [("a", "self.b()"), ("b", "Self::c(self)"), ("c", "")];
+        assert_eq!(cycles(&tree_of(&chain)), [""; 0]);
+        for call in ["self.a()", "big.a()", "Big::a(other)"] {
+            let findings = cycles(&tree_of(&[chain[0], chain[1], ("c", call)]));
+            assert_eq!(findings.len(), 1, "{call}");
+            assert!(findings[0].contains("c.rs needs a.rs"), "{findings:?}");
+        }
+    }
+
+    #[test]
+    fn a_type_in_six_files_is_found() {
+        let methods = ["a", "b", "c", "d", "e", "f"].map(|name| (name, ""));
+        assert_eq!(scattered_types(&tree_of(&methods[1..])), [""; 0]);
+        assert_eq!(scattered_types(&tree_of(&methods)).len(), 1);
+    }
 }
