@@ -114,10 +114,8 @@ impl Node {
 
         // The clock of an earlier run may have been ahead.
         let began = env.clock.expiry_seconds().max(found.assigned.seconds());
-        let (watermarks, spaces) = (
-            Arc::new(PurgeWatermarks::before_replay()),
-            Arc::new(PurgeRules::new(began)),
-        );
+        let watermarks = Arc::new(PurgeWatermarks::before_replay());
+        let spaces = Arc::new(PurgeRules::new(began));
         let counters = Arc::new(NodeCounters::default());
         for range in &found.dead {
             spaces.mark_dead(*range);
