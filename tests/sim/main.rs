@@ -54,6 +54,9 @@ mod workload;
 mod world;
 mod writes;
 
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::prelude::*;
+
 use scenario::{ScenarioConfig, run_scenario};
 use world::Coverage;
 
@@ -68,9 +71,10 @@ fn number(name: &str) -> Option<u64> {
 /// `1000..2000`.
 fn seeds(count: u64) -> std::ops::Range<u64> {
     if let Some(seed) = number("MESSINA_SIM_SEED") {
-        let _by_another_test = tracing_subscriber::fmt()
-            .with_env_filter(tracing_subscriber::EnvFilter::from_default_env())
-            .without_time()
+        let levels = std::env::var("RUST_LOG").unwrap_or_else(|_| "error".to_owned());
+        let _by_another_test = tracing_subscriber::registry()
+            .with(levels.parse::<Targets>().unwrap())
+            .with(tracing_subscriber::fmt::layer().without_time())
             .try_init();
         return seed..seed + 1;
     }

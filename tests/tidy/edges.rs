@@ -28,7 +28,7 @@ const WRAPPED_LIBRARIES: &[(&str, &str)] = &[
     ("ciborium", "node/rpc"),
 ];
 
-/// A line of a `[dependencies]` table: the name, and whether it inherits the workspace's version.
+/// A line of a `[dependencies]` table: the name, and whether its version is the workspace's.
 struct Dependency<'a> {
     name: &'a str,
     line: usize,
@@ -63,7 +63,7 @@ fn dependencies(manifest: &File) -> Vec<Dependency<'_>> {
         found.push(Dependency {
             name: name.trim_matches('"'),
             line: index + 1,
-            inherited: key.contains(".workspace") || value.contains("workspace = true"),
+            inherited: key.contains(".workspace") || value.contains("workspace = true") || value.contains("path = "),
             dev: table == "dev-dependencies",
         });
     }

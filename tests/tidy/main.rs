@@ -104,6 +104,11 @@ fn system_tables_are_touched_through_accessors() {
 }
 
 #[test]
+fn shipped_code_includes_only_files_of_its_crate() {
+    check(source::foreign_includes);
+}
+
+#[test]
 fn no_test_is_switched_off() {
     check(source::ignored_tests);
 }

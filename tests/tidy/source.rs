@@ -214,6 +214,21 @@ pub(crate) fn spelled_system_tables(tree: &Tree) -> Vec<String> {
     )
 }
 
+/// Included files that `cargo package` would leave out.
+pub(crate) fn foreign_includes(tree: &Tree) -> Vec<String> {
+    lines_matching(
+        tree,
+        |file| file.path.contains("/src/") && !file.path.contains("/src/tests"),
+        |file, line| {
+            let (_, included) = line.split_once("include_")?.1.split_once("!(\"")?;
+            let (_, in_sources) = file.path.split_once("/src/")?;
+            let depth = in_sources.split('/').count();
+            (included.matches("../").count() > depth)
+                .then(|| "the file is outside the crate; include a symbolic link to it".to_owned())
+        },
+    )
+}
+
 /// Tests that do not run.
 pub(crate) fn ignored_tests(tree: &Tree) -> Vec<String> {
     tree.rust()

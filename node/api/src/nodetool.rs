@@ -18,7 +18,9 @@ pub use login::ReadFile;
 
 const TRACE_PROBABILITY: &str = "/storage_service/trace_probability";
 
-fn command() -> Command {
+/// The command line of nodetool.
+#[must_use]
+pub fn command() -> Command {
     let of_table = |name, about| {
         Command::new(name)
             .about(about)

@@ -29,28 +29,31 @@ pub(crate) enum Parsed {
 
 const FILE: &str = "options_file";
 
-/// The command, with every option as a flag. Of the hundreds of options that are not supported, only those that the
-/// arguments name become flags, hidden ones.
-fn command(arguments: &[OsString]) -> Command {
+/// The command line of a node, with every supported option as a flag.
+#[must_use]
+pub fn command() -> Command {
     let file = Arg::new(FILE)
         .long("options-file")
         .visible_alias("config")
         .value_name("PATH")
         .help("Options file (YAML)");
-    let mut command = Command::new("messina")
+    Command::new("messina")
         .version(env!("CARGO_PKG_VERSION"))
         .about("Runs a node of Messina, a database compatible with Apache Cassandra and ScyllaDB drivers")
-        .override_usage("messina [OPTIONS]\n       messina nodetool [OPTIONS] <COMMAND>")
+        .override_usage("messina [OPTIONS]\n       messina nodetool [OPTIONS] <COMMAND>\n       messina completions <SHELL>")
         .after_help(
             "Precedence, highest first: flag, environment variable (MESSINA_API_PORT for --api-port), \
              CASSANDRA_* variable of Cassandra's Docker image, options file, default. No option is \
              required.\n\nRun `messina nodetool --help` for the commands that inspect a running node and \
              its cluster.",
         )
-        .arg(file);
-    for spec in TABLE {
-        command = command.arg(flag(spec));
-    }
+        .arg(file)
+        .args(TABLE.iter().map(flag))
+}
+
+/// Of the hundreds of options that are not supported, only those that the arguments name become flags, hidden ones.
+fn command_for(arguments: &[OsString]) -> Command {
+    let mut command = command();
     let given: BTreeSet<String> = arguments
         .iter()
         .filter_map(|argument| argument.to_str()?.strip_prefix("--"))
@@ -112,7 +115,7 @@ pub(crate) fn parse(arguments: Vec<OsString>) -> Result<Parsed, String> {
         }
         Some(_) | None => String::new(),
     };
-    let matches = match command(&arguments).try_get_matches_from(arguments) {
+    let matches = match command_for(&arguments).try_get_matches_from(arguments) {
         Ok(matches) => matches,
         Err(error)
             if matches!(

@@ -49,6 +49,7 @@ mod tests;
 pub const PREFIX: &str = "MESSINA_";
 
 pub use cgroup::cgroup_memory_limit;
+pub use cli::command;
 pub use config::{Config, ConfigRow, OptionChange};
 pub use encryption::{ClientEncryption, ServerEncryption, TlsOptions};
 pub use host::{Host, Seed, Seeds};

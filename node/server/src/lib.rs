@@ -10,6 +10,7 @@ mod admin;
 mod admin_thread;
 pub mod boot;
 mod certificates;
+mod completions;
 mod config_reload;
 pub mod health;
 mod hosts;
@@ -26,6 +27,7 @@ mod run;
 mod shard_thread;
 mod signals;
 mod sockets;
+mod systemd;
 mod tablets;
 mod virtual_tables;
 

@@ -14,7 +14,9 @@ fn main() -> ExitCode {
 mod tests {
     use std::collections::BTreeSet;
 
-    /// In pages that they share, a long block that is freed leaves its memory to the others; see `.cargo/config.toml`.
+    /// With `MI_ENABLE_LARGE_PAGES`, mimalloc keeps mostly empty pages of 4 MiB for each thread and size, and a node
+    /// that takes large values needs half as much memory again. It must be off by default: `cargo install` reads no
+    /// `.cargo/config.toml`.
     #[test]
     fn long_blocks_have_pages_of_their_own() {
         let blocks: Vec<Vec<u8>> = (0..8).map(|_| Vec::with_capacity(200_000)).collect();

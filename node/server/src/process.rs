@@ -19,9 +19,9 @@ use node_env::spawn::{RealSpawnOptions, local_runtime};
 
 use crate::boot::{BootContext as _, BootError};
 use crate::log::{Log, log_level};
-use crate::open_files;
 use crate::rest_token::read_credentials;
 use crate::run::run;
+use crate::{completions, open_files};
 
 /// Arguments or configuration are wrong.
 const EXIT_USAGE: u8 = 2;
@@ -36,11 +36,10 @@ const EXIT_FAIL_STOP: i32 = 3;
 /// `backend` names one of the `engines`.
 #[must_use]
 pub fn main(engines: &[Box<dyn Factory>]) -> ExitCode {
-    if std::env::args_os()
-        .nth(1)
-        .is_some_and(|word| word == "nodetool")
-    {
-        return nodetool();
+    match std::env::args_os().nth(1) {
+        Some(command) if command == "nodetool" => return nodetool(),
+        Some(command) if command == "completions" => return print_completions(),
+        _ => {}
     }
     let names: Vec<_> = engines.iter().map(|engine| engine.name()).collect();
     let config = match read_sources(&names) {
@@ -94,6 +93,18 @@ fn nodetool() -> ExitCode {
             ExitCode::FAILURE
         }
     }
+}
+
+fn print_completions() -> ExitCode {
+    match completions::script(std::env::args_os().skip(1)) {
+        Ok(script) => print(&script),
+        Err(error) if error.use_stderr() => {
+            print_error(&error.to_string());
+            return ExitCode::from(EXIT_USAGE);
+        }
+        Err(help) => print(&help.to_string()),
+    }
+    ExitCode::SUCCESS
 }
 
 fn read_sources(engines: &[&'static str]) -> Result<Loaded, ConfigError> {

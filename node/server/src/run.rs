@@ -34,8 +34,8 @@ use crate::metrics::LocalStatus;
 use crate::options::{check_injections, damaged_logs, enable_injections, node_options};
 use crate::rest_guard::RestGuard;
 use crate::shard_thread::{CONNECTION_BEGINS, ShardThread};
-use crate::signals;
 use crate::sockets::{ShardAssignment, accept, bind, listen};
+use crate::{signals, systemd};
 
 /// How often the node's clock looks at the time of day.
 const CLOCK_PERIOD: Duration = Duration::from_secs(1);
@@ -100,6 +100,7 @@ pub(crate) async fn run(
         () = signals.stop.cancelled() => return Ok(()),
         serving = starting => serving?,
     };
+    systemd::notify_ready();
     loop {
         tokio::select! {
             biased;
@@ -107,6 +108,7 @@ pub(crate) async fn run(
             () = signals.reload.notified() => serving.node.reload_options(&serving.read_config),
         }
     }
+    systemd::notify_stopping();
     serving.stop().await;
     tracing::info!("stopped");
     Ok(())

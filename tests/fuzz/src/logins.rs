@@ -16,9 +16,8 @@ pub(crate) fn sasl(token: &[u8]) {
 
 pub(crate) fn certificates(der: &[u8]) {
     // No input of the corpus is signed by it.
-    static TRUSTSTORE: LazyLock<Result<Truststore, String>> = LazyLock::new(|| {
-        Truststore::from_pem(include_bytes!("../../../node/tls/testdata/twin-ca.pem"))
-    });
+    static TRUSTSTORE: LazyLock<Result<Truststore, String>> =
+        LazyLock::new(|| Truststore::from_pem(include_bytes!("../twin-ca.pem")));
     let accepts = |der| TRUSTSTORE.as_ref().map(|store| store.accepts_client(der));
     assert_eq!(accepts(der), Ok(false));
     drop(Truststore::from_pem(der));
