@@ -1,0 +1,114 @@
+"""One Messina process."""
+
+import json
+import os
+import subprocess
+from collections.abc import Mapping
+from importlib import metadata
+from pathlib import Path
+
+# Longer than the 20 s after which a stopping node ends itself.
+STOP_TIMEOUT = 30.0
+NODETOOL_TIMEOUT = 30.0
+LOG_TAIL_LINES = 20
+
+
+class NodeError(RuntimeError):
+    """A node did not start or stop, or rejected a nodetool command."""
+
+
+def installed_binary() -> Path:
+    """The `messina` program of this wheel, which need not be on PATH."""
+    for file in metadata.files("messina") or []:
+        if file.name == "messina":
+            return Path(file.locate()).resolve()
+    raise NodeError("the messina package lacks its program; reinstall the wheel")
+
+
+def environment() -> dict[str, str]:
+    """Variables that the application under test uses must not configure the node."""
+    prefixes = ("MESSINA_", "CASSANDRA_", "NOTIFY_SOCKET")
+    return {name: value for name, value in os.environ.items() if not name.startswith(prefixes)}
+
+
+def flag(name: str, value: object) -> str:
+    text = os.fspath(value) if isinstance(value, str | os.PathLike) else json.dumps(value)
+    return f"--{name.replace('_', '-')}={text}"
+
+
+class Node:
+    """A node at `address`, with CQL on `port`, REST on `api_port` and metrics on `prometheus_port`."""
+
+    def __init__(
+        self, binary: Path, directory: Path, address: str, ports: Mapping[str, int], options: Mapping[str, object]
+    ) -> None:
+        self.address = address
+        self.port = ports["native_transport_port"]
+        self.api_port = ports["api_port"]
+        self.prometheus_port = ports["prometheus_port"]
+        self.workdir = directory / address
+        self._binary = binary
+        self._log = directory / f"{address}.log"
+        self._options = {**options, **ports, "workdir": self.workdir, "listen_address": address, "rpc_address": address}
+        self._process: subprocess.Popen[bytes] | None = None
+
+    def spawn(self) -> None:
+        """Starts the process unless it runs, without waiting for it."""
+        if self._process is None:
+            command = [str(self._binary), *(flag(name, value) for name, value in self._options.items())]
+            with self._log.open("ab") as log:
+                self._process = subprocess.Popen(
+                    command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=environment()
+                )
+
+    def stop(self) -> None:
+        """Shuts the node down cleanly. Its data stays."""
+        if self._process is None:
+            return
+        self._process.terminate()
+        try:
+            code = self._process.wait(STOP_TIMEOUT)
+        except subprocess.TimeoutExpired:
+            raise self.error(f"did not stop within {STOP_TIMEOUT:g} s") from None
+        finally:
+            self.kill()
+        if code != 0:
+            raise self.error(f"exited with code {code}")
+
+    def kill(self) -> None:
+        """Ends the node as a crash would. Its data stays."""
+        if self._process is not None:
+            self._process.kill()
+            self._process.wait()
+            self._process = None
+
+    def nodetool(self, *arguments: str) -> str:
+        """The output of `messina nodetool` for this node."""
+        command = [str(self._binary), "nodetool", "--host", self.address, "--port", str(self.api_port), *arguments]
+        done = subprocess.run(
+            command, capture_output=True, text=True, env=environment(), timeout=NODETOOL_TIMEOUT, check=False
+        )
+        if done.returncode != 0:
+            raise NodeError(f"nodetool failed on node {self.address}: {done.stderr.strip()}")
+        return done.stdout
+
+    def is_ready(self, live_nodes: int) -> bool:
+        """Whether it serves clients and sees this many nodes up. Raises `NodeError` if it has exited."""
+        if self._process is not None and (code := self._process.poll()) is not None:
+            self._process = None
+            raise self.error(f"exited with code {code}")
+        try:
+            self.nodetool("ready")
+            status = self.nodetool("status")
+        except NodeError:
+            return False
+        return sum(line.startswith("UN") for line in status.splitlines()) >= live_nodes
+
+    def log(self) -> str:
+        """Everything that the node has logged."""
+        return self._log.read_text(errors="replace") if self._log.exists() else ""
+
+    def error(self, what: str) -> NodeError:
+        """An error about this node, with the end of its log."""
+        tail = "\n".join(self.log().splitlines()[-LOG_TAIL_LINES:])
+        return NodeError(f"node {self.address} {what}; its log ends:\n{tail}")
