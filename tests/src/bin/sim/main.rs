@@ -31,6 +31,8 @@ use std::process::ExitCode;
 
 use clap::{Command, arg, value_parser};
 use node_env::{InjectedBug, InjectedBugs};
+use tracing_subscriber::filter::Targets;
+use tracing_subscriber::prelude::*;
 
 use scenario::{ScenarioConfig, run_scenario};
 
@@ -111,10 +113,10 @@ fn main() -> ExitCode {
         arg!(--rules "Inject each known bug of the selected workloads in turn, and report how many seeds it takes to detect it"),
     ]).get_matches();
     let filter = std::env::var("RUST_LOG").unwrap_or_else(|_| "off".to_owned());
-    tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_ansi(false)
-        .without_time()
+    let lines = tracing_subscriber::fmt::layer().with_ansi(false);
+    tracing_subscriber::registry()
+        .with(filter.parse::<Targets>().unwrap())
+        .with(lines.without_time())
         .init();
 
     let mut violations = 0;
