@@ -7,21 +7,22 @@ use std::process::ExitCode;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
+    // Freed memory goes back to the system after 1 s instead of 4 s, so that the resident size follows a flush.
+    mimalloc::option_set(mimalloc::sys::mi_option_arena_purge_mult, 1);
     messina::main(&messina::engines())
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     /// With `MI_ENABLE_LARGE_PAGES`, mimalloc keeps mostly empty pages of 4 MiB for each thread and size, and a node
     /// that takes large values needs half as much memory again. It must be off by default: `cargo install` reads no
     /// `.cargo/config.toml`.
     #[test]
     fn long_blocks_have_pages_of_their_own() {
         let blocks: Vec<Vec<u8>> = (0..8).map(|_| Vec::with_capacity(200_000)).collect();
-        let places = blocks.iter().map(|block| block.as_ptr().addr());
-        let in_page: BTreeSet<usize> = places.map(|place| place % (64 << 10)).collect();
-        assert_eq!(in_page.len(), 1, "{in_page:?}");
+        // Pages are aligned to 64 KiB, and their first block lies in their first 4 KiB.
+        let offset = |block: &Vec<u8>| block.as_ptr().addr() % (64 << 10);
+        let offsets: Vec<usize> = blocks.iter().map(offset).collect();
+        assert!(offsets.iter().all(|offset| *offset < 4096), "{offsets:?}");
     }
 }
