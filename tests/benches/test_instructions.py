@@ -1,7 +1,6 @@
 """`benches/instructions`: parsing, and the comparison with the baseline."""
 
 # The linters' environment may lack pytest, and with it the types of its decorators.
-# mypy: allow-untyped-decorators
 
 from pathlib import Path
 

@@ -143,9 +143,9 @@ fn main() -> BenchResult {
     let body = vec![7; arguments.get("bytes")?];
     let tls = NodeTls::new(
         Credentials {
-            certificate: include_bytes!("../../../node/rpc/testdata/node.pem"),
-            key: include_bytes!("../../../node/rpc/testdata/node.key"),
-            authorities: Some(include_bytes!("../../../node/rpc/testdata/authority.pem")),
+            certificate: include_bytes!("../../testdata/node.pem"),
+            key: include_bytes!("../../testdata/node.key"),
+            authorities: Some(include_bytes!("../../testdata/authority.pem")),
             protocols: &[],
             cipher_suites: &[],
         },
