@@ -46,7 +46,7 @@ pub(crate) async fn verify_group0_log(actor: &mut Actor, length: LogRetention) -
         return Ok(());
     }
     Err(Stop::Failed(format!(
-        "the agreed log has {kept:?}, applied up to {applied}, snapshot at {snapshot}, {length:?}"
+        "the group 0 log has {kept:?}, applied up to {applied}, snapshot at {snapshot}, {length:?}"
     )))
 }
 
