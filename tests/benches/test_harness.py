@@ -1,7 +1,5 @@
 """`benches/harness`: child processes fail clearly and never outlive their block."""
 
-# The linters' environment may lack pytest, and with it the types of its decorators.
-
 import signal
 from pathlib import Path
 

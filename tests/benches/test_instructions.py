@@ -1,7 +1,5 @@
 """`benches/instructions`: parsing, and the comparison with the baseline."""
 
-# The linters' environment may lack pytest, and with it the types of its decorators.
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """`benches/versus` without servers: options, steadiness, parsing and the report."""
 
-# The linters' environment may lack pytest, and with it the types of its decorators.
-
 import json
 import re
 import socket

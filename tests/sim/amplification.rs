@@ -21,7 +21,7 @@ fn a_large_value_is_not_multiplied_by_naming_it_often() {
     run(1, async {
         let mut machine = Machine::new(1);
         machine.options.query.limits.unpaged_bytes = 1 << 20;
-        machine.options.large_answers = LargeResponses::new(1, 1 << 20);
+        machine.options.large_responses = LargeResponses::new(1, 1 << 20);
         let node = machine.boot(1).await.unwrap();
         let mut client = node.connect(0).await.unwrap();
         let value = "x".repeat(VALUE_BYTES);

@@ -139,7 +139,7 @@ fn options(seed: u64) -> NodeOptions {
             replays_per_cleanup: 1,
             hints: HintOptions::default(),
         },
-        large_answers: LargeResponses::new(1, 64 << 20),
+        large_responses: LargeResponses::new(1, 64 << 20),
         query: QueryOptions {
             policy: Default::default(),
             snitch: "SimpleSnitch".to_owned(),

@@ -63,7 +63,9 @@ fn dependencies(manifest: &File) -> Vec<Dependency<'_>> {
         found.push(Dependency {
             name: name.trim_matches('"'),
             line: index + 1,
-            inherited: key.contains(".workspace") || value.contains("workspace = true") || value.contains("path = "),
+            inherited: key.contains(".workspace")
+                || value.contains("workspace = true")
+                || value.contains("path = "),
             dev: table == "dev-dependencies",
         });
     }

@@ -158,7 +158,7 @@ pub(crate) async fn boot_with(
         coordinator: Published::new(options.coordinator),
         hint_backlog: HintBacklog::new(shards),
         coordinator_counters: Arc::default(),
-        large_answers: options.large_answers,
+        large_responses: options.large_responses,
 
         counters: senders.counters,
         config: Published::new(options.config),

@@ -66,7 +66,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
                 )),
             },
         },
-        large_answers: large_answers(config),
+        large_responses: large_responses(config),
         query: QueryOptions {
             policy: policy(options),
             snitch: options.endpoint_snitch.to_string(),
@@ -115,7 +115,7 @@ fn storage_options(config: &Config) -> StorageOptions {
     }
 }
 
-fn large_answers(config: &Config) -> LargeResponses {
+fn large_responses(config: &Config) -> LargeResponses {
     let memory = config.memory().0;
     let places = length_usize(memory / MEMORY_PER_LARGE_ANSWER);
     // The row is there twice while it is written into a frame.

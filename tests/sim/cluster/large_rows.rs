@@ -53,7 +53,7 @@ fn small_columns_of_a_row_that_no_answer_holds_are_compared() {
         let table = "CREATE TABLE k.t (p int, c int, v int, l list<int>, m map<int, blob>, \
                      s int STATIC, sm map<int, blob> STATIC, PRIMARY KEY (p, c))";
         let (_network, members) = cluster_with(NODES, 1, &[table], |_, machine| {
-            machine.options.large_answers = LargeResponses::new(1, 300_000);
+            machine.options.large_responses = LargeResponses::new(1, 300_000);
             machine.options.storage.part_bytes = PART_BYTES;
         })
         .await;
@@ -190,7 +190,7 @@ fn a_value_that_a_node_does_not_take_blocks_no_hint_and_is_read_through_it() {
         // These keep nothing of the tables.
         let late = Member::start(4, Machine::in_network(&network, 4, 1)).await;
         let mut small = Machine::in_network(&network, 5, 1);
-        small.options.large_answers = LargeResponses::new(1, 1 << 20);
+        small.options.large_responses = LargeResponses::new(1, 1 << 20);
         let small = Member::start(5, small).await;
 
         members[2].inject("rpc_receive_write", Action::Fail);

@@ -313,7 +313,7 @@ fn options(directory: &Path, address: IpAddr, storage_port: u16) -> BenchResult<
             replays_per_cleanup: 1,
             hints: HintOptions::default(),
         },
-        large_answers: LargeResponses::new(1, 64 << 20),
+        large_responses: LargeResponses::new(1, 64 << 20),
         query: QueryOptions {
             policy: Default::default(),
             snitch: "SimpleSnitch".to_owned(),

@@ -20,7 +20,7 @@ pub struct NodeOptions {
     /// How long requests may take.
     pub coordinator: CoordinatorOptions,
     /// Places for answers that are larger than their part of the memory for reads, over all shards.
-    pub large_answers: LargeResponses,
+    pub large_responses: LargeResponses,
     /// The options for serving clients.
     pub query: QueryOptions,
 }

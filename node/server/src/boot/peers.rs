@@ -83,7 +83,7 @@ pub(super) fn endpoint(
         // A node takes as much from another as from all clients together.
         max_in_flight_bytes: length_usize(options.query.request_bytes).max(MESSAGE_BYTES),
         // What a client may get of a row must get here first. Reads ask for such rows only after reserving memory for them.
-        max_response_bytes: Some(length_usize(options.large_answers.part_bytes_max())),
+        max_response_bytes: Some(length_usize(options.large_responses.part_bytes_max())),
         time: 0,
     };
     let options = &options.config.options;

@@ -60,7 +60,7 @@ pub struct NodeShared {
     /// How long requests may take; new values count for the next request.
     pub coordinator: Published<CoordinatorOptions>,
     /// Places for answers that outgrow their part of the memory.
-    pub large_answers: LargeResponses,
+    pub large_responses: LargeResponses,
     /// How far the hints of all shards are delivered.
     pub hint_backlog: HintBacklog,
     /// Hints, repairs and replays of all shards.
@@ -254,7 +254,7 @@ impl ShardInit {
             clock: Arc::clone(&env.clock),
             rng: env.rng(&format!("coordinator {}", inbox.number)),
             options: Setting::from(&shared.coordinator),
-            large: shared.large_answers,
+            large: shared.large_responses,
             hint_backlog: shared.hint_backlog,
             counters: shared.coordinator_counters,
             bugs: env.bugs,

@@ -171,7 +171,10 @@ mod tests {
         let responses = (0..SEEDS).map(|seed| {
             run(workload, &ScenarioConfig::new(seed)).unwrap_or_else(|why| panic!("{why}"))
         });
-        assert!(responses.sum::<u64>() > 15 * SEEDS, "too few statements succeeded");
+        assert!(
+            responses.sum::<u64>() > 15 * SEEDS,
+            "too few statements succeeded"
+        );
     }
 
     #[test]
