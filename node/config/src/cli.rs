@@ -92,7 +92,7 @@ fn flag(spec: &'static OptionSpec) -> Arg {
         arg = arg.alias(spec.name);
     }
     for former in spec.former_names() {
-        arg = arg.alias(former).alias(former.replace('_', "-"));
+        arg = arg.alias(former).visible_alias(former.replace('_', "-"));
     }
     if spec.kind == "true|false" {
         arg = arg.num_args(0..=1).default_missing_value("true");

@@ -86,6 +86,8 @@ impl UnknownPoint {
 pub struct PointState {
     /// The point.
     pub point: InjectionPoint,
+    /// The name by which it was enabled, if it is; a renamed point has two.
+    pub enabled_as: Option<String>,
     /// Its effect, if enabled.
     pub action: Option<Action>,
     /// Activations while it was enabled, since the node started.
@@ -128,6 +130,8 @@ struct State {
 }
 
 struct Enabled {
+    /// As the caller gave it.
+    name: String,
     /// Which of all generations this is, so that a waiter notices that his is over.
     number: u64,
     action: Action,
@@ -497,11 +501,11 @@ impl Registry {
 
     /// Enables a point and answers with the number of this enabling.
     fn enable(&self, name: &str, action: Action, times: Times, parameters: Parameters) -> u64 {
-        let name = declared_name(name);
         let mut state = self.lock();
         state.generations += 1;
         let number = state.generations;
         let enabled = Enabled {
+            name: name.to_owned(),
             number,
             action,
             times,
@@ -510,7 +514,9 @@ impl Registry {
             messages: 0,
             taken: 0,
         };
-        state.enabled.insert(name.to_owned(), enabled);
+        state
+            .enabled
+            .insert(declared_name(name).to_owned(), enabled);
         self.armed.store(state.enabled.len(), Ordering::Release);
         drop(state);
         // Whoever waits there waits for messages to the one before.
@@ -560,6 +566,7 @@ impl State {
         let enabled = self.enabled.get(point.name);
         PointState {
             point,
+            enabled_as: enabled.map(|enabled| enabled.name.clone()),
             action: enabled.map(|enabled| enabled.action),
             hits: self.hits.get(point.name).copied().unwrap_or(0),
             parameters: enabled

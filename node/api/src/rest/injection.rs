@@ -126,12 +126,7 @@ fn points(services: &Services, _: &Arguments) -> HandlerResult {
 
 fn enabled(services: &Services, _: &Arguments) -> HandlerResult {
     let states = injections(services)?.list().into_iter();
-    let enabled = states.filter(|state| state.action.is_some());
-    json(
-        enabled
-            .flat_map(|state| names(state.point.name))
-            .collect::<Vec<_>>(),
-    )
+    json(Vec::from_iter(states.filter_map(|state| state.enabled_as)))
 }
 
 fn one(services: &Services, arguments: &Arguments) -> HandlerResult {

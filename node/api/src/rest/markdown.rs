@@ -56,7 +56,7 @@ const INJECTION: &str = "
 ## Injection points
 
 `GET /v2/error_injection/points` lists the injection points; [troubleshooting](../operations/troubleshooting.md#error-injection) shows how to use them.
-These points were renamed. Both names are accepted and listed.
+These points were renamed. Both names are accepted; an enabled point is listed under the one that enabled it.
 
 | former name | current name |
 |---|---|

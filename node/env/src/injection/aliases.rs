@@ -26,3 +26,20 @@ pub fn names(declared: &'static str) -> impl Iterator<Item = &'static str> {
         .filter(move |(former, _)| *former == declared);
     aliases.map(|(_, current)| *current).chain([declared])
 }
+
+#[cfg(test)]
+mod tests {
+    use crate::injection::{Action, InjectionPoint, Injections, Parameters, Times};
+
+    #[test]
+    fn an_enabled_point_has_the_name_that_enabled_it() {
+        let injections = Injections::new();
+        injections.register(&[InjectionPoint::new("clock_looks", "")]);
+        for name in ["clock_looks", "clock_tick"] {
+            let enabled = injections.enable(name, Action::Fail, Times::Always, Parameters::new());
+            enabled.unwrap();
+            let names = injections.list().into_iter().map(|state| state.enabled_as);
+            assert_eq!(Vec::from_iter(names), [Some(name.to_owned())]);
+        }
+    }
+}

@@ -43,7 +43,9 @@ impl ReplicaService {
             // Rejecting what this node's log can never take would hold up all hints behind it.
             let fits = WriteBatch::bytes_of([&mutation]) <= self.local.batch_max();
             if !fits {
+                // With the other lines about hints.
                 tracing::warn!(
+                    target: "node_coordinator",
                     table = %mutation.table,
                     bytes = mutation.encoded_len(),
                     "discarding a hint that is too large for the commit log; raise commitlog_segment_size_in_mb"
