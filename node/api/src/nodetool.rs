@@ -75,7 +75,7 @@ pub fn command() -> Command {
                         .help("Accepted for compatibility; all roles are refreshed"),
                 ),
             Command::new("clientstats").about("Print client connection counts by service level and role"),
-            Command::new("health").about("Print the node's problems; exit with 1 unless it is fully operational"),
+            Command::new("health").about("Print the node's problems; exit with 1 unless it is ok or degraded"),
             Command::new("ready").about("Print the node's problems; exit with 1 unless it is ready for clients"),
             Command::new("info").about("Print information about this node"),
             Command::new("gossipinfo").about("Print this node's view of every node"),

@@ -233,7 +233,7 @@ options! {
         /// Port for internode connections; it must be the same on all nodes.
         storage_port: u16 = 7000, AtStart, in 1..=65535;
         /// Internode TLS: `internode_encryption` (`none` or `all`), `optional`, `require_endpoint_verification`, and the PEM files `certificate`, `keyfile` and `truststore`.
-        /// See `docs/operations/cluster.md`.
+        /// See `docs/operations/security.md`.
         server_encryption_options: ServerEncryption = ServerEncryption::default(), AtStart, default "disabled";
         /// Which internode traffic is compressed with LZ4; `dc` compresses only traffic between data centers.
         internode_compression: InternodeCompression = InternodeCompression::None, AtStart;

@@ -380,7 +380,7 @@ impl NodeClock {
                  tombstones until the clocks are synchronised"
             ),
             (true, false) => tracing::info!(
-                "the clock is no longer outvoted; the node coordinates requests again"
+                "the clock is in sync with the cluster again; the node coordinates requests again"
             ),
             _ => {}
         }

@@ -59,7 +59,7 @@ pub fn tablets_for_new_table(
         warnings.extend((factor > 1).then(|| {
             format!(
                 "the table has 1 replica, and keyspace {} asks for {factor}: it gets no more when nodes join, so QUORUM stays \
-                 UNAVAILABLE until it is created anew",
+                 UNAVAILABLE until it is dropped and recreated",
                 keyspace.name
             )
         }));

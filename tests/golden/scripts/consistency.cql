@@ -4,7 +4,7 @@ CREATE KEYSPACE IF NOT EXISTS $KS_three WITH replication = {'class': 'SimpleStra
 -- warning: keyspace $KS_three has replication factor 3, but there is 1 node; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
 CREATE TABLE $KS_three.t (id int PRIMARY KEY, v int);
 -- created table $KS_three.t
--- warning: the table has 1 replica, and keyspace $KS_three asks for 3: it gets no more when nodes join, so QUORUM stays UNAVAILABLE until it is created anew
+-- warning: the table has 1 replica, and keyspace $KS_three asks for 3: it gets no more when nodes join, so QUORUM stays UNAVAILABLE until it is dropped and recreated
 INSERT INTO $KS_three.t (id, v) VALUES (1, 1);
 -- ok
 @consistency ONE SELECT * FROM $KS_three.t WHERE id = 1;

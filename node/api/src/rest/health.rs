@@ -10,7 +10,7 @@ use crate::probes::Probe;
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/health",
-        "200 if the node is fully operational, otherwise 503; lists its problems",
+        "200 if the node is ok or degraded, otherwise 503; lists its problems",
         Handler::Async(|services, _| respond(services, Probe::Health)),
     )
     .unprotected()
