@@ -409,7 +409,7 @@ impl<'c> Reconciler<'c> {
     }
 
     /// Takes one row that the caller has merged and that lies in the slices; for reads of single rows, and not for a
-    /// reconciler that [keeps](Reconciler::keeping) them.
+    /// reconciler that [retains](Reconciler::retaining) them.
     ///
     /// [`Progress::Budget`] means that more rows are welcome; after the last one call
     /// [`Reconciler::close_partition`].

@@ -29,7 +29,7 @@ pub trait RowSource {
     /// The next row could not be fetched; the read fails.
     fn advance(&mut self) -> Result<(), Self::Error>;
 
-    /// The part of the current row that holds a [place](crate::CellPlace), or else the next one behind it.
+    /// The part of the current row that holds a [position](crate::CellPosition), or else the next one behind it.
     ///
     /// Asked only while the current row is the head of a large one.
     ///
@@ -54,7 +54,7 @@ pub trait RowSource {
     /// The first range tombstones that only this source knows in a slice, of about so many bytes: those whose effect on
     /// single rows [`RowSource::range_deletion`] tells. `None` if it has none of its own.
     ///
-    /// Asked only by a reconciler that [keeps](super::Reconciler::keeping) what it reads, before any row of the slice.
+    /// Asked only by a reconciler that [retains](super::Reconciler::retaining) what it reads, before any row of the slice.
     ///
     /// # Errors
     /// As [`RowSource::advance`].
