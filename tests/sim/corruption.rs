@@ -109,7 +109,7 @@ async fn run_with_corruption(seed: u64) -> Option<bool> {
         }
     }
     assert!(damaged.len() <= 1, "seed {seed}: {damaged:?}");
-    // Writes and upkeep go on everywhere, and what is rewritten can be read.
+    // Writes and maintenance continue everywhere, and what is rewritten can be read.
     for ck in 0..3 {
         for pk in 0..PARTITIONS {
             let text = format!("INSERT INTO k.t (pk, ck, s, v) VALUES ({pk}, {ck}, 2, 2)");
