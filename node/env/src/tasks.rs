@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::future::{Future, poll_fn};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::task::Poll;
 
@@ -91,14 +91,23 @@ impl TaskGroup {
     ///
     /// # Errors
     /// [`GroupClosed`] once the group is closing; the future is dropped.
-    #[expect(
-        clippy::disallowed_methods,
-        reason = "this is the wrapper that other crates must use"
-    )]
     pub fn spawn(
         &self,
         name: impl Into<String>,
         future: impl Future<Output = ()> + 'static,
+    ) -> Result<(), GroupClosed> {
+        self.spawn_boxed(name.into(), Box::pin(future))
+    }
+
+    /// Not generic: tokio's task machinery would be compiled once for each future.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "this is the wrapper that other crates must use"
+    )]
+    fn spawn_boxed(
+        &self,
+        name: String,
+        future: Pin<Box<dyn Future<Output = ()>>>,
     ) -> Result<(), GroupClosed> {
         let number = {
             let mut state = self.inner.state.borrow_mut();
@@ -107,13 +116,9 @@ impl TaskGroup {
             }
             state.next += 1;
             let number = state.next;
-            state.running.insert(
-                number,
-                RunningTask {
-                    name: name.into(),
-                    abort: None,
-                },
-            );
+            state
+                .running
+                .insert(number, RunningTask { name, abort: None });
             number
         };
         let guard = TaskGuard {
