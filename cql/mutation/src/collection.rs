@@ -7,6 +7,7 @@
 //! | map | the serialized key, canonical | the serialized value |
 //! | map | `80` and the key, canonical | the key as written if that is another one |
 //! | user type | the number of the field, u16 big-endian | the field |
+//! | counter | the id of a writer | the total of its increments, i64 big-endian |
 //!
 //! Paths are compared as bytes, which is what merging needs; so equal elements, as 1.0 and 1.00, must have one path.
 //! Here they are put into the order of CQL.
@@ -15,13 +16,38 @@
 use std::borrow::Cow;
 use std::cmp::Ordering;
 
-use cql_types::{CqlType, Seconds, canonical, compare, length_u32};
+use cql_types::{CqlType, Seconds, WriteTime, canonical, compare, length_u32};
 
 use crate::row::{CellRef, ComplexRef};
 
 /// Begins the path under which a map keeps how a key was written. No key that is not always canonical begins so:
 /// it would be a decimal of two thousand million digits.
 const AS_WRITTEN: u8 = 0x80;
+
+/// The first half of a list element's path counts up from here for appended elements, and down for prepended ones.
+pub const LIST_MIDDLE: u64 = 1 << 63;
+
+/// The path that a list element which was added at time 0 has if it is added at `time`.
+pub(crate) fn advance_list_path(path: [u8; 16], time: WriteTime) -> [u8; 16] {
+    // A clock before 1970 tells no order.
+    let distance = u128::from(u64::try_from(time.0).unwrap_or(0)) << 64;
+    let path = u128::from_be_bytes(path);
+    let is_appended = path >> 64 >= u128::from(LIST_MIDDLE);
+    let advanced = if is_appended {
+        path.saturating_add(distance)
+    } else {
+        path.saturating_sub(distance)
+    };
+    advanced.to_be_bytes()
+}
+
+/// The sum of the live elements of a counter, which wraps around; `None` if there are none.
+pub(crate) fn counter_value(column: &ComplexRef<'_>, now: Seconds) -> Option<i64> {
+    let totals = column
+        .elements()
+        .filter_map(|(_, cell)| cell.live_value(now)?.try_into().ok());
+    totals.map(i64::from_be_bytes).reduce(i64::wrapping_add)
+}
 
 /// The path of a field of a user type.
 #[must_use]
@@ -81,6 +107,11 @@ pub fn assemble_collection(
     now: Seconds,
     out: &mut Vec<u8>,
 ) -> bool {
+    if matches!(ty, CqlType::Counter) {
+        return counter_value(column, now)
+            .map(|sum| out.extend(sum.to_be_bytes()))
+            .is_some();
+    }
     let mut live: Vec<(&[u8], &[u8])> = column
         .elements()
         .filter_map(|(path, cell)| Some((path, cell.live_value(now)?)))
@@ -140,6 +171,14 @@ pub fn assemble_cell_metadata<const N: usize>(
         .collect();
     if live.is_empty() {
         return false;
+    }
+    if matches!(ty, CqlType::Counter) {
+        // To clients it is one cell.
+        let newest = live.iter().max_by_key(|(_, cell)| cell.timestamp);
+        return newest
+            .and_then(|(_, cell)| metadata(cell))
+            .map(|metadata| out.extend(metadata))
+            .is_some();
     }
     if let CqlType::Set { element: key, .. } | CqlType::Map { key, .. } = ty {
         if matches!(ty, CqlType::Map { .. }) && has_scale(key) {

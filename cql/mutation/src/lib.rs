@@ -10,6 +10,7 @@
 //!  flush   merge with the older row, purge ─► engine
 //!  read    ReadCommand ─► Reconciler ◄─ RowSource (memtables, engine) ─► ReadResult
 //!                                        └ several replicas: ReplicaRows ─► reconcile ─► ReadResult, repairs
+//!  both    ConditionalUpdate, CounterUpdate ─► ReadCommand; with its ReadResult ─► PartitionUpdate
 //! ```
 //!
 //! Everything is pure: no clock, no randomness, no I/O. The `now` of a read comes with its command, that of a
@@ -39,7 +40,11 @@ mod range;
 mod update;
 
 mod collection;
+mod list_equality;
 mod read;
+
+mod conditional;
+mod counter;
 
 mod codec;
 mod digest;
@@ -47,7 +52,14 @@ mod owned;
 
 pub use clustering::{ClusteringKey, PARTITION_END, PARTITION_START, Slice, Slices};
 pub use codec::DecodeError;
-pub use collection::{assemble_cell_metadata, assemble_collection, element_cells, field_path};
+pub use collection::{
+    LIST_MIDDLE, assemble_cell_metadata, assemble_collection, element_cells, field_path,
+};
+pub use conditional::{
+    ColumnCondition, Condition, ConditionError, ConditionalResult, ConditionalUpdate, ListChange,
+    ListOperation, RowTest, ValueTest,
+};
+pub use counter::{CounterUpdate, CounterWriter};
 pub use digest::digest_128;
 pub use header::{PARTITION_HEADER_FORMAT, PartitionHeader, RangeChunks};
 pub use large::{
@@ -55,6 +67,7 @@ pub use large::{
     WHOLE_ROW_PARTS_MAX, cell_position, head_of, merge_heads, merge_window, purge, row_of_head,
     shadow, shadow_part,
 };
+pub use list_equality::ListEquality;
 pub use merge::{Shadowed, merge};
 pub use mutation::{MUTATION_FORMAT, Mutation, MutationHeader, MutationsByPartition};
 pub use owned::{Cell, Column, Row, Value};

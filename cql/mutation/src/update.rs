@@ -223,6 +223,17 @@ impl PartitionUpdate {
             + self.rows.iter().map(row).sum::<usize>()
     }
 
+    /// Reads an update that fills `bytes`, checking every row.
+    ///
+    /// # Errors
+    /// [`DecodeError`] for bytes that are not an update.
+    pub fn from_bytes(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let mut reader = Reader::new(bytes);
+        let update = Self::decode(&mut reader)?;
+        reader.finish("a partition update")?;
+        Ok(update)
+    }
+
     /// Reads what [`PartitionUpdate::encode`] wrote, checking every row. Each row is one allocation of its
     /// size, ready to be moved into a memtable; what is allocated in all is bounded by a small multiple
     /// of the bytes read.

@@ -1,6 +1,9 @@
 //! A plan meets the values of a request: mutations, a read command, and the cells of the answer.
 
+mod applied;
 mod cells;
+mod condition;
+mod conditional;
 mod describe;
 mod json;
 mod keys;
@@ -13,6 +16,8 @@ mod timeout;
 mod token;
 mod write;
 
+pub use applied::{APPLIED, FailureResult, FailureRows};
+pub use conditional::{BoundConditional, ConditionalBinder};
 pub use describe::DescribedObject;
 pub use project::{Groups, RowContext, RowSink};
 pub use read::Paging;

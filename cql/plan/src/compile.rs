@@ -4,6 +4,8 @@
 mod assignment;
 mod cell_metadata;
 mod clustering;
+mod condition;
+mod counter;
 mod ddl;
 mod describe;
 mod drop_unsupported;
@@ -19,4 +21,5 @@ mod select;
 mod selector;
 mod token;
 
+pub use counter::BatchContents;
 pub use prepare::prepare;

@@ -45,6 +45,10 @@ diagnostic_codes! {
     Keyspace = "unknown-keyspace",
     /// The table does not exist.
     Table = "unknown-table",
+    /// The `IF` clause, or what a conditional statement does beside it.
+    Condition = "condition",
+    /// A statement that counters do not allow.
+    Counter = "counter",
     /// The table has no such column.
     Column = "unknown-column",
     /// A constant or bound value does not fit its place.

@@ -2,7 +2,7 @@
 //! result.
 //!
 //! ```text
-//! Statement ─ prepare(schema, keyspace) ─► Prepared ─ bind(values, clock) ─► Mutation | ReadBeforeWrite | ReadCommand | Change
+//! Statement ─ prepare(schema, keyspace) ─► Prepared ─ bind(values, clock) ─► Mutation | ReadBeforeWrite | ConditionalUpdate | ReadCommand | Change
 //!                                                                ReadResult ─ Projection ─► cells
 //!                                                                ReadResult ─ ReadBeforeWrite ─► Mutation
 //! ```
@@ -19,8 +19,11 @@ mod error;
 mod expr;
 mod plan;
 
-pub use bind::{DescribedObject, Groups, Paging, ReadBeforeWrite, RowContext, RowSink, Writes};
-pub use compile::prepare;
+pub use bind::{
+    APPLIED, BoundConditional, ConditionalBinder, DescribedObject, FailureResult, FailureRows,
+    Groups, Paging, ReadBeforeWrite, RowContext, RowSink, Writes,
+};
+pub use compile::{BatchContents, prepare};
 pub use error::{DiagnosticCode, FailedCall, PlanError, PlanErrorKind};
 pub use expr::{BindContext, BindValues, KeyLimits, Variable, check_count};
 pub use plan::{

@@ -1,5 +1,6 @@
 //! Statement plans, as plain values: made by `compile`, read by `bind` and by EXPLAIN.
 
+mod condition;
 mod key_values;
 mod prepared;
 mod projection;
@@ -12,6 +13,7 @@ pub use projection::{Projection, ResultColumn};
 pub use read::ReadPlan;
 pub use write::{BatchPlan, WritePlan};
 
+pub(crate) use condition::{ConditionTerm, ConditionTest, Conditions};
 pub(crate) use key_values::{TupleSet, TupleTerm, ValueSet};
 pub(crate) use projection::{Aggregated, Grouping, Item, Source};
 pub(crate) use restrictions::{

@@ -39,6 +39,7 @@ pub struct Table {
     clustering_types: Vec<(CqlType, ComponentOrder)>,
     partition_types: Vec<CqlType>,
     void: Vec<(ColumnNumber, WriteTime)>,
+    is_counter: bool,
     /// Indices into `columns`, sorted by name.
     by_name: Vec<u16>,
     /// Index into `columns` by column number; `ABSENT` for dropped ones.
@@ -243,6 +244,7 @@ impl Table {
             clustering_types: Vec::new(),
             partition_types: Vec::new(),
             void: Vec::new(),
+            is_counter: false,
             by_name,
             by_number,
         };
@@ -278,6 +280,9 @@ impl Table {
             .iter()
             .filter_map(|column| Some((column.number, column.void_until?)))
             .collect();
+        let dropped = table.dropped.iter().map(|column| &column.ty);
+        let mut types = table.columns.iter().map(|column| &column.ty).chain(dropped);
+        table.is_counter = types.any(|ty| *ty == CqlType::Counter);
         Ok(table)
     }
 
@@ -390,6 +395,13 @@ impl Table {
     #[must_use]
     pub fn next_column(&self) -> u16 {
         self.next_column
+    }
+
+    /// Whether it is a counter table. It stays one when its counters are dropped.
+    #[must_use]
+    #[inline]
+    pub fn is_counter(&self) -> bool {
+        self.is_counter
     }
 
     /// Whether it may be otherwise than it was made: the id and the first version of a table carry the same time.

@@ -86,7 +86,7 @@ fn unknown_type(name: &str, known: &UserTypes) -> SchemaError {
 /// Reads a type and checks what holds for every column and field.
 ///
 /// # Errors
-/// Unknown types, counters, durations where values are ordered, and collections or user types
+/// Unknown types, counters inside other types, durations where values are ordered, and collections or user types
 /// within collections that are not frozen.
 pub(crate) fn resolve(
     text: &str,
@@ -134,13 +134,15 @@ fn check(ty: &CqlType, keyspace: &str, known: &UserTypes) -> Result<(), SchemaEr
         if part.is_multi_cell() {
             return Err(not_frozen(&part.to_string(), &ty.to_string()));
         }
+        if *part == CqlType::Counter {
+            return Err(SchemaError::invalid(format!(
+                "Counters are not allowed inside collections, tuples or vectors: {ty}"
+            ))
+            .help("use bigint"));
+        }
         check(part, keyspace, known)
     };
     match ty {
-        CqlType::Counter => Err(
-            SchemaError::invalid("counter columns are not supported yet")
-                .help("store each increment as a row with a bigint, and read their sum()"),
-        ),
         CqlType::List { element, .. } | CqlType::Vector { element, .. } => inner(element),
         CqlType::Set { element, .. } => {
             if element.contains_duration() {
@@ -178,6 +180,7 @@ fn check(ty: &CqlType, keyspace: &str, known: &UserTypes) -> Result<(), SchemaEr
         | CqlType::Blob
         | CqlType::Custom(_)
         | CqlType::Boolean
+        | CqlType::Counter
         | CqlType::Date
         | CqlType::Decimal
         | CqlType::Double
@@ -223,6 +226,13 @@ pub(crate) fn check_key_column(ty: &CqlType, column: &str) -> Result<(), SchemaE
         ))
         .at(column)
         .help(format!("write frozen<{ty}>")));
+    }
+    if *ty == CqlType::Counter {
+        return Err(SchemaError::invalid(format!(
+            "counter type is not supported for PRIMARY KEY column '{column}'"
+        ))
+        .at(column)
+        .help("use bigint"));
     }
     if ty.contains_duration() {
         return Err(SchemaError::invalid(format!(

@@ -39,6 +39,27 @@ impl Space {
     /// The clean-up index.
     pub const CLEANUP: Self = Self(u32::MAX);
 
+    /// Numbers that are handed out stay below this one, so that their companions stay below [`Space::DAMAGED`].
+    pub const DYNAMIC_END: Self = Self(Self::DAMAGED.0 & !Self::COMPANION_BIT);
+
+    const COMPANION_BIT: u32 = 1 << 31;
+
+    /// The space with the Paxos state of this one's partitions. It is replayed, moved and dropped with it.
+    #[must_use]
+    pub const fn companion(self) -> Self {
+        Self(self.0 | Self::COMPANION_BIT)
+    }
+
+    /// The space whose companion this is, or else itself.
+    #[must_use]
+    pub const fn primary(self) -> Self {
+        if self.is_for_data() {
+            Self(self.0 & !Self::COMPANION_BIT)
+        } else {
+            self
+        }
+    }
+
     /// Whether rows may be written to it.
     #[must_use]
     pub const fn is_for_data(self) -> bool {

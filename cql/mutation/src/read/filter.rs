@@ -104,7 +104,11 @@ impl Operator {
         Self::GtEq,
     ];
 
-    const fn code(self) -> u8 {
+    pub(crate) fn from_code(code: u8) -> Option<Self> {
+        Self::ALL.get(usize::from(code)).copied()
+    }
+
+    pub(crate) const fn code(self) -> u8 {
         match self {
             Self::Eq => 0,
             Self::NotEq => 1,
@@ -411,11 +415,11 @@ impl Predicate {
         };
         let predicate = match reader.byte().or_truncated(WHAT)? {
             0 => {
-                let code = usize::from(reader.byte().or_truncated(WHAT)?);
+                let code = reader.byte().or_truncated(WHAT)?;
                 let unknown = DecodeError::Invalid {
                     what: "unknown comparison operator",
                 };
-                Self::Compare(*Operator::ALL.get(code).ok_or(unknown)?, operand(reader)?)
+                Self::Compare(Operator::from_code(code).ok_or(unknown)?, operand(reader)?)
             }
             1 => {
                 let count = reader.count(1).or_truncated(WHAT)?;

@@ -149,6 +149,12 @@ impl ReadResult {
         }
     }
 
+    /// Whether both have the same rows and end at the same place; what equal [digests](ReadResult::digest) say.
+    #[must_use]
+    pub fn has_same_rows(&self, other: &Self) -> bool {
+        self.items == other.items && self.more == other.more
+    }
+
     /// Appends the bytes that go to another shard or node.
     pub fn encode(&self, out: &mut Vec<u8>) {
         out.push(RESULT_FORMAT);

@@ -3,13 +3,17 @@
 //! The path of a list element is a time and a serial number, so that elements appended later sort behind the older ones and
 //! prepended ones before.
 
+use std::cell::RefCell;
 use std::collections::BTreeMap;
 
-use cql_mutation::{CellRef, Deletion, Liveness, RowBuilder, RowRef, element_cells, field_path};
+use cql_mutation::{
+    CellRef, Deletion, LIST_MIDDLE, ListChange, Liveness, RowBuilder, RowName, RowRef,
+    element_cells, field_path,
+};
 use cql_types::{Bound, CqlType, ListIter, MapIter, Seconds, TupleIter, WriteTime};
 
-use crate::error::PlanError;
-use crate::expr::{BindContext, BindValues, mix};
+use crate::error::{DiagnosticCode, PlanError};
+use crate::expr::{BindContext, BindValues, Term, mix};
 use crate::plan::{Action, ListEnd, Operation};
 
 /// Write time and time to live, which all cells of a statement share.
@@ -77,6 +81,16 @@ pub(crate) struct PriorCells<'r> {
     /// By encoded clustering key.
     pub(crate) rows: BTreeMap<&'r [u8], RowRef<'r>>,
     pub(crate) disclosure: Disclosure,
+    /// In a conditional update nothing is read yet, and what needs the cells is noted here.
+    pub(crate) deferred: Option<&'r RefCell<DeferredLists>>,
+}
+
+/// The changes of lists that wait for the read of a conditional update.
+#[derive(Debug, Default)]
+pub(crate) struct DeferredLists {
+    pub(crate) changes: Vec<ListChange>,
+    /// Of their values.
+    pub(crate) bytes: usize,
 }
 
 /// Makes the cells of one statement.
@@ -87,6 +101,8 @@ pub(crate) struct Cells<'s> {
     pub(crate) found: &'s PriorCells<'s>,
     /// The row that is changed, as it was read.
     pub(crate) before: Option<RowRef<'s>>,
+    /// Its name, if changes of lists are deferred.
+    pub(crate) name: RowName,
     serial: u16,
 }
 
@@ -101,6 +117,7 @@ impl<'s> Cells<'s> {
             ctx,
             found,
             before: None,
+            name: None,
             serial: 0,
         }
     }
@@ -122,13 +139,12 @@ impl<'s> Cells<'s> {
     /// statement in its batch and of the element in the statement; then comes randomness, against another node at the same
     /// microsecond.
     fn list_path(&self, place: ListEnd, serial: u16) -> [u8; 16] {
-        const MIDDLE: u64 = 1 << 63;
         // A clock before 1970 tells no order.
-        let time = u64::try_from(self.ctx.node_time).unwrap_or(0) % MIDDLE;
+        let time = u64::try_from(self.ctx.node_time).unwrap_or(0) % LIST_MIDDLE;
         let order = (u32::from(self.ctx.statement) << 16) | u32::from(serial);
         let (position, order) = match place {
-            ListEnd::Back => (MIDDLE + time, order),
-            ListEnd::Front => (MIDDLE - 1 - time, u32::MAX - order),
+            ListEnd::Back => (LIST_MIDDLE + time, order),
+            ListEnd::Front => (LIST_MIDDLE - 1 - time, u32::MAX - order),
         };
         let random = mix(self.ctx.unique) >> 32;
         let tail = (u64::from(order) << 32) | random;
@@ -149,6 +165,8 @@ impl Operation {
             | Action::DeleteIndex(_)
             | Action::RemoveEqual(_)
             | Action::SetField(..)
+            | Action::Increment(_)
+            | Action::Decrement(_)
             | Action::Delete => 0,
         }
     }
@@ -228,8 +246,10 @@ impl Operation {
                 }
                 Ok(())
             }
+            Action::Increment(term) => self.increment(term, false, values, cells, row),
+            Action::Decrement(term) => self.increment(term, true, values, cells, row),
             Action::Delete => {
-                if self.ty.is_multi_cell() {
+                if self.ty.is_multi_cell() || matches!(self.ty, CqlType::Counter) {
                     row.collection_deletion(self.number, cells.stamp.deletion());
                 } else {
                     row.cell(self.number, cells.stamp.tombstone());
@@ -237,6 +257,40 @@ impl Operation {
                 Ok(())
             }
         }
+    }
+
+    /// Adds an increment as a `CounterUpdate` has it: under a path of its own, so that those of a batch add up.
+    #[inline(never)]
+    fn increment<V: BindValues + ?Sized>(
+        &self,
+        term: &Term,
+        negates: bool,
+        values: &V,
+        cells: &mut Cells<'_>,
+        row: &mut RowBuilder,
+    ) -> Result<(), PlanError> {
+        let invalid =
+            |message: String| PlanError::invalid(message).with_code(DiagnosticCode::Counter);
+        let operand = match term.evaluate(values, cells.ctx)? {
+            Bound::Unset => return Ok(()),
+            Bound::Null => None,
+            Bound::Value(bytes) => <[u8; 8]>::try_from(&*bytes).ok().map(i64::from_be_bytes),
+        };
+        let operand = operand
+            .ok_or_else(|| invalid("Invalid null value for counter increment".to_owned()))?;
+        let increment = if negates {
+            operand.checked_neg()
+        } else {
+            Some(operand)
+        };
+        let increment = increment.ok_or_else(|| invalid(format!("The negation of {operand} overflows supported counter precision (signed 8 bytes integer)")))?;
+        let path = (u32::from(cells.ctx.statement) << 16) | u32::from(cells.take_serials(1)?);
+        row.element(
+            self.number,
+            &path.to_be_bytes(),
+            cells.stamp.live(&increment.to_be_bytes()),
+        );
+        Ok(())
     }
 
     /// Sets or deletes the value of a map's key, or an element of a set, whose value is empty.

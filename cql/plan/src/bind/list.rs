@@ -2,11 +2,12 @@
 //!
 //! Operations of one statement see what those before them have done to the list.
 
-use std::borrow::Cow;
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 
-use cql_mutation::{ColumnRef, RowBuf, RowBuilder, RowRef};
-use cql_types::{Bound, CqlType, ListIter, MapIter, Seconds, TupleIter, VectorIter};
+use bytes::Bytes;
+use cql_mutation::{ColumnRef, ListEquality, ListOperation, RowBuf, RowBuilder, RowRef};
+use cql_types::{Bound, CqlType, ListIter, Seconds};
 
 use crate::bind::cells::{Cells, Disclosure};
 use crate::error::PlanError;
@@ -14,25 +15,33 @@ use crate::expr::{BindValues, Term};
 use crate::plan::{Index, Operation};
 
 impl Index {
-    /// Chooses among the elements of a list; none if the index is unset.
-    fn of<'l, V: BindValues + ?Sized>(
+    /// The index; none if it is unset.
+    fn value<V: BindValues + ?Sized>(
         &self,
-        list: &[(&'l [u8], &'l [u8])],
         change: ListChange,
         values: &V,
         cells: &Cells<'_>,
-    ) -> Result<Option<&'l [u8]>, PlanError> {
+    ) -> Result<Option<i32>, PlanError> {
         let index = match self.term.evaluate(values, cells.ctx)? {
             Bound::Value(bytes) => <[u8; 4]>::try_from(&*bytes).map(i32::from_be_bytes),
             Bound::Unset if change == ListChange::Delete => return Ok(None),
             Bound::Unset => return Err(self.wrong("Invalid unset value for list index")),
             Bound::Null => return Err(self.wrong("Invalid null value for list index")),
         };
-        let Ok(index) = index else {
-            return Err(self
-                .wrong("Invalid value for list index")
-                .help("the index must be an int"));
-        };
+        index.map(Some).map_err(|_| {
+            self.wrong("Invalid value for list index")
+                .help("the index must be an int")
+        })
+    }
+
+    /// The path of the element at an index.
+    fn of<'l>(
+        &self,
+        index: i32,
+        list: &[(&'l [u8], &'l [u8])],
+        change: ListChange,
+        cells: &Cells<'_>,
+    ) -> Result<&'l [u8], PlanError> {
         let size = list.len();
         let element = usize::try_from(index)
             .ok()
@@ -49,7 +58,7 @@ impl Index {
             }));
         }
         match element {
-            Some((path, _)) => Ok(Some(path)),
+            Some((path, _)) => Ok(path),
             None => Err(self
                 .wrong(format!(
                     "List index {index} out of bound, list has size {size}"
@@ -83,19 +92,29 @@ impl Operation {
         cells: &Cells<'_>,
         row: &mut RowBuilder,
     ) -> Result<(), PlanError> {
-        let current = Current::of(self, cells, row);
-        let list = current.list(self, cells.ctx.now);
         let change = match value {
             Some(_) => ListChange::Set,
             None => ListChange::Delete,
         };
-        let Some(path) = index.of(&list, change, values, cells)? else {
+        let Some(position) = index.value(change, values, cells)? else {
             return Ok(());
         };
-        let value = match value {
-            Some(value) => value.evaluate(values, cells.ctx)?,
-            None => Bound::Null,
-        };
+        let evaluate = || value.map_or(Ok(Bound::Null), |value| value.evaluate(values, cells.ctx));
+        if cells.found.deferred.is_some() {
+            let operation = match (change, evaluate()?) {
+                (ListChange::Delete, _) => ListOperation::Delete(position),
+                (ListChange::Set, Bound::Value(bytes)) => {
+                    ListOperation::Set(position, Some(Bytes::copy_from_slice(&bytes)))
+                }
+                (ListChange::Set, Bound::Null) => ListOperation::Set(position, None),
+                (ListChange::Set, Bound::Unset) => return Ok(()),
+            };
+            return self.defer(operation, cells, row);
+        }
+        let current = Current::of(self, cells, row);
+        let list = current.list(self, cells.ctx.now);
+        let path = index.of(position, &list, change, cells)?;
+        let value = evaluate()?;
         match value {
             Bound::Value(bytes) => {
                 row.element(self.number, path, cells.stamp.live(&bytes));
@@ -105,6 +124,41 @@ impl Operation {
             }
             Bound::Unset => {}
         }
+        Ok(())
+    }
+
+    /// Leaves a change to the read of a conditional update.
+    fn defer(
+        &self,
+        operation: ListOperation,
+        cells: &Cells<'_>,
+        row: &RowBuilder,
+    ) -> Result<(), PlanError> {
+        /// Each change keeps a copy of its value, and of what its statement has added to the list before.
+        const DEFERRED_BYTES_MAX: usize = 32 << 20;
+        let Some(mut deferred) = cells.found.deferred.map(RefCell::borrow_mut) else {
+            unreachable!("a list change is deferred outside of a conditional update")
+        };
+        let preceding = (row.last_column() == Some(self.number)).then(|| row.clone().finish());
+        deferred.bytes += size_of::<cql_mutation::ListChange>()
+            + preceding.as_ref().map_or(0, |row| row.as_bytes().len());
+        if let ListOperation::Set(_, Some(value)) | ListOperation::Remove(value) = &operation {
+            deferred.bytes += value.len();
+        }
+        if deferred.bytes > DEFERRED_BYTES_MAX {
+            return Err(PlanError::invalid(format!(
+                "the list changes of a conditional statement exceed {DEFERRED_BYTES_MAX} bytes"
+            ))
+            .help("overwrite the whole list"));
+        }
+        deferred.changes.push(cql_mutation::ListChange {
+            statement: cells.ctx.statement,
+            row: cells.name.clone(),
+            column: self.number,
+            preceding,
+            ttl: cells.stamp.ttl,
+            operation,
+        });
         Ok(())
     }
 
@@ -118,14 +172,21 @@ impl Operation {
         let Bound::Value(bytes) = term.evaluate(values, cells.ctx)? else {
             return Ok(());
         };
+        if cells.found.deferred.is_some() {
+            return self.defer(
+                ListOperation::Remove(Bytes::copy_from_slice(&bytes)),
+                cells,
+                row,
+            );
+        }
         if cells.found.disclosure == Disclosure::Nothing {
             return Ok(());
         }
         let CqlType::List { element, .. } = &self.ty else {
             unreachable!("removal by value on a non-list type: {}", self.ty);
         };
-        let has_user_type = element.any(&|ty| matches!(ty, CqlType::Udt { .. }));
-        let key = |value| comparison_key(element, has_user_type, value);
+        let equality = ListEquality::new(element);
+        let key = |value| equality.key(value);
         let current = Current::of(self, cells, row);
         let removed = BTreeSet::from_iter(ListIter::trusted(&bytes).flatten().map(key));
         let list = current.list(self, cells.ctx.now);
@@ -136,74 +197,6 @@ impl Operation {
         }
         Ok(())
     }
-}
-
-/// Bytes that are equal for elements that `l = l - [...]` takes for the same.
-///
-/// As in Cassandra these are the element's own, so 1.0 is not 1.00. But null fields at the end of a user type do not count: a
-/// value that was written before `ALTER TYPE ... ADD` lacks them.
-fn comparison_key<'v>(ty: &CqlType, has_user_type: bool, value: &'v [u8]) -> Cow<'v, [u8]> {
-    if !has_user_type {
-        return Cow::Borrowed(value);
-    }
-    let mut key = Vec::new();
-    push_key(ty, Some(value), &mut key);
-    Cow::Owned(key)
-}
-
-fn push_key(ty: &CqlType, value: Option<&[u8]>, key: &mut Vec<u8>) {
-    const NULL: u8 = 0;
-    const BYTES: u8 = 1;
-    const OPEN: u8 = 2;
-    const CLOSE: u8 = 3;
-    let Some(value) = value else {
-        return key.push(NULL);
-    };
-    key.push(OPEN);
-    match ty {
-        CqlType::Udt { def, .. } if !value.is_empty() => {
-            let mut end = key.len();
-            for ((_, ty), field) in def.fields.iter().zip(TupleIter::trusted(value)) {
-                push_key(ty, field, key);
-                if field.is_some() {
-                    end = key.len();
-                }
-            }
-            key.truncate(end);
-        }
-        CqlType::Tuple(types) if !value.is_empty() => {
-            for (ty, part) in types.iter().zip(TupleIter::trusted(value)) {
-                push_key(ty, part, key);
-            }
-        }
-        CqlType::List { element, .. } | CqlType::Set { element, .. } if !value.is_empty() => {
-            ListIter::trusted(value).for_each(|part| push_key(element, part, key));
-        }
-        CqlType::Map {
-            key: of_keys,
-            value: of_values,
-            ..
-        } if !value.is_empty() => {
-            for (name, part) in MapIter::trusted(value) {
-                push_key(of_keys, Some(name), key);
-                push_key(of_values, Some(part), key);
-            }
-        }
-        CqlType::Vector {
-            element,
-            dimensions,
-        } if !value.is_empty() => {
-            for part in VectorIter::trusted(value, *dimensions, element.vector_element_len()) {
-                push_key(element, Some(part), key);
-            }
-        }
-        _ => {
-            key.push(BYTES);
-            key.extend_from_slice(&value.len().to_be_bytes());
-            key.extend_from_slice(value);
-        }
-    }
-    key.push(CLOSE);
 }
 
 /// The row as a change of its list finds it.

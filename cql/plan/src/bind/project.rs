@@ -11,11 +11,12 @@ mod row;
 pub(super) use groups::GroupLimits;
 pub use groups::Groups;
 
-use cql_mutation::ReadResult;
+use cql_mutation::{ReadResult, ResultRow};
 use cql_schema::Table;
+use cql_types::{Seconds, WriteTime};
 
 use crate::error::PlanError;
-use crate::expr::{BindContext, BindValues, OwnedValues};
+use crate::expr::{BindContext, BindValues, KeyLimits, OwnedValues};
 use crate::plan::Projection;
 use row::{RowCells, View};
 
@@ -57,6 +58,43 @@ impl Projection {
             } else {
                 OwnedValues::default()
             },
+        }
+    }
+
+    /// Writes some rows of a result that computes nothing.
+    pub(crate) fn columns_of(
+        &self,
+        table: &Table,
+        rows: &[ResultRow<'_>],
+        now: Seconds,
+        sink: &mut dyn RowSink,
+    ) {
+        let ctx = RowContext {
+            ctx: BindContext {
+                timestamp: WriteTime(0),
+                node_time: 0,
+                now,
+                unique: 0,
+                statement: 0,
+                key_limits: KeyLimits::DEFAULT,
+            },
+            values: OwnedValues::default(),
+        };
+        let mut cells = RowCells::new(self);
+        let mut view = View::new(self, table, &ctx, &mut cells);
+        for row in rows {
+            view.enter(row);
+            sink.begin_row();
+            for item in &self.items {
+                let emitted = view.emit(&item.term, |value| {
+                    sink.cell(value);
+                    Ok(())
+                });
+                assert!(
+                    emitted.is_ok(),
+                    "a column or constant cannot fail: {emitted:?}"
+                );
+            }
         }
     }
 

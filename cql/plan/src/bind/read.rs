@@ -332,7 +332,7 @@ fn like(pattern: Bytes) -> Result<Predicate, PlanError> {
     Ok(Predicate::Like(pattern))
 }
 
-fn operator(op: ast::ComparisonOperator) -> Operator {
+pub(super) fn operator(op: ast::ComparisonOperator) -> Operator {
     match op {
         ast::ComparisonOperator::Equal => Operator::Eq,
         ast::ComparisonOperator::NotEqual => Operator::NotEq,

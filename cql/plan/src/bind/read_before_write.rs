@@ -33,6 +33,8 @@ pub struct Writes {
     pub timeout: Option<Duration>,
     /// Whether one of the tables limits the rate or the size of writes.
     pub is_limited: bool,
+    /// Whether the tables are counter tables. Then each mutation is a `CounterUpdate`.
+    pub is_counter: bool,
     /// Bytes of changes that were made once and belong to several partitions.
     pub(crate) repeated_bytes: usize,
 }

@@ -45,6 +45,7 @@ impl Writes {
         values: &V,
         ctx: &BindContext,
     ) -> Result<(), PlanError> {
+        self.is_counter = plan.table.is_counter();
         self.is_limited |= plan.table.options.rate_limit.writes.is_some()
             | plan.table.options.large_data_guardrails_enabled;
         self.allow(plan.timeout.as_ref(), values, ctx)
@@ -109,6 +110,10 @@ impl WritePlan {
         ctx: &BindContext,
         out: &mut Writes,
     ) -> Result<(), PlanError> {
+        debug_assert!(
+            !self.is_conditional(),
+            "a conditional statement is bound as a plain one"
+        );
         out.note_limits(self, values, ctx)?;
         if self.lists.is_some() {
             out.read_before_writes
@@ -173,10 +178,11 @@ impl WritePlan {
         &self,
         values: &V,
         ctx: &BindContext,
+        found: &PriorCells<'_>,
     ) -> Result<CellStamp, PlanError> {
         let timestamp = match &self.timestamp {
-            None => ctx.timestamp,
-            Some(term) => timestamp(term, values, ctx)?,
+            Some(term) if found.deferred.is_none() => timestamp(term, values, ctx)?,
+            _ => ctx.timestamp,
         };
         let default = self.table.options.default_time_to_live;
         let ttl = match &self.ttl {
@@ -195,13 +201,13 @@ impl WritePlan {
         })
     }
 
-    fn update<V: BindValues + ?Sized>(
+    pub(super) fn update<V: BindValues + ?Sized>(
         &self,
         values: &V,
         ctx: &BindContext,
         found: &PriorCells<'_>,
     ) -> Result<PartitionUpdate, PlanError> {
-        let stamp = &self.stamp(values, ctx)?;
+        let stamp = &self.stamp(values, ctx, found)?;
         let mut builder = PartitionUpdateBuilder::new();
         match self.target {
             Target::Partitions => {
@@ -294,6 +300,9 @@ impl WritePlan {
             row.written_clustering(stamp.timestamp, &written);
         }
         cells.before = cells.found.rows.get(&*key).copied();
+        if cells.found.deferred.is_some() {
+            cells.name = Some(key.clone());
+        }
         for operation in &self.operations {
             operation.apply(values, cells, &mut row)?;
         }

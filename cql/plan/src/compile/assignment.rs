@@ -7,7 +7,7 @@ use cql_syntax::{AssignmentOp, Expr, Target as AstTarget};
 use cql_types::CqlType;
 
 use crate::compile::resolve::column;
-use crate::error::PlanError;
+use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{Action, Index, ListEnd};
 
@@ -41,6 +41,12 @@ pub(crate) fn assignment_action(
     variables: &mut Variables,
     value: &Expr,
 ) -> Result<Action, PlanError> {
+    if let (AstTarget::Column(name), CqlType::Counter) = (target, &column.ty) {
+        return counter_action(column, op, value, variables).map_err(|error| PlanError {
+            span: error.span.or(Some(name.span)),
+            ..error
+        });
+    }
     match (target, op) {
         (AstTarget::Column(_), AssignmentOp::Set) => {
             Term::compile(value, receiver(column), variables).map(Action::Set)
@@ -129,6 +135,27 @@ pub(crate) fn assignment_action(
             target.column().span,
         )),
     }
+}
+
+fn counter_action(
+    column: &Column,
+    op: AssignmentOp,
+    value: &Expr,
+    variables: &mut Variables,
+) -> Result<Action, PlanError> {
+    let action = match op {
+        AssignmentOp::Add => Action::Increment,
+        AssignmentOp::Subtract => Action::Decrement,
+        AssignmentOp::Set | AssignmentOp::Prepend => {
+            return Err(PlanError::invalid(format!(
+                "Cannot set the value of counter column {} (counters can only be incremented/decremented, not set)",
+                column.name
+            ))
+            .with_code(DiagnosticCode::Counter)
+            .help(format!("write {0} = {0} + ...", column.name)));
+        }
+    };
+    Term::compile(value, receiver(column), variables).map(action)
 }
 
 /// Compiles a target of DELETE: a column, or a part of it.

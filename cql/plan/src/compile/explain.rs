@@ -8,8 +8,8 @@ use cql_types::CqlType;
 
 use crate::error::PlanError;
 use crate::plan::{
-    ClusteringRestriction, ExplainPlan, PrefixPart, PreparedKind, ReadPlan, ResultColumn, Target,
-    TupleSet, ValueSet, WritePlan,
+    Action, ClusteringRestriction, Conditions, ExplainPlan, PrefixPart, PreparedKind, ReadPlan,
+    ResultColumn, Target, TupleSet, ValueSet, WritePlan,
 };
 
 /// The column of an answer to EXPLAIN.
@@ -51,7 +51,12 @@ fn lines(kind: &PreparedKind) -> Vec<String> {
         PreparedKind::Read(plan) => read(plan),
         PreparedKind::Write(plan) => write(plan),
         PreparedKind::Batch(batch) => {
-            let word = if batch.logged { "logged" } else { "unlogged" };
+            let word = match batch.statements.first() {
+                _ if batch.is_conditional() => "conditional",
+                Some(first) if first.table.is_counter() => "counter",
+                _ if batch.logged => "logged",
+                _ => "unlogged",
+            };
             let mut lines = vec![format!("{word} batch of {}", batch.statements.len())];
             for statement in &batch.statements {
                 lines.extend(write(statement).into_iter().map(|line| format!("  {line}")));
@@ -164,6 +169,32 @@ fn write(plan: &WritePlan) -> Vec<String> {
     ));
     if rows_matter && !table.clustering().is_empty() {
         lines.push(format!("rows: {}", rows(&plan.clustering, table)));
+    }
+    if let Some(conditions) = &plan.conditions {
+        let columns = Vec::from_iter(conditions.terms().iter().map(|term| &*term.column.name));
+        lines.push(match conditions {
+            Conditions::Exists => "condition: the row exists".to_owned(),
+            Conditions::NotExists => "condition: the row does not exist".to_owned(),
+            Conditions::Columns(_) => format!("condition: on {}", columns.join(", ")),
+        });
+        lines.push(
+            "lightweight transaction: Paxos, or one locked read and write if there is one replica"
+                .to_owned(),
+        );
+        return lines;
+    }
+    let mut operations = plan.operations.iter().chain(&plan.static_operations);
+    if operations.any(|operation| {
+        matches!(
+            operation.action,
+            Action::Increment(_) | Action::Decrement(_)
+        )
+    }) {
+        lines.push(
+            "counter update: one replica reads and adds under a lock, and its total is replicated"
+                .to_owned(),
+        );
+        return lines;
     }
     let lists: Vec<&str> = plan
         .lists

@@ -5,20 +5,22 @@ use std::sync::Arc;
 
 use cql_schema::{Column, ColumnKind, Table};
 use cql_syntax::{
-    Batch, BatchKind, BatchStatementKind, Condition, Delete, Expr, Insert, InsertSource, Name,
-    Relation, Span, Update, Using, UsingKind,
+    Batch, BatchKind, BatchStatementKind, Delete, Expr, Insert, InsertSource, Name, Relation, Span,
+    Update, Using, UsingKind,
 };
 use cql_types::{CqlType, quoted};
 
 use crate::compile::assignment::{assigned, assignment_action, delete_action, receiver};
+use crate::compile::condition::{check_conditional, conditions};
+use crate::compile::counter::{BatchContents, check_counter, insert_into_counter_table};
 use crate::compile::list::lists_read;
 use crate::compile::relation::Filtering;
 use crate::compile::resolve::{Scope, column};
-use crate::error::{PlanError, PlanErrorKind};
+use crate::error::{DiagnosticCode, PlanError, PlanErrorKind};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{
-    Action, BatchPlan, ClusteringRestriction, JsonRow, Operation, PrefixPart, Restrictions, Target,
-    ValueSet, WritePlan,
+    Action, BatchPlan, ClusteringRestriction, Conditions, JsonRow, Operation, PrefixPart,
+    Restrictions, Target, ValueSet, WritePlan,
 };
 
 pub(crate) fn insert(
@@ -28,8 +30,8 @@ pub(crate) fn insert(
 ) -> Result<WritePlan, PlanError> {
     let table = scope.writable(&insert.table)?;
     variables.enter(table);
-    if let Some(span) = insert.if_not_exists {
-        return Err(PlanError::unsupported("IF NOT EXISTS on INSERT", span));
+    if table.is_counter() {
+        return Err(insert_into_counter_table(insert.table.span()));
     }
     let (terms, json) = match &insert.source {
         InsertSource::Values {
@@ -93,7 +95,7 @@ pub(crate) fn insert(
     };
     let using = UsingClause::compile(&insert.using, variables)?;
     let (static_operations, operations) = by_number(operations);
-    Ok(WritePlan {
+    let plan = WritePlan {
         table: Arc::clone(table),
         partition,
         clustering: ClusteringRestriction {
@@ -108,7 +110,15 @@ pub(crate) fn insert(
         timestamp: using.timestamp,
         timeout: using.timeout,
         ttl: using.ttl,
-    })
+        conditions: insert.if_not_exists.map(|_| Conditions::NotExists),
+    };
+    checked(plan, insert.table.span())
+}
+
+fn checked(plan: WritePlan, span: Span) -> Result<WritePlan, PlanError> {
+    check_conditional(&plan, span)?;
+    check_counter(&plan, span)?;
+    Ok(plan)
 }
 
 /// Each column of an INSERT with its value.
@@ -176,7 +186,7 @@ pub(crate) fn update(
 ) -> Result<WritePlan, PlanError> {
     let table = scope.updatable(update)?;
     variables.enter(table);
-    reject_condition(update.condition.as_ref())?;
+    let conditions = conditions(update.condition.as_ref(), table, variables)?;
     let using = UsingClause::compile(&update.using, variables)?;
     let mut operations = Vec::with_capacity(update.assignments.len());
     let (mut changed, mut set) = (BTreeSet::new(), BTreeSet::new());
@@ -208,7 +218,7 @@ pub(crate) fn update(
         operations.push(Operation::new(column, action));
     }
     let restrictions = written_rows(&update.relations, table, update.table.span(), variables)?;
-    let only_statics = operations.iter().all(|operation| operation.is_static);
+    let only_statics = is_only_static(&operations, conditions.as_ref());
     let target = if only_statics && restrictions.clustering.is_empty() {
         Target::StaticCells
     } else {
@@ -232,7 +242,7 @@ pub(crate) fn update(
     }
     let lists = lists_read(&operations, update.table.span())?;
     let (static_operations, operations) = by_number(operations);
-    Ok(WritePlan {
+    let plan = WritePlan {
         table: Arc::clone(table),
         partition: all_partition(restrictions.partition, table)?,
         clustering: restrictions.clustering,
@@ -244,7 +254,9 @@ pub(crate) fn update(
         timestamp: using.timestamp,
         timeout: using.timeout,
         ttl: using.ttl,
-    })
+        conditions,
+    };
+    checked(plan, update.table.span())
 }
 
 pub(crate) fn delete(
@@ -254,7 +266,7 @@ pub(crate) fn delete(
 ) -> Result<WritePlan, PlanError> {
     let table = scope.writable(&delete.table)?;
     variables.enter(table);
-    reject_condition(delete.condition.as_ref())?;
+    let conditions = conditions(delete.condition.as_ref(), table, variables)?;
     let mut operations = Vec::with_capacity(delete.targets.len());
     for target in &delete.targets {
         let column = assigned(table, target)?;
@@ -271,8 +283,16 @@ pub(crate) fn delete(
     let span = delete.table.span();
     let clustering = restrictions.clustering;
     let complete = !clustering.has_range() && clustering.prefix_len() == table.clustering().len();
-    let only_statics = operations.iter().all(|operation| operation.is_static);
+    let only_statics = is_only_static(&operations, conditions.as_ref());
     let target = match (operations.is_empty(), clustering.is_empty()) {
+        (true, _) if conditions.is_some() && !complete => {
+            return Err(PlanError::invalid(
+                "DELETE statements must restrict all PRIMARY KEY columns with equality relations in order to use IF",
+            )
+            .with_code(DiagnosticCode::Condition)
+            .at(span)
+            .help("to delete several rows, put this DELETE without IF into a batch with a conditional statement"));
+        }
         (true, true) if !table.clustering().is_empty() => Target::Partitions,
         (true, _) if table.clustering().is_empty() => Target::Partitions,
         (true, _) if complete => Target::Rows,
@@ -297,7 +317,7 @@ pub(crate) fn delete(
     };
     let lists = lists_read(&operations, span)?;
     let (static_operations, operations) = by_number(operations);
-    Ok(WritePlan {
+    let plan = WritePlan {
         table: Arc::clone(table),
         partition: all_partition(restrictions.partition, table)?,
         clustering,
@@ -309,7 +329,9 @@ pub(crate) fn delete(
         timestamp: using.timestamp,
         timeout: using.timeout,
         ttl: None,
-    })
+        conditions,
+    };
+    checked(plan, span)
 }
 
 pub(crate) fn batch(
@@ -323,7 +345,8 @@ pub(crate) fn batch(
             PlanError::invalid("Global TTL on the BATCH statement is not supported.").at(ttl.span),
         );
     }
-    let mut statements = Vec::with_capacity(batch.statements.len());
+    let mut statements: Vec<Arc<WritePlan>> = Vec::with_capacity(batch.statements.len());
+    let mut contents = BatchContents::default();
     for statement in &batch.statements {
         let plan = match &statement.kind {
             BatchStatementKind::Insert(one) => insert(one, scope, variables)?,
@@ -336,13 +359,35 @@ pub(crate) fn batch(
             )
             .at(statement.span));
         }
-        if batch.kind == BatchKind::Counter {
-            return Err(PlanError::invalid(
-                "Cannot include non-counter statement in a counter batch",
+        contents
+            .add(
+                &plan,
+                batch.kind == BatchKind::Logged,
+                batch.kind == BatchKind::Counter,
             )
-            .at(statement.span));
-        }
+            .map_err(|error| error.at(statement.span))?;
         statements.push(Arc::new(plan));
+    }
+    let is_conditional = statements.iter().any(|plan| plan.is_conditional());
+    if is_conditional && !statements.is_sorted_by(|a, b| a.table.id == b.table.id) {
+        return Err(
+            PlanError::invalid("Batch with conditions cannot span multiple tables")
+                .with_code(DiagnosticCode::Condition)
+                .help("use one batch for each table"),
+        );
+    }
+    let is_counter = contents.has_counters || batch.kind == BatchKind::Counter;
+    if using.timestamp.is_some() && (is_conditional || is_counter) {
+        let (kind, code) = if is_counter {
+            ("counter", DiagnosticCode::Counter)
+        } else {
+            ("conditional", DiagnosticCode::Condition)
+        };
+        return Err(PlanError::invalid(format!(
+            "Cannot provide custom timestamp for {kind} BATCH"
+        ))
+        .with_code(code)
+        .help("remove USING TIMESTAMP"));
     }
     Ok(BatchPlan {
         logged: batch.kind == BatchKind::Logged,
@@ -468,14 +513,10 @@ fn written_rows(
     Ok(restrictions)
 }
 
-fn reject_condition(condition: Option<&Condition>) -> Result<(), PlanError> {
-    match condition {
-        None => Ok(()),
-        Some(condition) => Err(PlanError::unsupported(
-            "a conditional statement (IF)",
-            condition.span,
-        )),
-    }
+/// Whether a statement needs no clustering key.
+fn is_only_static(operations: &[Operation], conditions: Option<&Conditions>) -> bool {
+    operations.iter().all(|operation| operation.is_static)
+        && !conditions.is_some_and(Conditions::has_regular_column)
 }
 
 fn reject_filters(restrictions: &Restrictions) -> Result<(), PlanError> {

@@ -8,6 +8,7 @@ use cql_syntax::{JsonDefault, Span};
 use cql_types::CqlType;
 
 use crate::expr::Term;
+use crate::plan::condition::Conditions;
 use crate::plan::key_values::ValueSet;
 use crate::plan::restrictions::ClusteringRestriction;
 
@@ -28,6 +29,7 @@ pub struct WritePlan {
     pub(crate) timeout: Option<Term>,
     pub(crate) ttl: Option<Term>,
     pub(crate) json: Option<JsonRow>,
+    pub(crate) conditions: Option<Conditions>,
 }
 
 /// INSERT JSON: the object that has the values. The plan takes each column from a marker that no statement can have.
@@ -67,6 +69,13 @@ impl WritePlan {
         &self.table
     }
 
+    /// Whether it has an `IF` clause, and is bound by [`WritePlan::bind_conditional`].
+    #[must_use]
+    #[inline]
+    pub fn is_conditional(&self) -> bool {
+        self.conditions.is_some()
+    }
+
     /// Whether the statement brings its own write time.
     pub(crate) fn has_timestamp(&self) -> bool {
         self.timestamp.is_some()
@@ -82,6 +91,16 @@ pub struct BatchPlan {
     pub statements: Vec<Arc<WritePlan>>,
     pub(crate) timestamp: Option<Term>,
     pub(crate) timeout: Option<Term>,
+}
+
+impl BatchPlan {
+    /// Whether a statement has an `IF` clause. Then it is bound by [`BatchPlan::bind_conditional`].
+    #[must_use]
+    pub fn is_conditional(&self) -> bool {
+        self.statements
+            .iter()
+            .any(|statement| statement.is_conditional())
+    }
 }
 
 /// One change to a column.
@@ -114,6 +133,10 @@ pub(crate) enum Action {
     RemoveEqual(Term),
     /// `.field = term` of a user type; null deletes.
     SetField(u16, Term),
+    /// `+= term` of a counter.
+    Increment(Term),
+    /// `-= term` of a counter.
+    Decrement(Term),
     /// Deletes the column.
     Delete,
 }
@@ -145,6 +168,8 @@ impl Operation {
             | Action::SetElement(..)
             | Action::DeleteElement(_)
             | Action::SetField(..)
+            | Action::Increment(_)
+            | Action::Decrement(_)
             | Action::Delete => false,
         }
     }

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use cql_types::{ComponentOrder, CqlType, WriteTime};
 
-use super::table::{MAX_COLUMNS, find, read_column, static_without_clustering};
+use super::table::{MAX_COLUMNS, check_counters, find, read_column, static_without_clustering};
 use super::transaction::{Transaction, table_error};
 use crate::apply::table::NOT_COMPACT;
 use crate::change::{AlterTable, AlterTableAction, ColumnDefinition, PropertyValue};
@@ -68,6 +68,7 @@ pub(super) fn alter(
     }
     parts.version = transaction.proposer.version();
     let table = Table::from_parts(parts).map_err(|error| table_error(&error))?;
+    check_counters(&table)?;
     let mut delta = transaction.put_table(&keyspace, table);
     delta.warnings = warnings;
     Ok(delta)
@@ -118,6 +119,18 @@ fn add(
             }
             None => (new_number(parts, table, &name)?, None),
         };
+        if (ty == CqlType::Counter) != table.is_counter() {
+            let (column, kind) = if table.is_counter() {
+                ("non counter", "counter")
+            } else {
+                ("counter", "non counter")
+            };
+            return Err(SchemaError::config(format!(
+                "Cannot have a {column} column (\"{name}\") in a {kind} table"
+            ))
+            .at(&name)
+            .help("keep the counters in a table of their own"));
+        }
         let (number, void_until) = place;
         parts.columns.push(Column {
             name,
@@ -146,6 +159,9 @@ fn check_re_add(
         .at(name)
         .help("choose another name"))
     };
+    if dropped.ty == CqlType::Counter {
+        return refuse("of a counter table".to_owned());
+    }
     if dropped.kind != kind {
         let (new, old) = (kind.as_str(), dropped.kind.as_str());
         return refuse(format!("as {new} column, it was {old}"));

@@ -100,9 +100,32 @@ pub(super) fn create(
         options: altered.options,
     })
     .map_err(|error| table_error(&error))?;
+    check_counters(&table)?;
     let mut delta = transaction.put_table(&keyspace, table);
     delta.warnings = altered.warnings;
     Ok(delta)
+}
+
+/// Counters are written in another way than all other cells, and cannot expire.
+pub(super) fn check_counters(table: &Table) -> Result<(), SchemaError> {
+    if !table.is_counter() {
+        return Ok(());
+    }
+    let mut cells = table.statics().iter().chain(table.regulars());
+    if let Some(other) = cells.find(|column| column.ty != CqlType::Counter) {
+        return Err(SchemaError::invalid(
+            "Cannot mix counter and non counter columns in the same table",
+        )
+        .at(&other.name)
+        .help("keep the counters in a table of their own"));
+    }
+    if table.options.default_time_to_live > 0 {
+        return Err(SchemaError::invalid(
+            "Cannot set default_time_to_live on a table with counters",
+        )
+        .at("default_time_to_live"));
+    }
+    Ok(())
 }
 
 /// The columns of another table, as if they were written here: user types are those of the new table's keyspace.

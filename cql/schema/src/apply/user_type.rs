@@ -78,6 +78,11 @@ fn check_whole(def: &Arc<UdtType>) -> Result<(), SchemaError> {
 fn read_field(field: &str, text: &str, keyspace: &Keyspace) -> Result<CqlType, SchemaError> {
     names::check_column(field)?;
     let ty = types::resolve(text, &keyspace.name, &keyspace.types)?;
+    if ty == CqlType::Counter {
+        return Err(SchemaError::invalid("A user type cannot contain counters")
+            .at(field)
+            .help("use bigint"));
+    }
     if let CqlType::Udt { frozen: false, .. } = ty {
         return Err(
             SchemaError::invalid("A user type cannot contain non-frozen UDTs")

@@ -1,0 +1,189 @@
+//! The bytes of a conditional update, for its only replica on another node; see `docs/internals/row-format.md`.
+
+use bytes::Bytes;
+use cql_schema::ColumnNumber;
+
+use super::{
+    ColumnCondition, Condition, ConditionalUpdate, ListChange, ListOperation, RowTest, ValueTest,
+};
+use crate::clustering::ClusteringKey;
+use crate::codec::{
+    DecodeError, OrTruncated as _, Reader, put_bytes, put_option, put_varint, take_option,
+};
+use crate::read::{Operator, Partitions, ReadCommand};
+use crate::row::RowBuf;
+use crate::update::PartitionUpdate;
+
+const FORMAT: u8 = 1;
+const WHAT: &str = "a conditional update";
+
+impl ConditionalUpdate {
+    /// Appends the bytes that go to another node.
+    pub fn encode(&self, out: &mut Vec<u8>) {
+        out.push(FORMAT);
+        let mut read = Vec::new();
+        self.read.encode(&mut read);
+        put_bytes(out, &read);
+        put_varint(out, self.conditions.len() as u64);
+        self.conditions
+            .iter()
+            .for_each(|condition| encode_condition(condition, out));
+        put_varint(out, self.lists.len() as u64);
+        self.lists
+            .iter()
+            .for_each(|change| encode_list_change(change, out));
+        self.update.encode(out);
+    }
+
+    /// Reads an update that fills `bytes`; what is allocated is bounded by a multiple of them.
+    ///
+    /// # Errors
+    /// [`DecodeError`] says what is wrong.
+    pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        let reader = &mut Reader::new(bytes);
+        match reader.byte().or_truncated(WHAT)? {
+            FORMAT => {}
+            found => return Err(DecodeError::UnknownFormat { what: WHAT, found }),
+        }
+        let read = ReadCommand::decode(reader.bytes().or_truncated(WHAT)?)?;
+        let key = match &read.partitions {
+            Partitions::Keys(keys) if keys.len() == 1 => keys.first().cloned(),
+            Partitions::Keys(_) | Partitions::Range { .. } => None,
+        };
+        let update = Self {
+            key: key.ok_or(DecodeError::Invalid {
+                what: "a conditional update must read one partition",
+            })?,
+            read,
+            conditions: several(reader, decode_condition)?,
+            lists: several(reader, decode_list_change)?,
+            update: PartitionUpdate::decode(reader)?,
+        };
+        reader.finish(WHAT)?;
+        Ok(update)
+    }
+}
+
+fn several<T>(
+    reader: &mut Reader<'_>,
+    one: fn(&mut Reader<'_>) -> Result<T, DecodeError>,
+) -> Result<Vec<T>, DecodeError> {
+    (0..reader.count(1).or_truncated(WHAT)?)
+        .map(|_| one(reader))
+        .collect()
+}
+
+fn value(reader: &mut Reader<'_>) -> Result<Bytes, DecodeError> {
+    reader
+        .bytes()
+        .map(Bytes::copy_from_slice)
+        .or_truncated(WHAT)
+}
+
+fn nullable(reader: &mut Reader<'_>) -> Result<Option<Bytes>, DecodeError> {
+    Ok(take_option(reader)?.map(Bytes::copy_from_slice))
+}
+
+fn encode_condition(condition: &Condition, out: &mut Vec<u8>) {
+    put_option(condition.row.as_deref(), out);
+    let ColumnCondition { column, part, test } = match &condition.test {
+        RowTest::Exists => return out.push(0),
+        RowTest::NotExists => return out.push(1),
+        RowTest::Column(column) => column,
+    };
+    out.push(2);
+    out.extend(column.0.to_le_bytes());
+    put_option(part.as_deref(), out);
+    match test {
+        ValueTest::Compare(operator, operand) => {
+            out.extend([0, operator.code()]);
+            put_option(operand.as_deref(), out);
+        }
+        ValueTest::In(operands) => {
+            out.push(1);
+            put_varint(out, operands.len() as u64);
+            operands
+                .iter()
+                .for_each(|operand| put_option(operand.as_deref(), out));
+        }
+        ValueTest::Contains(operand) => {
+            out.push(2);
+            put_bytes(out, operand);
+        }
+        ValueTest::ContainsKey(operand) => {
+            out.push(3);
+            put_bytes(out, operand);
+        }
+    }
+}
+
+fn decode_condition(reader: &mut Reader<'_>) -> Result<Condition, DecodeError> {
+    let unknown = DecodeError::Invalid {
+        what: "unknown kind of condition",
+    };
+    let row = take_option(reader)?.map(ClusteringKey::new);
+    let test = match reader.byte().or_truncated(WHAT)? {
+        0 => RowTest::Exists,
+        1 => RowTest::NotExists,
+        2 => RowTest::Column(ColumnCondition {
+            column: ColumnNumber(u16::from_le_bytes(reader.array().or_truncated(WHAT)?)),
+            part: nullable(reader)?,
+            test: match reader.byte().or_truncated(WHAT)? {
+                0 => {
+                    let operator = Operator::from_code(reader.byte().or_truncated(WHAT)?);
+                    ValueTest::Compare(operator.ok_or(unknown)?, nullable(reader)?)
+                }
+                1 => ValueTest::In(several(reader, nullable)?),
+                2 => ValueTest::Contains(value(reader)?),
+                3 => ValueTest::ContainsKey(value(reader)?),
+                _ => return Err(unknown),
+            },
+        }),
+        _ => return Err(unknown),
+    };
+    Ok(Condition { row, test })
+}
+
+fn encode_list_change(change: &ListChange, out: &mut Vec<u8>) {
+    out.extend(change.statement.to_le_bytes());
+    put_option(change.row.as_deref(), out);
+    out.extend(change.column.0.to_le_bytes());
+    put_option(change.preceding.as_ref().map(RowBuf::as_bytes), out);
+    out.extend(change.ttl.to_le_bytes());
+    match &change.operation {
+        ListOperation::Set(index, value) => {
+            out.push(0);
+            out.extend(index.to_le_bytes());
+            put_option(value.as_deref(), out);
+        }
+        ListOperation::Delete(index) => {
+            out.push(1);
+            out.extend(index.to_le_bytes());
+        }
+        ListOperation::Remove(values) => {
+            out.push(2);
+            put_bytes(out, values);
+        }
+    }
+}
+
+fn decode_list_change(reader: &mut Reader<'_>) -> Result<ListChange, DecodeError> {
+    let index = |reader: &mut Reader<'_>| reader.array().map(i32::from_le_bytes).or_truncated(WHAT);
+    Ok(ListChange {
+        statement: u16::from_le_bytes(reader.array().or_truncated(WHAT)?),
+        row: take_option(reader)?.map(ClusteringKey::new),
+        column: ColumnNumber(u16::from_le_bytes(reader.array().or_truncated(WHAT)?)),
+        preceding: take_option(reader)?.map(RowBuf::parse).transpose()?,
+        ttl: u32::from_le_bytes(reader.array().or_truncated(WHAT)?),
+        operation: match reader.byte().or_truncated(WHAT)? {
+            0 => ListOperation::Set(index(reader)?, nullable(reader)?),
+            1 => ListOperation::Delete(index(reader)?),
+            2 => ListOperation::Remove(value(reader)?),
+            _ => {
+                return Err(DecodeError::Invalid {
+                    what: "unknown kind of list change",
+                });
+            }
+        },
+    })
+}

@@ -1,0 +1,92 @@
+//! Gives an update that was bound at time 0 its write time. Expiry and deletion seconds stay as they were bound.
+
+use cql_schema::Table;
+use cql_types::{CqlType, WriteTime};
+
+use crate::collection::advance_list_path;
+use crate::range::RangeTombstone;
+use crate::row::{CellRef, ColumnRef, Deletion, Liveness, RowBuf, RowBuilder, RowRef};
+use crate::update::PartitionUpdate;
+
+pub(super) fn update(update: &PartitionUpdate, table: &Table, time: WriteTime) -> PartitionUpdate {
+    let mut retimed = PartitionUpdate {
+        deletion: update.deletion.map(|old| deletion(old, time)),
+        static_row: update
+            .static_row
+            .as_ref()
+            .map(|old| row(old.as_ref(), table, time)),
+        rows: update
+            .rows
+            .iter()
+            .map(|(key, old)| (key.clone(), row(old.as_ref(), table, time)))
+            .collect(),
+        ..PartitionUpdate::default()
+    };
+    for range in update.tombstones.iter() {
+        retimed.tombstones.add(RangeTombstone {
+            start: range.start.into(),
+            end: range.end.into(),
+            deletion: deletion(range.deletion, time),
+        });
+    }
+    retimed
+}
+
+pub(super) fn row(row: RowRef<'_>, table: &Table, time: WriteTime) -> RowBuf {
+    let mut out = RowBuilder::with_capacity([row.as_bytes().len()].into_iter());
+    if let Some(marker) = row.liveness() {
+        out.liveness(Liveness {
+            timestamp: later(marker.timestamp, time),
+            ..marker
+        });
+    }
+    if let Some(old) = row.deletion() {
+        out.delete_row(deletion(old, time));
+    }
+    if let Some(written) = row.written_clustering() {
+        out.written_clustering(later(written.timestamp, time), written.bytes);
+    }
+    for (number, column) in row.cells() {
+        let complex = match column {
+            ColumnRef::Simple(old) => {
+                out.cell(number, cell(old, time));
+                continue;
+            }
+            ColumnRef::Complex(complex) => complex,
+        };
+        if let Some(old) = complex.deletion {
+            out.collection_deletion(number, deletion(old, time));
+        }
+        let is_list = table
+            .column_by_number(number)
+            .is_some_and(|column| matches!(column.ty, CqlType::List { .. }));
+        for (path, old) in complex.elements() {
+            match path.try_into() {
+                Ok(path) if is_list => {
+                    out.element(number, &advance_list_path(path, time), cell(old, time))
+                }
+                _ => out.element(number, path, cell(old, time)),
+            };
+        }
+    }
+    out.finish()
+}
+
+/// The deletion before an overwritten collection is at -1, and stays just before the write.
+fn later(offset: WriteTime, time: WriteTime) -> WriteTime {
+    WriteTime(time.0.saturating_add(offset.0))
+}
+
+fn deletion(old: Deletion, time: WriteTime) -> Deletion {
+    Deletion {
+        timestamp: later(old.timestamp, time),
+        ..old
+    }
+}
+
+fn cell(old: CellRef<'_>, time: WriteTime) -> CellRef<'_> {
+    CellRef {
+        timestamp: later(old.timestamp, time),
+        ..old
+    }
+}

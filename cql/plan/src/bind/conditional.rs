@@ -1,0 +1,357 @@
+//! From conditional statements and their values to a [`ConditionalUpdate`].
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::mem::{Discriminant, discriminant};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_mutation::{
+    ClusteringKey, ColumnSet, Condition, ConditionalUpdate, PageLimit, PartitionUpdateBuilder,
+    Partitions, ReadCommand, RowName, RowTest, Slice, Slices, Statics,
+};
+use cql_schema::{ColumnKind, Table};
+use cql_types::{PartitionKey, Seconds};
+
+use crate::bind::applied::FailureResult;
+use crate::bind::cells::{DeferredLists, PriorCells};
+use crate::bind::condition::bind_condition;
+use crate::bind::keys::{partition_key, partition_keys, with_key};
+use crate::bind::slices::full_key;
+use crate::bind::timeout::timeout;
+use crate::error::{DiagnosticCode, PlanError};
+use crate::expr::{BindContext, BindValues, Term};
+use crate::plan::{BatchPlan, Conditions, Target, ValueSet, WritePlan};
+
+/// The most bytes that the statements of a batch may bind; the commit log has a limit of its own.
+const UPDATE_BYTES_MAX: usize = 32 << 20;
+
+/// A conditional statement or batch with its values.
+#[derive(Debug)]
+pub struct BoundConditional {
+    /// The table.
+    pub table: Arc<Table>,
+    /// What is read, tested and written.
+    pub update: ConditionalUpdate,
+    /// What the client gets if a condition does not hold.
+    pub failure: FailureResult,
+    /// The longest `USING TIMEOUT` among the statements.
+    pub timeout: Option<Duration>,
+    /// Whether a statement without a condition has `USING TIMESTAMP`, which the transaction's write time overrides.
+    pub ignores_timestamp: bool,
+}
+
+/// Binds the statements of a conditional batch one by one.
+#[derive(Debug, Default)]
+pub struct ConditionalBinder {
+    partition: Option<(Arc<Table>, PartitionKey)>,
+    conditions: Vec<Condition>,
+    /// The kind of condition that each row of a batch has; it can have only one.
+    kinds: BTreeMap<RowName, Discriminant<RowTest>>,
+    lists: RefCell<DeferredLists>,
+    update: PartitionUpdateBuilder,
+    bytes: usize,
+    failure: FailureResult,
+    updates_static_row: bool,
+    timeout: Option<Duration>,
+    ignores_timestamp: bool,
+}
+
+fn invalid(message: &str) -> PlanError {
+    PlanError::invalid(message).with_code(DiagnosticCode::Condition)
+}
+
+impl WritePlan {
+    /// Binds a statement that [is conditional](WritePlan::is_conditional).
+    ///
+    /// # Errors
+    /// As [`ConditionalBinder::add`].
+    pub fn bind_conditional(
+        self: &Arc<Self>,
+        values: &dyn BindValues,
+        ctx: &BindContext,
+    ) -> Result<BoundConditional, PlanError> {
+        let mut binder = ConditionalBinder::default();
+        binder.add(self, values, ctx)?;
+        Ok(binder.finish(ctx.now))
+    }
+}
+
+impl BatchPlan {
+    /// Binds a batch that [is conditional](BatchPlan::is_conditional).
+    ///
+    /// # Errors
+    /// As [`ConditionalBinder::add`].
+    pub fn bind_conditional(
+        &self,
+        values: &dyn BindValues,
+        ctx: &BindContext,
+    ) -> Result<BoundConditional, PlanError> {
+        let mut binder = ConditionalBinder::for_batch();
+        binder.allow(self.timeout.as_ref(), values, ctx)?;
+        for (index, statement) in self.statements.iter().enumerate() {
+            binder.add(statement, values, &ctx.of_statement(index)?)?;
+        }
+        Ok(binder.finish(ctx.now))
+    }
+}
+
+impl ConditionalBinder {
+    /// For a batch, whose result also has the primary key.
+    #[must_use]
+    pub fn for_batch() -> Self {
+        let mut binder = Self::default();
+        binder.failure.is_batch = true;
+        binder
+    }
+
+    /// Adds a statement, with or without conditions.
+    ///
+    /// # Errors
+    /// `INVALID` as for any write; and if it names another table or partition, or its conditions contradict those before.
+    pub fn add(
+        &mut self,
+        plan: &Arc<WritePlan>,
+        values: &dyn BindValues,
+        ctx: &BindContext,
+    ) -> Result<(), PlanError> {
+        self.allow(plan.timeout.as_ref(), values, ctx)?;
+        let ctx = &BindContext {
+            timestamp: ConditionalUpdate::UNASSIGNED,
+            node_time: ConditionalUpdate::UNASSIGNED.0,
+            ..*ctx
+        };
+        match &plan.json {
+            None => self.add_bound(plan, values, ctx),
+            Some(json) => self.add_bound(plan, &json.read(&plan.table, values, ctx)?, ctx),
+        }
+    }
+
+    fn allow(
+        &mut self,
+        term: Option<&Term>,
+        values: &dyn BindValues,
+        ctx: &BindContext,
+    ) -> Result<(), PlanError> {
+        if let Some(term) = term {
+            self.timeout = self.timeout.max(timeout(term, values, ctx)?);
+        }
+        Ok(())
+    }
+
+    fn add_bound(
+        &mut self,
+        plan: &Arc<WritePlan>,
+        values: &dyn BindValues,
+        ctx: &BindContext,
+    ) -> Result<(), PlanError> {
+        let key = only_key(plan, values, ctx)?;
+        match &self.partition {
+            None => self.partition = Some((Arc::clone(&plan.table), key)),
+            Some((table, _)) if table.id != plan.table.id => {
+                return Err(invalid("Batch with conditions cannot span multiple tables")
+                    .help("use one batch for each table"));
+            }
+            Some((_, first)) if *first != key => return Err(several_partitions()),
+            Some(_) => {}
+        }
+        if let Some(conditions) = &plan.conditions {
+            self.add_conditions(plan, conditions, values, ctx)?;
+            self.failure.statements.push(Arc::clone(plan));
+        }
+        self.updates_static_row |= !plan.static_operations.is_empty();
+        self.failure.updates_regular_rows |=
+            plan.table.clustering().is_empty() || !plan.clustering.is_empty();
+        self.ignores_timestamp |= plan.has_timestamp();
+        let unread = PriorCells {
+            deferred: Some(&self.lists),
+            ..PriorCells::default()
+        };
+        let update = plan.update(values, ctx, &unread)?;
+        self.bytes += update.encoded_len();
+        if self.bytes + self.lists.borrow().bytes > UPDATE_BYTES_MAX {
+            return Err(PlanError::invalid(format!(
+                "a conditional batch must not exceed {UPDATE_BYTES_MAX} bytes"
+            ))
+            .with_code(DiagnosticCode::Limit));
+        }
+        self.update.add(update);
+        Ok(())
+    }
+
+    fn add_conditions(
+        &mut self,
+        plan: &WritePlan,
+        conditions: &Conditions,
+        values: &dyn BindValues,
+        ctx: &BindContext,
+    ) -> Result<(), PlanError> {
+        let row = only_row(plan, values, ctx)?;
+        let terms = match conditions {
+            Conditions::Exists => return self.push(row, RowTest::Exists),
+            Conditions::NotExists => return self.push(row, RowTest::NotExists),
+            Conditions::Columns(terms) => terms,
+        };
+        for term in terms {
+            let row = row
+                .clone()
+                .filter(|_| term.column.kind == ColumnKind::Regular);
+            self.push(row, RowTest::Column(bind_condition(term, values, ctx)?))?;
+        }
+        Ok(())
+    }
+
+    fn push(&mut self, row: RowName, test: RowTest) -> Result<(), PlanError> {
+        let kind = discriminant(&test);
+        if self.failure.is_batch && *self.kinds.entry(row.clone()).or_insert(kind) != kind {
+            return Err(invalid(
+                "Cannot mix IF EXISTS, IF NOT EXISTS and IF conditions for the same row",
+            )
+            .help("keep one of them"));
+        }
+        self.conditions.push(Condition { row, test });
+        Ok(())
+    }
+
+    /// The update of all statements, whose conditions see what is live at `now`.
+    ///
+    /// # Panics
+    /// If no statement was added.
+    #[must_use]
+    pub fn finish(mut self, now: Seconds) -> BoundConditional {
+        let Some((table, key)) = self.partition.take() else {
+            unreachable!("a conditional batch has no statement")
+        };
+        let read = self.read(&table, key.clone(), now);
+        BoundConditional {
+            update: ConditionalUpdate {
+                read,
+                key,
+                conditions: self.conditions,
+                lists: self.lists.into_inner().changes,
+                update: self.update.finish(),
+            },
+            table,
+            failure: self.failure,
+            timeout: self.timeout,
+            ignores_timestamp: self.ignores_timestamp,
+        }
+    }
+
+    /// Reads what is tested, and what Cassandra would show if a test fails.
+    fn read(&self, table: &Table, key: PartitionKey, now: Seconds) -> ReadCommand {
+        let (lists, mut columns) = (&self.lists.borrow().changes, ColumnSet::new());
+        let mut reads_statics = self.updates_static_row;
+        for Condition { row, test } in &self.conditions {
+            if let RowTest::Column(condition) = test {
+                columns.insert(condition.column);
+                reads_statics |= row.is_none();
+            }
+        }
+        lists
+            .iter()
+            .for_each(|change| columns.insert(change.column));
+        if self.updates_static_row {
+            table
+                .statics()
+                .iter()
+                .for_each(|column| columns.insert(column.number));
+        }
+        // If a single IF EXISTS fails, there is no row to show.
+        let has_no_row = matches!(
+            self.conditions[..],
+            [Condition {
+                test: RowTest::Exists,
+                ..
+            }]
+        );
+        if self.failure.shows_all_columns() && self.failure.updates_regular_rows && !has_no_row {
+            table
+                .regulars()
+                .iter()
+                .for_each(|column| columns.insert(column.number));
+        }
+        let names = self.conditions.iter().map(|condition| &condition.row);
+        let rows = names
+            .chain(lists.iter().map(|change| &change.row))
+            .flatten();
+        let slices = Slices::new(rows.map(|row| Slice::row(row)));
+        // With only static conditions the result still tells whether the partition has rows.
+        let reads_first_row = slices.as_slice().is_empty();
+        let bytes = ConditionalUpdate::SHORT_READ_BYTES;
+        ReadCommand {
+            slices: if reads_first_row {
+                Slices::all()
+            } else {
+                slices
+            },
+            row_limit: reads_first_row.then_some(1),
+            columns,
+            statics: if reads_statics {
+                Statics::StandAlone
+            } else {
+                Statics::Skip
+            },
+            page: PageLimit {
+                bytes,
+                row_bytes: bytes,
+                ..PageLimit::NONE
+            },
+            ..ReadCommand::all_of(table, Partitions::Keys(vec![key]), now)
+        }
+    }
+}
+
+fn several_partitions() -> PlanError {
+    invalid("Batch with conditions cannot span multiple partitions")
+        .help("use one batch for each partition")
+}
+
+fn only_key(
+    plan: &WritePlan,
+    values: &dyn BindValues,
+    ctx: &BindContext,
+) -> Result<PartitionKey, PlanError> {
+    if plan
+        .partition
+        .iter()
+        .all(|choice| matches!(choice, ValueSet::One(_)))
+    {
+        let terms = plan
+            .partition
+            .iter()
+            .map(|choice| choice.single().unwrap_or(&Term::Null));
+        return with_key(
+            terms.zip(plan.table.partition_key()),
+            values,
+            ctx,
+            partition_key,
+        );
+    }
+    let keys = partition_keys(plan.partition.iter(), &plan.table, values, ctx)?;
+    <[PartitionKey; 1]>::try_from(keys)
+        .map(|[key]| key)
+        .map_err(|_| several_partitions())
+}
+
+/// The row that a conditional statement names.
+fn only_row(
+    plan: &WritePlan,
+    values: &dyn BindValues,
+    ctx: &BindContext,
+) -> Result<RowName, PlanError> {
+    if plan.target == Target::StaticCells {
+        return Ok(None);
+    }
+    let key = |clustering: &[&[u8]]| {
+        full_key(plan.table.clustering_types(), clustering)
+            .map(|key| Some(ClusteringKey::from(key)))
+    };
+    if plan.clustering.names_one_row(&plan.table) {
+        return plan.clustering.with_prefix(&plan.table, values, ctx, key);
+    }
+    match &plan.clustering.prefixes(&plan.table, values, ctx)?[..] {
+        [only] => key(&Vec::from_iter(only.iter().map(|value| &**value))),
+        several => unreachable!("a conditional statement names {} rows", several.len()),
+    }
+}

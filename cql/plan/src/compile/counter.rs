@@ -1,0 +1,81 @@
+//! What a write to a counter table must not do, alone or in a batch.
+
+use cql_syntax::Span;
+
+use crate::error::{DiagnosticCode, PlanError};
+use crate::plan::WritePlan;
+
+fn refuse(message: &str, help: &str) -> PlanError {
+    PlanError::invalid(message)
+        .with_code(DiagnosticCode::Counter)
+        .help(help)
+}
+
+pub(crate) fn check_counter(plan: &WritePlan, span: Span) -> Result<(), PlanError> {
+    let error = match plan.table.is_counter() {
+        false => return Ok(()),
+        true if plan.has_timestamp() => refuse(
+            "Cannot provide custom timestamp for counter updates",
+            "remove USING TIMESTAMP",
+        ),
+        true if plan.ttl.is_some() => refuse(
+            "Cannot provide custom TTL for counter updates",
+            "counters do not expire; remove USING TTL",
+        ),
+        true => return Ok(()),
+    };
+    Err(error.at(span))
+}
+
+pub(crate) fn insert_into_counter_table(span: Span) -> PlanError {
+    refuse(
+        "INSERT statements are not allowed on counter tables, use UPDATE instead",
+        "write UPDATE ... SET c = c + 1",
+    )
+    .at(span)
+}
+
+/// The kinds of statements in a batch so far.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct BatchContents {
+    /// Whether one writes to a counter table.
+    pub has_counters: bool,
+    has_others: bool,
+}
+
+impl BatchContents {
+    /// Adds a statement to a logged batch, a counter batch, or with neither flag an unlogged one.
+    ///
+    /// # Errors
+    /// `INVALID` if it does not belong there.
+    #[inline]
+    pub fn add(
+        &mut self,
+        plan: &WritePlan,
+        is_logged: bool,
+        is_counter_batch: bool,
+    ) -> Result<(), PlanError> {
+        self.has_counters |= plan.table.is_counter();
+        self.has_others |= !plan.table.is_counter();
+        if is_counter_batch && self.has_others {
+            Err(refuse(
+                "Cannot include non-counter statement in a counter batch",
+                "use a batch of its own",
+            ))
+        } else if !self.has_counters {
+            Ok(())
+        } else if is_logged {
+            Err(refuse(
+                "Cannot include a counter statement in a logged batch",
+                "use BEGIN COUNTER BATCH",
+            ))
+        } else if self.has_others {
+            Err(refuse(
+                "Counter and non-counter mutations cannot exist in the same batch",
+                "use two batches",
+            ))
+        } else {
+            Ok(())
+        }
+    }
+}
