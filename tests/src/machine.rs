@@ -132,6 +132,8 @@ fn options(seed: u64) -> NodeOptions {
             schema_max: usize::MAX,
         },
         coordinator: CoordinatorOptions {
+            counter_timeout: Duration::from_secs(5),
+            cas_contention_timeout: Duration::from_secs(1),
             write_timeout: Duration::from_secs(2),
             read_timeout: Duration::from_secs(5),
             range_timeout: Duration::from_secs(10),

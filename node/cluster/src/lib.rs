@@ -34,6 +34,7 @@ pub use system_keyspaces::{
     cached_columns, group0_tables, missing_option_defaults, stored_tables, system_keyspace_rows,
 };
 pub use tablet::{
-    Tablet, TabletMap, TabletMapError, TabletReplica, Tablets, even_last_tokens, shard_for_tablet,
+    ReplicaSets, Tablet, TabletMap, TabletMapError, TabletReplica, Tablets, Transition,
+    even_last_tokens, shard_for_tablet,
 };
 pub use topology::{ClusterNode, NodeAddresses, Topology, topology_key};

@@ -25,7 +25,7 @@ use system_tables::{TableError, catalog, system, system_schema};
 use crate::state::{ClusterState, LocalNode, SpaceAssignment};
 use crate::system_cache::SystemTableCache;
 use crate::system_keyspaces::shard_tables;
-use crate::tablet::{Tablet, TabletMap, TabletReplica};
+use crate::tablet::{Tablet, TabletMap, TabletReplica, Transition};
 use crate::topology::{ClusterNode, NodeAddresses, Topology, topology_key};
 
 /// Why the system tables of a node do not form a valid cluster state.
@@ -438,13 +438,22 @@ pub(crate) fn load_tablets(
         })
     };
     let tablets = rows.into_iter().map(|row| {
+        let replicas = |rows: Vec<TabletReplicaRow>| {
+            rows.into_iter()
+                .map(replica)
+                .collect::<Result<Vec<_>, LoadError>>()
+        };
+        let transition = match row.stage.zip(row.new_replicas) {
+            Some((stage, new)) => Some(Box::new(Transition {
+                stage,
+                new_replicas: replicas(new)?,
+            })),
+            None => None,
+        };
         Ok(Tablet {
             last_token: Token(row.last_token),
-            replicas: row
-                .replicas
-                .into_iter()
-                .map(replica)
-                .collect::<Result<_, LoadError>>()?,
+            replicas: replicas(row.replicas)?,
+            transition,
         })
     });
     let tablets = tablets.collect::<Result<_, LoadError>>()?;

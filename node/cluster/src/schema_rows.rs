@@ -267,7 +267,11 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
                 .to_bytes()
                 .map(|bytes| (RateLimit::NAME.to_owned(), bytes)),
         ),
-        flags: BTreeSet::from(["compound".to_owned()]),
+        flags: ["compound"]
+            .into_iter()
+            .chain(table.is_counter().then_some("counter"))
+            .map(str::to_owned)
+            .collect(),
         gc_grace_seconds: int(options.gc_grace_seconds),
         id: table.id.0,
         max_index_interval: int(options.max_index_interval),

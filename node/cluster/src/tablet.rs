@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use cql_types::{HostId, Partitioner, ShardId, TableId, Token, length_usize};
 use rpds::RedBlackTreeMapSync;
+use system_tables::types::TabletStage;
 
 /// A place for a tablet: a shard of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -39,14 +40,85 @@ pub struct Tablet {
     pub last_token: Token,
     /// Where it is kept.
     pub replicas: Vec<TabletReplica>,
+    /// While it changes its replicas.
+    pub transition: Option<Box<Transition>>,
+}
+
+/// A tablet's way to other replicas.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Transition {
+    /// How far it has come.
+    pub stage: TabletStage,
+    /// All replicas afterwards, also those that stay.
+    pub new_replicas: Vec<TabletReplica>,
+}
+
+/// The replicas that serve a tablet.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ReplicaSets<'t> {
+    /// Those that are read.
+    pub read: &'t [TabletReplica],
+    /// Those that are written.
+    pub write: &'t [TabletReplica],
+    /// A second set that is written, and must reach the consistency level by itself.
+    pub pending: Option<&'t [TabletReplica]>,
+    /// Whether one node has all of the tablet's data, and no other is about to get any.
+    pub is_single: bool,
 }
 
 impl Tablet {
-    /// The shard of `host` that keeps it, if one does, while that node runs with so many shards.
+    /// Its replicas, and then its new ones.
+    pub fn all_replicas(&self) -> impl Iterator<Item = &TabletReplica> {
+        self.replicas.iter().chain(
+            self.transition
+                .iter()
+                .flat_map(|transition| &transition.new_replicas),
+        )
+    }
+
+    /// The shard of `host` that keeps it or is about to, if one does, while that node runs with so many shards.
     #[must_use]
     pub fn shard_on(&self, host: HostId, shards: u32) -> Option<ShardId> {
-        let here = self.replicas.iter().find(|replica| replica.host == host);
+        let here = self.all_replicas().find(|replica| replica.host == host);
         here.map(|replica| replica.shard_of(shards))
+    }
+
+    /// Who is read and written in its current stage.
+    #[must_use]
+    #[inline]
+    pub fn replica_sets(&self) -> ReplicaSets<'_> {
+        let old = &self.replicas[..];
+        let Some(transition) = &self.transition else {
+            return ReplicaSets {
+                read: old,
+                write: old,
+                pending: None,
+                is_single: old.len() == 1,
+            };
+        };
+        let new = &transition.new_replicas[..];
+        let (read, write, pending) = match transition.stage {
+            TabletStage::WriteBothReadOld
+            | TabletStage::RebuildRepair
+            | TabletStage::Streaming
+            | TabletStage::WriteBothReadOldFallbackCleanup => (old, old, Some(new)),
+            TabletStage::WriteBothReadNew => (new, old, Some(new)),
+            TabletStage::UseNew | TabletStage::Cleanup | TabletStage::EndMigration => {
+                (new, new, None)
+            }
+            TabletStage::AllowWriteBothReadOld
+            | TabletStage::CleanupTarget
+            | TabletStage::RevertMigration
+            | TabletStage::Repair
+            | TabletStage::EndRepair
+            | TabletStage::Restore => (old, old, None),
+        };
+        ReplicaSets {
+            read,
+            write,
+            pending,
+            is_single: false,
+        }
     }
 }
 
@@ -78,8 +150,14 @@ impl TabletMap {
     /// What is wrong, for the log of a node that rejects its own tables.
     pub fn new(mut tablets: Vec<Tablet>) -> Result<Self, TabletMapError> {
         for tablet in &mut tablets {
-            let mut hosts = BTreeSet::new();
-            tablet.replicas.retain(|replica| hosts.insert(replica.host));
+            let new = tablet
+                .transition
+                .as_mut()
+                .map(|transition| &mut transition.new_replicas);
+            for replicas in new.into_iter().chain([&mut tablet.replicas]) {
+                let mut hosts = BTreeSet::new();
+                replicas.retain(|replica| hosts.insert(replica.host));
+            }
         }
         let ascending = tablets
             .windows(2)
@@ -111,6 +189,7 @@ impl TabletMap {
                 host,
                 shard: shard_for_tablet(index, count as usize, shards),
             }],
+            transition: None,
         });
         Self {
             tablets: tablets.collect(),
@@ -138,6 +217,7 @@ impl TabletMap {
                 Partitioner::last_token_of(shard)
             },
             replicas: vec![TabletReplica { host, shard }],
+            transition: None,
         });
         Self {
             tablets: tablets.collect(),
@@ -325,6 +405,7 @@ mod tests {
         let tablet = Tablet {
             last_token: Token::MAX,
             replicas: vec![replica(1, 1), replica(2, 0), replica(1, 0)],
+            transition: None,
         };
         let map = TabletMap::new(vec![tablet]).unwrap();
         assert_eq!(map.tablets()[0].replicas, [replica(1, 1), replica(2, 0)]);
@@ -359,6 +440,7 @@ mod tests {
         let tablet = |last| Tablet {
             last_token: Token(last),
             replicas: vec![replica],
+            transition: None,
         };
         assert!(TabletMap::new(vec![tablet(0)]).is_err());
         assert!(TabletMap::new(vec![tablet(i64::MAX), tablet(0)]).is_err());

@@ -286,11 +286,9 @@ options! {
         /// Coordinator timeout for writes.
         write_request_timeout_in_ms: u64 = 2_000, Yes, in 1..=HOUR_MS;
         /// Coordinator timeout for counter writes.
-        /// Has no effect: counters are not supported yet.
-        counter_write_request_timeout_in_ms: u64 = 5_000, AtStart, in 1..=HOUR_MS;
+        counter_write_request_timeout_in_ms: u64 = 5_000, Yes, in 1..=HOUR_MS;
         /// How long the coordinator retries a contended lightweight transaction (LWT).
-        /// Has no effect: LWT is not supported yet.
-        cas_contention_timeout_in_ms: u64 = 1_000, AtStart, in 1..=HOUR_MS;
+        cas_contention_timeout_in_ms: u64 = 1_000, Yes, in 1..=HOUR_MS;
         /// Coordinator timeout for TRUNCATE.
         truncate_request_timeout_in_ms: u64 = 60_000, Yes, in 1..=HOUR_MS;
         /// Coordinator timeout for requests that have no timeout option of their own.

@@ -22,10 +22,12 @@ use crate::audit::AuditStore;
 use crate::background::BackgroundTasks;
 use crate::batchlog::{BatchlogManager, EntryQueues};
 use crate::clock_check::{ClockOutvoted, check_clock};
+use crate::counter_write::CounterCoordinator;
 use crate::counters::CoordinatorCounters;
 use crate::hints::{HintBacklog, HintManager, HintQueues};
 use crate::injection_points;
 use crate::options::CoordinatorOptions;
+use crate::paxos::{Ballots, Paxos, Pruner};
 use crate::peer_schemas::PeerSchemas;
 use crate::placement::replica_shards;
 use crate::read::{PagedReader, ReplicatedReader};
@@ -83,9 +85,11 @@ pub struct Coordinator {
     pub(crate) reader: Rc<PagedReader>,
     pub(crate) writer: Rc<ReplicatedWriter>,
     pub(crate) batchlog: Rc<BatchlogManager>,
+    pub(crate) paxos: Rc<Paxos>,
     pub(crate) virtual_tables: Rc<dyn VirtualTables>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) options: Setting<CoordinatorOptions>,
+    counter_coordinator: Rc<CounterCoordinator>,
     hints: Rc<HintManager>,
     traces: Rc<TraceStore>,
     audit: Rc<AuditStore>,
@@ -195,6 +199,25 @@ impl Coordinator {
                 bugs,
             )),
         });
+        let paxos = Rc::new(Paxos {
+            local: Rc::clone(&local),
+            remote: Rc::clone(&remote),
+            writer: Rc::clone(&writer),
+            reader: Rc::clone(&reader),
+            tasks: Rc::clone(&tasks),
+            pruner: Rc::new(Pruner::new(Rc::clone(&writer), Arc::clone(&clock))),
+            ballots: Ballots::new(Arc::clone(&clock), rng),
+            queues: Rc::default(),
+            options: options.clone(),
+            counters: Arc::clone(&counters),
+            bugs,
+        });
+        let counter_coordinator = Rc::new(CounterCoordinator {
+            local: Rc::clone(&local),
+            remote: Rc::clone(&remote),
+            writer: Rc::clone(&writer),
+            options: options.clone(),
+        });
         let batchlog = Rc::new(BatchlogManager {
             local: Rc::clone(&local),
             remote: Rc::clone(&remote),
@@ -232,6 +255,8 @@ impl Coordinator {
             reader,
             writer,
             batchlog,
+            paxos,
+            counter_coordinator,
             virtual_tables,
             clock,
             options,
@@ -254,6 +279,18 @@ impl Coordinator {
     #[must_use]
     pub fn batchlog(&self) -> &Rc<BatchlogManager> {
         &self.batchlog
+    }
+
+    /// Lightweight transactions.
+    #[must_use]
+    pub fn paxos(&self) -> &Rc<Paxos> {
+        &self.paxos
+    }
+
+    /// Counter updates.
+    #[must_use]
+    pub fn counter_coordinator(&self) -> &Rc<CounterCoordinator> {
+        &self.counter_coordinator
     }
 
     /// Stores traces.

@@ -11,6 +11,12 @@ node_env::counters! {
         speculative_reads: node_env::Counter = "messina_speculative_reads_total",
         /// Read responses of other nodes that were malformed or contained rows that were not requested.
         bad_responses: node_env::Counter = "messina_read_bad_answers_total",
+        /// Paxos attempts that were preempted by another coordinator's ballot.
+        cas_contention: node_env::Counter = "messina_lwt_contention_total",
+        /// Lightweight transactions that waited for an earlier one on the same partition and shard.
+        cas_queued: node_env::Counter = "messina_lwt_queued_total",
+        /// Paxos proposals of other requests that were finished and committed.
+        cas_recovered: node_env::Counter = "messina_lwt_recovered_total",
         /// Hints that were stored.
         hints_written: node_env::Counter = "messina_hints_written_total",
         /// Hints acknowledged by their target node.

@@ -11,6 +11,7 @@
 //!
 //! | component | module | job |
 //! |---|---|---|
+//! | [`Paxos`], [`CounterCoordinator`] | `paxos`, `counter_write` | conditional updates and SERIAL reads; counter updates |
 //! | [`BatchlogManager`] | `batchlog` | logged batches and their replay |
 //! | `ReplicatedWriter`, `InFlightWrites` | `write` | sends a write to all replicas, counts their responses |
 //! | [`HintManager`], [`TraceStore`], [`AuditStore`] | `hints`, `trace_store`, `audit` | hinted handoff, `system_traces`, the audit log |
@@ -26,10 +27,12 @@ mod background;
 mod batchlog;
 mod clock_check;
 mod coordinator;
+mod counter_write;
 mod counters;
 mod hints;
 mod injection_points;
 mod options;
+mod paxos;
 mod peer_schemas;
 mod placement;
 mod quorum;
@@ -46,6 +49,7 @@ pub use audit::{AUDIT_LOGGER, AuditRecord, AuditStore};
 pub use batchlog::BatchlogManager;
 pub use clock_check::ClockOutvoted;
 pub use coordinator::{Coordinator, CoordinatorParts};
+pub use counter_write::CounterCoordinator;
 pub use counters::CoordinatorCounters;
 pub use hints::{HintBacklog, HintManager};
 #[doc(hidden)]
@@ -56,6 +60,7 @@ pub use node_replica::{
     ShardView, Step, Trace, Unavailable, WriteCause, WriteError,
 };
 pub use options::{CoordinatorOptions, HintOptions, RequestOptions};
+pub use paxos::{CasError, CasOptions, CasOutcome, Paxos, PendingCas};
 pub use peer_schemas::PeerSchemas;
 pub use read::{PendingRead, ReadOutcome};
 pub use schema_agreement::SchemaAgreement;

@@ -10,6 +10,10 @@ use cql_types::Consistency;
 pub struct CoordinatorOptions {
     /// How long a write may take.
     pub write_timeout: Duration,
+    /// How long a counter update may take.
+    pub counter_timeout: Duration,
+    /// How long a lightweight transaction waits for others on its partition.
+    pub cas_contention_timeout: Duration,
     /// How long a page of named partitions may take.
     pub read_timeout: Duration,
     /// How long a page of a token range may take.
@@ -23,6 +27,11 @@ pub struct CoordinatorOptions {
 }
 
 impl CoordinatorOptions {
+    /// How long a conditional update may take in all.
+    pub(crate) fn cas_timeout(&self) -> Duration {
+        self.write_timeout.max(self.cas_contention_timeout)
+    }
+
     /// How long a page of a read may take, whatever table it is of.
     pub(crate) fn page_timeout(&self, command: &ReadCommand) -> Duration {
         match command.partitions {

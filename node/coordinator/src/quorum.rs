@@ -8,9 +8,9 @@
 //!   sent never requires more responses than it has replicas.
 
 use cql_schema::{Replication, Table};
-use cql_types::{Consistency, HostId, length_u32};
-use node_cluster::ClusterState;
-use node_replica::Unavailable;
+use cql_types::{Consistency, HostId, Token, length_u32};
+use node_cluster::{ClusterState, ReplicaSets, TabletReplica};
+use node_replica::{ShardView, Unavailable};
 use smallvec::{SmallVec, smallvec};
 
 /// Where a response stands.
@@ -106,13 +106,21 @@ impl Quorum {
             ],
             vote: Vote::Pending,
         });
-        let quorum = Self {
+        let mut quorum = Self {
             level,
             factor: total,
             replicas: replicas.collect(),
             old_sets: sets.len(),
             required: sets.iter().map(|(_, count)| *count).collect(),
         };
+        if matches!(level, Consistency::Serial | Consistency::LocalSerial) {
+            // Two Paxos majorities must meet, even if a tablet has more replicas than its keyspace asks for.
+            let least = majority(length_u32(quorum.set(0).count()));
+            quorum
+                .required
+                .iter_mut()
+                .for_each(|required| *required = least.max(*required));
+        }
         debug_assert!(
             quorum.has_distinct_replicas(),
             "a replica is listed twice: {quorum:?}"
@@ -144,6 +152,44 @@ impl Quorum {
         ))
     }
 
+    /// For a write to a token of a table; `None` if that was dropped.
+    #[inline]
+    pub(crate) fn for_write(
+        state: &ShardView,
+        table: &Table,
+        level: Consistency,
+        token: Token,
+    ) -> Option<Self> {
+        Self::for_sets(
+            state,
+            table,
+            level,
+            state.route(table.id)?.replica_sets(token),
+        )
+    }
+
+    /// For the replicas that are written.
+    #[inline]
+    pub(crate) fn for_sets(
+        state: &ClusterState,
+        table: &Table,
+        level: Consistency,
+        sets: ReplicaSets<'_>,
+    ) -> Option<Self> {
+        let of = |replicas: &[TabletReplica]| {
+            Self::for_table(
+                state,
+                table,
+                level,
+                replicas.iter().map(|replica| replica.host),
+            )
+        };
+        match sets.pending {
+            None => of(sets.write),
+            Some(pending) => Some(of(sets.write)?.and(of(pending)?)),
+        }
+    }
+
     /// A level among these very nodes, wherever they are.
     pub(crate) fn among(level: Consistency, hosts: &[HostId]) -> Self {
         let replication = Replication::Simple {
@@ -158,10 +204,6 @@ impl Quorum {
     }
 
     /// For a tablet in migration: the old and the new replicas must each reach the level by themselves.
-    #[cfg_attr(
-        not(test),
-        expect(dead_code, reason = "no tablet changes its nodes yet")
-    )]
     pub(crate) fn and(mut self, new: Self) -> Self {
         for Voter {
             host,
@@ -194,6 +236,19 @@ impl Quorum {
     /// All replicas, also those whose responses do not count.
     pub(crate) fn hosts(&self) -> impl Iterator<Item = HostId> {
         self.replicas.iter().map(|voter| voter.host)
+    }
+
+    /// The replicas whose responses count.
+    pub(crate) fn voters(&self) -> impl Iterator<Item = HostId> {
+        self.replicas
+            .iter()
+            .filter(|voter| voter.sets != [None; 2])
+            .map(|voter| voter.host)
+    }
+
+    /// Whether every replica has responded with success.
+    pub(crate) fn is_unanimous(&self) -> bool {
+        self.replicas.iter().all(|voter| voter.vote == Vote::Yes)
     }
 
     /// Rejects a request for which too few replicas are alive.

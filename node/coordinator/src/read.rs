@@ -24,7 +24,7 @@ use std::sync::Arc;
 
 use cql_mutation::{PageLimit, Partitions, ReadCommand};
 use cql_schema::Table;
-use cql_types::PartitionKey;
+use cql_types::{Consistency, PartitionKey};
 use node_env::Deadline;
 use node_replica::{
     FetchError, LogPosition, Read, ReadError, ReadPage, ReplicaRequest, ShardResult, ShardView,
@@ -33,6 +33,7 @@ use node_replica::{
 
 use crate::coordinator::Coordinator;
 use crate::options::RequestOptions;
+use crate::paxos::Paxos;
 use crate::quorum::needs_one_replica;
 use crate::system_tables::SystemRead;
 use paged::check_level;
@@ -64,11 +65,14 @@ impl Coordinator {
                 SystemRead::Virtual(page) => ReadOutcome::Pending(page),
             });
         }
+        if let Some(page) = self.read_serial(state, table, command, options) {
+            return Ok(ReadOutcome::Pending(page));
+        }
         check_level(state, table, options.level)?;
         let owner = read_owner(table, command, |token| {
             // A replica here is the nearest one.
             if needs_one_replica(options.level) {
-                route.as_ref()?.owner(token)
+                route.as_ref()?.read_owner(token)
             } else {
                 route.as_ref()?.sole_owner(token)
             }
@@ -105,7 +109,7 @@ impl Coordinator {
             && let Some(key) = key_of_one_row(command)
             && let Some(route) = route
         {
-            let hosts = route.hosts(table.token(key)).collect();
+            let hosts = route.read_hosts(table.token(key)).collect();
             return Ok(ReadOutcome::Pending(self.reader.read_short_row(
                 hosts,
                 Arc::clone(table),
@@ -190,7 +194,32 @@ impl Coordinator {
         command: ReadCommand,
         options: RequestOptions,
     ) -> PendingRead {
-        self.reader.read_async(state, table, command, options)
+        match self.read_serial(&state, &table, &command, options) {
+            Some(page) => page,
+            None => self.reader.read_async(state, table, command, options),
+        }
+    }
+
+    /// `None` unless the read takes Paxos. A scan at SERIAL is one of a majority.
+    #[inline]
+    fn read_serial(
+        &self,
+        state: &ShardView,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        options: RequestOptions,
+    ) -> Option<PendingRead> {
+        match (options.level, &command.partitions) {
+            (Consistency::Serial | Consistency::LocalSerial, Partitions::Keys(keys))
+                if Paxos::applies_to(state, table) =>
+            {
+                Some(
+                    self.paxos
+                        .read(Arc::clone(table), keys.clone(), command.clone(), options),
+                )
+            }
+            _ => None,
+        }
     }
 }
 

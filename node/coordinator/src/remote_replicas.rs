@@ -1,6 +1,6 @@
 //! Calls from one shard to a single replica: one function for each verb. A call to this node skips the network.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::rc::{Rc, Weak};
@@ -17,11 +17,12 @@ use node_env::{Deadline, Reader};
 use node_replica::messages::read;
 use node_replica::messages::response::{decode_read, decode_write};
 use node_replica::messages::traced::{self, TracedResponse};
+use node_replica::messages::update;
 use node_replica::messages::write::WriteRequest;
 use node_replica::truncation::request_truncation;
 use node_replica::{
-    Fence, LocalShards, MessageError, ReadCause, ReadError, ReadMode, Step, Trace, WriteCause,
-    WriteError,
+    Fence, LocalShards, MessageError, ReadCause, ReadError, ReadMode, Step, Trace, Update, Updated,
+    WriteCause, WriteError,
 };
 use node_rpc::{
     CallError, Peer, Peers, RemoteError, ResponseCallback, SendError, Verb, body, verb,
@@ -162,6 +163,29 @@ impl RemoteReplicas {
         write_result(host, response.await)
     }
 
+    /// Has one replica, which may be this node, read and write a partition.
+    pub(crate) async fn update(
+        &self,
+        host: HostId,
+        call: &UpdateCall,
+    ) -> Result<Updated, WriteError> {
+        let UpdateCall {
+            update,
+            fence,
+            deadline,
+            encoded,
+        } = call;
+        if host == self.local.state().local.host_id {
+            return self.local.update(update, *deadline).await;
+        }
+        let (verb, request) = encoded.get_or_init(|| update::encode(update, *fence));
+        let response = self
+            .call(host, verb, request, *deadline)
+            .await
+            .map_err(|error| write_call_error(host, error))?;
+        update::decode_response(&response, &update.operation)
+    }
+
     /// For writes to one replica, which may be this node, without a consistency level or hints.
     pub(crate) fn writer(
         &self,
@@ -246,6 +270,29 @@ impl RemoteReplicas {
     }
 }
 
+/// An update for several replicas, which is encoded once.
+pub(crate) struct UpdateCall {
+    update: Arc<Update>,
+    fence: Fence,
+    deadline: Deadline,
+    encoded: OnceCell<(&'static Verb, Vec<u8>)>,
+}
+
+impl UpdateCall {
+    pub(crate) fn new(update: Arc<Update>, fence: Fence, deadline: Deadline) -> Self {
+        Self {
+            update,
+            fence,
+            deadline,
+            encoded: OnceCell::new(),
+        }
+    }
+
+    pub(crate) fn update(&self) -> &Update {
+        &self.update
+    }
+}
+
 /// Writes to one replica under one fence and deadline.
 #[derive(Clone, Copy)]
 pub(crate) struct FencedWriter<'r> {
@@ -296,15 +343,17 @@ pub(crate) fn write_result(
     host: HostId,
     response: Result<Bytes, CallError>,
 ) -> Result<(), WriteError> {
-    decode_write(&response.map_err(|error| {
-        let kind = match &error {
-            CallError::NotSent(_) => WriteError::Unreachable,
-            CallError::TooLarge(_) => WriteError::TooLarge,
-            error if error.may_have_executed() => WriteError::Unknown,
-            _ => WriteError::Failed,
-        };
-        kind(WriteCause::Call(host, Box::new(error)))
-    })?)
+    decode_write(&response.map_err(|error| write_call_error(host, error))?)
+}
+
+fn write_call_error(host: HostId, error: CallError) -> WriteError {
+    let kind = match &error {
+        CallError::NotSent(_) => WriteError::Unreachable,
+        CallError::TooLarge(_) => WriteError::TooLarge,
+        error if error.may_have_executed() => WriteError::Unknown,
+        _ => WriteError::Failed,
+    };
+    kind(WriteCause::Call(host, Box::new(error)))
 }
 
 fn read_call_error(host: HostId, error: CallError) -> ReadError {

@@ -12,6 +12,7 @@
 //! A write is encoded once, and takes a call to each remote replica.
 
 mod in_flight;
+mod outcome;
 mod replicated;
 mod response_handler;
 
@@ -22,8 +23,8 @@ use cql_types::{Consistency, WriteTime};
 use node_env::Deadline;
 use node_replica::truncation::check_same_tables;
 use node_replica::{
-    ApplyError, LogPosition, Origin, RequestId, ShardResult, ShardView, Write, WriteCause,
-    WriteError, sole_owner,
+    ApplyError, LogPosition, Origin, ShardResult, ShardView, Write, WriteCause, WriteError,
+    sole_owner,
 };
 
 use crate::coordinator::Coordinator;
@@ -31,19 +32,10 @@ use crate::options::RequestOptions;
 use crate::quorum::{check_single_replica, needs_one_replica};
 
 pub(crate) use in_flight::InFlightWrites;
+pub use outcome::WriteOutcome;
 pub use replicated::PendingWrite;
-pub(crate) use replicated::{ReplicaGroup, ReplicatedWriter, WriteTargets};
-pub(crate) use response_handler::HintPolicy;
-
-/// The outcome of a write.
-pub enum WriteOutcome {
-    /// Applied on this shard; it survives a crash when this position of the shard's log is durable.
-    Local(LogPosition),
-    /// Sent to the one shard that owns everything; its response is for [`Coordinator::on_shard_write`].
-    OtherShard(RequestId),
-    /// In flight; durable when the future ends.
-    Pending(PendingWrite),
-}
+pub(crate) use replicated::{ReplicatedWriter, WriteTargets};
+pub(crate) use response_handler::{Derived, HintPolicy, ReplicaGroup};
 
 impl Coordinator {
     /// Writes mutations; all of one partition become visible in one poll.

@@ -49,6 +49,16 @@ pub enum InjectedBug {
     IgnorePurgeWatermark,
     /// A shard serves an arriving tablet before it can read the previous owner's unflushed rows.
     SkipMigrationWait,
+    /// An acceptor responds before its promise or accepted value is durable.
+    SkipPaxosSync,
+    /// A SERIAL read does not finish the value that is in progress.
+    SkipPaxosRecoveryOnRead,
+    /// While a tablet changes its replicas, only the new ones vote.
+    OneReplicaSetVotes,
+    /// A replica releases the partition lock between its read and its write.
+    UnlockBeforeAppend,
+    /// A counter's writer id is used again after a restart.
+    ReuseCounterWriterId,
 }
 
 /// Which [`injected_bug!`](crate::injected_bug!) is switched on in a node: one at most, and none outside of simulations.

@@ -92,6 +92,7 @@ impl Caller {
             StatementKind::Read(select) => was_allowed(Permission::Select, select.plan.table()),
             StatementKind::Write(WriteStatement::One(plan)) => {
                 was_allowed(Permission::Modify, plan.table())
+                    && (!plan.is_conditional() || was_allowed(Permission::Select, plan.table()))
             }
             _ => false,
         };
@@ -148,10 +149,15 @@ impl Caller {
             StatementKind::Read(select) => {
                 self.check_table(Permission::Select, select.plan.table())
             }
-            StatementKind::Write(write) => write
-                .plans()
-                .iter()
-                .try_for_each(|plan| self.check_table(Permission::Modify, plan.table())),
+            StatementKind::Write(write) => write.plans().iter().try_for_each(|plan| {
+                self.check_table(Permission::Modify, plan.table())?;
+                // Its result shows the row.
+                if plan.is_conditional() {
+                    self.check_table(Permission::Select, plan.table())
+                } else {
+                    Ok(())
+                }
+            }),
             StatementKind::Explain(explain) => self.authorize(&explain.explained, access),
             StatementKind::Use(_) => self.check(User::check_login),
             StatementKind::Utility(utility) => match &utility.kind {

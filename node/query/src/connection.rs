@@ -247,7 +247,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         let coordinator = self.service.executor.coordinator();
         if coordinator.is_durable(response.sync.until) {
             self.outbound.append(response.bytes);
-            self.outbound.count(request, response.permit);
+            self.outbound
+                .count(request, response.sync.request_kind, response.permit);
         } else {
             self.unsynced.push_response(request, response);
         }
@@ -285,8 +286,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             written = self.outbound.write(&mut self.socket) => written,
             () = stop.cancelled() => return Err(CloseReason::ByNode),
         };
-        let latencies = &self.service.counters.latencies;
-        self.outbound.clear(self.slice.now(), latencies);
+        self.outbound
+            .clear(self.slice.now(), &self.service.counters);
         // The response to STARTUP is the last one outside of a segment.
         self.outbound.segments = self.session.segments;
         self.client_memory

@@ -26,6 +26,22 @@ counters! {
         shed: Counter = "messina_requests_shed_total",
         /// Latency of client requests, from the start of execution until the response is written.
         latencies: Latencies = "messina_request_seconds",
+        /// Conditional writes whose conditions held.
+        lwt_applied: Counter = "messina_lwt_applied_total",
+        /// Conditional writes whose conditions did not hold.
+        lwt_not_applied: Counter = "messina_lwt_not_applied_total",
+        /// Conditional writes that timed out and were not applied.
+        lwt_timeouts: Counter = "messina_lwt_timeouts_total",
+        /// Conditional writes that ended with an unknown outcome.
+        lwt_unknown: Counter = "messina_lwt_unknown_total",
+        /// Latency of conditional writes.
+        lwt_latencies: Latencies = "messina_lwt_seconds",
+        /// Counter updates and counter batches that were applied.
+        counter_updates: Counter = "messina_counter_updates_total",
+        /// Counter updates and counter batches that ended with an unknown outcome.
+        counter_unknown: Counter = "messina_counter_updates_unknown_total",
+        /// Latency of counter updates and counter batches.
+        counter_latencies: Latencies = "messina_counter_update_seconds",
     }
 }
 

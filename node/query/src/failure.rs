@@ -5,7 +5,7 @@ use cql_protocol::{Consistency, ErrorBody, ErrorKind, Failures, WriteType};
 use cql_schema::{SchemaError, SchemaErrorKind};
 use cql_syntax::{SyntaxError, SyntaxErrorKind};
 use node_auth::{AccessError, GuardrailViolation, Unauthorized};
-use node_coordinator::{ClockOutvoted, ReadError, Unavailable, WriteError};
+use node_coordinator::{CasError, ClockOutvoted, ReadError, Unavailable, WriteError};
 use node_group0::Group0Error;
 
 use crate::response::RequestKind;
@@ -99,6 +99,31 @@ pub(crate) fn write(error: &WriteError, consistency: Consistency, kind: WriteTyp
     }
 }
 
+/// For a conditional statement with a serial and a commit level.
+#[cold]
+pub(crate) fn cas(error: &CasError, serial: Consistency, commit: Consistency) -> ErrorBody {
+    let kind = match error {
+        CasError::Refused(WriteError::Unavailable(error)) => {
+            return unavailable(error, error.level);
+        }
+        CasError::Refused(error) => return write(error, serial, WriteType::Cas),
+        CasError::Read(error) => return read(error, serial),
+        CasError::Timeout { responses, .. } => ErrorKind::WriteTimeout {
+            consistency: serial,
+            received: responses.received,
+            block_for: responses.required,
+            write_type: WriteType::Cas,
+        },
+        CasError::Unknown { responses, .. } => ErrorKind::CasWriteUnknown {
+            consistency: serial,
+            received: responses.received,
+            block_for: responses.required,
+        },
+        CasError::Commit(cause) => write(cause, commit, WriteType::Simple).kind,
+    };
+    ErrorBody::new(kind, error.to_string())
+}
+
 /// A write of which nobody knows whether it will be there: the code on which clients do not retry blindly.
 fn unknown_write(message: String, consistency: Consistency, write_type: WriteType) -> ErrorBody {
     let kind = ErrorKind::WriteTimeout {
@@ -120,6 +145,16 @@ pub(crate) fn never_durable(
             format!("the data that was read may not be durable: {cause}"),
             Failures::UNKNOWN,
             consistency,
+        ),
+        RequestKind::Write(consistency, WriteType::Cas) => ErrorBody::new(
+            ErrorKind::CasWriteUnknown {
+                consistency,
+                received: 0,
+                block_for: 1,
+            },
+            format!(
+                "the conditional write may have been applied; read at SERIAL to find out: {cause}"
+            ),
         ),
         RequestKind::Write(consistency, kind) => {
             let message = format!("the write may have been applied: {cause}");

@@ -10,14 +10,15 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use cql_protocol::Segments;
+use cql_protocol::{Segments, WriteType};
 use node_coordinator::ReadPermit;
 use node_env::Deadline;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
 use tokio::task::yield_now;
 
+use crate::counters::RequestCounters;
 use crate::inbound::BUFFER_BYTES;
-use crate::latency::Latencies;
+use crate::response::RequestKind;
 
 /// How long a client may take nothing of what it is sent.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -41,8 +42,8 @@ pub(crate) struct RequestMeta {
 pub(crate) struct Outbound {
     /// Encoded; answers are appended to it.
     pub(crate) bytes: BytesMut,
-    /// How many responses are among them, by when their requests were taken up.
-    responses: Vec<(Duration, u64)>,
+    /// How many responses are among them, by when their requests were taken up, and by their kind if that has a histogram.
+    responses: Vec<((Duration, Option<WriteType>), u64)>,
     /// Their share of the memory for reads.
     read_permits: Vec<ReadPermit>,
     /// What they are put into, in version 5.
@@ -68,11 +69,22 @@ impl Outbound {
     }
 
     /// The response to a request is among the frames.
-    pub(crate) fn count(&mut self, request: RequestMeta, permit: Option<Box<ReadPermit>>) {
+    pub(crate) fn count(
+        &mut self,
+        request: RequestMeta,
+        kind: RequestKind,
+        permit: Option<Box<ReadPermit>>,
+    ) {
         self.read_permits.extend(permit.map(|permit| *permit));
+        let group = match kind {
+            RequestKind::Write(_, kind @ (WriteType::Cas | WriteType::Counter)) => {
+                (request.at, Some(kind))
+            }
+            RequestKind::Read(_) | RequestKind::Write(..) => (request.at, None),
+        };
         match self.responses.last_mut() {
-            Some((at, responses)) if *at == request.at => *responses += 1,
-            _ => self.responses.push((request.at, 1)),
+            Some((last, responses)) if *last == group => *responses += 1,
+            _ => self.responses.push((group, 1)),
         }
     }
 
@@ -97,11 +109,17 @@ impl Outbound {
     }
 
     /// All of it was written: gives its memory back, and notes how long the requests have taken.
-    pub(crate) fn clear(&mut self, now: Duration, latencies: &Latencies) {
+    pub(crate) fn clear(&mut self, now: Duration, counters: &RequestCounters) {
         empty(&mut self.bytes);
         self.read_permits.clear();
-        for (at, responses) in self.responses.drain(..) {
-            latencies.add(now.saturating_sub(at), responses);
+        for ((at, kind), responses) in self.responses.drain(..) {
+            let took = now.saturating_sub(at);
+            counters.latencies.add(took, responses);
+            match kind {
+                None => {}
+                Some(WriteType::Cas) => counters.lwt_latencies.add(took, responses),
+                Some(_) => counters.counter_latencies.add(took, responses),
+            }
         }
     }
 }

@@ -66,7 +66,13 @@ impl Service {
         if let Some(awareness) = clients.shard_awareness {
             supported.extend(awareness.supported(&coordinator.state().local, coordinator.shard()));
         }
-        let executor = Executor::new(coordinator, clients, group0, Arc::clone(&env.spawn));
+        let executor = Executor::new(
+            coordinator,
+            clients,
+            group0,
+            Arc::clone(&counters),
+            Arc::clone(&env.spawn),
+        );
         Self {
             executor,
             events,

@@ -89,6 +89,14 @@ pub(crate) enum WriteStatement {
 }
 
 impl WriteStatement {
+    #[inline]
+    pub(crate) fn is_conditional(&self) -> bool {
+        match self {
+            Self::One(plan) => plan.is_conditional(),
+            Self::Batch(batch) => batch.is_conditional(),
+        }
+    }
+
     pub(crate) fn plans(&self) -> &[Arc<WritePlan>] {
         match self {
             Self::One(plan) => std::slice::from_ref(plan),
@@ -218,7 +226,7 @@ impl Statement {
             variables: &self.variables,
             partition_key: &self.partition_key,
             result: self.kind.columns(),
-            is_lwt: false,
+            is_lwt: matches!(&self.kind, StatementKind::Write(write) if write.is_conditional()),
         }
     }
 
@@ -377,7 +385,7 @@ fn metadata<T>(items: &[T], spec: impl Fn(&T) -> ColumnSpec<'_>) -> ColumnsMetad
     ColumnsMetadata::new(&specs)
 }
 
-fn result_metadata(columns: &[ResultColumn]) -> ColumnsMetadata {
+pub(crate) fn result_metadata(columns: &[ResultColumn]) -> ColumnsMetadata {
     metadata(columns, |column| ColumnSpec {
         keyspace: &column.keyspace,
         table: &column.table,

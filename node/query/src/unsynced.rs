@@ -96,7 +96,11 @@ impl UnsyncedResponses {
         let may_leave = |unsynced: &mut Unsynced| is_durable(unsynced.sync.until);
         while let Some(unsynced) = self.responses.pop_front_if(may_leave) {
             bytes += unsynced.bytes;
-            out.count(unsynced.request, unsynced.permit);
+            out.count(
+                unsynced.request,
+                unsynced.sync.request_kind,
+                unsynced.permit,
+            );
         }
         if bytes == 0 {
             return;

@@ -5,6 +5,7 @@ mod read;
 mod schema;
 mod service;
 mod traced;
+mod update;
 mod write;
 
 use std::pin::pin;
@@ -14,12 +15,22 @@ use std::task::Poll;
 use node_rpc::{HandlerResult, Handlers, Reply, Request, verb};
 use node_storage::LogPosition;
 
+use crate::messages;
+
 pub use service::{ReplicaService, SCHEMA_TIMEOUT};
 
 impl ReplicaService {
     /// Adds the verbs of coordinators to the handlers of this shard.
     #[must_use]
     pub fn register_handlers(self: &Rc<Self>, handlers: Handlers) -> Handlers {
+        let handlers = messages::update::VERBS
+            .into_iter()
+            .fold(handlers, |handlers, verb| {
+                let service = Rc::clone(self);
+                handlers.with(verb, move |request| {
+                    update::serve(&service, verb.number, request)
+                })
+            });
         let service = Rc::clone(self);
         handlers
             .with_commit_log(move |position, context| {

@@ -6,7 +6,7 @@
 //!                                                                     └ another shard ─ ShardClient ─┴─► Replica ─► node-storage
 //! ```
 //!
-//! * [`Replica`] applies and reads on the shard that owns a tablet.
+//! * [`Replica`] applies, reads and [updates](Update) on the shard that owns a tablet.
 //! * [`LocalShards`] routes a request to the shards of this node, and retries when a tablet moves between them.
 //! * [`ReplicaService`] handles the RPC verbs of coordinators; [`messages`] has their encodings.
 //!
@@ -19,10 +19,12 @@
 
 pub mod batchlog_entry;
 mod error;
+mod fencing;
 mod handlers;
 mod local_shards;
 pub mod messages;
 mod paging;
+mod partition_locks;
 mod pending_tablets;
 mod read_memory;
 mod read_routing;
@@ -32,6 +34,8 @@ mod shard_client;
 mod shard_handle;
 mod trace;
 pub mod truncation;
+mod undecided;
+mod update;
 mod view;
 mod write_routing;
 
@@ -39,19 +43,23 @@ pub use error::{
     ApplyError, FetchError, MessageError, NoResponse, ReadCause, ReadError, ReplicaBehind,
     ResponseCounts, Unavailable, WriteCause, WriteError,
 };
+pub use fencing::{Fence, FencingToken, Origin};
 pub use handlers::{ReplicaService, SCHEMA_TIMEOUT};
 pub use local_shards::LocalShards;
 pub use node_storage::watermark::{AllPinned, WatermarkPin};
 pub use node_storage::{LogError, LogPosition, WriteBatch};
 pub use paging::{Pager, ReadDeadline, ReadPage, check_tombstones};
+pub use partition_locks::{PartitionGuard, PartitionLocks};
 pub use read_memory::{LargeResponses, PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit};
 pub use read_routing::{RoutedParts, Scope, read_owner, route_read};
-pub use replica::{MIGRATION_POINTS, Replica};
-pub use request::{Fence, FencingToken, Origin, Read, ReplicaRequest, ReplicaResponse, Write};
+pub use replica::{MIGRATION_POINTS, Replica, UpdateResult};
+pub use request::{Read, ReplicaRequest, ReplicaResponse, Write};
 pub use shard_client::{Mailbox, RequestId, ShardClient, ShardResponse, ShardResult};
 pub use shard_handle::{
     ReleasedRows, RequestQueue, ResponseQueue, ShardHandle, ShardInbox, ShardStats,
 };
 pub use trace::{Counts, Recording, Step, Trace, Tracer};
+pub use undecided::Undecided;
+pub use update::{Operation, Update, Updated, Vote};
 pub use view::{Route, ShardView};
 pub use write_routing::{ShardWrite, group_by_shard, local_owner, sole_owner};

@@ -4,6 +4,7 @@
 
 mod mutation_read;
 mod read;
+mod update;
 mod write;
 
 use std::rc::Rc;
@@ -15,9 +16,9 @@ use node_env::{Deadline, Published};
 use node_storage::{LogError, LogPosition};
 
 use crate::error::WriteError;
+use crate::fencing::Fence;
 use crate::read_memory::ReadMemory;
 use crate::replica::Replica;
-use crate::request::Fence;
 use crate::shard_client::ShardClient;
 use crate::trace::{Recording, Trace, Tracer};
 use crate::truncation::fence_of;

@@ -8,4 +8,5 @@ pub(crate) mod mutations;
 pub mod read;
 pub mod response;
 pub mod traced;
+pub mod update;
 pub mod write;

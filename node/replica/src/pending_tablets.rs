@@ -111,7 +111,7 @@ impl PendingTablets {
         !self.pending.is_empty()
     }
 
-    /// The ranges that are on their way, and the spaces that they are in.
+    /// The ranges that are on their way, in their spaces and the companions of these.
     pub(crate) fn pending_ranges(
         &self,
         state: &ClusterState,
@@ -134,6 +134,9 @@ impl PendingTablets {
         }
         pending_ranges.retain(|range| range.first <= range.last);
         pending_ranges
+            .into_iter()
+            .flat_map(|range| [range, range.companion()])
+            .collect()
     }
 
     /// Everything has arrived.

@@ -37,8 +37,10 @@ impl Scope {
         match self {
             Self::Node => shard,
             _ if !route.has_remote_replicas() => shard,
-            Self::Nearest if shard.is_some() => shard,
-            Self::Nearest | Self::Several => Some(ReadTarget::Nodes(route.hosts(token).collect())),
+            Self::Nearest if route.read_owner(token).is_some() => shard,
+            Self::Nearest | Self::Several => {
+                Some(ReadTarget::Nodes(route.read_hosts(token).collect()))
+            }
         }
     }
 }

@@ -3,6 +3,7 @@
 mod migration;
 mod read;
 mod serve;
+mod update;
 mod write;
 
 use std::cell::RefCell;
@@ -11,15 +12,18 @@ use std::sync::Arc;
 
 use cql_types::ShardId;
 use node_cluster::{ClusterState, Drain, VersionHold};
-use node_env::{Injections, Reader};
+use node_env::{Env, Injections, NodeClock, Reader, Rng as _, injected_bug};
 use node_storage::ShardStore;
 use tokio::sync::Notify;
 
+use crate::partition_locks::PartitionLocks;
 use crate::pending_tablets::{PendingTablets, ShardAddress};
 use crate::shard_handle::ShardStats;
+use crate::undecided::Undecided;
 use crate::view::ShardView;
 
 pub use migration::MIGRATION_POINTS;
+pub use update::UpdateResult;
 
 /// What one shard keeps.
 pub struct Replica {
@@ -34,6 +38,11 @@ pub struct Replica {
     arrived: Notify,
     drain: Drain,
     injections: Injections,
+    locks: Rc<PartitionLocks>,
+    undecided: Undecided,
+    clock: Arc<NodeClock>,
+    /// In the ids of counter writers. Random for each start, which may have lost the last totals of the one before.
+    process_id: u64,
 }
 
 impl Replica {
@@ -44,9 +53,14 @@ impl Replica {
         store: ShardStore,
         mut states: Reader<ClusterState>,
         drain: Drain,
-        injections: Injections,
+        env: &Env,
     ) -> Self {
-        injections.register(&MIGRATION_POINTS);
+        let process_id = if injected_bug!(env.bugs, ReuseCounterWriterId) {
+            states.load().local.host_id.0.as_u64_pair().0
+        } else {
+            env.rng("counter writer").next_u64()
+        };
+        env.injections.register(&MIGRATION_POINTS);
         let pending_tablets = PendingTablets::all(states.load());
         let view = Rc::new(ShardView::new(Arc::clone(states.load())));
         Self {
@@ -58,7 +72,11 @@ impl Replica {
             pending_tablets: RefCell::new(pending_tablets),
             arrived: Notify::new(),
             drain,
-            injections,
+            injections: env.injections.clone(),
+            locks: Rc::default(),
+            undecided: Undecided::default(),
+            clock: Arc::clone(&env.clock),
+            process_id,
         }
     }
 
@@ -72,6 +90,12 @@ impl Replica {
     #[must_use]
     pub fn store(&self) -> &ShardStore {
         &self.store
+    }
+
+    /// The Paxos values that wait for their commit here.
+    #[must_use]
+    pub fn undecided(&self) -> &Undecided {
+        &self.undecided
     }
 
     /// The cluster as it is now. From this moment on the shard takes nothing for tablets that have left it.

@@ -18,7 +18,7 @@ use system_tables::Timestamp;
 use system_tables::system::truncated;
 
 use crate::error::WriteError;
-use crate::request::Fence;
+use crate::fencing::Fence;
 use crate::view::ShardView;
 
 /// Nodes with this feature understand requests that name a truncation.

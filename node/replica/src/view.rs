@@ -12,7 +12,9 @@ use std::sync::Arc;
 
 use cql_schema::Table;
 use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime, timeuuid_micros};
-use node_cluster::{ClusterState, SpaceAssignment, TabletMap};
+use node_cluster::{ClusterState, ReplicaSets, SpaceAssignment, Tablet, TabletMap};
+
+use crate::fencing::{Fence, FencingToken};
 
 /// A state of the cluster, and the routes to its tables.
 pub struct ShardView {
@@ -30,6 +32,8 @@ pub struct Route {
     owners: Vec<Option<ShardId>>,
     /// Whether other nodes keep any of them, too.
     has_remote_replicas: bool,
+    /// This node, if some tablet is in transition.
+    host_in_transition: Option<HostId>,
     truncation: WriteTime,
     created_with_id: Option<WriteTime>,
     spaces: Arc<[SpaceAssignment]>,
@@ -74,11 +78,31 @@ impl Route {
             .is_some_and(|created| Some(created.0) > timeuuid_micros(&table.version))
     }
 
-    /// The nodes that keep a token.
-    pub fn hosts(&self, token: Token) -> impl Iterator<Item = HostId> {
-        let tablet = self.tablets.tablet(token);
-        let replicas = tablet.into_iter().flat_map(|tablet| &tablet.replicas);
-        replicas.map(|replica| replica.host)
+    /// The replicas that are read and written for a token. All routing between nodes follows from this.
+    #[must_use]
+    #[inline]
+    pub fn replica_sets(&self, token: Token) -> ReplicaSets<'_> {
+        match self.tablets.tablet(token) {
+            Some(tablet) => tablet.replica_sets(),
+            None => unreachable!("no tablet has {token:?}"),
+        }
+    }
+
+    /// The nodes that are read for a token.
+    pub fn read_hosts(&self, token: Token) -> impl Iterator<Item = HostId> {
+        self.replica_sets(token)
+            .read
+            .iter()
+            .map(|replica| replica.host)
+    }
+
+    /// The shard of this node that serves reads of a token, if one does: a pending replica only takes writes.
+    #[must_use]
+    #[inline]
+    pub fn read_owner(&self, token: Token) -> Option<ShardId> {
+        let is_read = |host| self.read_hosts(token).any(|one| one == host);
+        self.owner(token)
+            .filter(|_| self.host_in_transition.is_none_or(is_read))
     }
 
     /// The spaces of the table on this node.
@@ -130,6 +154,26 @@ impl ShardView {
         tables.into_iter().find(is_replaced)
     }
 
+    /// Whether a write to these tables is not fenced off.
+    #[inline]
+    pub(crate) fn permits(
+        &self,
+        token: FencingToken,
+        tables: impl IntoIterator<Item = TableId>,
+    ) -> bool {
+        match token {
+            FencingToken::Local | FencingToken::Planned(_) => true,
+            FencingToken::Fenced(Fence {
+                version,
+                truncation,
+            }) => {
+                version >= self.topology.fence_version
+                    && truncation.is_none_or(|known| known >= self.last_truncation(tables))
+            }
+            FencingToken::Session(session) => self.topology.session == Some(session),
+        }
+    }
+
     /// The state, for another thread.
     #[must_use]
     pub fn shared(&self) -> Arc<ClusterState> {
@@ -174,7 +218,7 @@ impl ShardView {
             .tablets()
             .iter()
             .map(|tablet| tablet.shard_on(local.host_id, local.shards));
-        let mut replicas = tablets.tablets().iter().flat_map(|tablet| &tablet.replicas);
+        let mut replicas = tablets.tablets().iter().flat_map(Tablet::all_replicas);
         let has_remote_replicas = replicas.any(|replica| replica.host != local.host_id);
         let spaces = match self.state.space_assignments(table) {
             Some(spaces) => Arc::clone(spaces),
@@ -185,6 +229,11 @@ impl ShardView {
         Some(Route {
             owners: owners.collect(),
             has_remote_replicas,
+            host_in_transition: tablets
+                .tablets()
+                .iter()
+                .any(|tablet| tablet.transition.is_some())
+                .then_some(local.host_id),
             truncation: self.state.truncation(table),
             created_with_id: self.state.created_with_id(table),
             tablets: tablets.clone(),

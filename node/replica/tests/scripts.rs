@@ -134,7 +134,7 @@ impl Machine {
                 store,
                 self.published.subscribe(),
                 node_cluster::Drain::default(),
-                env.injections.clone(),
+                &env,
             ));
         }
         self.published.publish(state);

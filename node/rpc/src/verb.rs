@@ -129,6 +129,16 @@ verbs! {
     HINTS = 11 "hints" { class: Background, mutates: true, fencing: Token, idempotent: true, feature: Some("hints") }
     /// A read or write whose answer comes with the steps that it took.
     TRACED = 12 "traced" { class: Data, mutates: true, fencing: Token, idempotent: true, feature: Some("traces") }
+    /// Reads the Paxos state of a partition, and its rows, without a promise.
+    PAXOS_READ = 13 "paxos_read" { class: Data, mutates: false, fencing: Token, idempotent: true, feature: Some("lightweight_transactions") }
+    /// Asks for a Paxos promise, with the state and rows of the partition.
+    PAXOS_PREPARE = 14 "paxos_prepare" { class: Data, mutates: true, fencing: Token, idempotent: true, feature: Some("lightweight_transactions") }
+    /// Asks a replica to accept a Paxos proposal.
+    PAXOS_PROPOSE = 15 "paxos_propose" { class: Data, mutates: true, fencing: Token, idempotent: true, feature: Some("lightweight_transactions") }
+    /// Has the only replica of a partition evaluate and apply a conditional update.
+    CONDITIONAL_UPDATE = 16 "conditional_update" { class: Data, mutates: true, fencing: Token, idempotent: false, feature: Some("lightweight_transactions") }
+    /// Has a replica lead a counter update, and return its new totals.
+    COUNTER_UPDATE = 17 "counter_update" { class: Data, mutates: true, fencing: Token, idempotent: false, feature: Some("counters") }
 }
 
 /// The verb with that number.

@@ -49,6 +49,8 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
         },
         coordinator: CoordinatorOptions {
             write_timeout: millis(options.write_request_timeout_in_ms),
+            counter_timeout: millis(options.counter_write_request_timeout_in_ms),
+            cas_contention_timeout: millis(options.cas_contention_timeout_in_ms),
             read_timeout: millis(options.read_request_timeout_in_ms),
             range_timeout: millis(options.range_request_timeout_in_ms),
             // Three quarters: the rest is for prepared statements.

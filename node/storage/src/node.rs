@@ -250,8 +250,10 @@ impl Node {
                 }
                 *end
             };
-            // The largest numbers are the store's own.
-            let end = reserved.saturating_add(SPACE_BLOCK).min(Space::DAMAGED.0);
+            // Larger numbers are companions, and the store's own.
+            let end = reserved
+                .saturating_add(SPACE_BLOCK)
+                .min(Space::DYNAMIC_END.0);
             if end == reserved {
                 return Err(StorageError::NoMoreSpaces);
             }
@@ -262,17 +264,26 @@ impl Node {
         }
     }
 
-    /// Marks tokens of a space dead, durably, and begins to reclaim them.
+    /// Marks tokens of a space and of its companion dead, durably, and begins to reclaim them.
     pub(crate) async fn drop_range(&self, range: SpaceRange) -> Result<(), StorageError> {
+        let ranges = [range, range.companion()];
         // No merge that does not know of the mark may run after it.
         let spaces = Arc::clone(&self.spaces);
-        let change = self.metadata_change(vec![(MetadataKey::Dead(range), Some(0))]);
+        let change = self.metadata_change(
+            ranges
+                .map(|range| (MetadataKey::Dead(range), Some(0)))
+                .into(),
+        );
         self.flush_worker
-            .store(change.then(move || spaces.mark_dead(range)))
+            .store(
+                change.then(move || ranges.into_iter().for_each(|range| spaces.mark_dead(range))),
+            )
             .await?;
         let engine = Arc::clone(&self.engine);
         offload(&self.env.spawn, "discard a dead range", move || {
-            discard(&*engine, range)
+            ranges
+                .into_iter()
+                .try_for_each(|range| discard(&*engine, range))
         })
         .await??;
         self.compactor.thread().waker().wake();

@@ -214,7 +214,7 @@ impl Replay<'_> {
             }
             Owner::Gone
         } else {
-            (self.owner)(space, mutation.table, mutation.token)
+            (self.owner)(space.primary(), mutation.table, mutation.token)
         };
         let Owner::Shard(shard) = owner else {
             self.report.skipped += 1;

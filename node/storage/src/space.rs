@@ -24,6 +24,15 @@ impl SpaceRange {
         }
     }
 
+    /// The same tokens in the [companion](Space::companion) of the space.
+    #[must_use]
+    pub const fn companion(self) -> Self {
+        Self {
+            space: self.space.companion(),
+            ..self
+        }
+    }
+
     /// Whether a place lies in it.
     #[must_use]
     pub fn contains(&self, space: Space, token: Token) -> bool {

@@ -127,6 +127,7 @@ impl ShardStore {
             sealed_bytes: Cell::new(sealed_bytes),
             attached: RefCell::default(),
             flushed: Cell::new(LogPosition::NONE),
+            must_sync: RefCell::default(),
             waiters: Waiters::default(),
             to_flush: Notify::new(),
             was_flushed: Notify::new(),
@@ -235,7 +236,13 @@ impl ShardStore {
         applied
     }
 
-    /// Waits until everything up to a position survives a crash; at once in periodic mode.
+    /// Has the log synced up to the position that was just applied, in periodic mode too. Until then [`ShardStore::durable`]
+    /// waits for this position and all later ones, as in batch mode.
+    pub fn require_sync(&self, position: LogPosition) {
+        self.shard.require_sync(position);
+    }
+
+    /// Waits until everything up to a position survives a crash; in periodic mode only for [`ShardStore::require_sync`].
     ///
     /// # Errors
     /// [`LogError::Unknown`] when the log has failed before: what depends on the position may be lost, or may not.

@@ -54,7 +54,7 @@ fn split(tablets: &[Tablet]) -> Vec<Tablet> {
         {
             halves.push(Tablet {
                 last_token: Token(middle),
-                replicas: tablet.replicas.clone(),
+                ..tablet.clone()
             });
         }
         halves.push(tablet.clone());

@@ -108,6 +108,7 @@ pub(crate) fn place_tablets(
         .map(|(index, last_token)| Tablet {
             last_token,
             replicas: replicas(index, count as usize, &data_centers),
+            transition: None,
         })
         .collect();
     assign_shards(&mut tablets, nodes);

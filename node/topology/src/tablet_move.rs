@@ -111,6 +111,7 @@ pub fn plan_move(
         (replicas != tablet.replicas).then_some(Tablet {
             last_token: tablet.last_token,
             replicas,
+            transition: tablet.transition.clone(),
         })
     });
     Ok(changed.collect())

@@ -306,6 +306,8 @@ fn options(directory: &Path, address: IpAddr, storage_port: u16) -> BenchResult<
             log_retention: LogRetention::default(),
         },
         coordinator: CoordinatorOptions {
+            counter_timeout: Duration::from_secs(5),
+            cas_contention_timeout: Duration::from_secs(1),
             write_timeout: Duration::from_secs(60),
             read_timeout: Duration::from_secs(60),
             range_timeout: Duration::from_secs(60),

@@ -234,7 +234,18 @@ impl BatchlogManager {
                 .zip(state.route(mutation.table));
             let (table, route) = table.ok_or_else(|| WriteError::no_table(mutation.table))?;
             if age_at_arrival.as_secs() < table.options.gc_grace_seconds.into() {
-                let hosts: Vec<HostId> = route.hosts(mutation.token).collect();
+                let sets = route.replica_sets(mutation.token);
+                let pending = sets
+                    .pending
+                    .into_iter()
+                    .flatten()
+                    .filter(|new| sets.write.iter().all(|old| old.host != new.host));
+                let hosts: Vec<HostId> = sets
+                    .write
+                    .iter()
+                    .chain(pending)
+                    .map(|replica| replica.host)
+                    .collect();
                 ReplicaGroup::add(
                     &mut groups,
                     Quorum::among(Consistency::All, &hosts),

@@ -16,7 +16,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cql_mutation::Mutation;
 use cql_types::{Consistency, HostId, WriteTime};
 use node_env::{Deadline, InjectedBugs, NodeClock, Setting, injected_bug};
 use node_replica::messages::write::WriteRequest;
@@ -28,7 +27,9 @@ use node_replica::{
 use node_rpc::{CallError, Peer, ResponseCallback};
 use tokio::sync::{Notify, oneshot};
 
-use super::response_handler::{Decision, HintPolicy, WriteResponseHandler, may_be_applied};
+use super::response_handler::{
+    Decision, Derived, HintPolicy, ReplicaGroup, WriteResponseHandler, may_be_applied,
+};
 use crate::background::BackgroundTasks;
 use crate::hints::{HintManager, HintReceipt};
 use crate::options::CoordinatorOptions;
@@ -102,10 +103,12 @@ impl InFlightWrites {
     pub(super) fn send(
         self: &Rc<Self>,
         state: &Rc<ShardView>,
-        quorum: Quorum,
-        mut mutations: Vec<Mutation>,
+        ReplicaGroup {
+            quorum,
+            mut mutations,
+        }: ReplicaGroup,
         assigned: Option<WriteTime>,
-        hint_policy: HintPolicy,
+        (hint_policy, derived): (HintPolicy, Derived),
         deadline: Deadline,
     ) -> (WriteRequest, oneshot::Receiver<Decision>) {
         debug_assert!(
@@ -126,6 +129,7 @@ impl InFlightWrites {
             request: request.clone(),
             origin,
             hint_policy,
+            on_all_acknowledged: derived.on_all_acknowledged,
             deadline,
             errors: Vec::new(),
             may_be_applied: false,
@@ -157,7 +161,9 @@ impl InFlightWrites {
             )
         };
         for host in quorum.hosts() {
-            if host == state.local.host_id {
+            if let Some((_, position)) = derived.leader.filter(|(leader, _)| *leader == host) {
+                self.count_leader(id, host, position);
+            } else if host == state.local.host_id {
                 self.apply_local(
                     id,
                     Write {
@@ -188,6 +194,17 @@ impl InFlightWrites {
             }
         }
         (request, decision)
+    }
+
+    fn count_leader(&self, id: usize, leader: HostId, position: LogPosition) {
+        if position == LogPosition::NONE {
+            return self.count_response(id, leader, Ok(()));
+        }
+        self.handlers
+            .unsynced
+            .borrow_mut()
+            .push_back((position, id));
+        self.handlers.has_unsynced.notify_one();
     }
 
     /// This node's part of a write.
@@ -279,6 +296,13 @@ impl InFlightWrites {
         if is_last && let Some(bytes) = handler.straggler_bytes {
             stragglers.release(bytes);
             handler.respond();
+            if let Some(callback) = handler
+                .on_all_acknowledged
+                .take()
+                .filter(|_| handler.quorum.is_unanimous())
+            {
+                callback();
+            }
             open.remove(&id);
         }
     }

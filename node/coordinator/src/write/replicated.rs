@@ -11,7 +11,7 @@ use node_replica::{Fence, LocalShards, Origin, ShardView, ShardWrite, WriteError
 use smallvec::SmallVec;
 
 use super::in_flight::InFlightWrites;
-use super::response_handler::{Decision, HintPolicy, may_be_applied};
+use super::response_handler::{Decision, Derived, HintPolicy, ReplicaGroup, may_be_applied};
 use crate::hints::HintManager;
 use crate::quorum::Quorum;
 use crate::remote_replicas::RemoteReplicas;
@@ -25,26 +25,6 @@ pub(crate) enum WriteTargets {
     Shards(Vec<ShardWrite>),
     /// To all replicas, this node perhaps among them.
     Nodes(Vec<ReplicaGroup>),
-}
-
-/// Mutations of partitions that the same nodes keep, and what their level asks of these.
-#[derive(Debug)]
-pub(crate) struct ReplicaGroup {
-    pub(crate) quorum: Quorum,
-    pub(crate) mutations: Vec<Mutation>,
-}
-
-impl ReplicaGroup {
-    /// Puts a mutation into the group with its quorum.
-    pub(crate) fn add(groups: &mut Vec<Self>, quorum: Quorum, mutation: Mutation) {
-        match groups.iter_mut().find(|group| group.quorum == quorum) {
-            Some(group) => group.mutations.push(mutation),
-            None => groups.push(Self {
-                quorum,
-                mutations: vec![mutation],
-            }),
-        }
-    }
 }
 
 /// Writes mutations at a consistency level, wherever their replicas are.
@@ -108,13 +88,9 @@ impl ReplicatedWriter {
         level: Consistency,
     ) -> Result<Vec<ReplicaGroup>, WriteError> {
         let quorum_of = |mutation: &Mutation| {
-            let table = state
-                .schema
-                .table_by_id(mutation.table)
-                .zip(state.route(mutation.table));
-            let quorum = table.and_then(|(table, route)| {
-                Quorum::for_table(state, table, level, route.hosts(mutation.token))
-            });
+            let table = state.schema.table_by_id(mutation.table);
+            let quorum =
+                table.and_then(|table| Quorum::for_write(state, table, level, mutation.token));
             quorum.ok_or_else(|| WriteError::no_table(mutation.table))
         };
         let mut groups = Vec::with_capacity(1);
@@ -160,9 +136,14 @@ impl ReplicatedWriter {
         );
         let planned = state.time();
         let level = groups.first().map(|group| group.quorum.level());
-        let begin = |ReplicaGroup { quorum, mutations }| {
-            self.in_flight
-                .send(state, quorum, mutations, assigned, hint_policy, deadline)
+        let begin = |group| {
+            self.in_flight.send(
+                state,
+                group,
+                assigned,
+                (hint_policy, Derived::default()),
+                deadline,
+            )
         };
         let mut sent: SmallVec<[_; 1]> = groups.into_iter().map(begin).collect();
         let writer = Rc::clone(self);
@@ -203,6 +184,69 @@ impl ReplicatedWriter {
                     error
                 }),
             }
+        })
+    }
+
+    /// Rejects a write that too few live replicas could take, or whose hints would find no memory.
+    pub(crate) fn check_available(&self, quorum: &Quorum) -> Result<(), WriteError> {
+        quorum
+            .check_alive(|host| self.remote.is_up(host))
+            .map_err(WriteError::Unavailable)?;
+        self.hints.check_memory(quorum.hosts())
+    }
+
+    /// Sends a Paxos commit or counter totals now. They were derived from what replicas had in `state`, so they are not sent
+    /// again after a truncation, which would bring that back: they have happened before it.
+    ///
+    /// # Cancel safety
+    /// The write goes on, and leaves its hints.
+    pub(crate) fn write_derived(
+        self: &Rc<Self>,
+        state: &Rc<ShardView>,
+        quorum: Quorum,
+        mutation: Mutation,
+        derived: Derived,
+        deadline: Deadline,
+    ) -> PendingWrite {
+        let (table, token, level) = (mutation.table, mutation.token, quorum.level());
+        let (fence, group) = (
+            fence_of(state, [table]),
+            ReplicaGroup {
+                quorum,
+                mutations: vec![mutation],
+            },
+        );
+        let (request, decision) =
+            self.in_flight
+                .send(state, group, None, (HintPolicy::Hint, derived), deadline);
+        let writer = Rc::clone(self);
+        Box::pin(async move {
+            let Ok(Decision { written, .. }) = decision.await else {
+                unreachable!("a write response handler was dropped without a decision")
+            };
+            if !matches!(written, Err(WriteError::Stale)) {
+                return written.map_err(WriteError::into_partial);
+            }
+            writer
+                .local
+                .await_newer_fence(&[table], fence, deadline)
+                .await?;
+            let state = writer.local.state();
+            let schema = state
+                .schema
+                .table_by_id(table)
+                .filter(|_| fence_of(&state, [table]).truncation == fence.truncation);
+            let quorum = schema.and_then(|schema| Quorum::for_write(&state, schema, level, token));
+            let Some((quorum, mutation)) = quorum.zip(request.mutations().pop()) else {
+                return Ok(());
+            };
+            writer
+                .check_available(&quorum)
+                .map_err(WriteError::into_partial)?;
+            let again =
+                writer.write_derived(&state, quorum, mutation, Derived::default(), deadline);
+            drop(state);
+            again.await
         })
     }
 

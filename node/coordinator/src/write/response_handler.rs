@@ -2,11 +2,12 @@
 
 use std::rc::Rc;
 
+use cql_mutation::Mutation;
 use cql_types::HostId;
 use node_cluster::VersionHold;
 use node_env::Deadline;
 use node_replica::messages::write::WriteRequest;
-use node_replica::{Origin, ShardView, WriteError};
+use node_replica::{LogPosition, Origin, ShardView, WriteError};
 use tokio::sync::oneshot;
 
 use crate::hints::HintReceipt;
@@ -21,6 +22,34 @@ pub(crate) enum HintPolicy {
     NoHint,
 }
 
+/// Mutations of partitions that the same nodes keep, and what their level asks of these.
+#[derive(Debug)]
+pub(crate) struct ReplicaGroup {
+    pub(crate) quorum: Quorum,
+    pub(crate) mutations: Vec<Mutation>,
+}
+
+impl ReplicaGroup {
+    /// Puts a mutation into the group with its quorum.
+    pub(crate) fn add(groups: &mut Vec<Self>, quorum: Quorum, mutation: Mutation) {
+        match groups.iter_mut().find(|group| group.quorum == quorum) {
+            Some(group) => group.mutations.push(mutation),
+            None => groups.push(Self {
+                quorum,
+                mutations: vec![mutation],
+            }),
+        }
+    }
+}
+
+/// What a Paxos commit or counter totals have beyond a plain write.
+#[derive(Default)]
+pub(crate) struct Derived {
+    /// The replica that has it already, once this position of this shard's log is durable.
+    pub(crate) leader: Option<(HostId, LogPosition)>,
+    pub(crate) on_all_acknowledged: Option<Box<dyn FnOnce()>>,
+}
+
 /// Counts the responses of the replicas. It outlives the response to the client, until all replicas have responded.
 pub(super) struct WriteResponseHandler {
     pub(super) quorum: Quorum,
@@ -30,6 +59,7 @@ pub(super) struct WriteResponseHandler {
     pub(super) request: WriteRequest,
     pub(super) origin: Origin,
     pub(super) hint_policy: HintPolicy,
+    pub(super) on_all_acknowledged: Option<Box<dyn FnOnce()>>,
     pub(super) deadline: Deadline,
     pub(super) errors: Vec<(HostId, WriteError)>,
     /// Whether some replica has it, or may.

@@ -401,6 +401,7 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
                 .filter_map(Diff::after)
                 .any(|def| def.added > 0),
         ),
+        ("counters", tables().any(|table| table.is_counter())),
         (
             "custom_types",
             columns.chain(fields).any(CqlType::contains_custom),

@@ -193,7 +193,7 @@ impl<S> Connection<'_, S> {
                 self.count_response(Some(response));
                 let coordinator = self.service.executor.coordinator();
                 if coordinator.is_durable(sync.until) {
-                    self.outbound.count(meta, None);
+                    self.outbound.count(meta, sync.request_kind, None);
                 } else {
                     self.unsynced.push(meta, sync, response);
                     self.outbound.bytes.truncate(start);

@@ -7,16 +7,19 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{Mutation, MutationsByPartition};
-use cql_plan::{BindContext, Writes};
+use cql_plan::{BatchContents, BindContext, ConditionalBinder, Writes};
 use cql_protocol::{
-    Batch, BatchKind, BatchStatement, ErrorBody, OwnedBatchStatements, StatementSource, WriteType,
+    Batch, BatchKind, BatchStatement, Consistency, ErrorBody, OwnedBatchStatements,
+    StatementSource, WriteType,
 };
 use cql_types::{Seconds, WriteTime};
 use tokio::task::yield_now;
 
 use crate::authorization::Caller;
 use crate::clients::Clients;
+use crate::counters::RequestCounters;
 use crate::exec::batch_limits::{PARTITION_BYTES_MAX, check_bytes};
+use crate::exec::conditional;
 use crate::exec::outcome::Outcome;
 use crate::exec::schema_sync::SchemaSync;
 use crate::exec::write::{StatementDraft, WriteExecution};
@@ -31,11 +34,10 @@ use crate::values::MarkerValues;
 const STATEMENTS_PER_SLICE: usize = 128;
 
 /// The write type that errors report for a batch.
-pub(super) fn write_type(batch: &Batch<'_>) -> Result<WriteType, ErrorBody> {
+pub(super) fn write_type(batch: &Batch<'_>) -> WriteType {
     match batch.kind {
-        BatchKind::Logged => Ok(WriteType::Batch),
-        BatchKind::Unlogged => Ok(WriteType::UnloggedBatch),
-        BatchKind::Counter => Err(failure::invalid("counter batches are not supported yet")),
+        BatchKind::Logged => WriteType::Batch,
+        BatchKind::Unlogged | BatchKind::Counter => WriteType::UnloggedBatch,
     }
 }
 
@@ -47,6 +49,21 @@ pub(super) struct BatchBinder {
     writes: Writes,
     drafts: Vec<StatementDraft>,
     last_statement: LastStatement,
+    kind: BatchKind,
+    contents: BatchContents,
+    serial_consistency: Option<Consistency>,
+    /// From the first conditional statement on. Those before it are then bound again.
+    conditional: Option<Box<ConditionalBinder>>,
+    /// So many statements were authorized and audited before that.
+    admitted: usize,
+}
+
+/// What became of a statement.
+#[derive(PartialEq, Eq)]
+enum Added {
+    Bound,
+    /// It is the first conditional one, and the batch starts again.
+    Restart,
 }
 
 impl BatchBinder {
@@ -68,6 +85,11 @@ impl BatchBinder {
             writes: Writes::default(),
             drafts: Vec::new(),
             last_statement: LastStatement::default(),
+            kind: batch.kind,
+            contents: BatchContents::default(),
+            serial_consistency: batch.serial_consistency,
+            conditional: None,
+            admitted: 0,
         }
     }
 
@@ -77,6 +99,7 @@ impl BatchBinder {
         mut self,
         cache: &StatementCache,
         schema_sync: &Rc<SchemaSync>,
+        counters: &Arc<RequestCounters>,
         caller: &Caller,
         batch: &Batch<'_>,
         out: &mut BytesMut,
@@ -85,16 +108,48 @@ impl BatchBinder {
             let responder = self.writing.reply.responder;
             let binder = self.run_sliced(
                 Rc::clone(schema_sync),
+                Arc::clone(counters),
                 caller.to_detached(),
                 batch.owned_statements(),
             );
             return Ok(Outcome::later(responder, binder));
         }
         self.writes.mutations.reserve(batch.len());
-        for (index, one) in batch.statements().enumerate() {
-            self.add(cache, caller, index, one)?;
+        'batch: loop {
+            for (index, one) in batch.statements().enumerate() {
+                if self.add(cache, caller, index, one)? == Added::Restart {
+                    continue 'batch;
+                }
+            }
+            break;
         }
+        if let Some(binder) = self.conditional.take() {
+            return self.run_conditional(*binder, counters, out);
+        }
+        self.note_counters(counters);
         self.writing.run(self.writes.mutations, self.drafts, out)
+    }
+
+    fn note_counters(&mut self, counters: &Arc<RequestCounters>) {
+        if self.contents.has_counters {
+            self.writing.reply.is_counter = true;
+            self.writing.reply.counters = Some(Arc::clone(counters));
+        }
+    }
+
+    fn run_conditional(
+        self,
+        binder: ConditionalBinder,
+        counters: &Arc<RequestCounters>,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        conditional::run(
+            self.writing,
+            binder.finish(self.context.now),
+            self.serial_consistency,
+            counters,
+            out,
+        )
     }
 
     fn add(
@@ -103,7 +158,7 @@ impl BatchBinder {
         caller: &Caller,
         index: usize,
         one: BatchStatement<'_>,
-    ) -> Result<(), ErrorBody> {
+    ) -> Result<Added, ErrorBody> {
         let state = &self.writing.state;
         let planned;
         let statement = match one.source {
@@ -119,24 +174,49 @@ impl BatchBinder {
                 "Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed.",
             ));
         };
-        caller.admit(statement, self.writing.reply.terms.level, &state.access)?;
-        let (context, writes) = (&self.context, &mut self.writes);
-        MarkerValues::new(&one.values, &statement.markers)
-            .and_then(|values| plan.bind(&values, &context.of_statement(index)?, writes))
-            .map_err(|error| failure::plan(&error, &statement.text))?;
+        if index >= self.admitted {
+            caller.admit(statement, self.writing.reply.terms.level, &state.access)?;
+        }
+        let failed = |error| failure::plan(&error, &statement.text);
+        self.contents
+            .add(
+                plan,
+                self.kind == BatchKind::Logged,
+                self.kind == BatchKind::Counter,
+            )
+            .map_err(failed)?;
+        if plan.is_conditional() && self.conditional.is_none() {
+            self.conditional = Some(Box::new(ConditionalBinder::for_batch()));
+            (self.writes, self.drafts) = Default::default();
+            (self.admitted, self.writing.reply.terms.timeout) = (index + 1, caller.timeout);
+            return Ok(Added::Restart);
+        }
+        let values = MarkerValues::new(&one.values, &statement.markers).map_err(failed)?;
+        let (context, writes) = (
+            &self.context.of_statement(index).map_err(failed)?,
+            &mut self.writes,
+        );
+        if let Some(binder) = &mut self.conditional {
+            return binder
+                .add(plan, &values, context)
+                .map(|()| Added::Bound)
+                .map_err(failed);
+        }
+        plan.bind(&values, context, writes).map_err(failed)?;
         caller.conceal(&mut writes.read_before_writes, &statement.text)?;
         self.writing.reply.terms.timeout = writes.timeout.or(caller.timeout);
         self.writing.reply.is_limited = writes.is_limited;
         let drafts = std::mem::take(&mut writes.read_before_writes);
         self.drafts
             .extend(StatementDraft::all_of(&statement.text, drafts));
-        Ok(())
+        Ok(Added::Bound)
     }
 
     /// Binds and writes many statements.
     async fn run_sliced(
         mut self,
         schema_sync: Rc<SchemaSync>,
+        counters: Arc<RequestCounters>,
         mut caller: Caller,
         statements: OwnedBatchStatements,
     ) -> Result<Response, ErrorBody> {
@@ -147,11 +227,28 @@ impl BatchBinder {
                 let version = self.writing.state.schema.version();
                 self.writing.state = schema_sync.catch_up(version, error).await?;
                 caller.refresh(&self.writing.state.access);
-                (self.writes, self.drafts) = Default::default();
+                (
+                    self.writes,
+                    self.drafts,
+                    self.contents,
+                    self.conditional,
+                    self.admitted,
+                ) = Default::default();
                 self.gather(&clients, &caller, &statements).await?
             }
         };
         drop(statements);
+        if let Some(binder) = self.conditional.take() {
+            let mut bytes = BytesMut::new();
+            return match self.run_conditional(*binder, &counters, &mut bytes)? {
+                Outcome::Ready(sync) => Ok(Response::new(bytes, sync)),
+                Outcome::Later(response) => Ok(response.await),
+                Outcome::Sent(..) => {
+                    unreachable!("a conditional batch waits for other shards itself")
+                }
+            };
+        }
+        self.note_counters(&counters);
         let mutations: Vec<Mutation> = gathered.finish().collect();
         yield_now().await;
         self.writing.run_large(mutations, self.drafts).await
@@ -164,11 +261,27 @@ impl BatchBinder {
         caller: &Caller,
         statements: &OwnedBatchStatements,
     ) -> Result<MutationsByPartition, ErrorBody> {
+        loop {
+            if let Some(gathered) = self.gather_once(clients, caller, statements).await? {
+                return Ok(gathered);
+            }
+        }
+    }
+
+    /// `None` if the batch starts again.
+    async fn gather_once(
+        &mut self,
+        clients: &Clients,
+        caller: &Caller,
+        statements: &OwnedBatchStatements,
+    ) -> Result<Option<MutationsByPartition>, ErrorBody> {
         let mut gathered = MutationsByPartition::default();
         let mut bytes = 0;
         for (index, one) in statements.iter().enumerate() {
-            self.add(&clients.statements, caller, index, one)
-                .inspect_err(|error| clients.counters.count(error))?;
+            let added = self.add(&clients.statements, caller, index, one);
+            if added.inspect_err(|error| clients.counters.count(error))? == Added::Restart {
+                return Ok(None);
+            }
             for mutation in self.writes.mutations.drain(..) {
                 bytes += mutation.encoded_len();
                 gathered.add(mutation);
@@ -184,6 +297,6 @@ impl BatchBinder {
                 yield_now().await;
             }
         }
-        Ok(gathered)
+        Ok(Some(gathered))
     }
 }

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use cql_mutation::ReadCommand;
-use cql_plan::Writes;
-use cql_protocol::ErrorBody;
+use cql_plan::{BoundConditional, Writes};
+use cql_protocol::{Consistency, ErrorBody};
 
 use super::describe::Page;
 use super::execution::Execution;
@@ -19,6 +19,8 @@ pub(super) enum Bound {
     Read(Box<(ReadCommand, RowsReply)>),
     /// With the text of the statement.
     Write(Arc<str>, WriteReply, Writes),
+    /// With the serial consistency.
+    Conditional(WriteReply, Box<BoundConditional>, Option<Consistency>),
     Utility(Arc<Utility>, Requester, Page),
     Explain(Arc<Explain>, Option<Box<Bound>>),
 }
@@ -36,6 +38,10 @@ impl Execution<'_> {
                     .command(select, limits)
                     .map_err(|error| failure::plan(&error, &select.text))?;
                 Bound::Read(Box::new((command, RowsReply::new(self, select, limits)?)))
+            }
+            StatementKind::Write(write) if write.is_conditional() => {
+                let (reply, bound) = self.conditional(write)?;
+                Bound::Conditional(reply, Box::new(bound), self.parameters.serial_consistency)
             }
             StatementKind::Write(write) => {
                 let (reply, writes) = self.writes(write)?;

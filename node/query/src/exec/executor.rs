@@ -23,9 +23,10 @@ use super::read_reply::RowsReply;
 use super::schema_sync::SchemaSync;
 use super::write::{StatementDraft, WriteExecution};
 use super::write_reply::WriteReply;
-use super::{explain, list, read};
+use super::{conditional, explain, list, read};
 use crate::authorization::Requester;
 use crate::clients::Clients;
+use crate::counters::RequestCounters;
 use crate::failure;
 use crate::limits::QueryLimits;
 use crate::responder::Responder;
@@ -45,6 +46,7 @@ pub struct Executor {
     pub(super) schema_sync: Rc<SchemaSync>,
     pub(super) limits: Setting<QueryLimits>,
     pub(super) offload: Rc<OffloadQueue>,
+    counters: Arc<RequestCounters>,
 }
 
 impl Executor {
@@ -53,6 +55,7 @@ impl Executor {
         coordinator: Rc<Coordinator>,
         clients: &Clients,
         group0: Group0Handle,
+        counters: Arc<RequestCounters>,
         spawn: Arc<dyn Spawn>,
     ) -> Self {
         let offload = Rc::new(OffloadQueue::new(spawn));
@@ -67,6 +70,7 @@ impl Executor {
             group0,
             limits: Setting::from(&clients.limits),
             offload,
+            counters,
         }
     }
 
@@ -153,7 +157,7 @@ impl Executor {
         batch: &Batch<'_>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
-        let reply = WriteReply::new(responder, batch.consistency, batch::write_type(batch)?);
+        let reply = WriteReply::new(responder, batch.consistency, batch::write_type(batch));
         let context = self.context();
         let state = self.coordinator.state();
         check_keyspace(&state, batch.keyspace)?;
@@ -161,6 +165,7 @@ impl Executor {
         binder.run(
             &self.clients.statements,
             &self.schema_sync,
+            &self.counters,
             &session.caller,
             batch,
             out,
@@ -258,6 +263,13 @@ impl Executor {
                     out,
                 )
             }
+            Bound::Conditional(reply, bound, serial) => conditional::run(
+                self.writing(state, reply),
+                *bound,
+                serial,
+                &self.counters,
+                out,
+            ),
             Bound::Write(text, reply, writes) => {
                 let drafts = StatementDraft::all_of(&text, writes.read_before_writes).collect();
                 self.writing(state, reply)
@@ -305,6 +317,9 @@ impl Executor {
         statement: &WriteStatement,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
+        if statement.is_conditional() {
+            return self.write_conditional(state, &execution, statement, out);
+        }
         let (reply, writes) = execution.writes(statement)?;
         let drafts =
             StatementDraft::all_of(&execution.statement.text, writes.read_before_writes).collect();
@@ -312,8 +327,29 @@ impl Executor {
         writing.run(writes.mutations, drafts, out)
     }
 
+    #[inline(never)]
+    fn write_conditional(
+        &self,
+        state: Rc<ShardView>,
+        execution: &Execution<'_>,
+        statement: &WriteStatement,
+        out: &mut BytesMut,
+    ) -> Result<Outcome, ErrorBody> {
+        let (reply, bound) = execution.conditional(statement)?;
+        conditional::run(
+            self.writing(state, reply),
+            bound,
+            execution.parameters.serial_consistency,
+            &self.counters,
+            out,
+        )
+    }
+
     /// The writes of a request that runs in this state of the cluster.
-    fn writing(&self, state: Rc<ShardView>, reply: WriteReply) -> WriteExecution {
+    fn writing(&self, state: Rc<ShardView>, mut reply: WriteReply) -> WriteExecution {
+        if reply.is_counter {
+            reply.counters = Some(Arc::clone(&self.counters));
+        }
         WriteExecution {
             coordinator: Rc::clone(&self.coordinator),
             state,

@@ -98,6 +98,7 @@ fn tokens(bound: &Bound) -> Tokens {
                 .chain(drafts)
                 .collect()
         }
+        Bound::Conditional(_, bound, _) => read_tokens(&bound.table, &bound.update.read.partitions),
         Bound::Utility(..) | Bound::Explain(..) => Vec::new(),
     }
 }

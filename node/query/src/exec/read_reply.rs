@@ -349,14 +349,14 @@ pub(super) fn finish(writer: RowsWriter<'_>) -> Result<(), ErrorBody> {
 }
 
 /// Writes cells into a frame and counts rows.
-struct Sink<'w, 'o> {
+pub(super) struct Sink<'w, 'o> {
     writer: &'w mut RowsWriter<'o>,
     width: usize,
     left: usize,
 }
 
 impl<'w, 'o> Sink<'w, 'o> {
-    fn new(writer: &'w mut RowsWriter<'o>, width: usize) -> Self {
+    pub(super) fn new(writer: &'w mut RowsWriter<'o>, width: usize) -> Self {
         Self {
             writer,
             width,

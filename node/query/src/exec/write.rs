@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use bytes::BytesMut;
 use cql_mutation::{Mutation, MutationsByPartition, PageLimit, ReadCommand, ReadResult};
-use cql_plan::{ReadBeforeWrite, Writes};
+use cql_plan::{BoundConditional, ReadBeforeWrite, Writes};
 use cql_protocol::{ErrorBody, ErrorKind, RateLimitedOperation, WriteType};
 use node_auth::GuardrailCheck;
 use node_coordinator::{
@@ -93,8 +93,26 @@ impl Execution<'_> {
             .conceal(&mut writes.read_before_writes, &self.statement.text)?;
         let mut reply = WriteReply::new(self.responder, self.parameters.consistency, kind);
         reply.terms.timeout = writes.timeout.or(self.caller.timeout);
-        reply.is_limited = writes.is_limited;
+        (reply.is_limited, reply.is_counter) = (writes.is_limited, writes.is_counter);
         Ok((reply, writes))
+    }
+
+    /// What a conditional statement tests and writes with these values.
+    pub(super) fn conditional(
+        &self,
+        statement: &WriteStatement,
+    ) -> Result<(WriteReply, BoundConditional), ErrorBody> {
+        let bound = match statement {
+            WriteStatement::One(plan) => plan.bind_conditional(&self.values, &self.context),
+            WriteStatement::Batch(plan) => plan.bind_conditional(&self.values, &self.context),
+        };
+        let mut reply =
+            WriteReply::new(self.responder, self.parameters.consistency, WriteType::Cas);
+        reply.terms.timeout = self.caller.timeout;
+        Ok((
+            reply,
+            bound.map_err(|error| failure::plan(&error, &self.statement.text))?,
+        ))
     }
 }
 
@@ -149,14 +167,13 @@ impl WriteExecution {
         } else {
             PARTITIONS_PER_SLICE
         };
-        let terms = self.reply.terms;
         let mut position = LogPosition::NONE;
         let mut written = 0;
         let mut rest = mutations.into_iter();
         while rest.len() > 0 {
             let chunk: Vec<Mutation> = rest.by_ref().take(chunk_size).collect();
             let count = chunk.len();
-            let writing = self.coordinator.write(&self.state, chunk, terms, logged);
+            let writing = self.coordinate(chunk);
             let last = match writing {
                 Ok(writing) => self.coordinator.written(writing).await,
                 Err(error) => Err(error),
@@ -191,7 +208,7 @@ impl WriteExecution {
 
     /// Checks a write against guardrails and rate limits.
     #[cold]
-    fn check_limits(&mut self, mutations: &[Mutation]) -> Result<(), ErrorBody> {
+    pub(super) fn check_limits(&mut self, mutations: &[Mutation]) -> Result<(), ErrorBody> {
         /// A batch may draw one for each of its partitions.
         const WARNINGS_MAX: usize = 16;
         let (policy, schema) = (self.clients.policy.load(), &self.state.schema);
@@ -367,10 +384,25 @@ impl WriteExecution {
                     one.token
                 });
         }
-        let logged = self.reply.kind == WriteType::Batch;
-        let terms = self.reply.terms;
+        self.coordinate(mutations)
+    }
+
+    #[inline]
+    fn coordinate(&self, mutations: Vec<Mutation>) -> Result<WriteOutcome, WriteError> {
+        let WriteReply {
+            terms,
+            kind,
+            is_counter,
+            ..
+        } = self.reply;
+        if is_counter {
+            return self
+                .coordinator
+                .counter_coordinator()
+                .write(&self.state, mutations, terms);
+        }
         self.coordinator
-            .write(&self.state, mutations, terms, logged)
+            .write(&self.state, mutations, terms, kind == WriteType::Batch)
     }
 }
 

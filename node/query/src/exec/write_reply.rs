@@ -1,9 +1,12 @@
 //! Encodes the outcome of a write as its response.
 
+use std::sync::Arc;
+
 use bytes::BytesMut;
 use cql_protocol::{Consistency, ErrorBody, Head, WriteType};
 use node_coordinator::{LogPosition, RequestOptions, WriteError, WriteOutcome};
 
+use crate::counters::RequestCounters;
 use crate::exec::outcome::{Outcome, Reply};
 use crate::failure;
 use crate::responder::Responder;
@@ -21,6 +24,10 @@ pub(crate) struct WriteReply {
     /// Of a batch.
     pub(super) warnings: Vec<String>,
     pub(super) is_limited: bool,
+    /// Whether the mutations are counter updates.
+    pub(super) is_counter: bool,
+    /// Where these are counted.
+    pub(super) counters: Option<Arc<RequestCounters>>,
 }
 
 impl WriteReply {
@@ -32,6 +39,17 @@ impl WriteReply {
             kind,
             warnings: Vec::new(),
             is_limited: false,
+            is_counter: false,
+            counters: None,
+        }
+    }
+
+    /// The kind that errors report.
+    fn write_type(&self) -> WriteType {
+        if self.is_counter {
+            WriteType::Counter
+        } else {
+            self.kind
         }
     }
 
@@ -43,9 +61,12 @@ impl WriteReply {
             ..self.responder.head(&self.warnings)
         };
         self.responder.encoder.void(out, head);
+        if let Some(counters) = &self.counters {
+            counters.counter_updates.add(1);
+        }
         SyncWait {
             until: position,
-            request_kind: RequestKind::Write(self.terms.level, self.kind),
+            request_kind: RequestKind::Write(self.terms.level, self.write_type()),
         }
     }
 
@@ -61,7 +82,10 @@ impl WriteReply {
     }
 
     pub(super) fn failure(&self, error: &WriteError) -> ErrorBody {
-        failure::write(error, self.terms.level, self.kind)
+        if let Some(counters) = self.counters.as_ref().filter(|_| error.may_be_applied()) {
+            counters.counter_unknown.add(1);
+        }
+        failure::write(error, self.terms.level, self.write_type())
     }
 
     /// Answers with what became of a write.

@@ -2,6 +2,7 @@
 
 use cql_mutation::DecodeError;
 use cql_types::TableId;
+use node_paxos::FormatError;
 use thiserror::Error;
 
 /// A malformed message or batchlog entry.
@@ -22,6 +23,18 @@ pub enum MessageError {
     /// A batchlog entry of a later release.
     #[error("unknown format {0}, written by a newer version")]
     UnknownVersion(i32),
+    /// Its parts contradict each other, or the request that it responds to.
+    #[error("the parts of the message do not belong together")]
+    Inconsistent,
+    /// A Paxos value cannot be read.
+    #[error(transparent)]
+    Paxos(#[from] FormatError),
+}
+
+impl From<bytes::TryGetError> for MessageError {
+    fn from(_: bytes::TryGetError) -> Self {
+        Self::Truncated
+    }
 }
 
 impl From<DecodeError> for MessageError {
@@ -39,4 +52,7 @@ pub enum ReplicaBehind {
     /// The request names a later truncation.
     #[error("a replica has not applied the latest truncation of the table yet")]
     Truncation,
+    /// The request was made with a later schema, truncation or topology.
+    #[error("a replica has not applied the latest schema or topology change yet")]
+    State,
 }

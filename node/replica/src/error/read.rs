@@ -13,7 +13,7 @@ use thiserror::Error;
 use super::message::{MessageError, ReplicaBehind};
 use super::quorum::{ResponseCounts, Unavailable};
 use super::shard::{FetchError, NoResponse};
-use super::write::WriteError;
+use super::write::{WriteCause, WriteError};
 
 /// Why a read failed; reads change nothing, so a retry is always safe.
 #[derive(Debug, Error)]
@@ -126,6 +126,14 @@ pub enum ReadCause {
     /// A replica did not apply the mutations of a read repair.
     #[error("failed to repair node {0}: {1}")]
     RepairFailed(HostId, Box<WriteError>),
+    /// The rows of a conditional statement exceed so many bytes.
+    #[error(
+        "the rows that the conditions read exceed {0} bytes or the tombstone limit; test fewer rows or smaller columns"
+    )]
+    ConditionTooLarge(u64),
+    /// A SERIAL read could not finish the transactions in progress.
+    #[error(transparent)]
+    Paxos(Box<WriteCause>),
     /// The read repair did not end in time.
     #[error("the replicas differ, and read repair timed out")]
     RepairTimedOut,

@@ -1,7 +1,9 @@
 //! Why a write failed, and whether it may have been applied.
 
+use cql_mutation::ConditionError;
 use cql_types::{HostId, TableId};
 use node_env::{DeadlinePassed, Injected};
+use node_paxos::FormatError;
 use node_rpc::CallError;
 use node_storage::{LogError, WriteError as StorageWriteError};
 use system_tables::TableError;
@@ -9,7 +11,7 @@ use thiserror::Error;
 
 use super::message::{MessageError, ReplicaBehind};
 use super::quorum::{ResponseCounts, Unavailable};
-use super::shard::{ApplyError, NoResponse};
+use super::shard::{ApplyError, FetchError, NoResponse};
 
 /// Why a write failed.
 #[derive(Debug, Error)]
@@ -129,6 +131,39 @@ pub enum WriteCause {
     /// An error of another kind, which does not describe the whole write.
     #[error(transparent)]
     Nested(Box<WriteError>),
+    /// What a conditional or counter update must read cannot be read.
+    #[error(transparent)]
+    Fetch(Box<FetchError>),
+    /// A conditional update does not fit the rows or the schema.
+    #[error(transparent)]
+    Condition(ConditionError),
+    /// The stored Paxos state cannot be read.
+    #[error(transparent)]
+    Paxos(FormatError),
+    /// So many requests wait for the partition.
+    #[error(
+        "{0} requests are waiting for this partition; try again later, or spread the writes over more partitions"
+    )]
+    PartitionQueueFull(usize),
+    /// The partition's lock, or memory or disk space, was not free in time.
+    #[error(
+        "timed out waiting for the partition or for memory or disk space; nothing was written, try again later"
+    )]
+    PartitionBusy,
+    /// Other proposers kept preempting a lightweight transaction.
+    #[error("other lightweight transactions are contending for the partition")]
+    Contention,
+    /// The node has no replica of the partition.
+    #[error("the node is not a replica of the partition")]
+    NotReplica,
+    /// The consistency level does not go with the kind of write, as the text says.
+    #[error("{0}")]
+    Consistency(&'static str),
+    /// Not all nodes support lightweight transactions.
+    #[error(
+        "the cluster has not enabled the feature lightweight_transactions; upgrade all nodes first"
+    )]
+    PaxosDisabled,
     /// An injection point failed it.
     #[error(transparent)]
     Injected(Injected),
@@ -143,6 +178,12 @@ impl From<TableError> for WriteError {
 impl From<MessageError> for WriteError {
     fn from(error: MessageError) -> Self {
         Self::Rejected(WriteCause::Malformed(error))
+    }
+}
+
+impl From<FormatError> for WriteError {
+    fn from(error: FormatError) -> Self {
+        Self::Failed(WriteCause::Paxos(error))
     }
 }
 

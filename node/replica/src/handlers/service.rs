@@ -10,8 +10,8 @@ use cql_types::{TableId, WriteTime};
 use node_env::{Deadline, InjectedBugs, NodeClock};
 
 use crate::error::{ReadCause, ReadError, ReplicaBehind};
+use crate::fencing::Fence;
 use crate::local_shards::LocalShards;
-use crate::request::Fence;
 use crate::truncation::{refers_to_dropped_table, tables_of};
 
 /// How long a live node is given to apply a schema change.

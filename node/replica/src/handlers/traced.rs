@@ -7,7 +7,8 @@ use node_rpc::{HandlerResult, Reply, Request, body, verb};
 use node_storage::LogPosition;
 
 use super::service::ReplicaService;
-use super::{read, write};
+use super::{read, update, write};
+use crate::messages;
 use crate::messages::traced::TracedResponse;
 
 pub(super) async fn serve(service: Rc<ReplicaService>, mut request: Request) -> HandlerResult {
@@ -26,6 +27,12 @@ pub(super) async fn serve(service: Rc<ReplicaService>, mut request: Request) -> 
         _ if number == verb::DIGEST.number => read::serve_digest(&service, request),
         _ if number == verb::MUTATION_READ.number => {
             Reply::later(read::serve_mutations(Rc::clone(&service), request))
+        }
+        _ if messages::update::VERBS
+            .iter()
+            .any(|verb| verb.number == number) =>
+        {
+            update::serve(&service, number, request)
         }
         _ => Reply::Now(Err(format!("verb {number} cannot be traced"))),
     });

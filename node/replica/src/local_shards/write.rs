@@ -13,7 +13,8 @@ use node_env::Deadline;
 
 use super::LocalShards;
 use crate::error::{ApplyError, WriteCause, WriteError};
-use crate::request::{Origin, ReplicaRequest, Write};
+use crate::fencing::Origin;
+use crate::request::{ReplicaRequest, Write};
 use crate::write_routing::{ShardWrite, group_by_shard, split_into_frames};
 
 impl LocalShards {

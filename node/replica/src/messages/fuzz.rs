@@ -55,7 +55,7 @@ mod tests {
     use system_tables::system::messina_hints::{Key, Row, insert};
 
     use super::*;
-    use crate::request::Fence;
+    use crate::fencing::Fence;
 
     #[test]
     fn verbs_have_these_bytes() {

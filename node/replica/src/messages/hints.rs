@@ -36,7 +36,7 @@ pub(crate) fn decode(bytes: &[u8]) -> Option<(Vec<WriteTime>, &[u8])> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::request::Fence;
+    use crate::fencing::Fence;
 
     #[test]
     fn the_bytes_stay_what_they_are() {

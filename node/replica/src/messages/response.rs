@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::error::{ReadCause, ReadError, WriteCause, WriteError};
 
 /// The first byte of a successful response.
-const OK: u8 = 0;
+pub(super) const OK: u8 = 0;
 
 /// The kinds of failures, as both reads and writes have them.
 const OVERLOADED: u8 = 1;

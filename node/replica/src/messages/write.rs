@@ -12,7 +12,7 @@ use node_storage::WriteBatch;
 
 use super::mutations;
 use crate::error::MessageError;
-use crate::request::Fence;
+use crate::fencing::Fence;
 
 const NAMES_TRUNCATION: i64 = i64::MIN;
 

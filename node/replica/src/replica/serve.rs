@@ -6,9 +6,10 @@
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use cql_types::ShardId;
-use node_env::TaskGroup;
+use node_env::{Deadline, TaskGroup};
 use node_storage::{LogError, LogPosition};
 use tokio::task::yield_now;
 
@@ -17,6 +18,7 @@ use crate::error::{ApplyError, FetchError, NoResponse};
 use crate::request::{ReplicaRequest, ReplicaResponse};
 use crate::shard_client::{ShardClient, ShardResult};
 use crate::shard_handle::{Control, Incoming, RequestEnvelope, RequestQueue, SlotNumber};
+use crate::update::Update;
 
 /// Requests that are taken up in one poll: some tenths of a millisecond.
 const REQUESTS_PER_POLL: usize = 64;
@@ -162,6 +164,37 @@ impl ShardServer {
                 let rows = replica.read_durable(&read).await;
                 responder.respond(ReplicaResponse::Rows(rows));
             }),
+            ReplicaRequest::Update(update, deadline) => self.update(update, deadline, responder),
+        }
+    }
+
+    #[inline(never)]
+    fn update(&mut self, update: Arc<Update>, deadline: Deadline, responder: Responder) {
+        let response = |updated| ReplicaResponse::Updated(Box::new(updated));
+        match self.replica.update_now(&update) {
+            Ok(Some((updated, position))) => {
+                self.hold(position, responder, response(Ok(Some(updated))))
+            }
+            Err(error) => responder.respond(response(Err(error))),
+            Ok(None) => {
+                let replica = Rc::clone(&self.replica);
+                self.spawn(async move {
+                    let durable = async {
+                        let Some((updated, position)) =
+                            replica.update_until(&update, deadline).await?
+                        else {
+                            return Ok(None);
+                        };
+                        replica
+                            .store
+                            .durable(position)
+                            .await
+                            .map_err(ApplyError::Log)?;
+                        Ok(Some(updated))
+                    };
+                    responder.respond(response(durable.await));
+                });
+            }
         }
     }
 
@@ -194,6 +227,9 @@ impl ShardServer {
                     ReplicaResponse::Mutations(_) => {
                         ReplicaResponse::Mutations(Err(FetchError::Log(error.clone())))
                     }
+                    ReplicaResponse::Updated(_) => ReplicaResponse::Updated(Box::new(Err(
+                        ApplyError::Log(error.clone()).into(),
+                    ))),
                     ReplicaResponse::Now(read, _) => {
                         ReplicaResponse::Now(read, Err(FetchError::Log(error.clone())))
                     }

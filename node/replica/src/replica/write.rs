@@ -2,14 +2,17 @@
 
 use std::collections::BTreeMap;
 
-use cql_mutation::Mutation;
+use cql_mutation::{ClusteringKey, Mutation, RowBuf};
 use cql_types::{Space, WriteTime};
+use node_env::injected_bug;
+use node_paxos::state_row;
 use node_storage::watermark::WatermarkPin;
 use node_storage::{LogPosition, WriteBatch};
 
 use super::Replica;
 use crate::error::ApplyError;
-use crate::request::{Fence, FencingToken, Origin, Write};
+use crate::fencing::{FencingToken, Origin};
+use crate::request::Write;
 use crate::view::ShardView;
 
 impl Replica {
@@ -34,33 +37,65 @@ impl Replica {
         if !self.holds(&view, &mutations) {
             return Err(ApplyError::Moved(mutations));
         }
-        let is_permitted = match origin.fencing_token {
-            FencingToken::Local | FencingToken::Planned(_) => true,
-            FencingToken::Fenced(Fence {
-                version,
-                truncation,
-            }) => {
-                version >= view.topology.fence_version
-                    && truncation.is_none_or(|known| known >= view.last_truncation(tables))
-            }
-            FencingToken::Session(session) => view.topology.session == Some(session),
-        };
-        if !is_permitted {
+        if !view.permits(origin.fencing_token, tables) {
             return Err(ApplyError::Stale);
         }
-        let mut placed = Vec::with_capacity(mutations.len());
-        for mutation in mutations {
+        let mut batch = WriteBatch {
+            mutations: Vec::with_capacity(mutations.len()),
+            assigned: origin.assigned,
+        };
+        let mut has_paxos_state = false;
+        for mut mutation in mutations {
             let route = view.route(mutation.table);
             let space = route.and_then(|route| route.space(mutation.token));
             let space = space.ok_or(ApplyError::NoTable(mutation.table))?;
-            placed.push((space, mutation));
+            match state_row::take(&mut mutation.update) {
+                None => batch.mutations.push((space, mutation)),
+                Some(state) => {
+                    has_paxos_state = true;
+                    self.add_with_state(space, mutation, state, &mut batch);
+                }
+            }
         }
         drop(view);
-        let batch = WriteBatch {
-            mutations: placed,
-            assigned: origin.assigned,
-        };
-        Ok(self.store.apply(batch)?)
+        let position = self.store.apply(batch)?;
+        if has_paxos_state && !injected_bug!(self.store.bugs(), SkipPaxosSync) {
+            // A commit too: once a majority has it, the next proposal replaces the only other copy of its value.
+            self.store.require_sync(position);
+        }
+        Ok(position)
+    }
+
+    /// Adds a mutation to a batch, and its Paxos state row in the companion space.
+    #[inline(never)]
+    fn add_with_state(
+        &self,
+        space: Space,
+        mut mutation: Mutation,
+        state: RowBuf,
+        batch: &mut WriteBatch,
+    ) {
+        match state_row::undecided_change(state.as_ref()) {
+            Some((ballot, true)) => {
+                self.undecided
+                    .add(mutation.table, mutation.key.clone(), ballot)
+            }
+            Some((ballot, false)) => self.undecided.remove(mutation.table, &mutation.key, ballot),
+            None => {}
+        }
+        if !mutation.update.is_empty() {
+            let update = std::mem::take(&mut mutation.update);
+            batch.mutations.push((
+                space,
+                Mutation {
+                    update,
+                    key: mutation.key.clone(),
+                    ..mutation
+                },
+            ));
+        }
+        mutation.update.rows.push((ClusteringKey::new(&[]), state));
+        batch.mutations.push((space.companion(), mutation));
     }
 
     /// Whether this shard owns all of these partitions and serves them.

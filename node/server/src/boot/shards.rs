@@ -177,9 +177,8 @@ pub(super) async fn replay(
         None if dead.contains(&space) => Owner::Gone,
         None => Owner::Unknown,
         Some(other) if *other != table => Owner::Foreign,
-        Some(_) => state
-            .owner(table, token)
-            .map_or(Owner::Unknown, Owner::Shard),
+        // A pending replica has writes of a tablet that may never come to it. Any shard can flush them.
+        Some(_) => Owner::Shard(state.owner(table, token).unwrap_or(ShardId(0))),
     };
     let (replayed, report) = storage
         .replay(&owner)
@@ -232,7 +231,7 @@ impl ShardInit {
             store,
             states,
             shared.group0.drain().clone(),
-            env.injections.clone(),
+            env,
         ));
         let shard_client = Rc::new(ShardClient::new(inbox.number, shared.requests));
         let receiving = Rc::clone(&shard_client).receive(inbox.others.responses);
@@ -297,6 +296,11 @@ impl ShardInit {
             &tasks,
             "hints",
             scheduler().scope(Arc::default(), Rc::clone(coordinator.hints()).run()),
+        )?;
+        spawn_until_stopped(
+            &tasks,
+            "Paxos",
+            scheduler().scope(Arc::default(), Rc::clone(coordinator.paxos()).run()),
         )?;
         Ok(Shard {
             service: Rc::new(service),

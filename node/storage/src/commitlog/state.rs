@@ -110,6 +110,8 @@ pub(super) struct State {
     failure: Option<FileError>,
     /// Whether the sync thread will look at pending frames without being woken, as it does in periodic mode.
     is_batching: bool,
+    /// Whether what was accepted so far must be synced now, in periodic mode too.
+    is_sync_requested: bool,
 }
 
 /// One log, shared between its shard, its thread and the one that makes segments.
@@ -159,6 +161,7 @@ impl SharedLog {
                 allocation_error: None,
                 failure: None,
                 is_batching: false,
+                is_sync_requested: false,
             }),
             durable: AtomicU64::new(0),
             moved: Notify::new(),
@@ -333,8 +336,13 @@ impl SharedLog {
         (cause.is_some() && self.is_full()).then_some(LogError::NoSpace { cause })
     }
 
-    /// Takes what is pending; `into` is empty and lends its memory to the next batch.
-    pub(super) fn take(&self, into: &mut SyncGroup) {
+    /// Asks for a sync of all accepted frames; returns whether the sync thread must be woken for it.
+    pub(crate) fn request_sync(&self) -> bool {
+        !std::mem::replace(&mut self.lock().is_sync_requested, true)
+    }
+
+    /// Takes what is pending; `into` is empty and lends its memory to the next batch. Returns whether a sync was requested.
+    pub(super) fn take(&self, into: &mut SyncGroup) -> bool {
         let state = &mut *self.lock();
         std::mem::swap(&mut state.pending, into);
         // After a round without frames the sync thread sleeps until it is woken, in either mode.
@@ -344,6 +352,7 @@ impl SharedLog {
             state.wants_spares = true;
             self.allocator.wake();
         }
+        std::mem::take(&mut state.is_sync_requested)
     }
 
     pub(super) fn publish(&self, durable: u64) {

@@ -1,5 +1,5 @@
 //! The sync thread of a commit log: writes pending frames, calls `fdatasync` and publishes the durable position.
-//! In batch mode it syncs after every write (group commit), in periodic mode once per period.
+//! In batch mode it syncs after every write (group commit), in periodic mode once per period and on request.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -146,7 +146,7 @@ impl SyncLoop {
 
     fn work(&mut self, phase: Phase) -> Result<LoopPoll, FileError> {
         let mut next = std::mem::take(&mut self.batch);
-        self.log.take(&mut next);
+        let is_requested = self.log.take(&mut next);
         self.batch = next;
         let wrote = !self.batch.bytes.is_empty();
         match (wrote, self.dirty.is_empty()) {
@@ -157,7 +157,7 @@ impl SyncLoop {
         match (self.log.options.sync, phase) {
             (SyncMode::Periodic(every), Phase::Running) => {
                 let since = self.clock.monotonic().saturating_sub(self.last_sync);
-                if !self.dirty.is_empty() && since >= every {
+                if !self.dirty.is_empty() && (is_requested || since >= every) {
                     self.sync()?;
                 }
                 Ok(match (wrote, self.dirty.is_empty()) {

@@ -86,6 +86,7 @@ impl SpaceRules {
     }
 
     fn grace(&self, space: Space) -> Option<Grace> {
+        let space = space.primary();
         let is_local = space < Space::FIRST_DYNAMIC;
         let known = self.grace.get(&space).copied();
         known.or_else(|| is_local.then_some(OF_LOCAL_TABLES))

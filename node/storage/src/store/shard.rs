@@ -46,6 +46,8 @@ pub(super) struct Shard {
     pub(super) attached: RefCell<Vec<Weak<Memtable>>>,
     /// Everything up to here is in the engine.
     pub(super) flushed: Cell<LogPosition>,
+    /// In periodic mode, the positions that must be synced all the same, ascending.
+    pub(super) must_sync: RefCell<VecDeque<LogPosition>>,
     pub(super) waiters: Waiters,
     /// A memtable was sealed.
     pub(super) to_flush: Notify,
@@ -155,14 +157,38 @@ impl Shard {
         }
     }
 
+    pub(super) fn require_sync(&self, position: LogPosition) {
+        if self.sync == SyncMode::Batch {
+            return;
+        }
+        self.first_required_sync(self.log.durable());
+        self.must_sync.borrow_mut().push_back(position);
+        if self.log.request_sync() {
+            self.sync_waker.wake();
+        }
+    }
+
+    fn first_required_sync(&self, durable: LogPosition) -> Option<LogPosition> {
+        let mut positions = self.must_sync.borrow_mut();
+        while positions
+            .pop_front_if(|position| *position <= durable)
+            .is_some()
+        {}
+        positions.front().copied()
+    }
+
     /// `None` while the position is on its way.
     pub(super) fn is_durable(&self, position: LogPosition) -> Option<Result<(), LogError>> {
-        if position <= self.log.durable().max(self.flushed.get()) {
+        let durable = self.log.durable().max(self.flushed.get());
+        if position <= durable {
             return Some(Ok(()));
         }
         match (self.log.failure(), self.sync) {
             (Some(cause), _) => Some(Err(LogError::Unknown { cause })),
-            (None, SyncMode::Periodic(_)) => Some(Ok(())),
+            (None, SyncMode::Periodic(_)) => self
+                .first_required_sync(durable)
+                .is_none_or(|first| position < first)
+                .then_some(Ok(())),
             (None, SyncMode::Batch) => None,
         }
     }

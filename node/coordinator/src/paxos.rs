@@ -1,0 +1,33 @@
+//! Lightweight transactions: conditional updates and SERIAL reads. `node_paxos` makes the decisions; this sends the messages.
+//!
+//! ```text
+//!  conditional update ─ one replica ─► it reads, tests and writes under a lock
+//!                     └ several ─► queue of the partition ─► prepare and read ─► propose ─► commit ─► prune
+//!  SERIAL read ─► state and rows of a majority ─ settled ─► response
+//!                                              └ otherwise as an update that writes nothing
+//! ```
+//!
+//! | module | job |
+//! |---|---|
+//! | `conditional`, `serial_read`, `settle` | the three callers |
+//! | `transaction` | attempts until one succeeds: the queue, ballots, backoff, the deadline |
+//! | `attempt` | one ballot, from prepare to commit |
+//! | `round` | one request to all acceptors |
+//! | `ballots`, `prune` | choosing ballots; deleting committed values |
+
+mod attempt;
+mod ballots;
+mod conditional;
+mod error;
+mod prune;
+mod round;
+mod serial_read;
+mod service;
+mod settle;
+mod transaction;
+
+pub(crate) use ballots::Ballots;
+pub use conditional::{CasOutcome, PendingCas};
+pub use error::CasError;
+pub(crate) use prune::Pruner;
+pub use service::{CasOptions, Paxos};

@@ -1,0 +1,219 @@
+//! Conditional updates: on the only replica if there is just one, and by Paxos otherwise.
+
+use std::pin::Pin;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use cql_mutation::{ConditionalResult, ConditionalUpdate};
+use cql_schema::Table;
+use cql_types::Consistency;
+use node_env::Deadline;
+use node_replica::{
+    ApplyError, FencingToken, LogError, LogPosition, Operation, ResponseCounts, ShardView, Update,
+    Updated, WriteCause, WriteError,
+};
+
+use super::attempt::{Decided, Goal};
+use super::error::CasError;
+use super::round::Acceptors;
+use super::service::{CasOptions, FEATURE, Partition, Paxos};
+use super::transaction::Transaction;
+use crate::quorum::{Quorum, check_single_replica};
+
+/// A conditional update in flight; its result is durable.
+pub type PendingCas = Pin<Box<dyn Future<Output = Result<ConditionalResult, CasError>>>>;
+
+/// The outcome of a conditional update.
+pub enum CasOutcome {
+    /// Done on this shard; the result holds when this position of the shard's log is durable.
+    Local(ConditionalResult, LogPosition),
+    /// In flight.
+    Pending(PendingCas),
+}
+
+impl Paxos {
+    /// Applies an update if its conditions hold.
+    ///
+    /// # Errors
+    /// [`CasError`] says whether it may have been applied.
+    pub fn update(
+        self: &Rc<Self>,
+        state: &ShardView,
+        table: Arc<Table>,
+        conditional: Arc<ConditionalUpdate>,
+        options: CasOptions,
+    ) -> Result<CasOutcome, CasError> {
+        let partition = Partition::new(table, conditional.key.clone());
+        self.local.tracer().note_table(partition.table.id);
+        self.check(state, &partition, &conditional, &options)
+            .map_err(CasError::Refused)?;
+        if state.sole_owner(partition.table.id, partition.token) == Some(self.local.shard()) {
+            self.local
+                .note(|| "Evaluating the conditions on the only replica".to_owned());
+            let Partition { table, key, token } = partition.clone();
+            let operation = Operation::Conditional(Arc::clone(&conditional));
+            let update = Update {
+                table,
+                key,
+                token,
+                fencing_token: FencingToken::Planned(state.time()),
+                operation,
+            };
+            if let Some((Updated::Conditional(Some(result)), position)) = self
+                .local
+                .replica()
+                .update_now(&update)
+                .map_err(direct_error)?
+            {
+                return Ok(CasOutcome::Local(result, position));
+            }
+        }
+        let paxos = Rc::clone(self);
+        let deadline = Deadline::after(
+            options
+                .timeout
+                .unwrap_or_else(|| self.options.get().cas_timeout()),
+        );
+        Ok(CasOutcome::Pending(Box::pin(async move {
+            paxos
+                .update_replicas(&partition, &conditional, &options, deadline)
+                .await
+        })))
+    }
+
+    /// Refuses what could be decided but not committed.
+    fn check(
+        &self,
+        state: &ShardView,
+        partition: &Partition,
+        conditional: &ConditionalUpdate,
+        options: &CasOptions,
+    ) -> Result<(), WriteError> {
+        /// The keys, headers and state row around a value.
+        const FRAME_OVERHEAD: usize = 1 << 10;
+        let (table, is_serial) = (&partition.table, |level| {
+            matches!(level, Consistency::Serial | Consistency::LocalSerial)
+        });
+        if !is_serial(options.serial) {
+            return Err(WriteError::Rejected(WriteCause::Consistency(
+                "Invalid consistency for conditional update. Must be one of SERIAL or LOCAL_SERIAL",
+            )));
+        }
+        if is_serial(options.commit) {
+            return Err(WriteError::Rejected(WriteCause::Consistency(
+                "SERIAL is not supported as conditional update commit consistency; set it as the serial consistency, and use another level such as QUORUM",
+            )));
+        }
+        if !state.feature_enabled(FEATURE) {
+            return Err(WriteError::Rejected(WriteCause::PaxosDisabled));
+        }
+        let bytes = conditional.write_bytes() + 2 * partition.key.as_bytes().len() + FRAME_OVERHEAD;
+        let max = self.local.batch_max();
+        if bytes > max {
+            return Err(ApplyError::Storage(LogError::TooLarge { bytes, max }.into()).into());
+        }
+        if !state.has_remote_replicas(table.id) {
+            return [options.serial, options.commit]
+                .into_iter()
+                .try_for_each(|level| check_single_replica(state, table, level))
+                .map_err(WriteError::Unavailable);
+        }
+        if options.commit == Consistency::Any {
+            return Ok(());
+        }
+        // The acceptors are checked first, as Cassandra does, but only when the commit would fail anyway.
+        let quorum = Quorum::for_write(state, table, options.commit, partition.token)
+            .ok_or_else(|| WriteError::no_table(table.id))?;
+        self.writer.check_available(&quorum).or_else(|error| {
+            Acceptors::new(self, partition, options.serial, Deadline::never()).and(Err(error))
+        })
+    }
+
+    async fn update_replicas(
+        self: &Rc<Self>,
+        partition: &Partition,
+        conditional: &Arc<ConditionalUpdate>,
+        options: &CasOptions,
+        deadline: Deadline,
+    ) -> Result<ConditionalResult, CasError> {
+        let route = self.local.state().route(partition.table.id);
+        if route.is_some_and(|route| route.replica_sets(partition.token).is_single)
+            && let Some(result) =
+                Box::pin(self.update_only_replica(partition, conditional, options, deadline))
+                    .await?
+        {
+            return Ok(result);
+        }
+        let short_read = Some(Arc::new(conditional.read.clone()));
+        match Transaction::new(self, partition, options, deadline)
+            .run(Goal::Write(conditional), short_read)
+            .await?
+        {
+            Decided::Applied {
+                has_newer_cells,
+                commit,
+            } => {
+                if options.commit != Consistency::Any {
+                    commit.await.map_err(CasError::Commit)?;
+                }
+                Ok(ConditionalResult::Applied { has_newer_cells })
+            }
+            Decided::NotApplied(Ok(rows)) => Ok(ConditionalResult::NotApplied(rows)),
+            Decided::NotApplied(Err(error)) => Err(CasError::Refused(WriteError::Rejected(
+                WriteCause::Condition(error),
+            ))),
+            Decided::Read(_) | Decided::Settled => unreachable!("a write ended as a read"),
+        }
+    }
+
+    /// `None` if nothing was done, and it takes Paxos.
+    async fn update_only_replica(
+        &self,
+        partition: &Partition,
+        conditional: &Arc<ConditionalUpdate>,
+        options: &CasOptions,
+        deadline: Deadline,
+    ) -> Result<Option<ConditionalResult>, CasError> {
+        let acceptors =
+            Acceptors::new(self, partition, options.serial, deadline).map_err(CasError::Refused)?;
+        let Some(host) = acceptors.quorum.voters().next() else {
+            unreachable!("a majority is alive, but has no members")
+        };
+        self.local
+            .note(|| "Sending the conditional update to the only replica".to_owned());
+        let call = acceptors.update(Operation::Conditional(Arc::clone(conditional)));
+        let response = deadline.run(self.remote.update(host, &call)).await;
+        match response.unwrap_or_else(|late| Err(WriteError::Unknown(WriteCause::Deadline(late)))) {
+            Ok(Updated::Conditional(result)) => Ok(result),
+            Ok(other @ (Updated::Vote(_) | Updated::Totals(_))) => {
+                unreachable!("a conditional update got {other:?}")
+            }
+            // Paxos waits for the newer state.
+            Err(WriteError::Stale) => Ok(None),
+            Err(error) => Err(direct_error(error)),
+        }
+    }
+}
+
+/// The error of the only replica, as that of the transaction.
+fn direct_error(error: WriteError) -> CasError {
+    if error.is_failure() {
+        return CasError::Refused(error);
+    }
+    let responses = ResponseCounts {
+        required: 1,
+        received: 0,
+        failed: Box::default(),
+    };
+    if error.may_be_applied() {
+        CasError::Unknown {
+            responses,
+            cause: Box::new(error.into_cause()),
+        }
+    } else {
+        CasError::Timeout {
+            responses,
+            cause: Box::new(error.into_cause()),
+        }
+    }
+}

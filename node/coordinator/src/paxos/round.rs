@@ -1,0 +1,160 @@
+//! One Paxos round: a request to all acceptors, until a majority has granted it or cannot.
+
+use std::pin::pin;
+use std::rc::Rc;
+use std::sync::Arc;
+
+use cql_mutation::ReadResult;
+use cql_types::Consistency;
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use node_cluster::VersionHold;
+use node_env::{Deadline, Stopwatch, injected_bug};
+use node_paxos::{AcceptorState, Ballot, Summary};
+use node_replica::truncation::fence_of;
+use node_replica::{Fence, FencingToken, Operation, ShardView, Update, Updated, Vote, WriteError};
+use smallvec::SmallVec;
+
+use super::error::Failure;
+use super::service::{Partition, Paxos};
+use crate::quorum::{Quorum, Verdict};
+use crate::remote_replicas::UpdateCall;
+
+/// The acceptors of a partition in one version of the topology.
+pub(super) struct Acceptors {
+    pub(super) state: Rc<ShardView>,
+    pub(super) partition: Partition,
+    pub(super) quorum: Quorum,
+    pub(super) fence: Fence,
+    pub(super) deadline: Deadline,
+    _version: Rc<VersionHold>,
+}
+
+/// The promises of a majority.
+pub(super) struct Promises(SmallVec<[(AcceptorState, Option<ReadResult>); 3]>);
+
+impl Promises {
+    pub(super) fn summary(&self) -> Summary {
+        Summary::of(self.0.iter().map(|(state, _)| state))
+    }
+
+    /// The rows, if all have sent the same.
+    pub(super) fn into_rows(mut self) -> Option<ReadResult> {
+        let rows = self.0.pop()?.1?;
+        self.0
+            .iter()
+            .all(|(_, other)| {
+                other
+                    .as_ref()
+                    .is_some_and(|other| other.has_same_rows(&rows))
+            })
+            .then_some(rows)
+    }
+}
+
+impl Acceptors {
+    /// # Errors
+    /// The table is gone, or no majority is alive.
+    pub(super) fn new(
+        paxos: &Paxos,
+        partition: &Partition,
+        serial: Consistency,
+        deadline: Deadline,
+    ) -> Result<Self, WriteError> {
+        let (state, table) = (paxos.local.state(), &partition.table);
+        let route = state
+            .route(table.id)
+            .filter(|route| !route.has_replaced(table));
+        let quorum = route.and_then(|route| {
+            let mut sets = route.replica_sets(partition.token);
+            if injected_bug!(paxos.bugs, OneReplicaSetVotes) {
+                sets.write = sets.pending.take().unwrap_or(sets.write);
+            }
+            Quorum::for_sets(&state, table, serial, sets)
+        });
+        let quorum = quorum.ok_or_else(|| WriteError::no_table(table.id))?;
+        quorum
+            .check_alive(|host| paxos.remote.is_up(host))
+            .map_err(WriteError::Unavailable)?;
+        Ok(Self {
+            fence: fence_of(&state, [table.id]),
+            _version: paxos.local.replica().hold_version(),
+            partition: partition.clone(),
+            state,
+            quorum,
+            deadline,
+        })
+    }
+
+    pub(super) fn update(&self, operation: Operation) -> UpdateCall {
+        let Partition { table, key, token } = self.partition.clone();
+        let update = Update {
+            table,
+            key,
+            token,
+            fencing_token: FencingToken::Fenced(self.fence),
+            operation,
+        };
+        UpdateCall::new(Arc::new(update), self.fence, self.deadline)
+    }
+
+    /// Returns when a majority has granted the request. The other acceptors get it too, but nobody waits for them.
+    pub(super) async fn round(
+        &self,
+        paxos: &Paxos,
+        operation: Operation,
+    ) -> Result<Promises, Failure> {
+        // A rejected proposal may still have a majority, and that is cheaper to wait for than to find out later.
+        let (may_outvote, began) = (
+            matches!(operation, Operation::Propose(_)),
+            Stopwatch::start(),
+        );
+        let (call, mut quorum) = (&self.update(operation), self.quorum.clone());
+        let mut votes = FuturesUnordered::new();
+        for host in self.quorum.voters() {
+            if paxos.remote.is_up(host) {
+                votes.push(async move { (host, paxos.remote.update(host, call).await) });
+            } else {
+                quorum.count(host, false);
+            }
+        }
+        let (mut promises, mut rejection, mut error) = (SmallVec::new(), None, None::<WriteError>);
+        while quorum.verdict() == Verdict::Open {
+            let next = match rejection {
+                None => votes.next().await,
+                Some(_) if may_outvote => Deadline::after(began.elapsed())
+                    .run(pin!(votes.next()))
+                    .await
+                    .unwrap_or(None),
+                Some(_) => None,
+            };
+            let Some((host, vote)) = next else { break };
+            quorum.count(
+                host,
+                matches!(vote, Ok(Updated::Vote(Vote::Promised(..) | Vote::Accepted))),
+            );
+            match vote {
+                Ok(Updated::Vote(Vote::Promised(state, rows))) => promises.push((state, rows)),
+                Ok(Updated::Vote(Vote::Accepted)) => {}
+                Ok(Updated::Vote(Vote::Rejected(ballot))) => {
+                    rejection = rejection.max(Some::<Ballot>(ballot))
+                }
+                Ok(other @ (Updated::Conditional(_) | Updated::Totals(_))) => {
+                    unreachable!("a Paxos request got {other:?}")
+                }
+                Err(new) if matches!(error, Some(WriteError::Stale)) => drop(new),
+                Err(new) => error = Some(new),
+            }
+        }
+        match (quorum.verdict(), rejection, error) {
+            (Verdict::Reached, ..) => Ok(Promises(promises)),
+            (_, Some(ballot), _) => Err(Failure::Preempted(ballot)),
+            (_, None, Some(error)) => Err(Failure::Replicas(quorum.received(), error)),
+            // Nodes were marked down since the attempt began.
+            (_, None, None) => match self.quorum.check_alive(|host| paxos.remote.is_up(host)) {
+                Err(unavailable) => Err(WriteError::Unavailable(unavailable).into()),
+                Ok(()) => Err(Failure::Preempted(Ballot::NONE)),
+            },
+        }
+    }
+}

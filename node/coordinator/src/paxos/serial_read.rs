@@ -1,0 +1,199 @@
+//! SERIAL reads: they see every decided value, and no value that they have not seen is decided before their response.
+
+use std::rc::Rc;
+use std::sync::Arc;
+
+use cql_mutation::{ConditionalUpdate, PageLimit, ReadCommand};
+use cql_schema::Table;
+use cql_types::{Consistency, PartitionKey};
+use node_env::Deadline;
+use node_paxos::{Summary, state_row};
+use node_replica::{
+    LogPosition, Operation, ReadCause, ReadError, ReadPage, ShardView, check_tombstones,
+};
+
+use super::attempt::{Decided, Goal};
+use super::error::CasError;
+use super::round::{Acceptors, Promises};
+use super::service::{CasOptions, FEATURE, Partition, Paxos};
+use super::transaction::Transaction;
+use crate::options::RequestOptions;
+use crate::read::PendingRead;
+
+impl Paxos {
+    /// Whether a table can have lightweight transactions. If not, a SERIAL read of it is one of a majority.
+    pub(crate) fn applies_to(state: &ShardView, table: &Table) -> bool {
+        state.route(table.id).is_some()
+            && table.partitioner == state_row::TABLE.partitioner
+            && !table.is_counter()
+            && state.feature_enabled(FEATURE)
+    }
+
+    /// Reads a page of these partitions. It is linearizable for each partition, and not across them.
+    pub(crate) fn read(
+        self: &Rc<Self>,
+        table: Arc<Table>,
+        keys: Vec<PartitionKey>,
+        command: ReadCommand,
+        request: RequestOptions,
+    ) -> PendingRead {
+        let paxos = Rc::clone(self);
+        let timeout = request
+            .timeout
+            .unwrap_or_else(|| self.options.get().read_timeout);
+        let deadline = Deadline::after(timeout);
+        let options = CasOptions {
+            serial: request.level,
+            commit: Consistency::Any,
+            timeout: request.timeout,
+            read_limit: command.page,
+        };
+        Box::pin(async move {
+            let reading = async {
+                if let [key] = &keys[..] {
+                    return paxos
+                        .read_partition(
+                            &Partition::new(table, key.clone()),
+                            &command,
+                            &options,
+                            deadline,
+                        )
+                        .await;
+                }
+                for key in keys {
+                    Box::pin(paxos.settle_unless_quiet(
+                        &Partition::new(Arc::clone(&table), key),
+                        &options,
+                        deadline,
+                    ))
+                    .await?;
+                }
+                paxos
+                    .read_majority(table, &command, &options, deadline)
+                    .await
+            };
+            let page = deadline
+                .run(reading)
+                .await
+                .map_err(|_| ReadError::Timeout(ReadCause::Deadline(timeout)))??;
+            check_tombstones(&page.stats, &command.page)?;
+            Ok(page)
+        })
+    }
+
+    async fn read_partition(
+        self: &Rc<Self>,
+        partition: &Partition,
+        command: &ReadCommand,
+        options: &CasOptions,
+        deadline: Deadline,
+    ) -> Result<ReadPage, ReadError> {
+        let most = ConditionalUpdate::SHORT_READ_BYTES;
+        // Equal rows say too little if a filter has left some out.
+        let short_read = command.digests_suffice().then(|| {
+            let page = PageLimit {
+                bytes: command.page.bytes.min(most),
+                row_bytes: command.page.row_bytes.min(most),
+                ..command.page
+            };
+            Arc::new(ReadCommand {
+                page,
+                ..command.clone()
+            })
+        });
+        if let Some((summary, promises)) = self
+            .peek(partition, short_read.clone(), options, deadline)
+            .await?
+        {
+            if let Some(rows) = promises.into_rows() {
+                return Ok(ReadPage::of(rows, LogPosition::NONE));
+            }
+            let page = Box::pin(self.read_majority(
+                Arc::clone(&partition.table),
+                command,
+                options,
+                deadline,
+            ))
+            .await?;
+            // A single replica applies each value whole, and in order.
+            let route = self.local.state().route(partition.table.id);
+            if route.is_some_and(|route| route.replica_sets(partition.token).is_single)
+                || self
+                    .peek(partition, None, options, deadline)
+                    .await?
+                    .is_some_and(|(after, _)| after.committed == summary.committed)
+            {
+                return Ok(page);
+            }
+        }
+        let transaction = Transaction::new(self, partition, options, deadline);
+        match Box::pin(transaction.run(Goal::Read(command), short_read))
+            .await
+            .map_err(CasError::into_read_error)?
+        {
+            Decided::Read(page) => Ok(page),
+            Decided::Applied { .. } | Decided::NotApplied(_) | Decided::Settled => {
+                unreachable!("a read ended without rows")
+            }
+        }
+    }
+
+    async fn read_majority(
+        &self,
+        table: Arc<Table>,
+        command: &ReadCommand,
+        options: &CasOptions,
+        deadline: Deadline,
+    ) -> Result<ReadPage, ReadError> {
+        let request = RequestOptions {
+            level: options.serial,
+            timeout: Some(deadline.remaining()),
+        };
+        self.reader
+            .read_async(self.local.state(), table, command.clone(), request)
+            .await
+    }
+
+    async fn settle_unless_quiet(
+        self: &Rc<Self>,
+        partition: &Partition,
+        options: &CasOptions,
+        deadline: Deadline,
+    ) -> Result<(), ReadError> {
+        if self
+            .peek(partition, None, options, deadline)
+            .await?
+            .is_none()
+        {
+            let settled = Transaction::new(self, partition, options, deadline)
+                .run(Goal::Settle, None)
+                .await;
+            settled.map_err(CasError::into_read_error)?;
+        }
+        Ok(())
+    }
+
+    /// One round that writes nothing. `None` unless a majority responds and is settled.
+    async fn peek(
+        &self,
+        partition: &Partition,
+        read: Option<Arc<ReadCommand>>,
+        options: &CasOptions,
+        deadline: Deadline,
+    ) -> Result<Option<(Summary, Promises)>, ReadError> {
+        let acceptors = Acceptors::new(self, partition, options.serial, deadline)
+            .map_err(|error| CasError::Refused(error).into_read_error())?;
+        self.local
+            .note(|| "Paxos: reading the state of a majority".to_owned());
+        let peek = Operation::Prepare {
+            ballot: None,
+            proposer: self.proposer_id(),
+            read,
+        };
+        // A transaction knows how to go on after each kind of failure, or which error to report.
+        let promises = acceptors.round(self, peek).await.ok();
+        Ok(promises
+            .map(|promises| (promises.summary(), promises))
+            .filter(|(summary, _)| summary.is_settled()))
+    }
+}

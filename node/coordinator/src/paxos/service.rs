@@ -1,0 +1,82 @@
+//! One shard's proposer: what all of its transactions share.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_mutation::PageLimit;
+use cql_schema::Table;
+use cql_types::{Consistency, PartitionKey, Token};
+use node_env::{InjectedBugs, Setting};
+use node_paxos::ProposerId;
+use node_replica::{LocalShards, PartitionLocks};
+
+use super::ballots::Ballots;
+use super::prune::Pruner;
+use crate::background::BackgroundTasks;
+use crate::counters::CoordinatorCounters;
+use crate::options::CoordinatorOptions;
+use crate::read::PagedReader;
+use crate::remote_replicas::RemoteReplicas;
+use crate::write::ReplicatedWriter;
+
+/// Nodes with this feature are acceptors.
+pub(super) const FEATURE: &str = "lightweight_transactions";
+
+/// Coordinates the lightweight transactions of one shard.
+pub struct Paxos {
+    pub(crate) local: Rc<LocalShards>,
+    pub(crate) remote: Rc<RemoteReplicas>,
+    pub(crate) writer: Rc<ReplicatedWriter>,
+    pub(crate) reader: Rc<PagedReader>,
+    pub(crate) tasks: Rc<BackgroundTasks>,
+    pub(crate) pruner: Rc<Pruner>,
+    pub(crate) ballots: Ballots,
+    /// Transactions on one partition take turns here, instead of preempting each other.
+    pub(crate) queues: Rc<PartitionLocks>,
+    pub(crate) options: Setting<CoordinatorOptions>,
+    pub(crate) counters: Arc<CoordinatorCounters>,
+    pub(crate) bugs: InjectedBugs,
+}
+
+impl Paxos {
+    pub(super) fn proposer_id(&self) -> ProposerId {
+        let [low, high, ..] = self.local.state().local.host_id.0.into_bytes();
+        let [shard_low, shard_high, ..] = self.local.shard().0.to_le_bytes();
+        ProposerId(
+            u16::from_le_bytes([low, high])
+                .wrapping_add(u16::from_le_bytes([shard_low, shard_high])),
+        )
+    }
+}
+
+/// The consistency levels and limits of a lightweight transaction.
+#[derive(Debug, Clone, Copy)]
+pub struct CasOptions {
+    /// SERIAL or LOCAL_SERIAL: which replicas vote.
+    pub serial: Consistency,
+    /// How many replicas must have the commit before the client is told.
+    pub commit: Consistency,
+    /// That of the statement; without one the node's options count.
+    pub timeout: Option<Duration>,
+    /// For rows that are too large to come with the promises.
+    pub read_limit: PageLimit,
+}
+
+/// The partition of a transaction.
+#[derive(Clone)]
+pub(super) struct Partition {
+    pub(super) table: Arc<Table>,
+    pub(super) key: PartitionKey,
+    pub(super) token: Token,
+}
+
+impl Partition {
+    pub(super) fn new(table: Arc<Table>, key: PartitionKey) -> Self {
+        Self {
+            token: table.token(&key),
+            table,
+            key,
+        }
+    }
+}

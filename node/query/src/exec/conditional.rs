@@ -1,0 +1,204 @@
+//! Conditional statements and batches: the lightweight transaction, and its `[applied]` result.
+
+use std::sync::Arc;
+
+use bytes::BytesMut;
+use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation, PageLimit};
+use cql_plan::{APPLIED, BoundConditional, FailureResult};
+use cql_protocol::{
+    ColumnSpec, ColumnsMetadata, Consistency, Described, ErrorBody, Head, RowsMetadata, WriteType,
+};
+use cql_schema::Table;
+use cql_types::CqlType;
+use node_coordinator::{CasError, CasOptions, CasOutcome, LogPosition};
+
+use super::outcome::Outcome;
+use super::read_reply::{Sink, finish};
+use super::write::WriteExecution;
+use super::write_reply::WriteReply;
+use crate::counters::RequestCounters;
+use crate::failure;
+use crate::response::{RequestKind, Response, SyncWait};
+use crate::routing::Routing;
+use crate::statement::result_metadata;
+
+const NEWER_CELLS: &str = "The row has cells with a later write time than this conditional write, which does not change those; \
+    do not mix conditional and plain writes, or USING TIMESTAMP, on one row";
+
+const IGNORED_TIMESTAMP: &str = "USING TIMESTAMP has no effect in a conditional batch";
+
+/// All that it takes to respond to a conditional statement.
+struct ConditionalReply {
+    reply: WriteReply,
+    serial: Consistency,
+    table: Arc<Table>,
+    update: Arc<ConditionalUpdate>,
+    failure: FailureResult,
+    counters: Arc<RequestCounters>,
+}
+
+/// Runs a conditional statement; `serial` is the client's serial consistency.
+pub(super) fn run(
+    mut writing: WriteExecution,
+    bound: BoundConditional,
+    serial: Option<Consistency>,
+    counters: &Arc<RequestCounters>,
+    out: &mut BytesMut,
+) -> Result<Outcome, ErrorBody> {
+    let BoundConditional {
+        table,
+        update,
+        failure,
+        timeout,
+        ignores_timestamp,
+    } = bound;
+    writing
+        .coordinator
+        .check_clock([table.id])
+        .map_err(failure::clock)?;
+    writing.reply.is_limited =
+        table.options.rate_limit.writes.is_some() || table.options.large_data_guardrails_enabled;
+    if writing.reply.is_limited || writing.limits.guards_write_levels {
+        writing.check_limits(&[Mutation::new(
+            &table,
+            update.key.clone(),
+            update.update.clone(),
+        )])?;
+    }
+    let WriteExecution {
+        coordinator,
+        state,
+        limits,
+        mut reply,
+        ..
+    } = writing;
+    reply
+        .warnings
+        .extend(ignores_timestamp.then(|| IGNORED_TIMESTAMP.to_owned()));
+    if reply.responder.wants_routing {
+        reply.routing = Routing::unless_at(coordinator.shard(), &state, table.id, || {
+            table.token(&update.key)
+        });
+    }
+    let options = CasOptions {
+        serial: serial.unwrap_or(Consistency::Serial),
+        commit: reply.terms.level,
+        timeout: timeout.or(reply.terms.timeout),
+        // One more than allowed, so that too much is seen without being held.
+        read_limit: PageLimit {
+            bytes: limits.unpaged_bytes + 1,
+            tombstones: limits.tombstone_fail + 1,
+            ..PageLimit::NONE
+        },
+    };
+    let update = Arc::new(update);
+    let outcome =
+        coordinator
+            .paxos()
+            .update(&state, Arc::clone(&table), Arc::clone(&update), options);
+    let reply = ConditionalReply {
+        reply,
+        serial: options.serial,
+        table,
+        update,
+        failure,
+        counters: Arc::clone(counters),
+    };
+    match outcome {
+        Ok(CasOutcome::Local(result, position)) => {
+            Ok(Outcome::Ready(reply.write(Ok(result), position, out)))
+        }
+        Ok(CasOutcome::Pending(pending)) => Ok(Outcome::Later(Box::pin(async move {
+            let (result, mut bytes) = (pending.await, BytesMut::new());
+            let sync = reply.write(result, LogPosition::NONE, &mut bytes);
+            Response::new(bytes, sync)
+        }))),
+        Err(error) => Err(reply.error(&error)),
+    }
+}
+
+impl ConditionalReply {
+    fn write(
+        mut self,
+        result: Result<ConditionalResult, CasError>,
+        position: LogPosition,
+        out: &mut BytesMut,
+    ) -> SyncWait {
+        let written = match result {
+            Ok(result) => self.write_result(&result, out),
+            Err(error) => Err(self.error(&error)),
+        };
+        if let Err(error) = written {
+            self.reply.responder.error(&error, out);
+        }
+        SyncWait {
+            until: position,
+            request_kind: RequestKind::Write(self.serial, WriteType::Cas),
+        }
+    }
+
+    /// The columns depend on the outcome, so they are always sent, and no client is told to keep them.
+    fn write_result(
+        &mut self,
+        result: &ConditionalResult,
+        out: &mut BytesMut,
+    ) -> Result<(), ErrorBody> {
+        let rows = match result {
+            ConditionalResult::Applied { has_newer_cells } => {
+                self.counters.lwt_applied.add(1);
+                self.reply
+                    .warnings
+                    .extend(has_newer_cells.then(|| NEWER_CELLS.to_owned()));
+                None
+            }
+            ConditionalResult::NotApplied(found) => {
+                self.counters.lwt_not_applied.add(1);
+                self.failure.rows(&self.table, &self.update, found)
+            }
+        };
+        let columns = match &rows {
+            Some(rows) => result_metadata(&rows.columns()),
+            None => ColumnsMetadata::new(&[ColumnSpec {
+                keyspace: &self.table.keyspace,
+                table: &self.table.name,
+                name: APPLIED,
+                ty: &CqlType::Boolean,
+            }]),
+        };
+        let WriteReply {
+            responder,
+            routing,
+            warnings,
+            ..
+        } = &self.reply;
+        let payload = routing.as_ref().map(Routing::payload);
+        let head = Head {
+            payload: payload.as_slice(),
+            ..responder.head(warnings)
+        };
+        let metadata = RowsMetadata {
+            columns: &columns,
+            described: Described::Yes,
+            paging_state: None,
+        };
+        let mut writer = responder.encoder.rows(out, head, &metadata);
+        match rows {
+            Some(rows) => rows.write(&mut Sink::new(&mut writer, columns.count() as usize)),
+            None => {
+                writer.cell(&[matches!(result, ConditionalResult::Applied { .. }).into()]);
+                writer.end_row();
+            }
+        }
+        finish(writer)
+    }
+
+    fn error(&self, error: &CasError) -> ErrorBody {
+        match error {
+            CasError::Unknown { .. } => self.counters.lwt_unknown.add(1),
+            CasError::Timeout { .. } => self.counters.lwt_timeouts.add(1),
+            CasError::Commit(_) => self.counters.lwt_applied.add(1),
+            CasError::Refused(_) | CasError::Read(_) => {}
+        }
+        failure::cas(error, self.serial, self.reply.terms.level)
+    }
+}

@@ -1,0 +1,64 @@
+//! Fencing tokens: why a write that arrives late may still be applied.
+
+use cql_types::{Uuid, WriteTime};
+
+/// What a replica must know of the past of a write.
+#[derive(Debug, Clone, Copy)]
+pub struct Origin {
+    /// The write time, if this node assigned it.
+    pub assigned: Option<WriteTime>,
+    /// Checked in the poll that applies it.
+    pub fencing_token: FencingToken,
+}
+
+/// Why a write may be applied.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FencingToken {
+    /// It does not leave its node, and its client still waits: it may as well come after whatever has happened since.
+    Local,
+    /// The same, but it was planned in the state of this time, and is rejected by a later table with the same id.
+    Planned(WriteTime),
+    /// Its coordinator knew this much of the cluster.
+    Fenced(Fence),
+    /// It belongs to a request of the cluster, and is rejected unless this session of it is open.
+    Session(Uuid),
+}
+
+/// What a coordinator knew when it began a write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Fence {
+    /// The version of the topology by which it found the replicas; rejected once the fence of the cluster is above it.
+    pub version: i64,
+    /// The last truncation of its tables; rejected after a later one. `None` while some node is too old to read this.
+    pub truncation: Option<WriteTime>,
+}
+
+impl From<Fence> for Origin {
+    /// Of a write whose times were not assigned just now by this node.
+    fn from(fence: Fence) -> Self {
+        Self {
+            assigned: None,
+            fencing_token: FencingToken::Fenced(fence),
+        }
+    }
+}
+
+impl Origin {
+    /// Of a client's write that does not leave its node, and was planned in the state of that time.
+    #[must_use]
+    pub const fn planned(assigned: Option<WriteTime>, state: WriteTime) -> Self {
+        Self {
+            assigned,
+            fencing_token: FencingToken::Planned(state),
+        }
+    }
+
+    /// Of a write that does not leave its node.
+    #[must_use]
+    pub const fn local(assigned: Option<WriteTime>) -> Self {
+        Self {
+            assigned,
+            fencing_token: FencingToken::Local,
+        }
+    }
+}

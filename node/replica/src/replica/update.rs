@@ -1,0 +1,329 @@
+//! Read-modify-write: reads a partition under its lock, and appends what follows from that as one frame.
+//!
+//! The lock is held from the read to the append, not until the sync. What can be done in one poll needs no lock, only that
+//! nobody holds it. Plain writes take no lock.
+
+use std::slice;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_mutation::{CounterWriter, Mutation, PageLimit, Partitions, ReadCommand, ReadResult};
+use cql_schema::Table;
+use cql_types::{PartitionKey, Seconds, Space};
+use node_env::{Deadline, injected_bug};
+use node_paxos::{AcceptorState, Ballot, ProposerId, state_row};
+use node_storage::{LogPosition, ReadOutput, SpaceRange, StorageError};
+
+use super::Replica;
+use crate::error::{ApplyError, FetchError, WriteCause, WriteError};
+use crate::fencing::Origin;
+use crate::update::{Found, ReplicaContext, Update, Updated};
+
+/// So many state rows are looked at in one page of a search for undecided values.
+const STATE_PAGE: PageLimit = PageLimit {
+    rows: 256,
+    bytes: 256 << 10,
+    visits: 1_024,
+    ..PageLimit::NONE
+};
+
+/// The response to an update, which may leave when the position is durable. `None` if its tablet is not on this shard.
+pub type UpdateResult = Result<Option<(Updated, LogPosition)>, WriteError>;
+
+/// Where a partition is stored. An update starts again if that changes between its read and its append.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Place {
+    space: Space,
+    moves: u64,
+    is_single: bool,
+}
+
+fn failed(error: StorageError) -> WriteError {
+    WriteError::Failed(WriteCause::Fetch(Box::new(FetchError::Storage(error))))
+}
+
+impl Replica {
+    /// Runs an update in this poll; `Ok(None)` if it must wait or takes longer, and nothing was done.
+    ///
+    /// # Errors
+    /// As [`Replica::update`].
+    pub fn update_now(&self, update: &Update) -> UpdateResult {
+        let can_write = update
+            .operation
+            .write_bytes(&update.key)
+            .is_none_or(|bytes| self.store.can_admit(bytes));
+        if !can_write
+            || self.locks.is_locked(update.table.id, update.token)
+            || injected_bug!(self.store.bugs(), UnlockBeforeAppend)
+        {
+            return Ok(None);
+        }
+        let Some(place) = self.place(update)? else {
+            return Ok(None);
+        };
+        let (range, now) = (SpaceRange::whole(place.space), self.clock.expiry_seconds());
+        let (mut found, mut depends_on) = (Found::default(), LogPosition::NONE);
+        if let Some(command) = update.operation.read(&update.table, now) {
+            let Some(output) = self
+                .store
+                .read_now(&update.table, &command, &[range])
+                .transpose()
+            else {
+                return Ok(None);
+            };
+            (found.rows, depends_on) = complete_rows(output, &command)?;
+        }
+        if let Some(proposer) = update.operation.state_reader() {
+            let output = self.store.read_now(
+                &state_row::TABLE,
+                &state_read(&update.key, now),
+                &[range.companion()],
+            );
+            let Some(output) = output.map_err(failed)? else {
+                return Ok(None);
+            };
+            found.state = parse_state(&output.result, proposer)?;
+            depends_on = depends_on.max(output.depends_on);
+        }
+        self.modify(update, place, found, now, depends_on)
+    }
+
+    /// As [`Replica::update`], with a deadline.
+    pub(crate) async fn update_until(&self, update: &Update, deadline: Deadline) -> UpdateResult {
+        let done = deadline.run(self.update(update)).await;
+        done.map_err(|_| WriteError::Overloaded(WriteCause::PartitionBusy))?
+    }
+
+    /// Runs an update as soon as its partition is free, its tablet has arrived and storage admits it. The caller sets the deadline.
+    ///
+    /// # Errors
+    /// [`WriteError`] says whether it may have been applied.
+    ///
+    /// # Cancel safety
+    /// Safe: nothing was applied.
+    pub async fn update(&self, update: &Update) -> UpdateResult {
+        let guard = self.locks.lock(update.table.id, update.token).await?;
+        if let Some(bytes) = update.operation.write_bytes(&update.key) {
+            self.store.admit(bytes).await.map_err(ApplyError::from)?;
+        }
+        loop {
+            self.await_tablet(update.table.id, update.token).await;
+            let Some(place) = self.place(update)? else {
+                return Ok(None);
+            };
+            let now = self.clock.expiry_seconds();
+            let Some((found, depends_on)) = self.read_for(update, place, now).await? else {
+                continue;
+            };
+            if injected_bug!(self.store.bugs(), UnlockBeforeAppend) {
+                drop(guard);
+                tokio::time::sleep(Duration::from_millis(20)).await;
+                return self.modify(update, place, found, now, depends_on);
+            }
+            if self.place(update)? == Some(place) {
+                return self.modify(update, place, found, now, depends_on);
+            }
+        }
+    }
+
+    /// `None` if a commit came in between, which takes no lock: then rows and state may not belong together.
+    async fn read_for(
+        &self,
+        update: &Update,
+        place: Place,
+        now: Seconds,
+    ) -> Result<Option<(Found, LogPosition)>, WriteError> {
+        let range = SpaceRange::whole(place.space);
+        let read_state = async || match update.operation.state_reader() {
+            None => Ok::<_, WriteError>((AcceptorState::default(), LogPosition::NONE)),
+            Some(proposer) => {
+                let output = self
+                    .read_space(
+                        &state_row::TABLE,
+                        &state_read(&update.key, now),
+                        range.companion(),
+                    )
+                    .await
+                    .map_err(failed)?;
+                Ok((parse_state(&output.result, proposer)?, output.depends_on))
+            }
+        };
+        let (state, state_position) = read_state().await?;
+        let Some(command) = update.operation.read(&update.table, now) else {
+            return Ok(Some((Found { state, rows: None }, state_position)));
+        };
+        let (rows, position) = complete_rows(
+            self.read_space(&update.table, &command, range).await,
+            &command,
+        )?;
+        let is_consistent = read_state().await?.0.committed == state.committed;
+        Ok(is_consistent.then_some((Found { state, rows }, position.max(state_position))))
+    }
+
+    /// Boxed, so that the futures of updates stay small.
+    async fn read_space(
+        &self,
+        table: &Arc<Table>,
+        command: &ReadCommand,
+        range: SpaceRange,
+    ) -> Result<ReadOutput, StorageError> {
+        Box::pin(self.store.read(table, command, slice::from_ref(&range))).await
+    }
+
+    /// `None` unless this shard serves the partition now.
+    fn place(&self, update: &Update) -> Result<Option<Place>, WriteError> {
+        let (view, id) = (self.state(), update.table.id);
+        let route = view
+            .route(id)
+            .filter(|route| !route.has_replaced(&update.table));
+        let route = route.ok_or_else(|| WriteError::no_table(id))?;
+        if !view.permits(update.fencing_token, [id]) {
+            return Err(WriteError::Stale);
+        }
+        let pending_tablets = self.pending_tablets.borrow();
+        let is_served = route.owner(update.token) == Some(self.shard)
+            && (!pending_tablets.any_pending()
+                || pending_tablets.holds(id, update.token, self.address(&view)));
+        if !is_served {
+            return Ok(None);
+        }
+        Ok(Some(Place {
+            space: route
+                .space(update.token)
+                .ok_or_else(|| WriteError::no_table(id))?,
+            moves: view.tablets.moves(),
+            is_single: route.replica_sets(update.token).is_single,
+        }))
+    }
+
+    fn modify(
+        &self,
+        update: &Update,
+        place: Place,
+        found: Found,
+        now: Seconds,
+        depends_on: LogPosition,
+    ) -> UpdateResult {
+        let Update {
+            table,
+            key,
+            token,
+            fencing_token,
+            operation,
+        } = update;
+        // With the space: a replica that lost the table's data and has it again must not continue its totals.
+        let id = (u128::from(self.process_id) << 32 | u128::from(place.space.0)).to_be_bytes();
+        let [_, _, _, _, id @ ..] = id;
+        let context = ReplicaContext {
+            writer: CounterWriter {
+                id,
+                is_only_replica: place.is_single,
+            },
+            now,
+            write_time: &|| self.clock.request_time(),
+        };
+        let (response, change) = operation.modify(table, found, &context)?;
+        let Some(change) = change else {
+            return Ok(Some((response, depends_on)));
+        };
+        let mutation = Mutation {
+            table: table.id,
+            key: key.clone(),
+            token: *token,
+            partitioner: table.partitioner,
+            update: change,
+        };
+        // Ballots of other nodes must not move this node's clock at its next start.
+        let assigned = matches!(response, Updated::Conditional(_) | Updated::Totals(_))
+            .then(|| self.clock.newest_time());
+        let is_vote = matches!(response, Updated::Vote(_));
+        match self.apply(
+            vec![mutation],
+            Origin {
+                assigned,
+                fencing_token: *fencing_token,
+            },
+        ) {
+            Ok(_) if is_vote && injected_bug!(self.store.bugs(), SkipPaxosSync) => {
+                Ok(Some((response, LogPosition::NONE)))
+            }
+            Ok(position) => Ok(Some((response, position))),
+            Err(ApplyError::Moved(_)) => Ok(None),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// One page of the search for undecided Paxos values in a table: their partitions and ballots, and how the search goes on.
+    ///
+    /// `command` reads state rows of tablets that this shard owns.
+    ///
+    /// # Errors
+    /// The table is gone, or its state cannot be read.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn find_undecided(
+        &self,
+        space: Space,
+        command: &mut Option<ReadCommand>,
+    ) -> Result<Vec<(PartitionKey, Ballot)>, WriteError> {
+        let Some(page) = command.take().map(|command| ReadCommand {
+            page: STATE_PAGE,
+            ..command
+        }) else {
+            return Ok(Vec::new());
+        };
+        let output = self
+            .read_space(
+                &state_row::TABLE,
+                &page,
+                SpaceRange::whole(space).companion(),
+            )
+            .await;
+        let mut rows = output.map_err(failed)?.result;
+        let mut undecided = Vec::new();
+        for row in &rows {
+            let state = row
+                .row
+                .map(|cells| state_row::parse(cells, ProposerId(0)))
+                .transpose()?;
+            let ballot = state
+                .filter(AcceptorState::is_undecided)
+                .map(|state| state.latest());
+            undecided.extend(rows.partition_key(&row.partition).zip(ballot));
+        }
+        *command = rows.more.take().map(|position| ReadCommand {
+            resume: Some(position),
+            ..page
+        });
+        Ok(undecided)
+    }
+}
+
+fn state_read(key: &PartitionKey, now: Seconds) -> ReadCommand {
+    state_row::read(Partitions::Keys(vec![key.clone()]), now)
+}
+
+fn parse_state(rows: &ReadResult, proposer: ProposerId) -> Result<AcceptorState, WriteError> {
+    match rows.iter().next().and_then(|row| row.row) {
+        Some(row) => Ok(state_row::parse(row, proposer)?),
+        None => Ok(AcceptorState::default()),
+    }
+}
+
+/// The rows, unless they end before their page does for any other limit than that of rows.
+fn complete_rows(
+    output: Result<ReadOutput, StorageError>,
+    command: &ReadCommand,
+) -> Result<(Option<ReadResult>, LogPosition), WriteError> {
+    match output {
+        Ok(ReadOutput { result, depends_on }) => {
+            let is_complete = result.more.is_none()
+                || result.row_count() >= command.page.rows.min(command.rows_left());
+            let is_short = result.byte_count() as u64 <= command.page.bytes;
+            Ok(((is_complete && is_short).then_some(result), depends_on))
+        }
+        Err(StorageError::RowOutgrowsPage) => Ok((None, LogPosition::NONE)),
+        Err(error) => Err(failed(error)),
+    }
+}

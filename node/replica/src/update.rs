@@ -1,0 +1,179 @@
+//! Read-modify-write operations on one partition: what each reads, and what it makes of that. Pure.
+//!
+//! [`Replica::update`](crate::Replica::update) runs them under the partition's lock.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use cql_mutation::{
+    ConditionalResult, ConditionalUpdate, CounterUpdate, CounterWriter, PartitionUpdate,
+    ReadCommand, ReadResult,
+};
+use cql_schema::Table;
+use cql_types::{PartitionKey, Seconds, Token, WriteTime};
+use node_paxos::{AcceptorState, Ballot, Proposal, ProposerId, state_row};
+
+use crate::error::{WriteCause, WriteError};
+use crate::fencing::FencingToken;
+
+/// A request to read a partition and write what follows from it, with no other such request in between.
+#[derive(Debug)]
+pub struct Update {
+    /// The table, in the schema that the operation was bound with or a later one.
+    pub table: Arc<Table>,
+    /// The partition.
+    pub key: PartitionKey,
+    /// Its token.
+    pub token: Token,
+    /// Checked in the poll that appends.
+    pub fencing_token: FencingToken,
+    /// What to do.
+    pub operation: Operation,
+}
+
+/// The operations of an [`Update`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Operation {
+    /// Reports the Paxos state and perhaps rows, and promises the ballot if there is one.
+    Prepare {
+        /// `None` only reads.
+        ballot: Option<Ballot>,
+        /// Who asks.
+        proposer: ProposerId,
+        /// The rows to report, within [`ConditionalUpdate::SHORT_READ_BYTES`].
+        read: Option<Arc<ReadCommand>>,
+    },
+    /// Accepts a Paxos proposal.
+    Propose(Proposal),
+    /// Evaluates and applies a conditional update, as the only replica.
+    Conditional(Arc<ConditionalUpdate>),
+    /// Adds increments to this replica's totals.
+    Increment(CounterUpdate),
+}
+
+/// The response to an [`Operation`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Updated {
+    /// To [`Operation::Prepare`] and [`Operation::Propose`].
+    Vote(Vote),
+    /// To [`Operation::Conditional`]. `None` if it needs Paxos: there is another replica or an undecided value, or the rows are large.
+    Conditional(Option<ConditionalResult>),
+    /// To [`Operation::Increment`]: what was written, for the other replicas.
+    Totals(PartitionUpdate),
+}
+
+/// The response of an acceptor.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Vote {
+    /// It has promised, with its state before that, and the rows unless they are large.
+    Promised(AcceptorState, Option<ReadResult>),
+    /// It has accepted.
+    Accepted,
+    /// It knows this ballot, which is at least as high.
+    Rejected(Ballot),
+}
+
+/// What was read for an operation, at one moment.
+#[derive(Default)]
+pub(crate) struct Found {
+    pub(crate) state: AcceptorState,
+    /// `None` if none were asked for, or they are too large.
+    pub(crate) rows: Option<ReadResult>,
+}
+
+/// What an operation needs to know of its replica.
+pub(crate) struct ReplicaContext<'c> {
+    pub(crate) writer: CounterWriter,
+    pub(crate) now: Seconds,
+    /// A new write time of the node's clock.
+    pub(crate) write_time: &'c dyn Fn() -> WriteTime,
+}
+
+impl Operation {
+    /// As whom it reads the Paxos state, if it does.
+    pub(crate) fn state_reader(&self) -> Option<ProposerId> {
+        match self {
+            Self::Prepare { proposer, .. } => Some(*proposer),
+            Self::Propose(_) | Self::Conditional(_) => Some(ProposerId(0)),
+            Self::Increment(_) => None,
+        }
+    }
+
+    /// The rows that it reads.
+    pub(crate) fn read(&self, table: &Table, now: Seconds) -> Option<Cow<'_, ReadCommand>> {
+        match self {
+            Self::Prepare { read, .. } => read.as_deref().map(Cow::Borrowed),
+            Self::Propose(_) => None,
+            Self::Conditional(update) => Some(Cow::Borrowed(&update.read)),
+            Self::Increment(update) => Some(Cow::Owned(update.read(table, now))),
+        }
+    }
+
+    /// About how many bytes it writes; `None` if it only reads.
+    pub(crate) fn write_bytes(&self, key: &PartitionKey) -> Option<usize> {
+        /// Headers of the frame and its mutations, and a state row.
+        const OVERHEAD: usize = 256;
+        let bytes = match self {
+            Self::Prepare { ballot: None, .. } => return None,
+            Self::Prepare { .. } => 0,
+            Self::Propose(proposal) => proposal.value_bytes().len(),
+            Self::Conditional(update) => update.write_bytes(),
+            Self::Increment(update) => update.0.update.encoded_len(),
+        };
+        Some(OVERHEAD + 2 * key.as_bytes().len() + bytes)
+    }
+
+    /// The response, and what must be written before it is sent.
+    pub(crate) fn modify(
+        &self,
+        table: &Table,
+        found: Found,
+        replica: &ReplicaContext<'_>,
+    ) -> Result<(Updated, Option<PartitionUpdate>), WriteError> {
+        let Found { state, rows } = found;
+        let rejected = (Updated::Vote(Vote::Rejected(state.highest())), None);
+        Ok(match self {
+            Self::Prepare {
+                ballot: Some(ballot),
+                ..
+            } if !state.may_promise(*ballot) => rejected,
+            Self::Prepare { ballot, .. } => (
+                Updated::Vote(Vote::Promised(state, rows)),
+                ballot.map(state_row::promise),
+            ),
+            Self::Propose(proposal) if !state.may_accept(proposal.ballot) => rejected,
+            Self::Propose(proposal) => (
+                Updated::Vote(Vote::Accepted),
+                Some(state_row::accept(proposal)),
+            ),
+            Self::Conditional(conditional) => {
+                let ballot = Ballot((replica.write_time)()).max(state.highest().plus(1));
+                let is_possible = replica.writer.is_only_replica
+                    && !state.is_undecided()
+                    && state.may_promise(ballot);
+                let Some(rows) = rows.filter(|_| is_possible) else {
+                    return Ok((Updated::Conditional(None), None));
+                };
+                let evaluated = conditional.evaluate(table, rows, ballot.0);
+                let (result, update) = evaluated
+                    .map_err(|error| WriteError::Rejected(WriteCause::Condition(error)))?;
+                let update = update
+                    .map(|update| state_row::commit_directly(ballot, &state, update, replica.now));
+                (Updated::Conditional(Some(result)), update)
+            }
+            Self::Increment(update) => {
+                let Some(rows) = rows else {
+                    unreachable!("the read of a counter update has no limit")
+                };
+                let totals = update.totals(&rows, replica.writer, replica.now);
+                // Nobody replicates the totals of the only replica.
+                let shared = if replica.writer.is_only_replica {
+                    PartitionUpdate::default()
+                } else {
+                    totals.clone()
+                };
+                (Updated::Totals(shared), Some(totals))
+            }
+        })
+    }
+}
