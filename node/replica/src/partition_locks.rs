@@ -146,7 +146,7 @@ mod tests {
         );
         let refused = locks.lock(TABLE, Token(1)).now_or_never();
         assert!(matches!(refused, Some(Err(WriteError::Overloaded(_)))));
-        waiters.remove(0);
+        drop(waiters.remove(0));
         assert!(pin!(locks.lock(TABLE, Token(1))).now_or_never().is_none());
     }
 }
