@@ -197,12 +197,14 @@ fn read_entries(reader: &mut Reader, message: &mut Message) -> Result<(), Decode
     Ok(())
 }
 
-/// A message without a term counts as local, which only reads may be.
+/// Reads have no term, and all other messages have one. The library panics on either mistake.
 fn check_term(message: &Message) -> Result<(), DecodeError> {
-    let may_be_local = message.get_msg_type() == MessageType::MsgReadIndex;
-    if message.term == 0 && !may_be_local {
-        corrupt("message (no term)")
-    } else {
-        Ok(())
+    match (
+        message.get_msg_type() == MessageType::MsgReadIndex,
+        message.term,
+    ) {
+        (false, 0) => corrupt("message (no term)"),
+        (true, 1..) => corrupt("message (a read with a term)"),
+        (false, 1..) | (true, 0) => Ok(()),
     }
 }
