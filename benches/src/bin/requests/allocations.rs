@@ -2,6 +2,7 @@
 
 use std::alloc::{GlobalAlloc, Layout};
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
 
 use mimalloc::MiMalloc;
 
@@ -25,6 +26,17 @@ pub(crate) fn counted() -> Counted {
     Counted {
         calls: CALLS.load(Ordering::Relaxed),
         bytes: BYTES.load(Ordering::Relaxed),
+    }
+}
+
+/// Waits until the other threads have finished what earlier requests left them, which would be counted with the next ones.
+pub(crate) fn await_idle_threads() {
+    for _ in 0..50 {
+        let before = counted().calls;
+        std::thread::sleep(Duration::from_millis(100));
+        if counted().calls == before {
+            return;
+        }
     }
 }
 

@@ -40,11 +40,17 @@ pub(crate) enum Case {
     PointsAgain,
     /// SELECT of a wide partition that is in the engine, and half of it in the memtable, too.
     MergedSlice,
+    /// INSERT IF NOT EXISTS of rows that are new.
+    LwtInsert,
+    /// UPDATE of these rows with a condition that holds.
+    LwtUpdate,
+    /// Increments of counters in the memtable.
+    Counter,
 }
 
 impl Case {
     /// All of them.
-    pub(crate) const ALL: [Self; 12] = [
+    pub(crate) const ALL: [Self; 15] = [
         Self::Options,
         Self::Insert,
         Self::Overwrite,
@@ -57,6 +63,9 @@ impl Case {
         Self::EngineSlice,
         Self::PointsAgain,
         Self::MergedSlice,
+        Self::LwtInsert,
+        Self::LwtUpdate,
+        Self::Counter,
     ];
 
     /// Its name in arguments and in the table.
@@ -74,12 +83,18 @@ impl Case {
             Self::EngineSlice => "engine-slice",
             Self::PointsAgain => "points-again",
             Self::MergedSlice => "merged-slice",
+            Self::LwtInsert => "lwt-insert",
+            Self::LwtUpdate => "lwt-update",
+            Self::Counter => "counter",
         }
     }
 
     /// Whether later cases need what it writes.
     pub(crate) fn fills(self) -> bool {
-        matches!(self, Self::Insert | Self::Points | Self::PointsAgain)
+        matches!(
+            self,
+            Self::Insert | Self::Points | Self::PointsAgain | Self::LwtInsert
+        )
     }
 
     /// Whether the memtable must be empty.
@@ -94,6 +109,9 @@ pub(crate) struct Statements {
     read: Vec<u8>,
     point: Vec<u8>,
     slice: Vec<u8>,
+    lwt_insert: Vec<u8>,
+    lwt_update: Vec<u8>,
+    counter: Vec<u8>,
     level: Consistency,
 }
 
@@ -112,6 +130,10 @@ pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> BenchResult<Stateme
             &keyspace,
             "CREATE TABLE bench.standard (key blob PRIMARY KEY, c0 blob, c1 blob, c2 blob, c3 blob, c4 blob)",
             "CREATE TABLE bench.series (id bigint, at bigint, value bigint, note text, PRIMARY KEY (id, at)) WITH CLUSTERING ORDER BY (at DESC)",
+            "CREATE TABLE bench.conditional (key blob PRIMARY KEY, c0 blob, c1 blob, c2 blob, c3 blob, c4 blob)",
+            "CREATE TABLE bench.counters (key blob PRIMARY KEY, n counter)",
+            // The first write of a shard has other threads register its log with the engine.
+            "DELETE FROM bench.counters WHERE key = 0x00",
         ] {
             client.query(statement).await?;
         }
@@ -120,8 +142,14 @@ pub(crate) fn prepare(node: &mut InProcess, replicas: u8) -> BenchResult<Stateme
         let read = "SELECT key, c0, c1, c2, c3, c4 FROM bench.standard WHERE key = ?";
         let point = "INSERT INTO bench.series (id, at, value, note) VALUES (?, ?, ?, ?)";
         let slice = "SELECT at, value FROM bench.series WHERE id = ?";
+        let lwt_insert = "INSERT INTO bench.conditional (key, c0, c1, c2, c3, c4) VALUES (?, ?, ?, ?, ?, ?) IF NOT EXISTS";
+        let lwt_update = "UPDATE bench.conditional SET c1 = ? WHERE key = ? IF c0 = ?";
+        let counter = "UPDATE bench.counters SET n = n + 1 WHERE key = ?";
         Ok(Statements {
             level,
+            lwt_insert: client.prepare(lwt_insert).await?.id,
+            lwt_update: client.prepare(lwt_update).await?.id,
+            counter: client.prepare(counter).await?.id,
             insert: client.prepare(insert).await?.id,
             read: client.prepare(read).await?.id,
             point: client.prepare(point).await?.id,
@@ -155,6 +183,9 @@ impl Frames {
             | Case::Points
             | Case::TextOverwrite
             | Case::TextRead
+            | Case::LwtInsert
+            | Case::LwtUpdate
+            | Case::Counter
             | Case::EngineRead => rows,
             Case::PointsAgain => rows / 2,
             Case::Slice | Case::EngineSlice | Case::MergedSlice => rows / points,
@@ -195,15 +226,41 @@ fn request(
     let id = number.to_be_bytes();
     match case {
         Case::Options => ENCODER.options(out, stream),
-        Case::Insert | Case::Overwrite => {
+        Case::LwtUpdate => {
+            let values: [&[u8]; 3] = [
+                &column_bytes(number, 2),
+                &row_key(number),
+                &column_bytes(number, 1),
+            ];
+            execute_at(
+                out,
+                stream,
+                statements.level,
+                &statements.lwt_update,
+                &values,
+            );
+        }
+        Case::Counter => execute_at(
+            out,
+            stream,
+            statements.level,
+            &statements.counter,
+            &[&row_key(number)],
+        ),
+        Case::Insert | Case::Overwrite | Case::LwtInsert => {
             let key = row_key(number);
-            let seed = if case == Case::Insert { 1 } else { 2 };
+            let seed = if case == Case::Overwrite { 2 } else { 1 };
             let columns: Vec<[u8; COLUMN_BYTES]> = (0..5)
                 .map(|column| column_bytes(number + column, seed))
                 .collect();
             let mut values: Vec<&[u8]> = vec![&key];
             values.extend(columns.iter().map(|column| &column[..]));
-            execute_at(out, stream, statements.level, &statements.insert, &values);
+            let insert = if case == Case::LwtInsert {
+                &statements.lwt_insert
+            } else {
+                &statements.insert
+            };
+            execute_at(out, stream, statements.level, insert, &values);
         }
         Case::Read | Case::EngineRead => {
             execute_at(
@@ -294,6 +351,8 @@ pub(crate) fn log_in(node: &mut InProcess, role: Option<&str>) -> BenchResult {
         "CREATE ROLE staff",
         "GRANT ALL ON bench.standard TO staff",
         "GRANT ALL ON bench.series TO staff",
+        "GRANT ALL ON bench.conditional TO staff",
+        "GRANT ALL ON bench.counters TO staff",
         "CREATE USER ann WITH PASSWORD 'ann'",
         "GRANT staff TO ann",
     ];

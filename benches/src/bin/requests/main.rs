@@ -84,6 +84,7 @@ fn main() -> BenchResult {
         if !case.fills() {
             node.send_all(&frames)?;
         }
+        allocations::await_idle_threads();
         let measurement = measured_instructions(&mut node, &frames, passes)?;
         table.row([
             case.name().to_owned(),
@@ -108,6 +109,9 @@ fn main() -> BenchResult {
                 per_op(measurement.response_bytes, measurement.operations)
             ),
         ]);
+        if only.is_some() {
+            break;
+        }
     }
     table.print();
     node.stop()
