@@ -52,8 +52,6 @@ pub use coordinator::{Coordinator, CoordinatorParts};
 pub use counter_write::CounterCoordinator;
 pub use counters::CoordinatorCounters;
 pub use hints::{HintBacklog, HintManager};
-#[doc(hidden)]
-pub use node_replica::messages::fuzz;
 pub use node_replica::{
     Counts, LargeResponses, LogPosition, Mailbox, PART_BYTES_MAX, ReadCause, ReadError, ReadMemory,
     ReadPage, ReadPermit, Recording, RequestId, ResponseCounts, ShardResponse, ShardResult,

@@ -3,6 +3,7 @@
 
 #[doc(hidden)]
 pub mod fuzz;
+mod fuzz_updates;
 pub mod hints;
 pub(crate) mod mutations;
 pub mod read;

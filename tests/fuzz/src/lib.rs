@@ -17,8 +17,9 @@ pub fn feed(target: &str, bytes: &[u8]) {
         "bodies" => {
             let bytes = Bytes::copy_from_slice(bytes);
             node_group0::fuzz::bodies(&bytes);
-            node_coordinator::fuzz::bodies(&bytes);
+            node_replica::messages::fuzz::bodies(&bytes);
         }
+        "updates" => node_replica::messages::fuzz::updates(&Bytes::copy_from_slice(bytes)),
         "requests" => clients::requests(bytes),
         "segments" => clients::segments(bytes),
         "cql" => clients::cql(bytes),
@@ -41,6 +42,7 @@ mod tests {
             "frames",
             "hello",
             "bodies",
+            "updates",
             "requests",
             "segments",
             "cql",

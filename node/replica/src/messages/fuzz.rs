@@ -11,6 +11,8 @@ use system_tables::system::messina_hints::TABLE;
 
 use super::{hints, read, response, write};
 
+pub use super::fuzz_updates::updates;
+
 fn command() -> ReadCommand {
     ReadCommand::all_of(
         TABLE.schema(),
