@@ -2,10 +2,12 @@
 
 use bytes::Bytes;
 use cql_mutation::{DecodeError, PartitionUpdate};
-use cql_types::WriteTime;
+use cql_types::{Consistency, WriteTime};
 use thiserror::Error;
 
 const VALUE_FORMAT: u8 = 1;
+/// The same, of a value that was first proposed at `LOCAL_SERIAL`.
+const LOCAL_FORMAT: u8 = 0x81;
 
 /// The format, the origin and the proposer.
 const VALUE_HEADER_BYTES: usize = 1 + 8 + 2;
@@ -60,11 +62,26 @@ pub struct Value {
 }
 
 impl Value {
-    /// The value of an update whose write time is `origin`.
+    /// The value of an update whose write time is `origin`, for SERIAL.
     #[must_use]
     pub fn new(origin: Ballot, proposer: ProposerId, update: &PartitionUpdate) -> Self {
+        Self::at_level(Consistency::Serial, origin, proposer, update)
+    }
+
+    /// The same, for either serial level.
+    #[must_use]
+    pub fn at_level(
+        level: Consistency,
+        origin: Ballot,
+        proposer: ProposerId,
+        update: &PartitionUpdate,
+    ) -> Self {
         let mut bytes = Vec::with_capacity(VALUE_HEADER_BYTES + update.encoded_len());
-        bytes.push(VALUE_FORMAT);
+        bytes.push(if level == Consistency::LocalSerial {
+            LOCAL_FORMAT
+        } else {
+            VALUE_FORMAT
+        });
         bytes.extend(origin.0.0.to_le_bytes());
         bytes.extend(proposer.0.to_le_bytes());
         update.encode(&mut bytes);
@@ -82,13 +99,36 @@ impl Value {
     pub fn parse(bytes: Bytes) -> Result<Option<Self>, FormatError> {
         match *bytes {
             [] => Ok(None),
-            [VALUE_FORMAT, a, b, c, d, e, f, g, h, low, high, ..] => Ok(Some(Self {
+            [
+                VALUE_FORMAT | LOCAL_FORMAT,
+                a,
+                b,
+                c,
+                d,
+                e,
+                f,
+                g,
+                h,
+                low,
+                high,
+                ..,
+            ] => Ok(Some(Self {
                 origin: Ballot(WriteTime(i64::from_le_bytes([a, b, c, d, e, f, g, h]))),
                 proposer: ProposerId(u16::from_le_bytes([low, high])),
                 bytes,
             })),
-            [VALUE_FORMAT, ..] => Err(FormatError::Truncated),
+            [VALUE_FORMAT | LOCAL_FORMAT, ..] => Err(FormatError::Truncated),
             [format, ..] => Err(FormatError::Unknown(format)),
+        }
+    }
+
+    /// The level of its first proposal. Only majorities of that level are sure to see it.
+    #[must_use]
+    pub fn level(&self) -> Consistency {
+        if self.bytes.first() == Some(&LOCAL_FORMAT) {
+            Consistency::LocalSerial
+        } else {
+            Consistency::Serial
         }
     }
 

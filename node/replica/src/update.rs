@@ -56,7 +56,7 @@ pub enum Operation {
 pub enum Updated {
     /// To [`Operation::Prepare`] and [`Operation::Propose`].
     Vote(Vote),
-    /// To [`Operation::Conditional`]. `None` if it needs Paxos: there is another replica or an undecided value, or the rows are large.
+    /// To [`Operation::Conditional`]. `None` if it needs Paxos: there is another replica or an undecided value, the rows are large, or its clock is wrong.
     Conditional(Option<ConditionalResult>),
     /// To [`Operation::Increment`]: what was written, for the other replicas.
     Totals(PartitionUpdate),
@@ -85,8 +85,8 @@ pub(crate) struct Found {
 pub(crate) struct ReplicaContext<'c> {
     pub(crate) writer: CounterWriter,
     pub(crate) now: Seconds,
-    /// A new write time of the node's clock.
-    pub(crate) write_time: &'c dyn Fn() -> WriteTime,
+    /// A new write time of the node's clock; `None` if the other nodes have outvoted that.
+    pub(crate) write_time: &'c dyn Fn() -> Option<WriteTime>,
 }
 
 impl Operation {
@@ -147,7 +147,10 @@ impl Operation {
                 Some(state_row::accept(proposal)),
             ),
             Self::Conditional(conditional) => {
-                let ballot = Ballot((replica.write_time)()).max(state.highest().plus(1));
+                let Some(time) = (replica.write_time)() else {
+                    return Ok((Updated::Conditional(None), None));
+                };
+                let ballot = Ballot(time).max(state.highest().plus(1));
                 let is_possible = replica.writer.is_only_replica
                     && !state.is_undecided()
                     && state.may_promise(ballot);

@@ -28,8 +28,8 @@ pub(super) enum Goal<'g> {
     Write(&'g ConditionalUpdate),
     /// Reads a page.
     Read(&'g ReadCommand),
-    /// Nothing more.
-    Settle,
+    /// Nothing more, but to send this proposal to all replicas if it is the last one that was committed.
+    Settle(Option<&'g Proposal>),
 }
 
 /// What a transaction has achieved.
@@ -116,16 +116,18 @@ impl Attempt<'_> {
                 memory,
             )?));
         }
+        let own_commit = match goal {
+            Goal::Settle(accepted) => {
+                accepted.filter(|proposal| proposal.ballot == summary.committed)
+            }
+            Goal::Write(_) | Goal::Read(_) => None,
+        };
         if let Some(Proposal {
             ballot,
             value: Some(value),
-        }) = &summary.missing_commit
+        }) = summary.missing_commit.as_ref().or(own_commit)
         {
-            paxos
-                .local
-                .note(|| "Paxos: sending the last commit to the replicas that lack it".to_owned());
-            self.commit(*ballot, value, None, acceptors.quorum.clone())?
-                .await?;
+            self.commit_again(*ballot, value)?.await?;
         }
         match next {
             Next::Evaluate => {
@@ -136,6 +138,31 @@ impl Attempt<'_> {
             Next::Clear => self.propose(None).await.map(|()| Progress::Again),
             Next::Applied(_) | Next::Unknown => Ok(Progress::Unknown),
         }
+    }
+
+    /// Sends an earlier commit to the replicas that may lack it.
+    fn commit_again(&self, ballot: Ballot, value: &Value) -> Result<PendingWrite, WriteError> {
+        /// However short the grace is, the acceptors of a value get so long to spread it.
+        const AGE_MIN_S: u32 = 3 * 3_600;
+        self.paxos
+            .local
+            .note(|| "Paxos: sending the last commit to the replicas that lack it".to_owned());
+        // A delete since then may have been purged, and the update would come back.
+        let grace = self
+            .acceptors
+            .partition
+            .table
+            .options
+            .gc_grace_seconds
+            .max(AGE_MIN_S);
+        let is_too_old =
+            ballot.0.seconds() < self.paxos.ballots.clock.purge_seconds().before(grace);
+        self.commit(
+            ballot,
+            value,
+            is_too_old.then(PartitionUpdate::default),
+            self.acceptors.quorum.clone(),
+        )
     }
 
     async fn finish(&self, value: Value, memory: &Memory) -> Result<Progress, Failure> {
@@ -171,7 +198,7 @@ impl Attempt<'_> {
     ) -> Result<Progress, Failure> {
         let is_final = rows.is_some() && summary.is_settled();
         let decided = match (goal, rows) {
-            (Goal::Settle, _) => Decided::Settled,
+            (Goal::Settle(_), _) => Decided::Settled,
             (Goal::Read(_), Some(rows)) => Decided::Read(ReadPage::of(rows, LogPosition::NONE)),
             (Goal::Read(_), None) => Decided::Read(Box::pin(self.read_page(goal)).await?),
             (Goal::Write(conditional), rows) => {
@@ -201,7 +228,15 @@ impl Attempt<'_> {
         update: PartitionUpdate,
         memory: &mut Memory,
     ) -> Result<Progress, Failure> {
-        let value = Value::new(self.ballot, self.paxos.proposer_id(), &update);
+        // Only now are the deletions of list elements known. A value that cannot be committed would block the partition.
+        self.paxos
+            .check_size(&self.acceptors.partition, update.encoded_len())?;
+        let value = Value::at_level(
+            self.options.serial,
+            self.ballot,
+            self.paxos.proposer_id(),
+            &update,
+        );
         memory.proposer.propose(&value);
         self.propose(Some(value.clone())).await?;
         Ok(Progress::Done(self.applied(
@@ -228,7 +263,7 @@ impl Attempt<'_> {
                 ..conditional.read.clone()
             },
             Goal::Read(command) => command.clone(),
-            Goal::Settle => unreachable!("settling reads no rows"),
+            Goal::Settle(_) => unreachable!("settling reads no rows"),
         };
         let request = RequestOptions {
             level: options.serial,

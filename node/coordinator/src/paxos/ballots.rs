@@ -4,7 +4,7 @@ use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 use std::time::Duration;
 
-use cql_types::Token;
+use cql_types::{TableId, Token, WriteTime};
 use node_env::{NodeClock, Rng as _, SeededRng};
 use node_paxos::Ballot;
 
@@ -15,10 +15,13 @@ const RECENT: usize = 256;
 const BACKOFF_MIN: Duration = Duration::from_millis(2);
 const BACKOFF_MAX: Duration = Duration::from_millis(200);
 
+/// A partition, by its table, the last truncation of that, and its token.
+type PartitionId = (TableId, WriteTime, Token);
+
 pub(crate) struct Ballots {
     pub(super) clock: Arc<NodeClock>,
     /// The last ballot of some partitions. Without it, each request behind a faster clock would start with a rejection.
-    recent: Box<[Cell<(Token, Ballot)>]>,
+    recent: Box<[Cell<Option<(PartitionId, Ballot)>>]>,
     rng: RefCell<SeededRng>,
 }
 
@@ -26,7 +29,7 @@ impl Ballots {
     pub(crate) fn new(clock: Arc<NodeClock>, rng: SeededRng) -> Self {
         Self {
             clock,
-            recent: vec![Cell::new((Token::MIN, Ballot::NONE)); RECENT].into(),
+            recent: vec![Cell::new(None); RECENT].into(),
             rng: RefCell::new(rng),
         }
     }
@@ -34,7 +37,7 @@ impl Ballots {
     /// A ballot above one that was seen so long ago.
     ///
     /// It adds that time, as the other proposer's clock has: a node with a slow clock would never win otherwise.
-    pub(super) fn next(&self, token: Token, seen: Ballot, age: Duration) -> Ballot {
+    pub(super) fn next(&self, partition: PartitionId, seen: Ballot, age: Duration) -> Ballot {
         let mut ballot = Ballot(self.clock.request_time());
         if seen != Ballot::NONE {
             ballot = ballot.max(
@@ -42,15 +45,12 @@ impl Ballots {
                     .plus(i64::try_from(age.as_micros()).unwrap_or(0)),
             );
         }
-        let [low, ..] = token.0.to_le_bytes();
+        let [low, ..] = partition.2.0.to_le_bytes();
         if let Some(recent) = self.recent.get(usize::from(low)) {
-            let (known, last) = recent.get();
-            ballot = if known == token {
-                ballot.max(last.plus(1))
-            } else {
-                ballot
-            };
-            recent.set((token, ballot));
+            if let Some((_, last)) = recent.get().filter(|(known, _)| *known == partition) {
+                ballot = ballot.max(last.plus(1));
+            }
+            recent.set(Some((partition, ballot)));
         }
         ballot
     }

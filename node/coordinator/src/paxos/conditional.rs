@@ -9,8 +9,8 @@ use cql_schema::Table;
 use cql_types::Consistency;
 use node_env::Deadline;
 use node_replica::{
-    ApplyError, FencingToken, LogError, LogPosition, Operation, ResponseCounts, ShardView, Update,
-    Updated, WriteCause, WriteError,
+    FencingToken, LogPosition, Operation, ResponseCounts, ShardView, Update, Updated, WriteCause,
+    WriteError,
 };
 
 use super::attempt::{Decided, Goal};
@@ -89,8 +89,6 @@ impl Paxos {
         conditional: &ConditionalUpdate,
         options: &CasOptions,
     ) -> Result<(), WriteError> {
-        /// The keys, headers and state row around a value.
-        const FRAME_OVERHEAD: usize = 1 << 10;
         let (table, is_serial) = (&partition.table, |level| {
             matches!(level, Consistency::Serial | Consistency::LocalSerial)
         });
@@ -107,11 +105,7 @@ impl Paxos {
         if !state.feature_enabled(FEATURE) {
             return Err(WriteError::Rejected(WriteCause::PaxosDisabled));
         }
-        let bytes = conditional.write_bytes() + 2 * partition.key.as_bytes().len() + FRAME_OVERHEAD;
-        let max = self.local.batch_max();
-        if bytes > max {
-            return Err(ApplyError::Storage(LogError::TooLarge { bytes, max }.into()).into());
-        }
+        self.check_size(partition, conditional.write_bytes())?;
         if !state.has_remote_replicas(table.id) {
             return [options.serial, options.commit]
                 .into_iter()

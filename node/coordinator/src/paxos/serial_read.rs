@@ -29,7 +29,7 @@ impl Paxos {
             && state.feature_enabled(FEATURE)
     }
 
-    /// Reads a page of these partitions. It is linearizable for each partition, and not across them.
+    /// Reads a page of these partitions. With several, it has all values that were decided before it, and perhaps parts of later ones.
     pub(crate) fn read(
         self: &Rc<Self>,
         table: Arc<Table>,
@@ -89,8 +89,10 @@ impl Paxos {
         deadline: Deadline,
     ) -> Result<ReadPage, ReadError> {
         let most = ConditionalUpdate::SHORT_READ_BYTES;
-        // Equal rows say too little if a filter has left some out.
-        let short_read = command.digests_suffice().then(|| {
+        let route = self.local.state().route(partition.table.id);
+        let is_single = route.is_some_and(|route| route.replica_sets(partition.token).is_single);
+        // Equal rows of several replicas say too little if a filter has left some out.
+        let short_read = (is_single || command.digests_suffice()).then(|| {
             let page = PageLimit {
                 bytes: command.page.bytes.min(most),
                 row_bytes: command.page.row_bytes.min(most),
@@ -115,21 +117,22 @@ impl Paxos {
                 deadline,
             ))
             .await?;
-            // A single replica applies each value whole, and in order.
-            let route = self.local.state().route(partition.table.id);
-            if route.is_some_and(|route| route.replica_sets(partition.token).is_single)
-                || self
-                    .peek(partition, None, options, deadline)
-                    .await?
-                    .is_some_and(|(after, _)| after.committed == summary.committed)
+            // That read took several steps; no commit must have come between them.
+            if self
+                .peek(partition, None, options, deadline)
+                .await?
+                .is_some_and(|(after, _)| after.committed == summary.committed)
             {
                 return Ok(page);
             }
         }
         let transaction = Transaction::new(self, partition, options, deadline);
-        match Box::pin(transaction.run(Goal::Read(command), short_read))
-            .await
-            .map_err(CasError::into_read_error)?
+        match Box::pin(transaction.run(
+            Goal::Read(command),
+            short_read.filter(|_| command.digests_suffice()),
+        ))
+        .await
+        .map_err(CasError::into_read_error)?
         {
             Decided::Read(page) => Ok(page),
             Decided::Applied { .. } | Decided::NotApplied(_) | Decided::Settled => {
@@ -166,7 +169,7 @@ impl Paxos {
             .is_none()
         {
             let settled = Transaction::new(self, partition, options, deadline)
-                .run(Goal::Settle, None)
+                .run(Goal::Settle(None), None)
                 .await;
             settled.map_err(CasError::into_read_error)?;
         }

@@ -9,7 +9,7 @@ use cql_schema::Table;
 use cql_types::{Consistency, PartitionKey, Token};
 use node_env::{InjectedBugs, Setting};
 use node_paxos::ProposerId;
-use node_replica::{LocalShards, PartitionLocks};
+use node_replica::{ApplyError, LocalShards, LogError, PartitionLocks, WriteError};
 
 use super::ballots::Ballots;
 use super::prune::Pruner;
@@ -40,6 +40,24 @@ pub struct Paxos {
 }
 
 impl Paxos {
+    /// Refuses an update of so many bytes if its commit would not fit into a frame of the commit log.
+    pub(super) fn check_size(
+        &self,
+        partition: &Partition,
+        update_bytes: usize,
+    ) -> Result<(), WriteError> {
+        /// The headers and the state row.
+        const OVERHEAD: usize = 1 << 10;
+        let (bytes, max) = (
+            update_bytes + 2 * partition.key.as_bytes().len() + OVERHEAD,
+            self.local.batch_max(),
+        );
+        if bytes > max {
+            return Err(ApplyError::Storage(LogError::TooLarge { bytes, max }.into()).into());
+        }
+        Ok(())
+    }
+
     pub(super) fn proposer_id(&self) -> ProposerId {
         let [low, high, ..] = self.local.state().local.host_id.0.into_bytes();
         let [shard_low, shard_high, ..] = self.local.shard().0.to_le_bytes();

@@ -6,16 +6,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::{PageLimit, Partitions};
-use cql_schema::{Replication, Table};
 use cql_types::{Consistency, PartitionKey, TableId, Token};
 use node_env::Deadline;
-use node_paxos::{Ballot, state_row};
-use node_replica::WriteError;
+use node_paxos::{Ballot, Proposal, Value, state_row};
+use node_replica::{FencingToken, Operation, Update, Updated, Vote, WriteCause, WriteError};
 
 use super::attempt::Goal;
 use super::error::CasError;
 use super::service::{CasOptions, Partition, Paxos};
 use super::transaction::Transaction;
+use crate::clock_check::await_checked_clock;
 
 impl Paxos {
     /// Prunes committed values, and settles those that stay undecided for two timeouts; never ends.
@@ -155,12 +155,30 @@ impl Paxos {
         ranges
     }
 
+    /// Finishes the value that this replica has accepted, at the level of its proposer.
     async fn settle_partition(
         self: &Rc<Self>,
         table: TableId,
         key: PartitionKey,
     ) -> Result<(), CasError> {
-        let Some((table, serial)) = self.table_and_level(table) else {
+        // A ballot from a wrong clock would become the write time of all later values.
+        await_checked_clock(&self.ballots.clock).await;
+        let Some(table) = self.local.state().schema.table_by_id(table).cloned() else {
+            return Ok(());
+        };
+        let (partition, deadline) = (
+            Partition::new(table, key),
+            Deadline::after(self.options.get().cas_timeout()),
+        );
+        let accepted = self
+            .accepted_here(&partition, deadline)
+            .await
+            .map_err(CasError::Refused)?;
+        let Some(serial) = accepted
+            .as_ref()
+            .and_then(|proposal| proposal.value.as_ref())
+            .map(Value::level)
+        else {
             return Ok(());
         };
         let options = CasOptions {
@@ -169,37 +187,38 @@ impl Paxos {
             timeout: None,
             read_limit: PageLimit::NONE,
         };
-        let (partition, deadline) = (
-            Partition::new(table, key),
-            Deadline::after(self.options.get().cas_timeout()),
-        );
-        match Transaction::new(self, &partition, &options, deadline)
-            .run(Goal::Settle, None)
+        let transaction = Transaction::new(self, &partition, &options, deadline);
+        transaction
+            .run(Goal::Settle(accepted.as_ref()), None)
             .await
-        {
-            Err(CasError::Refused(WriteError::Rejected(_))) | Ok(_) => Ok(()),
-            Err(error) => Err(error),
-        }
+            .map(drop)
     }
 
-    /// `None` if the table is gone.
-    fn table_and_level(&self, table: TableId) -> Option<(Arc<Table>, Consistency)> {
-        let state = self.local.state();
-        let table = state.schema.table_by_id(table)?;
-        let is_spread = match &state.schema.keyspace(&table.keyspace)?.replication {
-            Replication::NetworkTopology { per_dc } => {
-                per_dc.values().filter(|factor| **factor > 0).count() > 1
-            }
-            Replication::Local | Replication::Everywhere | Replication::Simple { .. } => false,
+    /// The proposal that this replica has accepted after its last commit.
+    async fn accepted_here(
+        &self,
+        partition: &Partition,
+        deadline: Deadline,
+    ) -> Result<Option<Proposal>, WriteError> {
+        let Partition { table, key, token } = partition.clone();
+        let operation = Operation::Prepare {
+            ballot: None,
+            proposer: self.proposer_id(),
+            read: None,
         };
-        // Its proposer may have used either level, and a majority of all need not meet one of a data center.
-        Some((
-            Arc::clone(table),
-            if is_spread {
-                Consistency::EachQuorum
-            } else {
-                Consistency::Serial
-            },
-        ))
+        let peek = Arc::new(Update {
+            table,
+            key,
+            token,
+            fencing_token: FencingToken::Local,
+            operation,
+        });
+        match self.local.update(&peek, deadline).await {
+            Ok(Updated::Vote(Vote::Promised(state, _))) => Ok(state.in_progress().cloned()),
+            Ok(other) => unreachable!("a read of Paxos state got {other:?}"),
+            // The table or the tablet has left.
+            Err(WriteError::Rejected(_) | WriteError::Failed(WriteCause::NotReplica)) => Ok(None),
+            Err(error) => Err(error),
+        }
     }
 }

@@ -15,6 +15,9 @@ use super::error::{CasError, Failure};
 use super::round::Acceptors;
 use super::service::{CasOptions, Partition, Paxos};
 
+/// A ballot is a write time, and gets no further ahead of the one that it must beat.
+const LAG_MAX: Duration = Duration::from_millis(5);
+
 pub(super) struct Transaction<'t> {
     paxos: &'t Rc<Paxos>,
     partition: &'t Partition,
@@ -120,7 +123,7 @@ impl<'t> Transaction<'t> {
                 return Err(self.fail(WriteError::Stale));
             }
             let ballot = self.paxos.ballots.next(
-                self.partition.token,
+                (self.partition.table.id, truncation, self.partition.token),
                 self.highest.0,
                 self.highest.1.elapsed(),
             );
@@ -171,7 +174,7 @@ impl<'t> Transaction<'t> {
                 paxos.counters.cas_contention.add(1);
                 // After several defeats it also makes up for the time that the news has taken.
                 let lag = if self.failures > 2 {
-                    i64::try_from(took.as_micros()).unwrap_or(0)
+                    i64::try_from(took.min(LAG_MAX).as_micros()).unwrap_or(0)
                 } else {
                     0
                 };

@@ -75,7 +75,7 @@ pub fn updates(bytes: &Bytes) {
             is_only_replica: true,
         },
         now: Seconds(5),
-        write_time: &|| WriteTime(5_000_000),
+        write_time: &|| Some(WriteTime(5_000_000)),
     };
     if let Ok((updated, _)) = request
         .operation

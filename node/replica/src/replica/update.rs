@@ -220,7 +220,7 @@ impl Replica {
                 is_only_replica: place.is_single,
             },
             now,
-            write_time: &|| self.clock.request_time(),
+            write_time: &|| (!self.clock.is_outvoted()).then(|| self.clock.request_time()),
         };
         let (response, change) = operation.modify(table, found, &context)?;
         let Some(change) = change else {
