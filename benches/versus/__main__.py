@@ -11,7 +11,7 @@ from harness.process import BenchmarkError, exit_with, progress, require, run
 from versus import cluster, install, procfs, warmup
 from versus.latte import Latte
 from versus.options import Options, parse
-from versus.report import Report, number
+from versus.report import Report, number, single_table
 from versus.results import Comparison, Measurement, Sample
 from versus.servers import Cassandra, Messina, Server
 from versus.workloads import WORKLOADS, Script
@@ -44,6 +44,7 @@ def measure_workload(latte: Latte, server: Server, name: str) -> Measurement:
         progress(
             f"{server.name}: {name}, {phase}: {number(result.ops_per_s)} ops/s,"
             f" {number(result.cpu_us_per_op)} µs/op, JIT {result.jit_share:.0%}"
+            + (f", {result.timeouts:,} timeouts" if result.timeouts else "")
         )
         return result
 
@@ -57,11 +58,22 @@ def main() -> int:
     options = parse(sys.argv[1:], sorted(os.sched_getaffinity(0)))
     require("taskset", "util-linux")
     cluster.check_ports(options)
+    messina = Messina(cargo.executable(options.binary, "messina", "messina"))
+    if options.messina_only:
+        measure_alone(messina, options)
+    else:
+        compare([messina, Cassandra(install.cassandra())], options)
+    return 0
+
+
+def measure_alone(server: Server, options: Options) -> None:
+    version, latte = server.version(), install.latte()
+    os.sched_setaffinity(0, [options.client_cpu])
+    print(version, single_table(measure(server, latte, options)), sep="\n\n")
+
+
+def compare(servers: list[Server], options: Options) -> None:
     options.output.mkdir(parents=True, exist_ok=True)
-    servers: list[Server] = [
-        Messina(cargo.executable(options.binary, "messina", "messina")),
-        Cassandra(install.cassandra()),
-    ]
     versions = [*(server.version() for server in servers), f"latte {install.LATTE_VERSION}"]
     latte, python = install.latte(), install.matplotlib()
     # The servers' CPU is theirs alone, also while this program polls.
@@ -82,7 +94,6 @@ def main() -> int:
     results.write_text(report.to_json())
     run("the plot", [python, "-m", "versus.plot", results], cargo.ROOT / "benches", PLOT_TIMEOUT_S)
     progress(f"wrote report.md, results.json, plot.svg and plot.png to {options.output}")
-    return 0
 
 
 if __name__ == "__main__":

@@ -1,6 +1,7 @@
 """Runs latte against a cluster, and reads its reports."""
 
 import json
+import re
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -21,10 +22,14 @@ GRACE_S = 180
 # The order of the list `percentiles` in a report.
 PERCENTILES = (0, 1, 2, 5, 10, 25, 50, 75, 90, 95, 98, 99, 99.9, 99.99, 100)
 
+# The driver's words for a timeout. Protocol v4 reports an unknown outcome as a write timeout.
+TIMEOUT = re.compile("request in time to satisfy|client timeout")
+
 
 @dataclass(frozen=True)
 class Report:
     operations: int
+    timeouts: int
     rows: int
     elapsed_s: float
     client_cpu_s: float
@@ -32,18 +37,26 @@ class Report:
     p99_ms: float
 
 
-def parse_report(text: str) -> Report:
-    """Rejects a run with a failed request: latte itself exits with 0 after one."""
+def parse_report(text: str, *, contended: bool = False) -> Report:
+    """Rejects a run with a failed request, except a timeout if `contended`.
+
+    latte itself exits with 0 after one.
+    """
     try:
         result = json.loads(text)["result"]
-        if result["error_count"] or result["errors"]:
-            causes = "; ".join(result["errors"][:3])
-            raise BenchmarkError(f"{result['error_count']} requests failed: {causes}")
-        if not result["cycle_count"]:
+        errors = [each for each in result["errors"] if not (contended and TIMEOUT.search(each))]
+        if result["error_count"] or errors:
+            # latte counts only the errors that reach the script.
+            count = result["error_count"] or "some"
+            raise BenchmarkError(f"{count} requests failed: {'; '.join(errors[:3])}")
+        # A conditional write that does not fail returns one row.
+        operations = result["row_count" if contended else "cycle_count"]
+        if not operations:
             raise BenchmarkError("no operation completed")
         latency = dict(zip(PERCENTILES, result["cycle_latency"]["percentiles"], strict=True))
         return Report(
-            operations=result["cycle_count"],
+            operations=operations,
+            timeouts=result["cycle_count"] - operations,
             rows=result["row_count"],
             elapsed_s=result["elapsed_time_s"],
             client_cpu_s=result["cpu_time_s"],
@@ -67,6 +80,7 @@ def to_sample(report: Report, before: Usage, after: Usage) -> Sample:
         rows_per_op=report.rows / report.operations,
         jit_share=(after.jit_cpu_s - before.jit_cpu_s) / cpu_s,
         client_utilization=report.client_cpu_s / report.elapsed_s,
+        timeouts=report.timeouts,
     )
 
 
@@ -90,7 +104,7 @@ class Latte:
         flags = [
             "--quiet",
             f"--functions={workload.function}",
-            f"--concurrency={self.options.in_flight}",
+            f"--concurrency={workload.in_flight or self.options.in_flight}",
             f"--consistency={'QUORUM' if self.options.nodes > 1 else 'ONE'}",
             "--warmup=0",
             f"--duration={seconds}s",
@@ -100,8 +114,8 @@ class Latte:
         before = self.cluster.usage()
         self._execute("run", workload.script, flags, seconds + GRACE_S)
         after = self.cluster.usage()
-        report = parse_report(path.read_text())
-        self.next_cycle += report.operations
+        report = parse_report(path.read_text(), contended=workload.contended)
+        self.next_cycle += report.operations + report.timeouts
         return to_sample(report, before, after)
 
     def _execute(self, verb: str, script: Script, flags: list[str], timeout_s: int) -> None:

@@ -30,10 +30,12 @@ class Options:
     sync: str
     memory: int
     in_flight: int
+    cas_timeout: int
     window: int
     max_warmup: int
     duration: int
     quick: bool
+    messina_only: bool
     server_cpus: list[int]
     client_cpu: int
     address: IPv4Address
@@ -104,10 +106,14 @@ def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
 
     option("workloads", f"{', '.join(WORKLOADS)} (all)", nargs="*", metavar="WORKLOAD")
     option("--quick", "little data and cold servers, to try the set-up", action="store_true")
+    option("--messina-only", "print its figures, and write no files", action="store_true")
     option("--nodes", "3 means RF 3 and QUORUM", type=int, choices=[1, 3], default=1)
     option("--sync", "commitlog_sync of both", choices=["periodic", "batch"], default="periodic")
     option("--memory", "MiB per node: --memory, or the JVM's heap", type=positive, default=1024)
     option("--in-flight", "concurrent requests", type=positive, default=256, metavar="COUNT")
+    # Cassandra applies it to uncontended writes too, and a cold JVM misses its default.
+    cas = "cas_contention_timeout of both; their own default is 1000"
+    option("--cas-timeout", cas, type=positive, default=30_000, metavar="MS")
     seconds("--window", "length of a warm-up window")
     seconds("--max-warmup", "longest warm-up of a workload")
     seconds("--duration", "length of the measurement")

@@ -8,7 +8,8 @@ from harness import markdown
 
 from versus import warmup
 from versus.options import Options
-from versus.results import METRICS, Comparison
+from versus.results import METRICS, Comparison, Measurement
+from versus.workloads import WORKLOADS
 
 CLIENT_UTILIZATION_MAX = 0.9
 BACKGROUND_UTILIZATION_MAX = 0.2
@@ -71,6 +72,13 @@ class Report:
                 " their threads and garbage collectors delay each other."
             )
         for each in self.comparisons:
+            if (workload := WORKLOADS[each.workload]).contended:
+                messina, cassandra = each.pair("timeouts")
+                notes.append(
+                    f"{each.workload} has {workload.in_flight} requests in flight and counts"
+                    f" applied writes. Timeouts and unknown outcomes, with a contention timeout of"
+                    f" {options.cas_timeout} ms: Messina {messina:,}, Cassandra {cassandra:,}."
+                )
             messina, cassandra = each.pair("rows_per_op")
             if not math.isclose(messina, cassandra, rel_tol=ROWS_TOLERANCE):
                 notes.append(
@@ -94,6 +102,20 @@ class Report:
             entry["ratios"] = {metric: comparison.ratio(metric) for metric in METRICS}
         document.update(setup=self.setup(), steady_when=warmup.RULE, caveats=self.caveats())
         return json.dumps(document, indent=2, ensure_ascii=False, default=str) + "\n"
+
+
+def single_table(measurements: dict[str, Measurement]) -> str:
+    """The figures of one server, by workload."""
+    rows = [
+        [
+            name + ("" if each.steady else " †"),
+            *(number(getattr(each.sample, metric)) for metric in METRICS),
+            f"{each.sample.timeouts:,}",
+            f"{each.sample.client_utilization:.0%}",
+        ]
+        for name, each in measurements.items()
+    ]
+    return markdown.table(["† not steady", *METRICS.values(), "timeouts", "client CPU"], rows)
 
 
 def _row(comparison: Comparison) -> list[str]:

@@ -17,6 +17,8 @@ class Sample:
     jit_share: float
     # The part of the run in which latte kept its CPU busy.
     client_utilization: float
+    # Timeouts and unknown outcomes. Latency includes them; the figures per operation do not.
+    timeouts: int = 0
 
 
 @dataclass(frozen=True)

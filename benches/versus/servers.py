@@ -79,6 +79,8 @@ class Messina:
             "commitlog-sync-period-in-ms": SYNC_PERIOD_MS,
             "read-request-timeout-in-ms": REQUEST_TIMEOUT_MS,
             "write-request-timeout-in-ms": REQUEST_TIMEOUT_MS,
+            "counter-write-request-timeout-in-ms": REQUEST_TIMEOUT_MS,
+            "cas-contention-timeout-in-ms": options.cas_timeout,
         }
         return [self.binary, *(f"--{name}={value}" for name, value in flags.items())]
 
@@ -147,6 +149,10 @@ class Cassandra:
             "commitlog_sync": options.sync,
             "read_request_timeout": f"{REQUEST_TIMEOUT_MS}ms",
             "write_request_timeout": f"{REQUEST_TIMEOUT_MS}ms",
+            "counter_write_request_timeout": f"{REQUEST_TIMEOUT_MS}ms",
+            "cas_contention_timeout": f"{options.cas_timeout}ms",
+            # The faster variant; the default, v1, takes more round trips.
+            "paxos_variant": "v2",
             "native_transport_timeout": f"{REQUEST_TIMEOUT_MS}ms",
             # Nodes that share a CPU must not mark each other down.
             "phi_convict_threshold": 16,

@@ -27,10 +27,16 @@ class Script:
 class Workload:
     script: Script
     function: str
+    # In place of `--in-flight`.
+    in_flight: int | None = None
+    # Conditional writes that compete: their timeouts are counted, and do not end the run.
+    contended: bool = False
 
 
 ROWS = Script("rows.rn", {"rows": 5_000})
 SERIES = Script("series.rn", {"series": 10})
+LWT = Script("lwt.rn", {"rows": 2_000})
+COUNTERS = Script("counters.rn", {"rows": 2_000})
 
 WORKLOADS = {
     "rows-write": Workload(ROWS, "write"),
@@ -38,4 +44,8 @@ WORKLOADS = {
     "rows-mixed": Workload(ROWS, "mixed"),
     "series-write": Workload(SERIES, "write"),
     "series-slice": Workload(SERIES, "slice"),
+    "lwt-insert": Workload(LWT, "insert"),
+    "lwt-update": Workload(LWT, "update"),
+    "lwt-hot": Workload(LWT, "hot", in_flight=64, contended=True),
+    "counter-update": Workload(COUNTERS, "update"),
 }
