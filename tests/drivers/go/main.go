@@ -20,6 +20,53 @@ func must(err error) {
 	}
 }
 
+func expect(what string, got, want any) {
+	if !reflect.DeepEqual(got, want) {
+		log.Fatalf("%s: got %v, want %v", what, got, want)
+	}
+}
+
+type row = map[string]any
+
+func conditionalWrites(session *gocql.Session) {
+	must(session.Query("CREATE TABLE dialogue_go.conditional (pk int, ck int, v int, PRIMARY KEY (pk, ck))").Exec())
+	cas := func(wantApplied bool, want row, statement string, values ...any) {
+		previous := row{}
+		applied, err := session.Query(statement, values...).MapScanCAS(previous)
+		must(err)
+		expect(statement, []any{applied, previous}, []any{wantApplied, want})
+	}
+	insert := "INSERT INTO dialogue_go.conditional (pk, ck, v) VALUES (1, 1, 10) IF NOT EXISTS"
+	cas(true, row{}, insert)
+	cas(false, row{"pk": 1, "ck": 1, "v": 10}, insert)
+	update := "UPDATE dialogue_go.conditional SET v = ? WHERE pk = 1 AND ck = 1 IF v = ?"
+	cas(true, row{}, update, 11, 10)
+	cas(false, row{"v": 11}, update, 12, 10)
+	for index, want := range []row{{}, {"pk": 1, "ck": 1, "v": 12}} {
+		previous := row{}
+		applied, iter, err := session.Batch(gocql.LoggedBatch).
+			Query(update, 12, 11).
+			Query("INSERT INTO dialogue_go.conditional (pk, ck, v) VALUES (1, ?, 20)", 2+index).
+			MapExecCAS(previous)
+		must(err)
+		must(iter.Close())
+		expect("conditional batch", []any{applied, previous}, []any{index == 0, want})
+	}
+	rows, err := session.Query("SELECT ck, v FROM dialogue_go.conditional WHERE pk = 1").Consistency(gocql.Serial).Iter().SliceMap()
+	must(err)
+	expect("serial read", rows, []row{{"ck": 1, "v": 12}, {"ck": 2, "v": 20}})
+}
+
+func counters(session *gocql.Session) {
+	must(session.Query("CREATE TABLE dialogue_go.counted (id int PRIMARY KEY, hits counter)").Exec())
+	add := "UPDATE dialogue_go.counted SET hits = hits + ? WHERE id = ?"
+	must(session.Query(add, 5, 1).Exec())
+	must(session.Batch(gocql.CounterBatch).Query(add, 2, 1).Query(add, 3, 1).Query(add, -4, 2).Exec())
+	rows, err := session.Query("SELECT hits FROM dialogue_go.counted WHERE id IN (1, 2)").Iter().SliceMap()
+	must(err)
+	expect("counters", rows, []row{{"hits": int64(10)}, {"hits": int64(-4)}})
+}
+
 func main() {
 	port, err := strconv.Atoi(os.Args[2])
 	must(err)
@@ -70,5 +117,7 @@ func main() {
 	if err := session.Query("SELECT nope FROM dialogue_go.t").Exec(); err == nil {
 		log.Fatal("an unknown column must be refused")
 	}
+	conditionalWrites(session)
+	counters(session)
 	fmt.Println("go: connect, create, insert, select ok")
 }

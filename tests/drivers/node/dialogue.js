@@ -7,6 +7,35 @@ const cassandra = require('cassandra-driver');
 
 const [host, port] = process.argv.slice(2);
 
+async function conditionalWrites(client) {
+  const values = (result) => result.rows.map((row) => row.values());
+  await client.execute('CREATE TABLE dialogue_node.conditional (pk int, ck int, v int, PRIMARY KEY (pk, ck))');
+  const insert = 'INSERT INTO dialogue_node.conditional (pk, ck, v) VALUES (1, 1, 10) IF NOT EXISTS';
+  assert.ok((await client.execute(insert)).wasApplied());
+  assert.deepStrictEqual(values(await client.execute(insert)), [[false, 1, 1, 10]]);
+  const update = 'UPDATE dialogue_node.conditional SET v = ? WHERE pk = 1 AND ck = 1 IF v = ?';
+  assert.deepStrictEqual(values(await client.execute(update, [11, 10], { prepare: true })), [[true]]);
+  assert.deepStrictEqual(values(await client.execute(update, [12, 10], { prepare: true })), [[false, 11]]);
+  const batch = (ck) => client.batch([
+    { query: update, params: [12, 11] },
+    { query: 'INSERT INTO dialogue_node.conditional (pk, ck, v) VALUES (1, ?, 20)', params: [ck] },
+  ], { prepare: true });
+  assert.ok((await batch(2)).wasApplied());
+  assert.deepStrictEqual(values(await batch(3)), [[false, 1, 1, 12]]);
+  const serial = { consistency: cassandra.types.consistencies.serial };
+  const read = await client.execute('SELECT ck, v FROM dialogue_node.conditional WHERE pk = 1', [], serial);
+  assert.deepStrictEqual(values(read), [[1, 12], [2, 20]]);
+}
+
+async function counters(client) {
+  await client.execute('CREATE TABLE dialogue_node.counted (id int PRIMARY KEY, hits counter)');
+  const query = 'UPDATE dialogue_node.counted SET hits = hits + ? WHERE id = ?';
+  await client.execute(query, [5, 1], { prepare: true });
+  await client.batch([[2, 1], [3, 1], [-4, 2]].map((params) => ({ query, params })), { prepare: true, counter: true });
+  const result = await client.execute('SELECT hits FROM dialogue_node.counted WHERE id IN (1, 2)');
+  assert.deepStrictEqual(result.rows.map((row) => row.hits.toNumber()), [10, -4]);
+}
+
 async function main() {
   const client = new cassandra.Client({
     contactPoints: [`${host}:${port}`],
@@ -41,6 +70,8 @@ async function main() {
     await assert.rejects(client.execute('SELECT nope FROM dialogue_node.t'), { code: 0x2200 });
     const table = await client.metadata.getTable('dialogue_node', 't');
     assert.deepStrictEqual(table.columns.map((column) => column.name).sort(), ['ck', 'm', 'name', 'pk', 'tags']);
+    await conditionalWrites(client);
+    await counters(client);
   } finally {
     await client.shutdown();
   }

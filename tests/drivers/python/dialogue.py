@@ -274,6 +274,36 @@ def write_timestamps(session, cluster):
 
 
 @step
+def conditional_writes(session, cluster):
+    session.execute("CREATE TABLE conditional (pk int, ck int, v int, PRIMARY KEY (pk, ck))")
+    insert = "INSERT INTO conditional (pk, ck, v) VALUES (1, 1, 10) IF NOT EXISTS"
+    assert session.execute(insert).was_applied
+    assert rows(session, insert) == [(False, 1, 1, 10)]
+    update = session.prepare("UPDATE conditional SET v = ? WHERE pk = 1 AND ck = 1 IF v = ?")
+    assert rows(session, update, (11, 10)) == [(True,)]
+    assert rows(session, update, (12, 10)) == [(False, 11)]
+    for ck, expected in [(2, (True,)), (3, (False, 1, 1, 12))]:
+        batch = BatchStatement()
+        batch.add(update, (12, 11))
+        batch.add("INSERT INTO conditional (pk, ck, v) VALUES (1, %s, 20)", (ck,))
+        assert rows(session, batch) == [expected]
+    select = SimpleStatement("SELECT ck, v FROM conditional WHERE pk = 1", consistency_level=ConsistencyLevel.SERIAL)
+    assert rows(session, select) == [(1, 12), (2, 20)]
+
+
+@step
+def counters(session, cluster):
+    session.execute("CREATE TABLE counted (id int PRIMARY KEY, hits counter)")
+    session.execute("UPDATE counted SET hits = hits + 5 WHERE id = 1")
+    add = session.prepare("UPDATE counted SET hits = hits + ? WHERE id = ?")
+    batch = BatchStatement(batch_type=BatchType.COUNTER)
+    for values in [(2, 1), (3, 1), (-4, 2)]:
+        batch.add(add, values)
+    session.execute(batch)
+    assert rows(session, "SELECT id, hits FROM counted WHERE id IN (1, 2)") == [(1, 10), (2, -4)]
+
+
+@step
 def errors(session, cluster):
     for statement, kind in [
         ("SELEC 1", SyntaxException),
@@ -380,6 +410,9 @@ def after(session, cluster):
     row = session.execute("SELECT v, writetime(v) AS at FROM timed WHERE id = 1").one()
     assert (row.v, row.at) == (1, 2000)
     assert [row.ck for row in rows(session, "SELECT ck FROM batched WHERE pk = 1")] == [ck for ck in range(50) if ck != 7]
+    assert rows(session, "UPDATE conditional SET v = 0 WHERE pk = 1 AND ck = 1 IF v = 11") == [(False, 12)]
+    session.execute("UPDATE counted SET hits = hits + 1 WHERE id = 1")
+    assert rows(session, "SELECT hits FROM counted WHERE id = 1") == [(11,)]
     assert len(cluster.metadata.keyspaces[KEYSPACE].tables) >= 12
     session.execute("INSERT INTO simple (id, name) VALUES (99, 'after')")
     assert session.execute("SELECT name FROM simple WHERE id = 99").one().name == "after"

@@ -12,6 +12,7 @@ mod basics;
 mod concurrency;
 mod language;
 mod smoke_test;
+mod transactions;
 mod types;
 
 use std::net::SocketAddr;
@@ -51,6 +52,8 @@ async fn before(address: SocketAddr) {
         language::static_columns,
         language::time_to_live,
         language::write_timestamps,
+        transactions::conditional_writes,
+        transactions::counters,
         basics::errors,
         basics::consistency,
         basics::schema_changes_reach_an_open_connection,

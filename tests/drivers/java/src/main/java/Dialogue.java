@@ -1,3 +1,4 @@
+import com.datastax.oss.driver.api.core.ConsistencyLevel;
 import com.datastax.oss.driver.api.core.CqlSession;
 import com.datastax.oss.driver.api.core.config.DefaultDriverOption;
 import com.datastax.oss.driver.api.core.config.DriverConfigLoader;
@@ -5,9 +6,11 @@ import com.datastax.oss.driver.api.core.cql.BatchStatement;
 import com.datastax.oss.driver.api.core.cql.BatchType;
 import com.datastax.oss.driver.api.core.cql.PreparedStatement;
 import com.datastax.oss.driver.api.core.cql.Row;
+import com.datastax.oss.driver.api.core.cql.SimpleStatement;
 import com.datastax.oss.driver.api.core.servererrors.InvalidQueryException;
 import java.net.InetSocketAddress;
 import java.time.Duration;
+import java.util.List;
 import java.util.Map;
 import java.util.Set;
 
@@ -15,6 +18,38 @@ import java.util.Set;
 public class Dialogue {
   static void check(boolean holds, String what) {
     if (!holds) throw new AssertionError(what);
+  }
+
+  static void conditionalWrites(CqlSession session) {
+    session.execute("CREATE TABLE dialogue_java.conditional (pk int, ck int, v int, PRIMARY KEY (pk, ck))");
+    String insert = "INSERT INTO dialogue_java.conditional (pk, ck, v) VALUES (1, 1, 10) IF NOT EXISTS";
+    check(session.execute(insert).wasApplied(), "first insert");
+    checkNotApplied(session.execute(insert).one(), 10);
+    PreparedStatement update =
+        session.prepare("UPDATE dialogue_java.conditional SET v = ? WHERE pk = 1 AND ck = 1 IF v = ?");
+    check(session.execute(update.bind(11, 10)).wasApplied(), "prepared update");
+    checkNotApplied(session.execute(update.bind(12, 10)).one(), 11);
+    PreparedStatement plain = session.prepare("INSERT INTO dialogue_java.conditional (pk, ck, v) VALUES (1, ?, 20)");
+    BatchStatement batch = BatchStatement.newInstance(BatchType.LOGGED, update.bind(12, 11));
+    check(session.execute(batch.add(plain.bind(2))).wasApplied(), "conditional batch");
+    checkNotApplied(session.execute(batch.add(plain.bind(3))).one(), 12);
+    SimpleStatement select =
+        SimpleStatement.newInstance("SELECT v FROM dialogue_java.conditional WHERE pk = 1")
+            .setConsistencyLevel(ConsistencyLevel.SERIAL);
+    check(session.execute(select).map(row -> row.getInt(0)).all().equals(List.of(12, 20)), "serial read");
+  }
+
+  static void checkNotApplied(Row row, int current) {
+    check(!row.getBoolean("[applied]") && row.getInt("v") == current, row.getFormattedContents());
+  }
+
+  static void counters(CqlSession session) {
+    session.execute("CREATE TABLE dialogue_java.counted (id int PRIMARY KEY, hits counter)");
+    PreparedStatement add = session.prepare("UPDATE dialogue_java.counted SET hits = hits + ? WHERE id = ?");
+    session.execute(add.bind(5L, 1));
+    session.execute(BatchStatement.newInstance(BatchType.COUNTER, add.bind(2L, 1), add.bind(3L, 1), add.bind(-4L, 2)));
+    String select = "SELECT hits FROM dialogue_java.counted WHERE id IN (1, 2)";
+    check(session.execute(select).map(row -> row.getLong(0)).all().equals(List.of(10L, -4L)), "counters");
   }
 
   public static void main(String[] arguments) {
@@ -73,6 +108,8 @@ public class Dialogue {
       check(
           session.getMetadata().getKeyspace("dialogue_java").get().getTable("t").get().getColumns().size() == 6,
           "metadata");
+      conditionalWrites(session);
+      counters(session);
       System.out.println("java: connect, create, insert, select ok");
     }
   }
