@@ -36,10 +36,7 @@ impl CounterUpdate {
             .map(|(_, row)| row)
             .chain(&update.static_row);
         rows.flat_map(|row| row.as_ref().cells())
-            .filter_map(|(number, column)| match column {
-                ColumnRef::Complex(increments) => increments.elements().next().map(|_| number),
-                ColumnRef::Simple(_) => None,
-            })
+            .map(|(number, _)| number)
     }
 
     /// The read that [`CounterUpdate::totals`] needs.
@@ -58,7 +55,7 @@ impl CounterUpdate {
         }
     }
 
-    /// The update to store and replicate: the writer's new totals, and the deletions as they are.
+    /// The update to store and replicate: the writer's new totals, and the deletions.
     #[must_use]
     pub fn totals(
         &self,
@@ -103,7 +100,16 @@ fn row_totals(
             continue;
         };
         if let Some(deletion) = increments.deletion {
-            out.collection_deletion(number, deletion);
+            // As in Cassandra, the deletion of a counter wins whatever the client's clock says.
+            let written = stored_totals(stored, number, now).map(|(_, _, written)| written);
+            let timestamp = written.fold(deletion.timestamp, WriteTime::max);
+            out.collection_deletion(
+                number,
+                Deletion {
+                    timestamp,
+                    ..deletion
+                },
+            );
         }
         let Some(mut timestamp) = increments.elements().map(|(_, cell)| cell.timestamp).max()
         else {

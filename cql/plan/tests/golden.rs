@@ -19,15 +19,19 @@ use std::error::Error;
 use std::fmt::Write as _;
 use std::ops::Bound as Limit;
 
-use cql_mutation::{Mutation, Order, Partitions, ReadCommand, Row, RowRef, Slice, Statics};
-use cql_plan::{BindContext, Paging, Prepared, PreparedKind, Writes, check_count};
+use cql_mutation::{
+    Mutation, Order, Partitions, ReadCommand, ReadResult, Row, RowRef, Slice, Statics,
+};
+use cql_plan::{
+    BindContext, BoundConditional, Paging, Prepared, PreparedKind, Writes, check_count,
+};
 use cql_schema::Table;
 use cql_types::{
     Bound, PartitionKey, Seconds, WriteTime, decode_clustering, parse_scalar, to_literal,
 };
 use goldenscript::{Command, Context, Runner};
 
-use support::{Outcome, Session};
+use support::{Outcome, Session, Values};
 
 const CTX: BindContext = BindContext {
     timestamp: WriteTime(1000),
@@ -50,6 +54,8 @@ const PAGING: Paging<'static> = Paging {
 #[case("update")]
 #[case("delete")]
 #[case("batch")]
+#[case("conditional")]
+#[case("counter")]
 #[case("select")]
 #[case("where")]
 #[case("filtering")]
@@ -212,6 +218,12 @@ fn parse(prepared: &Prepared, given: &str) -> Vec<Bound<Vec<u8>>> {
 fn bind(prepared: &Prepared, text: &str, values: &[Bound<&[u8]>], out: &mut String) {
     let mut writes = Writes::default();
     let bound = match &prepared.kind {
+        PreparedKind::Write(plan) if plan.is_conditional() => plan
+            .bind_conditional(&Values(values), &CTX)
+            .map(|bound| show_conditional(&bound, out)),
+        PreparedKind::Batch(plan) if plan.is_conditional() => plan
+            .bind_conditional(&Values(values), &CTX)
+            .map(|bound| show_conditional(&bound, out)),
         PreparedKind::Write(plan) => plan.bind(values, &CTX, &mut writes).map(|()| {
             show_writes(&writes, &[plan.table()], out);
         }),
@@ -243,6 +255,21 @@ fn bind(prepared: &Prepared, text: &str, values: &[Bound<&[u8]>], out: &mut Stri
     };
     if let Err(error) = bound {
         writeln!(out, "refused: {}", error.render(text)).unwrap();
+    }
+}
+
+/// What is read, and what is written if the partition is empty.
+fn show_conditional(bound: &BoundConditional, out: &mut String) {
+    let BoundConditional { table, update, .. } = bound;
+    show_command(&update.read, table, out);
+    match update.evaluate(table, ReadResult::default(), CTX.timestamp) {
+        Ok((_, Some(written))) => show_mutations(
+            &[Mutation::new(table, update.key.clone(), written)],
+            &[table],
+            out,
+        ),
+        Ok((_, None)) => out.push_str("not applied to an empty partition\n"),
+        Err(error) => writeln!(out, "refused: {error}").unwrap(),
     }
 }
 

@@ -1,4 +1,4 @@
-//! The rows that bound slices select are the rows that the WHERE clause means.
+//! The rows that bound slices select are the rows that the WHERE clause means, and a condition does not change what is written.
 
 #![expect(clippy::unwrap_used, clippy::indexing_slicing, reason = "tests")]
 
@@ -6,13 +6,14 @@ mod support;
 
 use std::cmp::Ordering;
 
-use cql_plan::{BindContext, Paging, PreparedKind};
+use cql_mutation::ReadResult;
+use cql_plan::{BindContext, Paging, PreparedKind, Writes};
 use cql_types::{
     Bound, CqlType, Seconds, WriteTime, compare, encode_clustering, parse_scalar, to_literal,
 };
 use proptest::prelude::*;
 
-use support::Session;
+use support::{Session, Values};
 
 /// The type of a clustering column, with the few values that rows and relations have.
 #[derive(Debug, Clone, Copy)]
@@ -295,11 +296,60 @@ fn check(case: &Case) -> Result<(), TestCaseError> {
     Ok(())
 }
 
+/// What an UPDATE writes to an empty partition at `time`.
+fn written(session: &mut Session, text: &str, time: i64) -> cql_mutation::PartitionUpdate {
+    let PreparedKind::Write(plan) = session.prepare(text).kind else {
+        panic!("{text} is no write")
+    };
+    let values: &[Bound<&[u8]>] = &[];
+    let ctx = BindContext {
+        timestamp: WriteTime(time),
+        node_time: time,
+        now: Seconds(100),
+        unique: 7,
+        statement: 0,
+        key_limits: cql_plan::KeyLimits::DEFAULT,
+    };
+    if plan.is_conditional() {
+        let bound = plan.bind_conditional(&Values(values), &ctx).unwrap();
+        let (_, update) = bound
+            .update
+            .evaluate(&bound.table, ReadResult::default(), ctx.timestamp)
+            .unwrap();
+        return update.unwrap();
+    }
+    let mut writes = Writes::default();
+    plan.bind(values, &ctx, &mut writes).unwrap();
+    writes.mutations.remove(0).update
+}
+
+const ASSIGNMENTS: [&str; 8] = [
+    "v = 1",
+    "s = null",
+    "l = l + [1, 2]",
+    "l = [3, 4] + l",
+    "k = [5, 6]",
+    "m[1] = 2",
+    "m = m - {3}",
+    "sl = sl + [7]",
+];
+
 proptest! {
     #![proptest_config(ProptestConfig { failure_persistence: None, ..ProptestConfig::with_cases(256) })]
 
     #[test]
     fn slices_select_what_the_clause_means(case in case()) {
         check(&case)?;
+    }
+
+    #[test]
+    fn a_conditional_update_writes_what_a_plain_one_does_at_that_time(
+        assignments in prop::sample::subsequence(&ASSIGNMENTS, 1..8), ttl in 0..3, time in 1..1_i64 << 60,
+    ) {
+        let mut session = Session::new();
+        session.run("CREATE TABLE t (p int, c decimal, v int, s int static, l list<int>, k list<int>, m map<int, int>, sl list<int> static, w int, PRIMARY KEY (p, c))");
+        let plain = format!("UPDATE t USING TTL {ttl} SET w = 0, {} WHERE p = 1 AND c = 1.50", assignments.join(", "));
+        let conditional = format!("{plain} IF v = null");
+        prop_assert_eq!(written(&mut session, &conditional, time), written(&mut session, &plain, time));
     }
 }

@@ -11,9 +11,6 @@ use crate::collection::assemble_collection;
 use crate::read::{ColumnSet, Operator, RowName};
 use crate::row::{ColumnRef, RowRef};
 
-/// A serialized collection without elements.
-const EMPTY_COLLECTION: &[u8] = &[0; 4];
-
 /// What must hold of one row.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Condition {
@@ -45,7 +42,7 @@ pub struct ColumnCondition {
     pub test: ValueTest,
 }
 
-/// A test of a value. Operands are serialized, and `None` is null.
+/// A test of a value. Operands are serialized, and `None` is null or an empty non-frozen collection.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ValueTest {
     /// Stands in this relation to the operand.
@@ -190,9 +187,7 @@ fn compares(
     operator: Operator,
     operand: Option<&[u8]>,
 ) -> bool {
-    // A non-frozen collection cannot tell null from empty.
-    let empty = (ty.is_collection() && ty.is_multi_cell()).then_some(EMPTY_COLLECTION);
-    match (value.or(empty), operand.or(empty)) {
+    match (value, operand) {
         (Some(value), Some(operand)) => operator.accepts(compare(ty, value, operand)),
         (None, None) => operator == Operator::Eq,
         (None, Some(_)) | (Some(_), None) => operator == Operator::NotEq,

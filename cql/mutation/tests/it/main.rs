@@ -9,6 +9,8 @@
 
 mod algebra;
 mod collections;
+mod conditional;
+mod counters;
 mod digests;
 mod format;
 mod generate;

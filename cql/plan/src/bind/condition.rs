@@ -19,6 +19,12 @@ pub(super) fn bind_condition(
             .with_code(DiagnosticCode::Condition)
             .at(term.span)
     };
+    // A non-frozen collection cannot tell null from empty.
+    let ty = &term.column.ty;
+    let is_whole_collection = term.part.is_none() && ty.is_collection() && ty.is_multi_cell();
+    let unless_empty = |operand: Option<Bytes>| {
+        operand.filter(|value| !is_whole_collection || ListIter::trusted(value).next().is_some())
+    };
     let nullable = |operand: &Term| match operand.evaluate(values, ctx)? {
         Bound::Value(bytes) => Ok(Some(Bytes::copy_from_slice(&bytes))),
         Bound::Null => Ok(None),
@@ -28,7 +34,7 @@ pub(super) fn bind_condition(
         invalid(&format!(
             "Invalid comparison with null for operator \"{symbol}\""
         ))
-        .help("only =, != and IN take null")
+        .help("only =, != and IN take null or an empty non-frozen collection")
     };
     let part = match &term.part {
         None => None,
@@ -36,7 +42,7 @@ pub(super) fn bind_condition(
             Some(nullable(key)?.ok_or_else(|| invalid("Invalid null value for element access"))?)
         }
     };
-    if let (CqlType::List { .. }, Some(index)) = (&term.column.ty, &part) {
+    if let (CqlType::List { .. }, Some(index)) = (ty, &part) {
         match <[u8; 4]>::try_from(&**index).map(i32::from_be_bytes) {
             Ok(0..) => {}
             Ok(index) => return Err(invalid(&format!("Invalid negative list index {index}"))),
@@ -44,19 +50,23 @@ pub(super) fn bind_condition(
         }
     }
     let test = match &term.test {
-        ConditionTest::Compare(op, operand) => match (operator(*op), nullable(operand)?) {
-            (Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq, None) => {
-                return Err(null_comparison(op.symbol()));
+        ConditionTest::Compare(op, operand) => {
+            match (operator(*op), unless_empty(nullable(operand)?)) {
+                (Operator::Lt | Operator::LtEq | Operator::Gt | Operator::GtEq, None) => {
+                    return Err(null_comparison(op.symbol()));
+                }
+                (operator, operand) => ValueTest::Compare(operator, operand),
             }
-            (operator, operand) => ValueTest::Compare(operator, operand),
-        },
-        ConditionTest::In(ValueSet::One(operand)) => ValueTest::In(vec![nullable(operand)?]),
+        }
+        ConditionTest::In(ValueSet::One(operand)) => {
+            ValueTest::In(vec![unless_empty(nullable(operand)?)])
+        }
         ConditionTest::In(ValueSet::Many(terms)) => {
             let mut operands = Vec::with_capacity(terms.len());
             for operand in terms {
                 // As in Cassandra, a value that is not set is left out of the list.
                 if operand.evaluate(values, ctx)? != Bound::Unset {
-                    operands.push(nullable(operand)?);
+                    operands.push(unless_empty(nullable(operand)?));
                 }
             }
             ValueTest::In(operands)
@@ -66,7 +76,7 @@ pub(super) fn bind_condition(
                 nullable(list)?.ok_or_else(|| invalid("Invalid null list in IN condition"))?;
             ValueTest::In(
                 ListIter::trusted(&list)
-                    .map(|operand| operand.map(|operand| list.slice_ref(operand)))
+                    .map(|operand| unless_empty(operand.map(|operand| list.slice_ref(operand))))
                     .collect(),
             )
         }

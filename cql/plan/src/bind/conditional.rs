@@ -21,7 +21,7 @@ use crate::bind::slices::full_key;
 use crate::bind::timeout::timeout;
 use crate::error::{DiagnosticCode, PlanError};
 use crate::expr::{BindContext, BindValues, Term};
-use crate::plan::{BatchPlan, Conditions, Target, ValueSet, WritePlan};
+use crate::plan::{BatchPlan, Conditions, PrefixPart, Target, ValueSet, WritePlan};
 
 /// The most bytes that the statements of a batch may bind; the commit log has a limit of its own.
 const UPDATE_BYTES_MAX: usize = 32 << 20;
@@ -52,6 +52,7 @@ pub struct ConditionalBinder {
     update: PartitionUpdateBuilder,
     bytes: usize,
     failure: FailureResult,
+    /// Whether a statement with a condition does.
     updates_static_row: bool,
     timeout: Option<Duration>,
     ignores_timestamp: bool,
@@ -145,6 +146,7 @@ impl ConditionalBinder {
         values: &dyn BindValues,
         ctx: &BindContext,
     ) -> Result<(), PlanError> {
+        check_in(plan)?;
         let key = only_key(plan, values, ctx)?;
         match &self.partition {
             None => self.partition = Some((Arc::clone(&plan.table), key)),
@@ -158,8 +160,8 @@ impl ConditionalBinder {
         if let Some(conditions) = &plan.conditions {
             self.add_conditions(plan, conditions, values, ctx)?;
             self.failure.statements.push(Arc::clone(plan));
+            self.updates_static_row |= !plan.static_operations.is_empty();
         }
-        self.updates_static_row |= !plan.static_operations.is_empty();
         self.failure.updates_regular_rows |=
             plan.table.clustering().is_empty() || !plan.clustering.is_empty();
         self.ignores_timestamp |= plan.has_timestamp();
@@ -241,7 +243,8 @@ impl ConditionalBinder {
     /// Reads what is tested, and what Cassandra would show if a test fails.
     fn read(&self, table: &Table, key: PartitionKey, now: Seconds) -> ReadCommand {
         let (lists, mut columns) = (&self.lists.borrow().changes, ColumnSet::new());
-        let mut reads_statics = self.updates_static_row;
+        let mut reads_statics =
+            self.updates_static_row || lists.iter().any(|change| change.row.is_none());
         for Condition { row, test } in &self.conditions {
             if let RowTest::Column(condition) = test {
                 columns.insert(condition.column);
@@ -262,7 +265,7 @@ impl ConditionalBinder {
             self.conditions[..],
             [Condition {
                 test: RowTest::Exists,
-                ..
+                row: Some(_),
             }]
         );
         if self.failure.shows_all_columns() && self.failure.updates_regular_rows && !has_no_row {
@@ -300,6 +303,27 @@ impl ConditionalBinder {
             ..ReadCommand::all_of(table, Partitions::Keys(vec![key]), now)
         }
     }
+}
+
+/// Cassandra prepares a statement whose `IN` may name several rows, and refuses it when it runs.
+fn check_in(plan: &WritePlan) -> Result<(), PlanError> {
+    let is_one_row = |part: &PrefixPart| match part {
+        PrefixPart::Single(values) => values.is_single_valued(),
+        PrefixPart::Tuple(_, tuples) => tuples.is_single_valued(),
+    };
+    if plan.is_conditional() && !plan.partition.iter().all(ValueSet::is_single_valued) {
+        return Err(invalid(
+            "IN on the partition key is not supported with conditional statements",
+        )
+        .help("use one statement for each partition"));
+    }
+    if !plan.clustering.prefix.iter().all(is_one_row) {
+        return Err(invalid(
+            "IN on the clustering key columns is not supported with conditional statements",
+        )
+        .help("use a batch with one statement for each row"));
+    }
+    Ok(())
 }
 
 fn several_partitions() -> PlanError {

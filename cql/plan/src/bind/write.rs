@@ -209,9 +209,14 @@ impl WritePlan {
     ) -> Result<PartitionUpdate, PlanError> {
         let stamp = &self.stamp(values, ctx, found)?;
         let mut builder = PartitionUpdateBuilder::new();
+        // As in Cassandra, what a conditional batch writes survives its deletions of ranges and of the partition.
+        let deletion = || match found.deferred {
+            Some(_) => stamp.overwriting(),
+            None => stamp.deletion(),
+        };
         match self.target {
             Target::Partitions => {
-                builder.delete_partition(stamp.deletion());
+                builder.delete_partition(deletion());
                 return Ok(builder.finish());
             }
             Target::Ranges => {
@@ -220,7 +225,7 @@ impl WritePlan {
                     builder.delete_range(RangeTombstone {
                         start: slice.start.clone(),
                         end: slice.end.clone(),
-                        deletion: stamp.deletion(),
+                        deletion: deletion(),
                     });
                 }
                 return Ok(builder.finish());

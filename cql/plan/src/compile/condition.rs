@@ -13,9 +13,7 @@ use crate::compile::relation::list_of;
 use crate::compile::resolve;
 use crate::error::{DiagnosticCode, PlanError, PlanErrorKind, WithCode as _};
 use crate::expr::{Receiver, Term, Variables};
-use crate::plan::{
-    ConditionTerm, ConditionTest, Conditions, PrefixPart, RangeOp, ValueSet, WritePlan,
-};
+use crate::plan::{ConditionTerm, ConditionTest, Conditions, RangeOp, ValueSet, WritePlan};
 
 pub(crate) fn conditions(
     condition: Option<&Condition>,
@@ -200,12 +198,8 @@ fn test(
     })
 }
 
-/// A conditional statement names one row, and takes its write time from the transaction.
+/// A conditional statement writes regular cells, and takes its write time from the transaction.
 pub(crate) fn check_conditional(plan: &WritePlan, span: Span) -> Result<(), PlanError> {
-    let is_one_row = |part: &PrefixPart| match part {
-        PrefixPart::Single(values) => values.is_single_valued(),
-        PrefixPart::Tuple(_, tuples) => tuples.is_single_valued(),
-    };
     let (message, help) = match plan.conditions {
         None => return Ok(()),
         Some(_) if plan.table.is_counter() => (
@@ -219,14 +213,6 @@ pub(crate) fn check_conditional(plan: &WritePlan, span: Span) -> Result<(), Plan
         Some(_) if plan.has_timestamp() => (
             "Cannot provide custom timestamp for conditional updates",
             "remove USING TIMESTAMP",
-        ),
-        Some(_) if !plan.partition.iter().all(ValueSet::is_single_valued) => (
-            "IN on the partition key is not supported with conditional statements",
-            "use one statement for each partition",
-        ),
-        Some(_) if !plan.clustering.prefix.iter().all(is_one_row) => (
-            "IN on the clustering key columns is not supported with conditional statements",
-            "use a batch with one statement for each row",
         ),
         Some(_) => return Ok(()),
     };

@@ -31,7 +31,7 @@ impl<N: Names> Compiler<'_, N> {
                     _ => wanted,
                 };
                 let right = self.operand(right, beside, &name(1))?;
-                calculation(op, [left, right])
+                calculation(op, [left, right], None)
             }
             ExprKind::Negate(of) => {
                 let of = self.operand(of, wanted, &N::argument("_negate", 0))?;
@@ -42,8 +42,10 @@ impl<N: Names> Compiler<'_, N> {
                 };
                 let term = Term::Constant(Arc::from((-1_i8).to_be_bytes()));
                 let minus_one = Typed { term, ty };
-                let operands = [minus_one, of];
-                calculation(&Spanned::new(ArithmeticOp::Multiply, expr.span), operands)
+                // The product of a counter is a bigint, but its negation is a counter.
+                let returns = (of.ty == CqlType::Counter).then_some(CqlType::Counter);
+                let op = Spanned::new(ArithmeticOp::Multiply, expr.span);
+                calculation(&op, [minus_one, of], returns)
             }
             _ => unreachable!("an operator: {expr}"),
         }
@@ -87,9 +89,10 @@ fn name_of(op: ArithmeticOp) -> &'static str {
 fn calculation<C>(
     op: &Spanned<ArithmeticOp>,
     operands: [Typed<C>; 2],
+    returns: Option<CqlType>,
 ) -> Result<Typed<C>, PlanError> {
     let [left, right] = operands;
-    let Some(ty) = result_of(op.node, &left.ty, &right.ty) else {
+    let Some(ty) = returns.or_else(|| result_of(op.node, &left.ty, &right.ty)) else {
         let error = PlanError::invalid(format!(
             "the '{}' operation is not supported between {} and {}",
             op.node.symbol(),

@@ -2,12 +2,26 @@
 
 use std::sync::Arc;
 
-use cql_plan::{Prepared, PreparedKind, prepare};
+use cql_plan::{BindValues, Prepared, PreparedKind, prepare};
 use cql_schema::{
     DataCenter, Delta, Keyspace, KeyspaceKind, Proposer, Replication, Schema, Table, apply,
 };
 use cql_syntax::parse_statement;
-use cql_types::{CqlType, Partitioner, TableId, Uuid, WriteTime};
+use cql_types::{Bound, CqlType, Partitioner, TableId, Uuid, WriteTime};
+
+/// A slice of values as a sized type, for `dyn BindValues`.
+#[allow(dead_code, reason = "not every test needs it")]
+pub(crate) struct Values<'v>(pub(crate) &'v [Bound<&'v [u8]>]);
+
+impl BindValues for Values<'_> {
+    fn len(&self) -> usize {
+        self.0.len()
+    }
+
+    fn get(&self, index: usize) -> Bound<&[u8]> {
+        BindValues::get(self.0, index)
+    }
+}
 
 /// Ids that count up.
 #[derive(Default)]
