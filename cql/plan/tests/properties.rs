@@ -323,8 +323,9 @@ fn written(session: &mut Session, text: &str, time: i64) -> cql_mutation::Partit
     writes.mutations.remove(0).update
 }
 
-const ASSIGNMENTS: [&str; 8] = [
+const ASSIGNMENTS: [&str; 9] = [
     "v = 1",
+    "id = now()",
     "s = null",
     "l = l + [1, 2]",
     "l = [3, 4] + l",
@@ -347,7 +348,7 @@ proptest! {
         assignments in prop::sample::subsequence(&ASSIGNMENTS, 1..8), ttl in 0..3, time in 1..1_i64 << 60,
     ) {
         let mut session = Session::new();
-        session.run("CREATE TABLE t (p int, c decimal, v int, s int static, l list<int>, k list<int>, m map<int, int>, sl list<int> static, w int, PRIMARY KEY (p, c))");
+        session.run("CREATE TABLE t (p int, c decimal, v int, s int static, l list<int>, k list<int>, m map<int, int>, sl list<int> static, w int, id timeuuid, PRIMARY KEY (p, c))");
         let plain = format!("UPDATE t USING TTL {ttl} SET w = 0, {} WHERE p = 1 AND c = 1.50", assignments.join(", "));
         let conditional = format!("{plain} IF v = null");
         prop_assert_eq!(written(&mut session, &conditional, time), written(&mut session, &plain, time));

@@ -7,8 +7,8 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 use cql_mutation::{
-    CellRef, Deletion, LIST_MIDDLE, ListChange, Liveness, RowBuilder, RowName, RowRef,
-    element_cells, field_path,
+    CellRef, ConditionalUpdate, Deletion, LIST_MIDDLE, ListChange, Liveness, RowBuilder, RowName,
+    RowRef, element_cells, field_path,
 };
 use cql_types::{Bound, CqlType, ListIter, MapIter, Seconds, TupleIter, WriteTime};
 
@@ -139,8 +139,13 @@ impl<'s> Cells<'s> {
     /// statement in its batch and of the element in the statement; then comes randomness, against another node at the same
     /// microsecond.
     fn list_path(&self, place: ListEnd, serial: u16) -> [u8; 16] {
+        // A conditional update adds its write time later.
+        let time = match self.found.deferred {
+            Some(_) => ConditionalUpdate::UNASSIGNED.0,
+            None => self.ctx.node_time,
+        };
         // A clock before 1970 tells no order.
-        let time = u64::try_from(self.ctx.node_time).unwrap_or(0) % LIST_MIDDLE;
+        let time = u64::try_from(time).unwrap_or(0) % LIST_MIDDLE;
         let order = (u32::from(self.ctx.statement) << 16) | u32::from(serial);
         let (position, order) = match place {
             ListEnd::Back => (LIST_MIDDLE + time, order),

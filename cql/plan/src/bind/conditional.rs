@@ -119,7 +119,6 @@ impl ConditionalBinder {
         self.allow(plan.timeout.as_ref(), values, ctx)?;
         let ctx = &BindContext {
             timestamp: ConditionalUpdate::UNASSIGNED,
-            node_time: ConditionalUpdate::UNASSIGNED.0,
             ..*ctx
         };
         match &plan.json {
