@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use cql_schema::Change;
-use cql_types::{HostId, TableId};
+use cql_types::{HostId, TableId, Token};
 use node_auth::{AccessChange, Login};
-use node_cluster::Drain;
+use node_cluster::{Drain, Transition};
 use node_env::{Deadline, Published};
 use node_topology::TabletMove;
 use tokio::sync::{mpsc, oneshot};
@@ -166,6 +166,26 @@ impl Group0Handle {
         let timeout = self.timeouts.load().change;
         self.request(ChangeKind::MoveTablet(tablet_move), description, timeout)
             .await
+    }
+
+    /// Sets or clears the transitions of the tablets that own these tokens. No data is streamed, so only stages that read the
+    /// old replicas are safe, and each new replica must already keep a part of the table.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::move_tablet`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn set_transitions(
+        &self,
+        table: TableId,
+        transitions: Vec<(Token, Option<Transition>)>,
+    ) -> Result<ChangeOutcome, Group0Error> {
+        let (kind, timeout) = (
+            ChangeKind::SetTransitions(table, transitions),
+            self.timeouts.load().change,
+        );
+        self.request(kind, "set tablet transitions", timeout).await
     }
 
     /// Waits until this node has everything that was committed anywhere before this call.

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::{Change, SchemaChange};
-use cql_types::{HostId, TableId, WriteTime};
+use cql_types::{HostId, TableId, Token, WriteTime};
 use node_auth::{AccessChange, GuardrailCounters, Guardrails, Login};
+use node_cluster::Transition;
 use node_topology::{JoinRequest, TabletMove, TopologyStep};
 
 use crate::versions::Versions;
@@ -47,6 +48,8 @@ pub(crate) enum ChangeKind {
     BalanceShards,
     /// Moves a tablet to another shard.
     MoveTablet(TabletMove),
+    /// Begins, advances or ends the transitions of the tablets that own these tokens.
+    SetTransitions(TableId, Vec<(Token, Option<Transition>)>),
     /// A read barrier alone.
     Barrier,
     /// Compacts the Raft log up to the applied index.

@@ -25,7 +25,7 @@ use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest};
 use crate::rows::join::{request_rows, step_rows};
 use crate::rows::local_node::topology_rows;
 use crate::rows::requests;
-use crate::rows::tablets::{balanced_tablet_rows, moved_tablet_rows, tablet_rows};
+use crate::rows::tablets::{balanced_tablet_rows, moved_tablet_rows, tablet_rows, transition_rows};
 use crate::state_id::write_time;
 use crate::state_machine::apply::spaces_of;
 
@@ -173,6 +173,10 @@ pub(super) fn propose(
                 &plan_move(state, tablet_move)?,
                 write_time(state_id),
             ),
+            ..Draft::default()
+        },
+        ChangeKind::SetTransitions(table, transitions) => Draft {
+            rows: transition_rows(state, *table, transitions, write_time(state_id)),
             ..Draft::default()
         },
         // The requester has seen by now what is committed.
