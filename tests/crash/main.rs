@@ -15,6 +15,7 @@ mod configuration;
 mod fail_stop;
 mod model;
 mod old_formats;
+mod updates;
 mod writers;
 
 use std::net::SocketAddr;

@@ -8,12 +8,14 @@ mod clocks;
 mod concurrent_ddl;
 mod connectivity;
 mod consistency_levels;
+mod counters;
 mod explicit_table_ids;
 mod health;
 mod hints;
 mod large_rows;
 mod membership;
 mod node_identity;
+mod paxos;
 mod permissions;
 mod placement;
 mod protocol_extensions;
@@ -24,17 +26,22 @@ mod size_estimates;
 mod tablet_moves;
 mod traces;
 mod truncations;
+mod update_access;
 
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::Arc;
 use std::time::Duration;
 
+use cql_mutation::{Partitions, ReadCommand, ReadResult};
 use cql_protocol::OutgoingParameters;
-use cql_types::Consistency;
+use cql_types::{Consistency, PartitionKey};
 use messina_tests::client::ClientError;
-use node_coordinator::{CoordinatorCounters, HintOptions};
+use node_coordinator::{CoordinatorCounters, CoordinatorOptions, HintOptions};
 use node_env::files::Crash;
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Rng as _, SeededRng};
+use node_paxos::{AcceptorState, ProposerId};
+use node_replica::{FencingToken, Operation, Update, Updated, Vote, WriteError};
 use node_rpc::simulation::{SimLink, SimNetwork};
 
 use crate::machine::{Machine, Node};
@@ -133,9 +140,44 @@ impl Member {
     }
 
     fn set_hints(&self, change: impl FnOnce(&mut HintOptions)) {
+        self.set_options(|options| change(&mut options.hints));
+    }
+
+    fn set_options(&self, change: impl FnOnce(&mut CoordinatorOptions)) {
         let mut options = *self.node.shared.coordinator.load();
-        change(&mut options.hints);
+        change(&mut options);
         self.node.shared.coordinator.publish(options);
+    }
+
+    /// What this replica has of partition 1 of a table of `k`: its Paxos state, and its rows unless they are large.
+    async fn stored(&self, table: &str) -> Result<(AcceptorState, Option<ReadResult>), WriteError> {
+        let state = self.node.shared.published.load();
+        let table = Arc::clone(state.schema.table("k", table).unwrap());
+        let key = PartitionKey::from_components(&[&1_i32.to_be_bytes()]).unwrap();
+        let read = ReadCommand::all_of(
+            &table,
+            Partitions::Keys(vec![key.clone()]),
+            self.node.shared.env.clock.expiry_seconds(),
+        );
+        let peek = Update {
+            token: table.token(&key),
+            table,
+            key,
+            fencing_token: FencingToken::Local,
+            operation: Operation::Prepare {
+                ballot: None,
+                proposer: ProposerId(0),
+                read: Some(Arc::new(read)),
+            },
+        };
+        for shard in &self.node.shards {
+            if let Some((Updated::Vote(Vote::Promised(state, rows)), _)) =
+                shard.replica.update(&peek).await?
+            {
+                return Ok((state, rows));
+            }
+        }
+        panic!("node {} is no replica", self.number)
     }
 
     fn inject(&self, point: &str, action: Action) {

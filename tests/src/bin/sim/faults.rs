@@ -6,7 +6,7 @@ use node_env::files::{Fault, WriteFault};
 use node_env::injection::{Action, Parameters, Times};
 use node_env::{Rng as _, SeededRng};
 use node_rpc::simulation::SimLink;
-use node_rpc::verb;
+use node_rpc::verb::{self, Verb};
 use tokio::time::{sleep, timeout};
 
 use crate::world::{Host, World, random_duration};
@@ -165,12 +165,20 @@ pub(crate) async fn die_before_applying(host: &Host, rng: &mut SeededRng) {
 }
 
 async fn die_at_a_verb(host: &Host, rng: &mut SeededRng) {
+    if host.shared().is_none() {
+        return host.kill();
+    }
+    let verb = [
+        &verb::GROUP0,
+        &verb::WRITE,
+        verb::VERBS[rng.index(verb::VERBS.len())],
+    ][rng.index(3)];
+    die_at(host, verb, rng).await;
+}
+
+/// Dies when it has sent or received a few messages of a verb.
+pub(crate) async fn die_at(host: &Host, verb: &Verb, rng: &mut SeededRng) {
     if let Some(injections) = host.shared().map(|node| node.env.injections) {
-        let verb = [
-            &verb::GROUP0,
-            &verb::WRITE,
-            verb::VERBS[rng.index(verb::VERBS.len())],
-        ][rng.index(3)];
         let point = if rng.one_in(2) {
             verb.send_point
         } else {

@@ -16,6 +16,9 @@
 )]
 
 mod batch;
+mod cas;
+mod cas_list;
+mod counter;
 mod ddl;
 mod faults;
 mod hints;
@@ -24,6 +27,7 @@ mod register;
 mod roles;
 mod scenario;
 mod truncate;
+mod update;
 mod voters;
 mod world;
 
@@ -39,12 +43,13 @@ use scenario::{ScenarioConfig, run_scenario};
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const WORKLOADS: [&str; 9] = [
-    "join", "ddl", "register", "list", "batch", "hints", "truncate", "roles", "voters",
+const WORKLOADS: [&str; 12] = [
+    "join", "ddl", "register", "list", "batch", "hints", "truncate", "roles", "voters", "cas",
+    "cas-list", "counter",
 ];
 
 /// Rules, and the workload that misses each. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
-const RULES: [(InjectedBug, &str); 16] = [
+const RULES: [(InjectedBug, &str); 21] = [
     (InjectedBug::ForgetMembers, "ddl"),
     (InjectedBug::ForgetCommitIndex, "voters"),
     (InjectedBug::RespondBeforeCommit, "ddl"),
@@ -61,6 +66,11 @@ const RULES: [(InjectedBug, &str); 16] = [
     (InjectedBug::SkipWriteFence, "truncate"),
     (InjectedBug::ReplayTruncatedHints, "truncate"),
     (InjectedBug::KeepStalePermissions, "roles"),
+    (InjectedBug::SkipPaxosSync, "cas-list"),
+    (InjectedBug::SkipPaxosRecoveryOnRead, "cas"),
+    (InjectedBug::OneReplicaSetVotes, "cas"),
+    (InjectedBug::UnlockBeforeAppend, "counter"),
+    (InjectedBug::ReuseCounterWriterId, "counter"),
 ];
 
 /// Gives how many statements went well, or what went wrong and how to see it again.
@@ -74,6 +84,9 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<u64, String> {
         "truncate" => run_scenario::<truncate::Truncations>(config),
         "roles" => run_scenario::<roles::Permissions>(config),
         "voters" => run_scenario::<voters::Voters>(config),
+        "cas" => run_scenario::<cas::CasRegisters>(config),
+        "cas-list" => run_scenario::<cas_list::CasLists>(config),
+        "counter" => run_scenario::<counter::Counters>(config),
         "join" => run_scenario::<scenario::Idle<4>>(config),
         _ => run_scenario::<scenario::Idle<0>>(config),
     };
@@ -173,6 +186,18 @@ mod tests {
         });
         assert!(
             responses.sum::<u64>() > 15 * SEEDS,
+            "too few statements succeeded"
+        );
+    }
+
+    #[rstest]
+    fn updates_keep_their_guarantees(#[values("cas", "cas-list", "counter")] workload: &str) {
+        const SEEDS: u64 = 12;
+        let responses = (0..SEEDS).map(|seed| {
+            run(workload, &ScenarioConfig::new(seed)).unwrap_or_else(|why| panic!("{why}"))
+        });
+        assert!(
+            responses.sum::<u64>() > 100 * SEEDS,
             "too few statements succeeded"
         );
     }

@@ -9,11 +9,12 @@ use cql_types::Consistency;
 use futures_util::future::join_all;
 use messina_tests::machine::Machine;
 use node_env::{InjectedBugs, Rng as _, SeededRng, TaskGroup};
+use node_storage::SyncMode;
 use todc_utils::{Action, History, Specification, WGLChecker};
 use tokio::time::{Instant, sleep};
 
 use crate::faults;
-use crate::world::{World, random_duration, until};
+use crate::world::{Variant, World, random_duration, until};
 
 const CLIENTS: usize = 4;
 
@@ -38,7 +39,7 @@ impl ScenarioConfig {
 
 /// What clients do, and what they may expect. A violation is a panic.
 pub(crate) trait Workload: Default {
-    /// The columns of `k.t`, which has three replicas. Without rows to expire, a node may believe in a wrong day.
+    /// The columns of `k.t`. Without rows to expire, a node may believe in a wrong day.
     const COLUMNS: Option<&str>;
 
     /// The most milliseconds between two acts of a client.
@@ -53,6 +54,15 @@ pub(crate) trait Workload: Default {
     const LONG_RAFT_LOG: bool = false;
     /// Whether the nodes ask for passwords.
     const HAS_LOGINS: bool = false;
+
+    /// The setup for a seed.
+    fn variant(_: u64) -> Variant {
+        Variant {
+            replication_factor: 3,
+            sync: SyncMode::Batch,
+            has_transitions: false,
+        }
+    }
 
     /// Before the faults.
     async fn prepare(&self, _: &World) {}
@@ -116,6 +126,7 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<u64, 
             let world = World::start(
                 config.seed,
                 config.nodes + W::SPARE_NODES,
+                W::variant(config.seed),
                 set_up,
                 &machines,
             );
@@ -158,9 +169,12 @@ async fn drive<W: Workload>(world: &World, config: &ScenarioConfig) {
         async || world.all_serve(),
     )
     .await;
-    tracing::info!(after = ?began.elapsed(), "all nodes are serving");
-    let keyspace = "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3}";
-    world.request(0, Consistency::One, keyspace).await.unwrap();
+    tracing::info!(after = ?began.elapsed(), variant = ?world.variant, "all nodes are serving");
+    let keyspace = format!(
+        "CREATE KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {}}}",
+        world.variant.replication_factor
+    );
+    world.request(0, Consistency::One, &keyspace).await.unwrap();
     if let Some(columns) = W::COLUMNS {
         world
             .request(

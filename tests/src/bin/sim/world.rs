@@ -16,6 +16,7 @@ use node_cluster::ClusterState;
 use node_env::files::Crash;
 use node_env::{Clock as _, Deadline, Pause, Rng as _, SeededRng, SimClock, SimFiles, TaskGroup};
 use node_rpc::simulation::{SimLink, SimNetwork};
+use node_storage::SyncMode;
 use system_tables::system::group0_history;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
@@ -40,7 +41,17 @@ pub(crate) struct Host {
     versions: Cell<(i64, i64)>,
 }
 
+/// How the nodes and the keyspace of a scenario are set up.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Variant {
+    pub(crate) replication_factor: u8,
+    pub(crate) sync: SyncMode,
+    /// Whether faults give tablets pending replicas.
+    pub(crate) has_transitions: bool,
+}
+
 pub(crate) struct World {
+    pub(crate) variant: Variant,
     pub(crate) network: SimNetwork,
     pub(crate) hosts: Vec<Host>,
     pub(crate) responses: Cell<u64>,
@@ -113,6 +124,7 @@ impl World {
     pub(crate) fn start(
         seed: u64,
         nodes: u8,
+        variant: Variant,
         set_up: impl Fn(Machine) -> Machine,
         tasks: &TaskGroup,
     ) -> Rc<Self> {
@@ -133,6 +145,7 @@ impl World {
             versions: Cell::default(),
         });
         let world = Rc::new(Self {
+            variant,
             network,
             hosts: hosts.collect(),
             responses: Cell::new(0),
@@ -152,6 +165,7 @@ impl World {
 
     async fn keep_running(&self, number: usize, mut machine: Machine, mut rng: SeededRng) {
         let host = &self.hosts[number];
+        machine.options.storage.log.sync = self.variant.sync;
         machine.options.group0.timeouts.change = Duration::from_secs(5);
         machine.options.group0.timeouts.truncate = Duration::from_secs(5);
         // Parts of a few bytes take long, and the scenarios of one node have them.
