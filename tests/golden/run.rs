@@ -42,7 +42,7 @@ pub(crate) enum SendMode<'n> {
     RowByRow,
     /// They are prepared first.
     Prepared,
-    /// Each write is a logged batch.
+    /// Each write is a batch: a logged one, except in the scripts about counters.
     InBatches,
     /// What is read is in the engine of this node, and no longer in memory.
     Flushed(&'n Node),
@@ -53,6 +53,9 @@ pub(crate) struct Runner<'n> {
     mode: SendMode<'n>,
     /// Whether something may have been written since the last flush.
     has_written: bool,
+    /// What begins the batch around the current statement; `None` if a batch would have another result.
+    batch_start: Option<&'static str>,
+    has_counters: bool,
     address: SocketAddr,
     connection: Connection,
     /// Whose that is, and the sessions of other roles.
@@ -88,6 +91,8 @@ impl<'n> Runner<'n> {
         Self {
             mode,
             has_written: true,
+            batch_start: None,
+            has_counters: script.name.starts_with("counter"),
             address,
             role: SUPERUSER.to_owned(),
             sessions: BTreeMap::new(),
@@ -105,12 +110,21 @@ impl<'n> Runner<'n> {
             .replace("$PASSWORD", PASSWORD);
         if let SendMode::Flushed(node) = self.mode {
             let reads = text.contains("SELECT");
-            if (reads || text.contains("EXECUTE")) && self.has_written {
+            let may_read = self.has_counters || text.contains("EXECUTE") || text.contains(" IF ");
+            if (reads || may_read) && self.has_written {
                 let (status, why) = node.api("POST", "/storage_service/flush").await.unwrap();
                 assert_eq!(status, 200, "{why}");
             }
             self.has_written = !reads;
         }
+        // A batch that is not applied also returns the primary key.
+        let is_not_applied = step.expected.iter().any(|line| line.contains("[applied]"))
+            && step.expected.last().is_none_or(|line| line != "true");
+        self.batch_start = (!is_not_applied).then_some(if self.has_counters {
+            "BEGIN UNLOGGED BATCH"
+        } else {
+            "BEGIN BATCH"
+        });
         let outcome = match self.request(&text).await {
             Ok(outcome) => outcome,
             Err(mistake) => return vec![format!("mistake in the script: {mistake}")],
@@ -141,11 +155,9 @@ impl<'n> Runner<'n> {
         self.change_to(request.role.unwrap_or(SUPERUSER))
             .await
             .map_err(|error| error.to_string())?;
-        let consistency = match request.consistency {
-            Some(name) => Consistency::from_name(name).ok_or("no such consistency")?,
-            None => Consistency::One,
-        };
-        let mut parameters = OutgoingParameters::new(consistency);
+        let level = |name| Consistency::from_name(name).ok_or("no such consistency");
+        let mut parameters = OutgoingParameters::new(level(request.consistency.unwrap_or("ONE"))?);
+        parameters.serial_consistency = request.serial.map(level).transpose()?;
         parameters.page_size = match self.mode {
             SendMode::RowByRow => request.page.or(Some(1)),
             SendMode::AsWritten
@@ -198,6 +210,7 @@ impl<'n> Runner<'n> {
                 let kind = match kind {
                     "LOGGED" => BatchKind::Logged,
                     "UNLOGGED" => BatchKind::Unlogged,
+                    "COUNTER" => BatchKind::Counter,
                     other => return Err(format!("no such kind of batch: {other}")),
                 };
                 self.batch(kind, members, &parameters).await
@@ -214,8 +227,9 @@ impl<'n> Runner<'n> {
                 let is_write = ["INSERT ", "UPDATE ", "DELETE "]
                     .iter()
                     .any(|verb| statement.starts_with(verb));
-                let batch = format!("BEGIN BATCH {statement} APPLY BATCH");
-                let statement = if is_write { &batch } else { statement };
+                let start = self.batch_start.filter(|_| is_write);
+                let batch = start.map(|start| format!("{start} {statement} APPLY BATCH"));
+                let statement = batch.as_deref().unwrap_or(statement);
                 self.pages(Source::Text(statement), parameters).await
             }
             SendMode::Prepared => match self.connection.prepare(statement).await {
@@ -262,7 +276,7 @@ impl<'n> Runner<'n> {
             kind,
             statements: &statements,
             consistency: parameters.consistency,
-            serial_consistency: None,
+            serial_consistency: parameters.serial_consistency,
             keyspace: None,
             timestamp: parameters.timestamp,
         };

@@ -19,6 +19,7 @@
 //!
 //! A line is a statement; lines that begin with `--` are its answer.
 //! The first of them may be `-- differs from Cassandra: reason`.
+//! `@serial LOCAL_SERIAL` sets the serial consistency.
 //! `$KS` stands for the keyspace of the script.
 //! `@as ann` runs a statement in the one session of that role, whose password is `$PASSWORD`; `LOGIN ann word` only logs in.
 
@@ -67,6 +68,7 @@ pub(crate) struct Request<'a> {
     pub(crate) role: Option<&'a str>,
     pub(crate) page: Option<i32>,
     pub(crate) consistency: Option<&'a str>,
+    pub(crate) serial: Option<&'a str>,
     pub(crate) timestamp: Option<i64>,
     pub(crate) action: Action<'a>,
 }
@@ -154,6 +156,7 @@ impl<'a> Request<'a> {
             role: None,
             page: None,
             consistency: None,
+            serial: None,
             timestamp: None,
             action: Action::Query(""),
         };
@@ -173,6 +176,7 @@ impl<'a> Request<'a> {
                 "timestamp" => request.timestamp = Some(number()?),
                 "as" => request.role = Some(value),
                 "consistency" => request.consistency = Some(value),
+                "serial" => request.serial = Some(value),
                 _ => return Err(format!("no option is called @{name}")),
             }
             rest = words.next().unwrap_or_default().trim_start();

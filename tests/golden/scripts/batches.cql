@@ -20,6 +20,6 @@ BEGIN BATCH APPLY BATCH;
 BEGIN BATCH SELECT * FROM t; APPLY BATCH;
 -- error SYNTAX_ERROR: line 1:12 expected USING, INSERT, UPDATE, DELETE or APPLY but found 'SELECT' [errors#syntax]
 BEGIN COUNTER BATCH INSERT INTO t (pk, ck, v) VALUES (1, 1, 1); APPLY BATCH;
--- error INVALID: Cannot include non-counter statement in a counter batch (line 1:20 'INSERT INTO t (pk, ck, v) VALUES (1, 1, ...') [errors#batch]
+-- error INVALID: Cannot include non-counter statement in a counter batch (line 1:20 'INSERT INTO t (pk, ck, v) VALUES (1, 1, ...'); use a batch of its own [errors#counter]
 BEGIN BATCH INSERT INTO t (pk, ck, nope) VALUES (1, 1, 1); APPLY BATCH;
 -- error INVALID: Undefined column name nope in table $KS.t (line 1:35 'nope') [errors#unknown-column]

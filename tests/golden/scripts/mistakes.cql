@@ -129,7 +129,7 @@ BEGIN BATCH USING TTL 5 INSERT INTO s (p, c) VALUES (1, 1); APPLY BATCH;
 BEGIN BATCH USING TIMESTAMP 5 INSERT INTO s (p, c) VALUES (1, 1) USING TIMESTAMP 6; APPLY BATCH;
 -- error INVALID: Timestamp must be set either on BATCH or individual statements (line 1:30 'INSERT INTO s (p, c) VALUES (1, 1) USING...') [errors#batch]
 BEGIN COUNTER BATCH INSERT INTO s (p, c) VALUES (1, 1); APPLY BATCH;
--- error INVALID: Cannot include non-counter statement in a counter batch (line 1:20 'INSERT INTO s (p, c) VALUES (1, 1)') [errors#batch]
+-- error INVALID: Cannot include non-counter statement in a counter batch (line 1:20 'INSERT INTO s (p, c) VALUES (1, 1)'); use a batch of its own [errors#counter]
 BEGIN BATCH SELECT * FROM s; APPLY BATCH;
 -- error SYNTAX_ERROR: line 1:12 expected USING, INSERT, UPDATE, DELETE or APPLY but found 'SELECT' [errors#syntax]
 SELECT nope FROM s;

@@ -1,18 +1,6 @@
 # What a later version may know: refused clearly, without effect.
 CREATE TABLE t (id int PRIMARY KEY, v int);
 -- created table $KS.t
-CREATE TABLE counted (id int PRIMARY KEY, c counter);
--- differs from Cassandra: Counters are not supported yet.
--- error INVALID: counter columns are not supported yet (line 1:44 'counter'); store each increment as a row with a bigint, and read their sum() [errors#definition]
-INSERT INTO t (id, v) VALUES (1, 1) IF NOT EXISTS;
--- differs from Cassandra: Conditional statements are not supported yet.
--- error INVALID: IF NOT EXISTS on INSERT is not supported yet (line 1:36 'IF NOT EXISTS'); see /limits on the node's REST address for unsupported features [errors#unsupported]
-UPDATE t SET v = 2 WHERE id = 1 IF v = 1;
--- differs from Cassandra: Conditional statements are not supported yet.
--- error INVALID: a conditional statement (IF) is not supported yet (line 1:32 'IF v = 1'); see /limits on the node's REST address for unsupported features [errors#unsupported]
-DELETE FROM t WHERE id = 1 IF EXISTS;
--- differs from Cassandra: Conditional statements are not supported yet.
--- error INVALID: a conditional statement (IF) is not supported yet (line 1:27 'IF EXISTS'); see /limits on the node's REST address for unsupported features [errors#unsupported]
 CREATE INDEX ON t (v);
 -- differs from Cassandra: Indexes are not supported yet.
 -- error INVALID: CREATE INDEX is not supported yet (line 1:0 'CREATE INDEX ON t (v)'); see /limits on the node's REST address for unsupported features [errors#unsupported]
