@@ -6,6 +6,7 @@
 //! ```
 //!
 //! `MESSINA_ORACLE_AGAINST=127.0.0.1:9142` names the Cassandra, and `MESSINA_ORACLE_SEEDS=0..400` the tables.
+//! `MESSINA_ORACLE_SEEDS=conditional:0..400` and `counters:0..400` choose the other workloads.
 //! Without one, the node is compared with `answers.txt`, which a run with `UPDATE_GOLDENFILES=1` records: a line for each program,
 //! in it a checksum of each answer of Cassandra, or `-` for a statement that is left out because its answers differ for a reason.
 
@@ -17,6 +18,8 @@
     reason = "a test may stop at the first surprise, talks to who started it, and keeps a file of the repository"
 )]
 
+mod conditions;
+mod counters;
 mod reads;
 mod server;
 mod table;
@@ -32,14 +35,20 @@ use std::ops::Range;
 use messina_tests::node::Node;
 
 use crate::server::{Server, Step};
-use crate::table::Table;
+use crate::table::{Table, Workload};
 use crate::values::Generator;
 use crate::verdict::{ONLY_HERE, SAME, SAME_ERROR, is_error, verdict};
 
 const PROGRAMS: usize = 50;
 const STEPS: i64 = 50;
-/// The tables whose answers are recorded, and the programs of each.
-const RECORDED: (Range<u64>, usize) = (0..40, 5);
+/// The tables whose answers are recorded.
+const RECORDED: [(Workload, Range<u64>); 3] = [
+    (Workload::Plain, 0..40),
+    (Workload::Conditional, 0..20),
+    (Workload::Counters, 0..8),
+];
+/// The programs of each.
+const RECORDED_PROGRAMS: usize = 5;
 const RESPONSES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/oracle/answers.txt");
 const UNEXPLAINED: &str = "unexplained";
 
@@ -50,15 +59,22 @@ struct Schema {
 }
 
 impl Schema {
-    fn new(seed: u64) -> Self {
+    fn new(workload: Workload, seed: u64) -> Self {
         let mut generator = Generator::new(seed);
-        let table = Table::new(&mut generator);
+        let table = Table::new(workload, &mut generator);
         let definitions = table.definitions(&generator);
         let mut step = |time| {
-            let text = if time <= 10 || generator.one_in(4) {
-                writes::write(&table, &mut generator)
-            } else {
-                reads::select(&table, &mut generator)
+            let generator = &mut generator;
+            let text = match workload {
+                Workload::Plain if time <= 10 || generator.one_in(4) => {
+                    writes::write(&table, generator)
+                }
+                Workload::Conditional if generator.one_in(8) => "SELECT * FROM t".to_owned(),
+                Workload::Conditional => conditions::write(&table, generator),
+                Workload::Counters if time <= 10 || generator.one_in(3) => {
+                    counters::write(&table, time > counters::LAST_INCREMENT, generator)
+                }
+                Workload::Plain | Workload::Counters => reads::select(&table, generator),
             };
             Step {
                 text,
@@ -100,14 +116,19 @@ struct Comparison {
 impl ServerPair<'_> {
     /// Up to the first difference that nothing explains.
     async fn run(&mut self, program: &[Step]) -> Vec<Comparison> {
-        let (clearing, mut all) = (self.table.clearing(), Vec::new());
-        self.theirs.begin(&clearing).await;
-        self.ours.begin(&clearing).await;
+        let mut all = Vec::new();
+        self.theirs.begin(self.table).await;
+        self.ours.begin(self.table).await;
         for step in program {
             let theirs = self.theirs.request(step).await;
             let is_read = step.text.starts_with("SELECT");
             // What was not written there must not be written here. EXPLAIN checks a statement and its values.
-            let ours = if is_error(&theirs) && !is_read {
+            // A list index of a conditional statement is checked only when it runs.
+            let is_conditional = self.table.workload == Workload::Conditional;
+            let ours = if is_error(&theirs)
+                && !is_read
+                && !(is_conditional && theirs == ["error INVALID"] && step.text.contains("[‹"))
+            {
                 self.ours
                     .request(&Step {
                         text: format!("EXPLAIN {}", step.text),
@@ -173,14 +194,32 @@ impl ServerPair<'_> {
     }
 }
 
+/// `first..end`, or `workload:first..end`.
+fn parse_seeds(text: &str) -> (Workload, Range<u64>) {
+    let (workload, seeds) = match text.split_once(':') {
+        None => (Workload::Plain, text),
+        Some(("conditional", seeds)) => (Workload::Conditional, seeds),
+        Some(("counters", seeds)) => (Workload::Counters, seeds),
+        Some((other, _)) => panic!("no workload is called {other}"),
+    };
+    let (first, end) = seeds.split_once("..").unwrap();
+    (workload, first.parse().unwrap()..end.parse().unwrap())
+}
+
+fn each_seed(tables: Vec<(Workload, Range<u64>)>) -> impl Iterator<Item = (Workload, u64)> {
+    tables
+        .into_iter()
+        .flat_map(|(workload, seeds)| seeds.map(move |seed| (workload, seed)))
+}
+
 async fn compare(node: SocketAddr, cassandra: SocketAddr) {
-    let (seeds, programs) = var("MESSINA_ORACLE_SEEDS").map_or(RECORDED, |seeds| {
-        let (first, end) = seeds.split_once("..").unwrap();
-        (first.parse().unwrap()..end.parse().unwrap(), PROGRAMS)
-    });
+    let (tables, programs) = var("MESSINA_ORACLE_SEEDS")
+        .map_or((RECORDED.to_vec(), RECORDED_PROGRAMS), |text| {
+            (vec![parse_seeds(&text)], PROGRAMS)
+        });
     let (mut counts, mut record) = (BTreeMap::<&str, u64>::new(), String::new());
-    for seed in seeds {
-        let schema = Schema::new(seed);
+    for (workload, seed) in each_seed(tables) {
+        let schema = Schema::new(workload, seed);
         let mut both = ServerPair {
             table: &schema.table,
             theirs: Server::open(cassandra, seed, &schema.definitions).await,
@@ -213,7 +252,7 @@ async fn compare(node: SocketAddr, cassandra: SocketAddr) {
     }
     println!("{} statements: {counts:#?}", counts.values().sum::<u64>());
     assert_eq!(counts.get(UNEXPLAINED), None);
-    if var("UPDATE_GOLDENFILES").is_ok() && programs == RECORDED.1 {
+    if var("UPDATE_GOLDENFILES").is_ok() && programs == RECORDED_PROGRAMS {
         std::fs::write(RESPONSES, record).unwrap();
     }
 }
@@ -221,11 +260,11 @@ async fn compare(node: SocketAddr, cassandra: SocketAddr) {
 async fn replay(node: SocketAddr) {
     let record = std::fs::read_to_string(RESPONSES).unwrap();
     let mut lines = record.lines();
-    for seed in RECORDED.0 {
-        let schema = Schema::new(seed);
+    for (workload, seed) in each_seed(RECORDED.to_vec()) {
+        let schema = Schema::new(workload, seed);
         let mut ours = Server::open(node, seed, &schema.definitions).await;
-        for program in &schema.programs[..RECORDED.1] {
-            ours.begin(&schema.table.clearing()).await;
+        for program in &schema.programs[..RECORDED_PROGRAMS] {
+            ours.begin(&schema.table).await;
             for (step, theirs) in program
                 .iter()
                 .zip(lines.next().unwrap().split(' '))
@@ -235,7 +274,7 @@ async fn replay(node: SocketAddr) {
                 assert_eq!(
                     checksum(&response),
                     theirs,
-                    "seed {seed}: {}\n{response:#?}",
+                    "{workload:?} seed {seed}: {}\n{response:#?}",
                     step.script()
                 );
             }

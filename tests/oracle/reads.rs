@@ -2,7 +2,7 @@
 
 use cql_types::CqlType;
 
-use crate::table::{Column, Table, bindable, names, values};
+use crate::table::{Column, Table, Workload, bindable, names, values};
 use crate::values::{Generator, commas, is_number};
 
 pub(crate) fn select(table: &Table, generator: &mut Generator) -> String {
@@ -109,7 +109,8 @@ fn aggregate(Column { name, ty, .. }: &Column, generator: &mut Generator) -> Str
 }
 
 fn selector(column: &Column, table: &Table, generator: &mut Generator) -> String {
-    if generator.one_in(6) {
+    // Only plain writes have the same write times on both servers.
+    if table.workload == Workload::Plain && generator.one_in(6) {
         // The margin of a TTL is more than half a day.
         let facts = if column.ty.is_multi_cell() {
             "writetime(#)|maxwritetime(#)"
@@ -192,7 +193,11 @@ fn function(ty: &CqlType, table: &Table, generator: &mut Generator) -> (String, 
         }
         (_, 3 | 4) if is_number(ty) => ("abs(#)|round(#)|(-#)".to_owned(), same),
         (_, kind) if is_number(ty) => {
-            let other = generator.number();
+            let other = match generator.number() {
+                // Beside a decimal, a counter becomes a double, whose digits depend on the Java version.
+                CqlType::Decimal if table.workload == Workload::Counters => CqlType::Varint,
+                other => other,
+            };
             let mut columns = table.columns();
             columns.retain(|column| is_number(&column.ty));
             let right = match kind {

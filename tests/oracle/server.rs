@@ -7,6 +7,7 @@ use cql_types::Bound;
 use messina_tests::client::{Connection, one};
 use messina_tests::render::{Outcome, comparable, render};
 
+use crate::table::{Table, Workload};
 use crate::values::serialized;
 
 /// A statement, and how it is asked.
@@ -60,6 +61,8 @@ pub(crate) struct Server {
     keyspace: String,
     /// The first digits of write times. Each program has its own, above those before it.
     round: i64,
+    /// If not, the server chooses the write times.
+    sends_timestamps: bool,
 }
 
 impl Server {
@@ -91,6 +94,7 @@ impl Server {
             connection,
             keyspace,
             round: 0,
+            sends_timestamps: true,
         }
     }
 
@@ -102,12 +106,14 @@ impl Server {
             .unwrap();
     }
 
-    /// Begins a program, by the statement that empties the table.
-    pub(crate) async fn begin(&mut self, clearing: &str) {
+    /// Begins a program, on an empty table.
+    pub(crate) async fn begin(&mut self, table: &Table) {
+        let clearing = table.clearing();
         self.round += 1;
+        self.sends_timestamps = table.workload == Workload::Plain;
         assert_eq!(
             self.request(&Step {
-                text: clearing.to_owned(),
+                text: clearing.clone(),
                 ..Step::default()
             })
             .await,
@@ -175,7 +181,8 @@ impl Server {
             let mut parameters = one();
             (parameters.values, parameters.timestamp) = (
                 OutgoingValues::Positional(&values),
-                Some(self.round * 1_000 + step.time),
+                self.sends_timestamps
+                    .then_some(self.round * 1_000 + step.time),
             );
             (parameters.page_size, parameters.paging_state) = (step.page, state.as_deref());
             let page = match &prepared {

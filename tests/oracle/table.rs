@@ -12,7 +12,16 @@ pub(crate) struct Column {
     usual_json: Vec<String>,
 }
 
+/// How a table is written.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Workload {
+    Plain,
+    Conditional,
+    Counters,
+}
+
 pub(crate) struct Table {
+    pub(crate) workload: Workload,
     pub(crate) partition: Vec<Column>,
     pub(crate) clustering: Vec<Column>,
     pub(crate) statics: Vec<Column>,
@@ -85,20 +94,26 @@ impl Column {
 }
 
 impl Table {
-    pub(crate) fn new(generator: &mut Generator) -> Self {
+    pub(crate) fn new(workload: Workload, generator: &mut Generator) -> Self {
         let (partition, clustering) = (1 + generator.below(4) / 3, generator.below(4));
         let statics = generator.below(3).min(clustering);
         let mut columns = |letter: char, count, depth: Option<u8>| {
             Vec::from_iter((0..count).map(|number| {
                 let ty = match depth {
                     Some(depth) => generator.key_type(depth),
+                    None if workload == Workload::Counters => CqlType::Counter,
                     None => generator.ty(2),
                 };
                 let (usual, usual_json) = std::iter::repeat_with(|| {
                     (generator.clone().constant(&ty), generator.json(&ty))
                 })
                 .filter(|(value, _)| letter != 'p' || !value.contains("''") && value != "0x")
-                .take(3)
+                // Conditions must often find their row.
+                .take(if workload == Workload::Conditional {
+                    2
+                } else {
+                    3
+                })
                 .collect();
                 Column {
                     name: format!("{letter}{number}"),
@@ -109,10 +124,11 @@ impl Table {
             }))
         };
         Self {
+            workload,
             partition: columns('p', partition, Some(1)),
             clustering: columns('c', clustering, Some(1)),
             statics: columns('s', statics, None),
-            regulars: columns('v', 7, None),
+            regulars: columns('v', if workload == Workload::Plain { 7 } else { 4 }, None),
             descends: (0..clustering).map(|_| generator.one_in(3)).collect(),
         }
     }
@@ -179,8 +195,11 @@ impl Table {
             .collect()
     }
 
-    /// Deletes all that programs write; TRUNCATE takes Cassandra far longer.
+    /// Deletes all that programs write; TRUNCATE takes Cassandra far longer, but a deleted counter cannot be used again there.
     pub(crate) fn clearing(&self) -> String {
+        if self.workload == Workload::Counters {
+            return "TRUNCATE t".to_owned();
+        }
         let all = self
             .partition
             .iter()

@@ -221,7 +221,7 @@ impl Generator {
                 let text = self.word(
                     SCALARS
                         .iter()
-                        .find(|(name, _)| *name == ty.kind_name())
+                        .find(|(name, _)| *name == scalar_name(ty))
                         .unwrap()
                         .1,
                 );
@@ -241,7 +241,16 @@ impl Generator {
 pub(crate) fn is_number(ty: &CqlType) -> bool {
     SCALARS[..NUMBERS]
         .iter()
-        .any(|(name, _)| *name == ty.kind_name())
+        .any(|(name, _)| *name == scalar_name(ty))
+}
+
+/// A counter has the values of a bigint.
+fn scalar_name(ty: &CqlType) -> &str {
+    if *ty == CqlType::Counter {
+        "bigint"
+    } else {
+        ty.kind_name()
+    }
 }
 
 pub(crate) fn commas(items: impl IntoIterator<Item = impl ToString>) -> String {

@@ -22,6 +22,9 @@ pub(crate) fn verdict(step: &Step, theirs: &[String], ours: &[String]) -> Option
         }
         Some("UNPREPARED") => "Cassandra has no room for it",
         Some(_) if !is_error(ours) => ONLY_HERE,
+        _ if says(" IF ") && !says("c0") && is_not_applied(theirs) && is_not_applied(ours) => {
+            "Cassandra searches for the first row with a marker"
+        }
         _ if says("mask_") && says(" + ") && is_same_with("ascii", "text") => {
             "the sum of two ascii is ascii everywhere"
         }
@@ -58,6 +61,13 @@ pub(crate) fn verdict(step: &Step, theirs: &[String], ours: &[String]) -> Option
         }
         _ => return None,
     })
+}
+
+fn is_not_applied(response: &[String]) -> bool {
+    let mut rows = response
+        .iter()
+        .skip_while(|line| !line.contains("[applied]"));
+    rows.any(|line| line.trim_start().starts_with("false"))
 }
 
 /// An answer without its layout, and with one word for another.

@@ -90,7 +90,7 @@ fn single(table: &Table, generator: &mut Generator) -> String {
     }
 }
 
-fn term(column: &Column, generator: &mut Generator) -> String {
+pub(crate) fn term(column: &Column, generator: &mut Generator) -> String {
     match generator.below(16) {
         0 => bindable("null"),
         1 => bindable("unset"),
@@ -101,7 +101,7 @@ fn term(column: &Column, generator: &mut Generator) -> String {
 }
 
 /// An element or field if the column has such, with its type.
-fn part<'c>(
+pub(crate) fn part<'c>(
     Column { name, ty, .. }: &'c Column,
     generator: &mut Generator,
 ) -> (String, &'c CqlType) {
@@ -123,7 +123,7 @@ fn part<'c>(
     }
 }
 
-fn assignment(column: &Column, generator: &mut Generator) -> String {
+pub(crate) fn assignment(column: &Column, generator: &mut Generator) -> String {
     let (name, value) = (&column.name, term(column, generator));
     match (&column.ty, generator.below(6)) {
         (CqlType::List { frozen: false, .. }, 0) => format!("{name} = {value} + {name}"),
