@@ -50,7 +50,7 @@ pub use request::{
 };
 pub use response::{
     ColumnSpec, ColumnsMetadata, Described, Encoder, ErrorBody, ErrorCode, ErrorKind, Event,
-    Extensions, Failures, FrameTooLarge, FrameWriter, Head, OwnedColumn, OwnedMetadata,
+    Extensions, Failures, FrameTooLarge, FrameWriter, Head, LWT_MARK, OwnedColumn, OwnedMetadata,
     OwnedPrepared, Prepared, RateLimitedOperation, Response, ResultBody, Rows, RowsMetadata,
     RowsWriter, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange, Supported,
     TopologyChange, WriteType,

@@ -16,5 +16,5 @@ pub use error::{ErrorBody, ErrorCode, ErrorKind, Failures, RateLimitedOperation,
 pub use event::{
     Event, SchemaChange, SchemaChangeKind, SchemaTarget, StatusChange, TopologyChange,
 };
-pub use metadata::{ColumnSpec, ColumnsMetadata, Described, Prepared, RowsMetadata};
+pub use metadata::{ColumnSpec, ColumnsMetadata, Described, LWT_MARK, Prepared, RowsMetadata};
 pub use rows::RowsWriter;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use cql_protocol::{Compression, ErrorCode, Version};
+use cql_protocol::{Compression, ErrorCode, LWT_MARK, Version};
 use cql_types::length_usize;
 use node_auth::{Access, GuardrailCounters};
 use node_env::scheduler::Share;
@@ -17,7 +17,7 @@ use crate::limits::{QueryLimits, QueryOptions};
 use crate::policy::Policy;
 use crate::rate_limit::RateLimiter;
 use crate::routing::ShardAwareness;
-use crate::session::{METADATA_ID, RATE_LIMIT_ERROR};
+use crate::session::{LWT_METADATA_MARK, METADATA_ID, RATE_LIMIT_ERROR};
 use crate::statement_cache::StatementCache;
 
 /// A node's state for the clients of all its shards. Clones share it.
@@ -100,6 +100,10 @@ impl Clients {
             (
                 RATE_LIMIT_ERROR.to_owned(),
                 vec![format!("ERROR_CODE={}", ErrorCode::RateLimitError.code())],
+            ),
+            (
+                LWT_METADATA_MARK.to_owned(),
+                vec![format!("LWT_OPTIMIZATION_META_BIT_MASK={LWT_MARK}")],
             ),
         ]
     }

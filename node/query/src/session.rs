@@ -16,6 +16,9 @@ use crate::statement_cache::{KnownColumns, LastStatement};
 pub(crate) const METADATA_ID: &str = "SCYLLA_USE_METADATA_ID";
 pub(crate) const RATE_LIMIT_ERROR: &str = "SCYLLA_RATE_LIMIT_ERROR";
 
+/// A driver that asks for it is told which prepared statements are conditional, and sends those of a partition to one replica.
+pub(crate) const LWT_METADATA_MARK: &str = "SCYLLA_LWT_ADD_METADATA_MARK";
+
 /// The state of one client's connection.
 #[derive(Debug)]
 pub(crate) struct Session {
@@ -96,6 +99,7 @@ impl Session {
         self.encoder.compression = compression.filter(|_| self.segments.is_none());
         self.encoder.extensions.metadata_id = wants(METADATA_ID);
         self.encoder.extensions.rate_limit_error = wants(RATE_LIMIT_ERROR);
+        self.encoder.extensions.lwt_mark = wants(LWT_METADATA_MARK);
         self.knows_tablets = wants(TABLETS_ROUTING);
 
         Ok(())

@@ -15,7 +15,8 @@ pub(crate) const GLOBAL_TABLE: u32 = 1;
 pub(crate) const HAS_MORE_PAGES: u32 = 2;
 pub(crate) const NO_METADATA: u32 = 4;
 pub(crate) const METADATA_CHANGED: u32 = 8;
-pub(crate) const LWT_MARK: u32 = 0x8000_0000;
+/// The flag in the metadata of a prepared conditional statement, for clients that asked for it.
+pub const LWT_MARK: u32 = 0x8000_0000;
 
 /// One column or bind variable.
 #[derive(Debug, Clone, Copy)]
