@@ -124,6 +124,13 @@ fn test(column: &Column, generator: &mut Generator) -> String {
         (ty, _) => (name.clone(), ty),
     };
     let operator = generator.word("=|=|!=|!=|!=|<|<=|>|>=|IN");
+    // Cassandra orders the values of a map by the type of its keys.
+    let is_map_value = matches!(column.ty, CqlType::Map { .. }) && left != *name;
+    let operator = if is_map_value && operator.starts_with(['<', '>']) {
+        "!="
+    } else {
+        operator
+    };
     let takes_null = !operator.starts_with(['<', '>']);
     let operand = |generator: &mut Generator| match generator.below(4) {
         0 if takes_null => bindable("null"),

@@ -131,3 +131,13 @@ UPDATE lists SET v = 3, l = l - [5] WHERE k = 1 AND c = 2 IF v = 2;
 SELECT * FROM lists;
 -- k int | c int | l list<int> | s int | v int
 -- 1     | 1     | [5]         | null  | 3
+
+# The order of a map's values is not that of its keys.
+CREATE TABLE maps (k int PRIMARY KEY, v int, m map<text, int>);
+-- created table $KS.maps
+INSERT INTO maps (k, m) VALUES (1, {'a': -1});
+-- ok
+UPDATE maps SET v = 1 WHERE k = 1 IF m['a'] < 1;
+-- differs from Cassandra: `IF m[k] < v` compares by the map's value type; Cassandra uses its key type.
+-- [applied] boolean
+-- true
