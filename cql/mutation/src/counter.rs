@@ -88,7 +88,7 @@ fn row_totals(
     writer: CounterWriter,
     now: Seconds,
 ) -> RowBuf {
-    let mut out = RowBuilder::new();
+    let mut out = RowBuilder::with_capacity([2 * row.as_bytes().len()].into_iter());
     if let Some(deletion) = row.deletion() {
         out.delete_row(deletion);
     }
@@ -139,7 +139,7 @@ fn row_totals(
             CellRef::live(timestamp, &total.to_be_bytes()),
         );
     }
-    out.finish()
+    out.take()
 }
 
 /// The id, total and write time of each writer of a counter.

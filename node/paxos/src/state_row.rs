@@ -26,6 +26,9 @@ const RECOVERED: ColumnNumber = ColumnNumber(3);
 /// How long the ballot of a write without Paxos is kept: longer than clocks differ and requests take.
 const DIRECT_BALLOT_TTL_S: u32 = 86_400;
 
+/// About what an expiry or a deletion takes.
+const SMALL_CELLS_BYTES: usize = 6;
+
 /// The schema of state rows. Their partition keys are those of the table.
 pub static TABLE: LazyLock<Arc<Table>> = LazyLock::new(|| {
     let recovered = CqlType::Set {
@@ -54,7 +57,7 @@ pub fn read(partitions: Partitions, now: Seconds) -> ReadCommand {
     }
 }
 
-/// The state in the live cells of a row, as `proposer` is told it.
+/// The state in a row, as `proposer` is told it. A ballot that has expired counts while it is there.
 ///
 /// # Errors
 /// The accepted value has an unknown format.
@@ -102,6 +105,7 @@ pub fn undecided_change(row: RowRef<'_>) -> Option<(Ballot, bool)> {
 }
 
 fn with_state(mut update: PartitionUpdate, row: RowBuilder) -> PartitionUpdate {
+    update.rows.reserve_exact(1);
     update
         .rows
         .push((ClusteringKey::new(PARTITION_END), row.finish()));
@@ -163,7 +167,7 @@ pub fn commit_directly(
         !state.is_undecided() && state.may_promise(ballot),
         "{ballot:?} is committed directly over {state:?}"
     );
-    let mut row = RowBuilder::new();
+    let mut row = RowBuilder::with_capacity([SMALL_CELLS_BYTES].into_iter());
     if let Some(accepted) = &state.accepted {
         // It would look undecided when this ballot expires.
         row.tombstone(ACCEPTED, accepted.ballot.0, now);
@@ -179,7 +183,7 @@ pub fn commit_directly(
 /// Deletes the accepted value once all replicas have committed it under `ballot`.
 #[must_use]
 pub fn prune(ballot: Ballot, now: Seconds) -> PartitionUpdate {
-    let mut row = RowBuilder::new();
+    let mut row = RowBuilder::with_capacity([SMALL_CELLS_BYTES].into_iter());
     row.tombstone(ACCEPTED, ballot.0, now);
     with_state(PartitionUpdate::default(), row)
 }

@@ -77,7 +77,7 @@ pub use estimate::{Estimate, Sample};
 pub use options::{LOCAL_SEGMENT_BYTES, StorageOptions};
 pub use purge::rules::SpaceOptions;
 pub use purge::watermark;
-pub use read::ReadOutput;
+pub use read::{BareRow, ReadOutput};
 pub use replay::{Owner, ReplayReport, Replayed};
 pub use space::SpaceRange;
 pub use stats::{LogCounters, NodeCounters, ShardCounters};

@@ -16,6 +16,7 @@
 //!
 //! A read of single rows of a few partitions copies nothing and is done in its turn (single).
 
+mod bare_row;
 mod copy;
 mod range_tombstones;
 mod scan;
@@ -27,6 +28,8 @@ use std::ops::Bound;
 use cql_mutation::{Partitions, ReadCommand, ReadResult};
 use cql_types::{Space, Token};
 
+pub use bare_row::BareRow;
+pub(crate) use bare_row::read_bare_row;
 pub(crate) use copy::{CopyBudget, copy};
 pub(crate) use scan::{MergeScan, ScanOutput, ScanPoll};
 pub(crate) use single::{keys_of_single_rows, read_single_rows};

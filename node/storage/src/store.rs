@@ -27,7 +27,7 @@ use std::time::Duration;
 use backend::Health;
 use cql_mutation::{ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
-use cql_types::{ShardId, Space, WriteTime};
+use cql_types::{PartitionKey, ShardId, Space, Token, WriteTime};
 use node_env::{Deadline, Metric, Priority, metrics};
 use tokio::sync::Notify;
 
@@ -38,7 +38,7 @@ use crate::error::{StorageError, WriteError};
 use crate::memtable::Origin;
 use crate::node::Node;
 use crate::purge::watermark::WatermarkPin;
-use crate::read::{self, ReadOutput, ScanOutput};
+use crate::read::{self, BareRow, ReadOutput, ScanOutput};
 use crate::replay::Replayed;
 use crate::space::SpaceRange;
 use crate::stats::{LogCounters, ShardCounters};
@@ -299,6 +299,22 @@ impl ShardStore {
                 .add(output.result.stats.rows_scanned);
         }
         Ok(output)
+    }
+
+    /// Reads the row with the empty clustering key, in a space without static rows and partition or range deletions.
+    /// `None` if it is large, and takes [`ShardStore::read`].
+    ///
+    /// # Errors
+    /// The engine's.
+    pub fn read_bare_row(
+        &self,
+        space: Space,
+        token: Token,
+        key: &PartitionKey,
+    ) -> Result<Option<BareRow>, StorageError> {
+        self.shard.with_memtables(|memtables, reader| {
+            read::read_bare_row((space, token, key), memtables, &reader)
+        })
     }
 
     /// Answers a read, a page at most. The rows of a partition in one turn are one state; a page may take several turns if

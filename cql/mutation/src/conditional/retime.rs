@@ -15,13 +15,14 @@ pub(super) fn update(update: &PartitionUpdate, table: &Table, time: WriteTime) -
             .static_row
             .as_ref()
             .map(|old| row(old.as_ref(), table, time)),
-        rows: update
-            .rows
-            .iter()
-            .map(|(key, old)| (key.clone(), row(old.as_ref(), table, time)))
-            .collect(),
+        // The Paxos state follows them.
+        rows: Vec::with_capacity(update.rows.len() + 1),
         ..PartitionUpdate::default()
     };
+    let rows = update.rows.iter();
+    retimed
+        .rows
+        .extend(rows.map(|(key, old)| (key.clone(), row(old.as_ref(), table, time))));
     for range in update.tombstones.iter() {
         retimed.tombstones.add(RangeTombstone {
             start: range.start.into(),
@@ -69,7 +70,7 @@ pub(super) fn row(row: RowRef<'_>, table: &Table, time: WriteTime) -> RowBuf {
             };
         }
     }
-    out.finish()
+    out.take()
 }
 
 /// The deletion before an overwritten collection is at -1, and stays just before the write.

@@ -162,6 +162,8 @@ impl Operation {
     pub(crate) fn value_len<V: BindValues + ?Sized>(&self, values: &V) -> usize {
         match &self.action {
             Action::Set(term) => term.known_len(values),
+            // With the length of the elements, the header, the path and its length.
+            Action::Increment(_) | Action::Decrement(_) => 4 + 1 + 5 + size_of::<i64>(),
             Action::Add(..)
             | Action::Remove(_)
             | Action::SetElement(..)
@@ -170,8 +172,6 @@ impl Operation {
             | Action::DeleteIndex(_)
             | Action::RemoveEqual(_)
             | Action::SetField(..)
-            | Action::Increment(_)
-            | Action::Decrement(_)
             | Action::Delete => 0,
         }
     }

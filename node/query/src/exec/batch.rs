@@ -17,9 +17,8 @@ use tokio::task::yield_now;
 
 use crate::authorization::Caller;
 use crate::clients::Clients;
-use crate::counters::RequestCounters;
 use crate::exec::batch_limits::{PARTITION_BYTES_MAX, check_bytes};
-use crate::exec::conditional;
+use crate::exec::conditional::{self, Conditionals};
 use crate::exec::outcome::Outcome;
 use crate::exec::schema_sync::SchemaSync;
 use crate::exec::write::{StatementDraft, WriteExecution};
@@ -99,7 +98,7 @@ impl BatchBinder {
         mut self,
         cache: &StatementCache,
         schema_sync: &Rc<SchemaSync>,
-        counters: &Arc<RequestCounters>,
+        shared: &Rc<Conditionals>,
         caller: &Caller,
         batch: &Batch<'_>,
         out: &mut BytesMut,
@@ -108,7 +107,7 @@ impl BatchBinder {
             let responder = self.writing.reply.responder;
             let binder = self.run_sliced(
                 Rc::clone(schema_sync),
-                Arc::clone(counters),
+                Rc::clone(shared),
                 caller.to_detached(),
                 batch.owned_statements(),
             );
@@ -124,30 +123,30 @@ impl BatchBinder {
             break;
         }
         if let Some(binder) = self.conditional.take() {
-            return self.run_conditional(*binder, counters, out);
+            return self.run_conditional(*binder, shared, out);
         }
-        self.note_counters(counters);
+        self.note_counters(shared);
         self.writing.run(self.writes.mutations, self.drafts, out)
     }
 
-    fn note_counters(&mut self, counters: &Arc<RequestCounters>) {
+    fn note_counters(&mut self, shared: &Rc<Conditionals>) {
         if self.contents.has_counters {
             self.writing.reply.is_counter = true;
-            self.writing.reply.counters = Some(Arc::clone(counters));
+            self.writing.reply.counters = Some(Arc::clone(&shared.counters));
         }
     }
 
     fn run_conditional(
         self,
         binder: ConditionalBinder,
-        counters: &Arc<RequestCounters>,
+        shared: &Rc<Conditionals>,
         out: &mut BytesMut,
     ) -> Result<Outcome, ErrorBody> {
         conditional::run(
             self.writing,
             binder.finish(self.context.now),
             self.serial_consistency,
-            counters,
+            shared,
             out,
         )
     }
@@ -216,7 +215,7 @@ impl BatchBinder {
     async fn run_sliced(
         mut self,
         schema_sync: Rc<SchemaSync>,
-        counters: Arc<RequestCounters>,
+        shared: Rc<Conditionals>,
         mut caller: Caller,
         statements: OwnedBatchStatements,
     ) -> Result<Response, ErrorBody> {
@@ -240,7 +239,7 @@ impl BatchBinder {
         drop(statements);
         if let Some(binder) = self.conditional.take() {
             let mut bytes = BytesMut::new();
-            return match self.run_conditional(*binder, &counters, &mut bytes)? {
+            return match self.run_conditional(*binder, &shared, &mut bytes)? {
                 Outcome::Ready(sync) => Ok(Response::new(bytes, sync)),
                 Outcome::Later(response) => Ok(response.await),
                 Outcome::Sent(..) => {
@@ -248,7 +247,7 @@ impl BatchBinder {
                 }
             };
         }
-        self.note_counters(&counters);
+        self.note_counters(&shared);
         let mutations: Vec<Mutation> = gathered.finish().collect();
         yield_now().await;
         self.writing.run_large(mutations, self.drafts).await

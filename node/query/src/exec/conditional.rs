@@ -1,5 +1,7 @@
 //! Conditional statements and batches: the lightweight transaction, and its `[applied]` result.
 
+use std::cell::RefCell;
+use std::rc::Rc;
 use std::sync::Arc;
 
 use bytes::BytesMut;
@@ -9,7 +11,7 @@ use cql_protocol::{
     ColumnSpec, ColumnsMetadata, Consistency, Described, ErrorBody, Head, RowsMetadata, WriteType,
 };
 use cql_schema::Table;
-use cql_types::CqlType;
+use cql_types::{CqlType, Uuid};
 use node_coordinator::{CasError, CasOptions, CasOutcome, LogPosition};
 
 use super::outcome::Outcome;
@@ -27,6 +29,37 @@ const NEWER_CELLS: &str = "The row has cells with a later write time than this c
 
 const IGNORED_TIMESTAMP: &str = "USING TIMESTAMP has no effect in a conditional batch";
 
+/// What the conditional statements of one shard share.
+pub(super) struct Conditionals {
+    pub(super) counters: Arc<RequestCounters>,
+    /// The `[applied]` column of the table that was used last, with the version of that table.
+    applied: RefCell<Option<(Uuid, Rc<ColumnsMetadata>)>>,
+}
+
+impl Conditionals {
+    pub(super) fn new(counters: Arc<RequestCounters>) -> Self {
+        Self {
+            counters,
+            applied: RefCell::default(),
+        }
+    }
+
+    fn applied_column(&self, table: &Table) -> Rc<ColumnsMetadata> {
+        let mut last = self.applied.borrow_mut();
+        last.take_if(|(version, _)| *version != table.version);
+        let (_, columns) = last.get_or_insert_with(|| {
+            let column = ColumnSpec {
+                keyspace: &table.keyspace,
+                table: &table.name,
+                name: APPLIED,
+                ty: &CqlType::Boolean,
+            };
+            (table.version, Rc::new(ColumnsMetadata::new(&[column])))
+        });
+        Rc::clone(columns)
+    }
+}
+
 /// All that it takes to respond to a conditional statement.
 struct ConditionalReply {
     reply: WriteReply,
@@ -34,7 +67,7 @@ struct ConditionalReply {
     table: Arc<Table>,
     update: Arc<ConditionalUpdate>,
     failure: FailureResult,
-    counters: Arc<RequestCounters>,
+    shared: Rc<Conditionals>,
 }
 
 /// Runs a conditional statement; `serial` is the client's serial consistency.
@@ -42,7 +75,7 @@ pub(super) fn run(
     mut writing: WriteExecution,
     bound: BoundConditional,
     serial: Option<Consistency>,
-    counters: &Arc<RequestCounters>,
+    shared: &Rc<Conditionals>,
     out: &mut BytesMut,
 ) -> Result<Outcome, ErrorBody> {
     let BoundConditional {
@@ -102,7 +135,7 @@ pub(super) fn run(
         table,
         update,
         failure,
-        counters: Arc::clone(counters),
+        shared: Rc::clone(shared),
     };
     match outcome {
         Ok(CasOutcome::Local(result, position)) => {
@@ -145,25 +178,20 @@ impl ConditionalReply {
     ) -> Result<(), ErrorBody> {
         let rows = match result {
             ConditionalResult::Applied { has_newer_cells } => {
-                self.counters.lwt_applied.add(1);
+                self.shared.counters.lwt_applied.add(1);
                 self.reply
                     .warnings
                     .extend(has_newer_cells.then(|| NEWER_CELLS.to_owned()));
                 None
             }
             ConditionalResult::NotApplied(found) => {
-                self.counters.lwt_not_applied.add(1);
+                self.shared.counters.lwt_not_applied.add(1);
                 self.failure.rows(&self.table, &self.update, found)
             }
         };
         let columns = match &rows {
-            Some(rows) => result_metadata(&rows.columns()),
-            None => ColumnsMetadata::new(&[ColumnSpec {
-                keyspace: &self.table.keyspace,
-                table: &self.table.name,
-                name: APPLIED,
-                ty: &CqlType::Boolean,
-            }]),
+            Some(rows) => Rc::new(result_metadata(&rows.columns())),
+            None => self.shared.applied_column(&self.table),
         };
         let WriteReply {
             responder,
@@ -194,9 +222,9 @@ impl ConditionalReply {
 
     fn error(&self, error: &CasError) -> ErrorBody {
         match error {
-            CasError::Unknown { .. } => self.counters.lwt_unknown.add(1),
-            CasError::Timeout { .. } => self.counters.lwt_timeouts.add(1),
-            CasError::Commit(_) => self.counters.lwt_applied.add(1),
+            CasError::Unknown { .. } => self.shared.counters.lwt_unknown.add(1),
+            CasError::Timeout { .. } => self.shared.counters.lwt_timeouts.add(1),
+            CasError::Commit(_) => self.shared.counters.lwt_applied.add(1),
             CasError::Refused(_) | CasError::Read(_) => {}
         }
         failure::cas(error, self.serial, self.reply.terms.level)

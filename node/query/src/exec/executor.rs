@@ -14,6 +14,7 @@ use node_group0::Group0Handle;
 use super::batch::{self, BatchBinder};
 use super::bound::Bound;
 use super::completion::Completer;
+use super::conditional::{self, Conditionals};
 use super::ddl::DdlExecutor;
 use super::describe::{self, Page};
 use super::execution::Execution;
@@ -23,7 +24,7 @@ use super::read_reply::RowsReply;
 use super::schema_sync::SchemaSync;
 use super::write::{StatementDraft, WriteExecution};
 use super::write_reply::WriteReply;
-use super::{conditional, explain, list, read};
+use super::{explain, list, read};
 use crate::authorization::Requester;
 use crate::clients::Clients;
 use crate::counters::RequestCounters;
@@ -46,7 +47,7 @@ pub struct Executor {
     pub(super) schema_sync: Rc<SchemaSync>,
     pub(super) limits: Setting<QueryLimits>,
     pub(super) offload: Rc<OffloadQueue>,
-    counters: Arc<RequestCounters>,
+    conditionals: Rc<Conditionals>,
 }
 
 impl Executor {
@@ -70,7 +71,7 @@ impl Executor {
             group0,
             limits: Setting::from(&clients.limits),
             offload,
-            counters,
+            conditionals: Rc::new(Conditionals::new(counters)),
         }
     }
 
@@ -165,7 +166,7 @@ impl Executor {
         binder.run(
             &self.clients.statements,
             &self.schema_sync,
-            &self.counters,
+            &self.conditionals,
             &session.caller,
             batch,
             out,
@@ -267,7 +268,7 @@ impl Executor {
                 self.writing(state, reply),
                 *bound,
                 serial,
-                &self.counters,
+                &self.conditionals,
                 out,
             ),
             Bound::Write(text, reply, writes) => {
@@ -340,7 +341,7 @@ impl Executor {
             self.writing(state, reply),
             bound,
             execution.parameters.serial_consistency,
-            &self.counters,
+            &self.conditionals,
             out,
         )
     }
@@ -348,7 +349,7 @@ impl Executor {
     /// The writes of a request that runs in this state of the cluster.
     fn writing(&self, state: Rc<ShardView>, mut reply: WriteReply) -> WriteExecution {
         if reply.is_counter {
-            reply.counters = Some(Arc::clone(&self.counters));
+            reply.counters = Some(Arc::clone(&self.conditionals.counters));
         }
         WriteExecution {
             coordinator: Rc::clone(&self.coordinator),

@@ -12,7 +12,7 @@ use cql_schema::Table;
 use cql_types::{PartitionKey, Seconds, Space};
 use node_env::{Deadline, injected_bug};
 use node_paxos::{AcceptorState, Ballot, ProposerId, state_row};
-use node_storage::{LogPosition, ReadOutput, SpaceRange, StorageError};
+use node_storage::{BareRow, LogPosition, ReadOutput, SpaceRange, StorageError};
 
 use super::Replica;
 use crate::error::{ApplyError, FetchError, WriteCause, WriteError};
@@ -74,16 +74,20 @@ impl Replica {
             (found.rows, depends_on) = complete_rows(output, &command)?;
         }
         if let Some(proposer) = update.operation.state_reader() {
-            let output = self.store.read_now(
-                &state_row::TABLE,
-                &state_read(&update.key, now),
-                &[range.companion()],
-            );
-            let Some(output) = output.map_err(failed)? else {
+            let state =
+                self.store
+                    .read_bare_row(place.space.companion(), update.token, &update.key);
+            let Some(BareRow {
+                row,
+                depends_on: position,
+            }) = state.map_err(failed)?
+            else {
                 return Ok(None);
             };
-            found.state = parse_state(&output.result, proposer)?;
-            depends_on = depends_on.max(output.depends_on);
+            if let Some(row) = row {
+                found.state = state_row::parse(row.as_ref(), proposer)?;
+            }
+            depends_on = depends_on.max(position);
         }
         self.modify(update, place, found, now, depends_on)
     }
