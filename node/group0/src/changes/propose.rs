@@ -143,22 +143,7 @@ pub(super) fn propose(
             return truncate_given_id(proposal, change, state, state_id);
         }
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
-        ChangeKind::Truncate(table) => {
-            let truncated = discard_spaces(state, *table);
-            let live = match spaces.first() {
-                // Other nodes keep all of it.
-                _ if truncated.dead.is_empty() => None,
-                Some(space) => Some(*space),
-                None => return Ok(Proposal::NeedsSpace),
-            };
-            let mut rows = truncation_rows(*table, state_id, state.created_with_id(*table));
-            rows.add(requests::truncation(state, *table, state_id)?);
-            Draft {
-                rows,
-                spaces: vec![SpaceChange { live, ..truncated }],
-                ..Draft::default()
-            }
-        }
+        ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
         ChangeKind::UpdateNode(versions) => Draft {
             rows: topology_rows(state, versions, write_time(state_id))?,
             ..Draft::default()
@@ -204,6 +189,29 @@ pub(super) fn propose(
     } else {
         Ok(Proposal::Change(draft))
     }
+}
+
+/// Replaces the spaces of a table with the first of `spaces`.
+fn truncation(
+    table: TableId,
+    state: &ClusterState,
+    state_id: Uuid,
+    spaces: &[Space],
+) -> Result<Proposal, Group0Error> {
+    let truncated = discard_spaces(state, table);
+    let live = match spaces.first() {
+        // Other nodes keep all of it.
+        _ if truncated.dead.is_empty() => None,
+        Some(space) => Some(*space),
+        None => return Ok(Proposal::NeedsSpace),
+    };
+    let mut rows = truncation_rows(table, state_id, state.created_with_id(table));
+    rows.add(requests::truncation(state, table, state_id)?);
+    Ok(Proposal::Change(Draft {
+        rows,
+        spaces: vec![SpaceChange { live, ..truncated }],
+        ..Draft::default()
+    }))
 }
 
 /// What a change does to the schema, unless a guardrail or an older node is against it.
