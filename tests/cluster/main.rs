@@ -8,6 +8,7 @@
 
 mod released;
 mod rest;
+mod updates;
 mod upgrade;
 
 use std::collections::BTreeSet;
