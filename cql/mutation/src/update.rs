@@ -309,11 +309,14 @@ impl PartitionUpdate {
     fn sort_rows(&mut self) {
         self.rows.sort_by(|(a, _), (b, _)| a.cmp(b));
         let mut merged: Vec<(ClusteringKey, RowBuf)> = Vec::with_capacity(self.rows.len());
-        for (key, row) in self.rows.drain(..) {
-            match merged.last_mut() {
-                Some((last, into)) if *last == key => *into = into.merged(&row),
-                _ => merged.push((key, row)),
+        let mut rows = std::mem::take(&mut self.rows).into_iter().peekable();
+        while let Some((key, mut row)) = rows.next() {
+            if rows.peek().is_some_and(|(next, _)| *next == key) {
+                let others = std::iter::from_fn(|| rows.next_if(|(next, _)| *next == key));
+                let versions = std::iter::once(row).chain(others.map(|(_, row)| row));
+                row = RowBuf::merged_all(versions.collect());
             }
+            merged.push((key, row));
         }
         self.rows = merged;
     }
@@ -333,12 +336,18 @@ pub struct PartitionUpdateBuilder {
     /// Without range tombstones.
     update: PartitionUpdate,
     tombstones: RangeTombstoneRuns,
+    /// Changes of the static row after the first. Merging each at once would be quadratic.
+    static_rows: Vec<RowBuf>,
 }
 
 impl From<PartitionUpdate> for PartitionUpdateBuilder {
     fn from(mut update: PartitionUpdate) -> Self {
         let tombstones = std::mem::take(&mut update.tombstones).into();
-        Self { update, tombstones }
+        Self {
+            update,
+            tombstones,
+            static_rows: Vec::new(),
+        }
     }
 }
 
@@ -366,10 +375,10 @@ impl PartitionUpdateBuilder {
         if row.as_ref().is_empty() {
             return self;
         }
-        self.update.static_row = Some(match self.update.static_row.take() {
-            Some(old) => old.merged(&row),
-            None => row,
-        });
+        match self.update.static_row {
+            Some(_) => self.static_rows.push(row),
+            None => self.update.static_row = Some(row),
+        }
         self
     }
 
@@ -397,6 +406,10 @@ impl PartitionUpdateBuilder {
     pub fn finish(mut self) -> PartitionUpdate {
         if !self.tombstones.is_empty() {
             self.update.tombstones = self.tombstones.merged();
+        }
+        if !self.static_rows.is_empty() {
+            self.static_rows.extend(self.update.static_row.take());
+            self.update.static_row = Some(RowBuf::merged_all(self.static_rows));
         }
         self.update.normalize();
         self.update

@@ -23,6 +23,7 @@ use crate::undecided::Undecided;
 use crate::view::ShardView;
 
 pub use migration::MIGRATION_POINTS;
+pub use serve::serve_shards;
 pub use update::UpdateResult;
 
 /// What one shard keeps.

@@ -101,7 +101,7 @@ impl fmt::Debug for ShardHandle {
 
 /// A shard's incoming requests and responses from the other shards of its node.
 pub struct ShardInbox {
-    /// Requests, for [`Replica::serve`](crate::Replica::serve).
+    /// Requests, for [`serve_shards`](crate::serve_shards).
     pub requests: RequestQueue,
     /// Responses, for [`ShardClient::receive`](crate::ShardClient::receive).
     pub responses: ResponseQueue,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use cql_schema::{Column, ColumnKind, Table};
+use cql_syntax::Span;
 use cql_syntax::{AssignmentOp, Expr, Target as AstTarget};
 use cql_types::CqlType;
 
@@ -42,10 +43,7 @@ pub(crate) fn assignment_action(
     value: &Expr,
 ) -> Result<Action, PlanError> {
     if let (AstTarget::Column(name), CqlType::Counter) = (target, &column.ty) {
-        return counter_action(column, op, value, variables).map_err(|error| PlanError {
-            span: error.span.or(Some(name.span)),
-            ..error
-        });
+        return counter_action(column, name.span, op, value, variables);
     }
     match (target, op) {
         (AstTarget::Column(_), AssignmentOp::Set) => {
@@ -139,6 +137,7 @@ pub(crate) fn assignment_action(
 
 fn counter_action(
     column: &Column,
+    span: Span,
     op: AssignmentOp,
     value: &Expr,
     variables: &mut Variables,
@@ -152,6 +151,7 @@ fn counter_action(
                 column.name
             ))
             .with_code(DiagnosticCode::Counter)
+            .at(span)
             .help(format!("write {0} = {0} + ...", column.name)));
         }
     };

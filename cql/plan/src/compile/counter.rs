@@ -12,17 +12,21 @@ fn refuse(message: &str, help: &str) -> PlanError {
 }
 
 pub(crate) fn check_counter(plan: &WritePlan, span: Span) -> Result<(), PlanError> {
-    let error = match plan.table.is_counter() {
-        false => return Ok(()),
-        true if plan.has_timestamp() => refuse(
+    if !plan.table.is_counter() {
+        return Ok(());
+    }
+    let error = if plan.has_timestamp() {
+        refuse(
             "Cannot provide custom timestamp for counter updates",
             "remove USING TIMESTAMP",
-        ),
-        true if plan.ttl.is_some() => refuse(
+        )
+    } else if plan.ttl.is_some() {
+        refuse(
             "Cannot provide custom TTL for counter updates",
             "counters do not expire; remove USING TTL",
-        ),
-        true => return Ok(()),
+        )
+    } else {
+        return Ok(());
     };
     Err(error.at(span))
 }

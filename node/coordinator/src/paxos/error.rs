@@ -13,7 +13,10 @@ pub enum CasError {
     #[error(transparent)]
     Read(ReadError),
     /// It was not applied, and never will be.
-    #[error("the conditional write timed out and was not applied: {cause}")]
+    #[error(
+        "the conditional write timed out and was not applied: {}",
+        reason(cause)
+    )]
     Timeout {
         /// How the acceptors responded.
         responses: ResponseCounts,
@@ -30,9 +33,32 @@ pub enum CasError {
     },
     /// It was applied, but fewer replicas than its consistency level requires have acknowledged the commit.
     #[error(
-        "the conditional write was applied, but its commit did not reach the consistency level: {0}"
+        "the conditional write was applied, but its commit did not reach the consistency level: {}", reason_of(.0)
     )]
     Commit(WriteError),
+}
+
+/// For an error that knows the outcome: the text of a cause without its guess at one.
+fn reason(cause: &WriteCause) -> String {
+    match cause {
+        WriteCause::Deadline(_) => "too few replicas responded in time".to_owned(),
+        WriteCause::Call(host, _) => format!("no response from node {host}"),
+        WriteCause::Nested(error) => reason_of(error),
+        other => other.to_string(),
+    }
+}
+
+fn reason_of(error: &WriteError) -> String {
+    match error {
+        WriteError::Unknown(cause) => reason(cause),
+        WriteError::TooFewResponses {
+            responses, cause, ..
+        } => format!("{responses}; {}", reason(cause)),
+        WriteError::Stale => {
+            "this node has not applied the latest truncation or topology change yet".to_owned()
+        }
+        other => other.to_string(),
+    }
 }
 
 impl CasError {

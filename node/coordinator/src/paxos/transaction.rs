@@ -81,7 +81,7 @@ impl<'t> Transaction<'t> {
             self.contention_deadline
                 .run(queues.lock(table.id, *token))
                 .await
-                .map_err(|_| self.give_up(WriteCause::Contention))?
+                .map_err(|_| self.give_up_in_queue())?
         } else {
             queues.lock(table.id, *token).await
         };
@@ -234,6 +234,14 @@ impl<'t> Transaction<'t> {
         }
         self.obstacle = None;
         self.give_up(error.into_cause())
+    }
+
+    fn give_up_in_queue(&mut self) -> CasError {
+        let serial = self.options.serial;
+        if let Ok(acceptors) = Acceptors::new(self.paxos, self.partition, serial, self.deadline) {
+            self.required = acceptors.quorum.required();
+        }
+        self.give_up(WriteCause::Contention)
     }
 
     /// The error for an end without a result; an earlier obstacle says more than `cause`.

@@ -62,41 +62,39 @@ impl Drop for Responder {
     }
 }
 
-impl Replica {
-    /// Serves the requests of other shards; never ends while the shard runs.
-    ///
-    /// # Cancel safety
-    /// Requests that were taken out of the queue are lost; their senders are told.
-    pub async fn serve(
-        self: Rc<Self>,
-        shard_client: Rc<ShardClient>,
-        mut queue: RequestQueue,
-        tasks: Rc<TaskGroup>,
-    ) {
-        let mut server = ShardServer {
-            replica: Rc::clone(&self),
-            shard_client,
-            tasks,
-            held: VecDeque::new(),
-        };
-        let mut batch = Vec::new();
-        loop {
-            let first = server.held.front().map(|held| held.until);
-            tokio::select! {
-                biased;
-                durable = self.store.durable(first.unwrap_or_default()), if first.is_some() => {
-                    server.release(durable);
+/// Serves the requests of other shards; never ends while the shard runs.
+///
+/// # Cancel safety
+/// Requests that were taken out of the queue are lost; their senders are told.
+pub async fn serve_shards(
+    replica: Rc<Replica>,
+    shard_client: Rc<ShardClient>,
+    mut queue: RequestQueue,
+    tasks: Rc<TaskGroup>,
+) {
+    let mut server = ShardServer {
+        replica: Rc::clone(&replica),
+        shard_client,
+        tasks,
+        held: VecDeque::new(),
+    };
+    let mut batch = Vec::new();
+    loop {
+        let first = server.held.front().map(|held| held.until);
+        tokio::select! {
+            biased;
+            durable = replica.store.durable(first.unwrap_or_default()), if first.is_some() => {
+                server.release(durable);
+            }
+            count = queue.0.recv_many(&mut batch, REQUESTS_PER_POLL) => {
+                if count == 0 {
+                    return;
                 }
-                count = queue.0.recv_many(&mut batch, REQUESTS_PER_POLL) => {
-                    if count == 0 {
-                        return;
-                    }
-                    for incoming in batch.drain(..) {
-                        server.dispatch(incoming);
-                    }
-                    if !queue.0.is_empty() {
-                        yield_now().await;
-                    }
+                for incoming in batch.drain(..) {
+                    server.dispatch(incoming);
+                }
+                if !queue.0.is_empty() {
+                    yield_now().await;
                 }
             }
         }

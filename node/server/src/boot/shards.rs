@@ -16,7 +16,7 @@ use node_coordinator::{
 use node_env::{Env, Published, Setting, TaskGroup};
 use node_group0::{Group0Handle, Group0Task};
 use node_query::{Clients, EventHub, Events, RequestCounters, Service};
-use node_replica::{AllPinned, Replica, ShardClient, ShardHandle, ShardInbox};
+use node_replica::{AllPinned, Replica, ShardClient, ShardHandle, ShardInbox, serve_shards};
 use node_rpc::{Endpoint, Handlers, IncomingConnection, Peers, echo, verb};
 use node_storage::{Owner, Replayed, Storage};
 use tokio::sync::mpsc;
@@ -238,7 +238,12 @@ impl ShardInit {
         spawn_until_stopped(&tasks, "cross-shard responses", receiving)?;
         let long = Rc::new(TaskGroup::new(&format!("requests to {name}")));
         let requests = inbox.others.requests;
-        let serving = Rc::clone(&replica).serve(Rc::clone(&shard_client), requests, long);
+        let serving = serve_shards(
+            Rc::clone(&replica),
+            Rc::clone(&shard_client),
+            requests,
+            long,
+        );
         spawn_until_stopped(&tasks, "cross-shard requests", serving)?;
         let following = Rc::clone(&replica).run_migrations(Rc::clone(&shard_client));
         spawn_until_stopped(&tasks, "incoming tablets", following)?;

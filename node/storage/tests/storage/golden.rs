@@ -186,6 +186,11 @@ fn the_engine() {
                 "000000000300000400".to_owned() + "0000000000000000" + "7fffffffffffffff",
                 "420000000000000000".to_owned(),
             ),
+            // The same for its companion space.
+            (
+                "000000000380000400".to_owned() + "0000000000000000" + "7fffffffffffffff",
+                "420000000000000000".to_owned(),
+            ),
             ("0000000004".to_owned(), "420300a40731af0500".to_owned()),
             (
                 "00000000050000000100000000".to_owned(),
