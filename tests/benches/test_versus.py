@@ -111,6 +111,16 @@ def test_a_failed_run_is_never_a_figure(text: str, message: str) -> None:
         latte.parse_report(text)
 
 
+def test_only_a_contended_workload_counts_timeouts_and_goes_on() -> None:
+    text = latte_report(row_count=39_000, errors=["client timeout"])
+    parsed = latte.parse_report(text, contended=True)
+    assert (parsed.operations, parsed.timeouts) == (39_000, 1_000)
+    with pytest.raises(BenchmarkError, match="client timeout"):
+        latte.parse_report(text)
+    with pytest.raises(BenchmarkError, match="unavailable"):
+        latte.parse_report(latte_report(errors=["unavailable"]), contended=True)
+
+
 def test_stat_is_parsed_whatever_the_name() -> None:
     text = "7 (a) (b c) S 1 7 7 0 -1 4194304 90 0 0 0 250 50 8 9 20 0 3 0 123 456789 10 0\n"
     expected = procfs.Stat("a) (b c", 300 / procfs.TICKS_PER_S, 10 * procfs.PAGE_BYTES)

@@ -196,3 +196,20 @@ fn no_message_reaches_an_assertion() {
         "{committed} entries, {installed} snapshots"
     );
 }
+
+#[rstest]
+#[case(MessageType::MsgReadIndex, 0, true)]
+#[case(MessageType::MsgReadIndex, 1, false)]
+#[case(MessageType::MsgHeartbeat, 0, false)]
+#[case(MessageType::MsgHeartbeat, 1, true)]
+fn only_reads_travel_without_a_term(
+    #[case] kind: MessageType,
+    #[case] term: u64,
+    #[case] is_valid: bool,
+) {
+    let mut message = Message::default();
+    message.set_msg_type(kind);
+    (message.to, message.from, message.term) = (1, 2, term);
+    let bytes = PeerMessage::new(message).unwrap().encode();
+    assert_eq!(PeerMessage::decode(bytes.into()).is_ok(), is_valid);
+}
