@@ -17,11 +17,12 @@ const BACKOFF_MAX: Duration = Duration::from_millis(200);
 
 /// A partition, by its table, the last truncation of that, and its token.
 type PartitionId = (TableId, WriteTime, Token);
+type RecentBallot = Cell<Option<(PartitionId, Ballot)>>;
 
 pub(crate) struct Ballots {
     pub(super) clock: Arc<NodeClock>,
     /// The last ballot of some partitions. Without it, each request behind a faster clock would start with a rejection.
-    recent: Box<[Cell<Option<(PartitionId, Ballot)>>]>,
+    recent: Box<[RecentBallot]>,
     rng: RefCell<SeededRng>,
 }
 
