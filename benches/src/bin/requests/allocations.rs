@@ -30,6 +30,7 @@ pub(crate) fn counted() -> Counted {
 }
 
 /// Waits until the other threads have finished what earlier requests left them, which would be counted with the next ones.
+#[expect(clippy::disallowed_methods, reason = "other threads need real time")]
 pub(crate) fn await_idle_threads() {
     for _ in 0..50 {
         let before = counted().calls;
