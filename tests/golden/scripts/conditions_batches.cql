@@ -257,7 +257,7 @@ SELECT * FROM t;
 
 # A statement without a condition may have a timestamp.
 BEGIN BATCH INSERT INTO t (k, c, v) VALUES (3, 1, 1) IF NOT EXISTS; INSERT INTO t (k, c, v) VALUES (3, 2, 2) USING TIMESTAMP 1; APPLY BATCH;
--- differs from Cassandra: `USING TIMESTAMP` in a conditional batch has no effect, as in Cassandra, but returns a warning.
+-- differs from Cassandra: `USING TIMESTAMP` on an unconditional statement of a conditional batch has no effect, as in Cassandra, but returns a warning.
 -- [applied] boolean
 -- true
 -- warning: USING TIMESTAMP has no effect in a conditional batch
