@@ -237,13 +237,8 @@ impl ShardInit {
         let receiving = Rc::clone(&shard_client).receive(inbox.others.responses);
         spawn_until_stopped(&tasks, "cross-shard responses", receiving)?;
         let long = Rc::new(TaskGroup::new(&format!("requests to {name}")));
-        let requests = inbox.others.requests;
-        let serving = serve_shards(
-            Rc::clone(&replica),
-            Rc::clone(&shard_client),
-            requests,
-            long,
-        );
+        let (client, requests) = (Rc::clone(&shard_client), inbox.others.requests);
+        let serving = serve_shards(Rc::clone(&replica), client, requests, long);
         spawn_until_stopped(&tasks, "cross-shard requests", serving)?;
         let following = Rc::clone(&replica).run_migrations(Rc::clone(&shard_client));
         spawn_until_stopped(&tasks, "incoming tablets", following)?;
