@@ -5,6 +5,7 @@ use std::sync::Arc;
 use node_env::Deadline;
 
 use super::LocalShards;
+use crate::FencingToken;
 use crate::error::{ApplyError, WriteCause, WriteError};
 use crate::request::{ReplicaRequest, ReplicaResponse};
 use crate::update::{Update, Updated};
@@ -27,9 +28,15 @@ impl LocalShards {
             let route = state
                 .route(update.table.id)
                 .ok_or_else(|| WriteError::no_table(update.table.id))?;
-            let owner = route
-                .owner(update.token)
-                .ok_or(WriteError::Failed(WriteCause::NotReplica))?;
+            let Some(owner) = route.owner(update.token) else {
+                // A coordinator that has missed the tablet's move can try again with the new replica.
+                return Err(match update.fencing_token {
+                    FencingToken::Fenced(fence) if fence.version < state.topology.version => {
+                        WriteError::Stale
+                    }
+                    _ => WriteError::Failed(WriteCause::NotReplica),
+                });
+            };
             drop((route, state));
             if owner != self.shard() {
                 let request = ReplicaRequest::Update(Arc::clone(update), deadline);

@@ -220,6 +220,7 @@ mod tests {
     /// chunk exceeded a small commit log frame; one node's clock moved the others'; a stalled disk dropped hints; the leader
     /// ignored a member that crashed after its snapshot; a member that was still starting denied having a cluster.
     #[rstest]
+    #[case("cas", 456)]
     #[case("ddl", 55)]
     #[case("ddl", 67)]
     #[case("ddl", 658)]
