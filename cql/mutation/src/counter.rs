@@ -115,6 +115,7 @@ fn row_totals(
         else {
             continue;
         };
+        // Increments without a live cell add nothing.
         let mut total = counter_value(&increments, now).unwrap_or(0);
         let mut has_folded = false;
         for (id, value, written) in stored_totals(stored, number, now) {

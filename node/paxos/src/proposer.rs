@@ -63,7 +63,7 @@ impl Summary {
         self.in_progress.as_ref()?.value.as_ref()
     }
 
-    /// Whether rows that were read with these states are final: all have every decided value, and no other is under way.
+    /// Whether rows that were read with these states are final: all have every decided value, and no other is in progress.
     #[must_use]
     pub fn is_settled(&self) -> bool {
         self.is_uniform && self.is_quiet && self.undecided().is_none()
