@@ -17,6 +17,12 @@ pub struct AcceptorState {
 }
 
 impl AcceptorState {
+    /// Whether it knows no ballot.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.highest() == Ballot::NONE
+    }
+
     /// The highest ballot that it has accepted or committed.
     #[must_use]
     pub fn latest(&self) -> Ballot {

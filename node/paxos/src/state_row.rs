@@ -12,7 +12,7 @@ use cql_mutation::{
     RowBuf, RowBuilder, RowRef, Slice, Slices,
 };
 use cql_schema::{ColumnNumber, Table};
-use cql_types::{CqlType, Seconds};
+use cql_types::{CqlType, Seconds, WriteTime};
 
 use crate::acceptor::AcceptorState;
 use crate::proposal::{Ballot, FormatError, Proposal, ProposerId, Value};
@@ -178,6 +178,12 @@ pub fn commit_directly(
         CellRef::expiring(ballot.0, DIRECT_BALLOT_TTL_S, expires_at, &[]),
     );
     with_state(update, row)
+}
+
+/// Whether a bound on the ballots of writes without Paxos is to be honoured: such a ballot is kept no longer than a day either.
+#[must_use]
+pub fn is_plausible(floor: Ballot, now: WriteTime) -> bool {
+    floor <= Ballot(now).plus(i64::from(DIRECT_BALLOT_TTL_S) * 1_000_000)
 }
 
 /// Deletes the accepted value once all replicas have committed it under `ballot`.

@@ -17,6 +17,7 @@
 //! One queue entry in each direction, and a poll on each side that many requests share; no task, and no allocation but the
 //! box of a read.
 
+mod ballot_floors;
 pub mod batchlog_entry;
 mod error;
 mod fencing;

@@ -16,6 +16,7 @@ use node_env::{Env, Injections, NodeClock, Reader, Rng as _, injected_bug};
 use node_storage::ShardStore;
 use tokio::sync::Notify;
 
+use crate::ballot_floors::BallotFloors;
 use crate::partition_locks::PartitionLocks;
 use crate::pending_tablets::{PendingTablets, ShardAddress};
 use crate::shard_handle::ShardStats;
@@ -41,6 +42,7 @@ pub struct Replica {
     injections: Injections,
     locks: Rc<PartitionLocks>,
     undecided: Undecided,
+    ballot_floors: BallotFloors,
     clock: Arc<NodeClock>,
     /// In the ids of counter writers. Random for each start, which may have lost the last totals of the one before.
     process_id: u64,
@@ -76,6 +78,7 @@ impl Replica {
             injections: env.injections.clone(),
             locks: Rc::default(),
             undecided: Undecided::default(),
+            ballot_floors: BallotFloors::new(env.clock.write_time()),
             clock: Arc::clone(&env.clock),
             process_id,
         }

@@ -81,10 +81,28 @@ pub(crate) struct Found {
     pub(crate) rows: Option<ReadResult>,
 }
 
+/// What an operation writes.
+pub(crate) struct Change {
+    pub(crate) update: PartitionUpdate,
+    /// The write time of a conditional update that has no state row.
+    pub(crate) unstored_ballot: Option<Ballot>,
+}
+
+impl From<PartitionUpdate> for Change {
+    fn from(update: PartitionUpdate) -> Self {
+        Self {
+            update,
+            unstored_ballot: None,
+        }
+    }
+}
+
 /// What an operation needs to know of its replica.
 pub(crate) struct ReplicaContext<'c> {
     pub(crate) writer: CounterWriter,
     pub(crate) now: Seconds,
+    /// No conditional update of the partition that stored no ballot is later than this.
+    pub(crate) floor: Ballot,
     /// A new write time of the node's clock; `None` if the other nodes have outvoted that.
     pub(crate) write_time: &'c dyn Fn() -> Option<WriteTime>,
 }
@@ -129,28 +147,35 @@ impl Operation {
         table: &Table,
         found: Found,
         replica: &ReplicaContext<'_>,
-    ) -> Result<(Updated, Option<PartitionUpdate>), WriteError> {
-        let Found { state, rows } = found;
-        let rejected = (Updated::Vote(Vote::Rejected(state.highest())), None);
+    ) -> Result<(Updated, Option<Change>), WriteError> {
+        let Found { mut state, rows } = found;
+        let highest = state.highest().max(replica.floor);
+        let rejected = (Updated::Vote(Vote::Rejected(highest)), None);
         Ok(match self {
             Self::Prepare {
                 ballot: Some(ballot),
                 ..
-            } if !state.may_promise(*ballot) => rejected,
-            Self::Prepare { ballot, .. } => (
-                Updated::Vote(Vote::Promised(state, rows)),
-                ballot.map(state_row::promise),
-            ),
+            } if *ballot <= highest => rejected,
+            Self::Prepare { ballot, .. } => {
+                if ballot.is_none() && replica.writer.is_only_replica && state.is_empty() {
+                    // So a reader can tell whether an update came between two of its rounds.
+                    state.committed = replica.floor;
+                }
+                (
+                    Updated::Vote(Vote::Promised(state, rows)),
+                    ballot.map(|ballot| state_row::promise(ballot).into()),
+                )
+            }
             Self::Propose(proposal) if !state.may_accept(proposal.ballot) => rejected,
             Self::Propose(proposal) => (
                 Updated::Vote(Vote::Accepted),
-                Some(state_row::accept(proposal)),
+                Some(state_row::accept(proposal).into()),
             ),
             Self::Conditional(conditional) => {
                 let Some(time) = (replica.write_time)() else {
                     return Ok((Updated::Conditional(None), None));
                 };
-                let ballot = Ballot(time).max(state.highest().plus(1));
+                let ballot = Ballot(time).max(highest.plus(1));
                 let is_possible = replica.writer.is_only_replica
                     && !state.is_undecided()
                     && state.may_promise(ballot);
@@ -160,9 +185,18 @@ impl Operation {
                 let evaluated = conditional.evaluate(table, rows, ballot.0);
                 let (result, update) = evaluated
                     .map_err(|error| WriteError::Rejected(WriteCause::Condition(error)))?;
-                let update = update
-                    .map(|update| state_row::commit_directly(ballot, &state, update, replica.now));
-                (Updated::Conditional(Some(result)), update)
+                let change = update.map(|update| {
+                    // A promise must be overruled, and a ballot ahead of the clock must outlive a restart.
+                    if state.is_empty() && ballot.0 == time {
+                        Change {
+                            update,
+                            unstored_ballot: Some(ballot),
+                        }
+                    } else {
+                        state_row::commit_directly(ballot, &state, update, replica.now).into()
+                    }
+                });
+                (Updated::Conditional(Some(result)), change)
             }
             Self::Increment(update) => {
                 let Some(rows) = rows else {
@@ -175,7 +209,7 @@ impl Operation {
                 } else {
                     totals.clone()
                 };
-                (Updated::Totals(shared), Some(totals))
+                (Updated::Totals(shared), Some(totals.into()))
             }
         })
     }

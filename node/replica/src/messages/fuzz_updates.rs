@@ -75,6 +75,7 @@ pub fn updates(bytes: &Bytes) {
             is_only_replica: true,
         },
         now: Seconds(5),
+        floor: node_paxos::Ballot::NONE,
         write_time: &|| Some(WriteTime(5_000_000)),
     };
     if let Ok((updated, _)) = request

@@ -83,6 +83,7 @@ impl Replica {
         let _ = self.injections.pass(BEFORE_SERVING).await;
         // Retry if any shard saw a different tablet map: ownership may have changed.
         if same_tablet_map && self.state().tablets.moves() == moves {
+            self.ballot_floors.raise_all(self.clock.write_time());
             self.pending_tablets.borrow_mut().clear();
         }
     }

@@ -17,7 +17,7 @@ use node_storage::{BareRow, LogPosition, ReadOutput, SpaceRange, StorageError};
 use super::Replica;
 use crate::error::{ApplyError, FetchError, WriteCause, WriteError};
 use crate::fencing::Origin;
-use crate::update::{Found, ReplicaContext, Update, Updated};
+use crate::update::{Change, Found, ReplicaContext, Update, Updated};
 
 /// So many state rows are looked at in one page of a search for undecided values.
 const STATE_PAGE: PageLimit = PageLimit {
@@ -36,6 +36,8 @@ struct Place {
     space: Space,
     moves: u64,
     is_single: bool,
+    /// It has been the only replica, and every majority includes it.
+    was_single: bool,
 }
 
 fn failed(error: StorageError) -> WriteError {
@@ -191,12 +193,14 @@ impl Replica {
         if !is_served {
             return Ok(None);
         }
+        let sets = route.replica_sets(update.token);
         Ok(Some(Place {
             space: route
                 .space(update.token)
                 .ok_or_else(|| WriteError::no_table(id))?,
             moves: view.tablets.moves(),
-            is_single: route.replica_sets(update.token).is_single,
+            is_single: sets.is_single,
+            was_single: sets.write.len() == 1,
         }))
     }
 
@@ -224,12 +228,26 @@ impl Replica {
                 is_only_replica: place.is_single,
             },
             now,
+            floor: if place.was_single && operation.state_reader().is_some() {
+                self.ballot_floors.get(*token, self.clock.newest_time())
+            } else {
+                Ballot::NONE
+            },
             write_time: &|| (!self.clock.is_outvoted()).then(|| self.clock.request_time()),
         };
         let (response, change) = operation.modify(table, found, &context)?;
-        let Some(change) = change else {
+        let Some(Change {
+            update: change,
+            unstored_ballot,
+        }) = change
+        else {
             return Ok(Some((response, depends_on)));
         };
+        if let Some(Ballot(time)) = unstored_ballot {
+            self.ballot_floors.raise(*token, time);
+            // For the next shard or node that gets the tablet.
+            self.clock.raise_above(time);
+        }
         let mutation = Mutation {
             table: table.id,
             key: key.clone(),
@@ -251,7 +269,12 @@ impl Replica {
             Ok(_) if is_vote && injected_bug!(self.store.bugs(), SkipPaxosSync) => {
                 Ok(Some((response, LogPosition::NONE)))
             }
-            Ok(position) => Ok(Some((response, position))),
+            Ok(position) => {
+                if unstored_ballot.is_some() && !injected_bug!(self.store.bugs(), SkipPaxosSync) {
+                    self.store.require_sync(position);
+                }
+                Ok(Some((response, position)))
+            }
             Err(ApplyError::Moved(_)) => Ok(None),
             Err(error) => Err(error.into()),
         }
