@@ -44,6 +44,7 @@ WORKLOADS = {
     "rows-mixed": Workload(ROWS, "mixed"),
     "series-write": Workload(SERIES, "write"),
     "series-slice": Workload(SERIES, "slice"),
+    "plain-insert": Workload(LWT, "plain_insert"),
     "lwt-insert": Workload(LWT, "insert"),
     "lwt-update": Workload(LWT, "update"),
     "lwt-hot": Workload(LWT, "hot", in_flight=64, contended=True),

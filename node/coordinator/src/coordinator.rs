@@ -27,7 +27,7 @@ use crate::counters::CoordinatorCounters;
 use crate::hints::{HintBacklog, HintManager, HintQueues};
 use crate::injection_points;
 use crate::options::CoordinatorOptions;
-use crate::paxos::{Ballots, Paxos, Pruner};
+use crate::paxos::{Ballots, MajorityChoice, Paxos, Pruner};
 use crate::peer_schemas::PeerSchemas;
 use crate::placement::replica_shards;
 use crate::read::{PagedReader, ReplicatedReader};
@@ -207,6 +207,7 @@ impl Coordinator {
             tasks: Rc::clone(&tasks),
             pruner: Rc::new(Pruner::new(Rc::clone(&writer), Arc::clone(&clock))),
             ballots: Ballots::new(Arc::clone(&clock), rng),
+            majority: MajorityChoice::default(),
             queues: Rc::default(),
             options: options.clone(),
             counters: Arc::clone(&counters),

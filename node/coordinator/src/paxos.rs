@@ -12,13 +12,14 @@
 //! | `conditional`, `serial_read`, `settle` | the three callers |
 //! | `transaction` | attempts until one succeeds: the queue, ballots, backoff, the deadline |
 //! | `attempt` | one ballot, from prepare to commit |
-//! | `round` | one request to all acceptors |
+//! | `round`, `majority` | one request to the acceptors; which of them get it first |
 //! | `ballots`, `prune` | choosing ballots; deleting committed values |
 
 mod attempt;
 mod ballots;
 mod conditional;
 mod error;
+mod majority;
 mod prune;
 mod round;
 mod serial_read;
@@ -29,5 +30,6 @@ mod transaction;
 pub(crate) use ballots::Ballots;
 pub use conditional::{CasOutcome, PendingCas};
 pub use error::CasError;
+pub(crate) use majority::MajorityChoice;
 pub(crate) use prune::Pruner;
 pub use service::{CasOptions, Paxos};

@@ -41,6 +41,7 @@ use paged::check_level;
 pub(crate) use executor::ReplicatedReader;
 pub use outcome::{PendingRead, ReadOutcome};
 pub(crate) use paged::PagedReader;
+pub(crate) use speculation::Speculation;
 
 impl Coordinator {
     /// Reads a page; inline if this shard can do it by a few look-ups.

@@ -14,7 +14,10 @@ use node_replica::{
     LogPosition, Operation, ReadCause, ReadError, ReadPage, WriteCause, WriteError,
 };
 
+use smallvec::SmallVec;
+
 use super::error::Failure;
+use super::prune::Committed;
 use super::round::Acceptors;
 use super::service::{CasOptions, Paxos};
 use crate::options::RequestOptions;
@@ -372,9 +375,19 @@ impl Attempt<'_> {
             table.id,
             state.last_truncation([table.id]),
         );
+        let committed = Committed {
+            ballot,
+            truncation,
+            // Any acceptor may have the value of another ballot.
+            acceptors: if ballot == value.origin && ballot == self.ballot {
+                self.acceptors.asked()
+            } else {
+                SmallVec::new()
+            },
+        };
         let derived = Derived {
             leader: None,
-            on_all_acknowledged: Some(Box::new(move || pruner.add(id, key, ballot, truncation))),
+            on_all_acknowledged: Some(Box::new(move || pruner.add(id, key, committed))),
         };
         Ok(self
             .paxos

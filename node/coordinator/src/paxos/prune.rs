@@ -4,14 +4,16 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::Mutation;
-use cql_types::{Consistency, PartitionKey, TableId, WriteTime};
+use cql_types::{Consistency, HostId, PartitionKey, TableId, WriteTime};
 use node_env::{Deadline, NodeClock};
 use node_paxos::{Ballot, state_row};
+use smallvec::SmallVec;
 use tokio::sync::Notify;
 
 use crate::quorum::Quorum;
@@ -27,11 +29,19 @@ const WAITING_MAX: usize = 16_384;
 /// A replica that is slower than this keeps its values.
 const TIMEOUT: Duration = Duration::from_secs(1);
 
+/// A value whose commit all replicas have.
+pub(super) struct Committed {
+    pub(super) ballot: Ballot,
+    /// The last truncation of its table at that time.
+    pub(super) truncation: WriteTime,
+    /// The replicas that may have accepted it; empty for all.
+    pub(super) acceptors: SmallVec<[HostId; 3]>,
+}
+
 pub(crate) struct Pruner {
     writer: Rc<ReplicatedWriter>,
     clock: Arc<NodeClock>,
-    /// The ballot of each partition, and the truncation of its table at that time.
-    waiting: RefCell<BTreeMap<(TableId, PartitionKey), (Ballot, WriteTime)>>,
+    waiting: RefCell<BTreeMap<(TableId, PartitionKey), Committed>>,
     added: Notify,
 }
 
@@ -45,19 +55,21 @@ impl Pruner {
         }
     }
 
-    pub(super) fn add(
-        &self,
-        table: TableId,
-        key: PartitionKey,
-        ballot: Ballot,
-        truncation: WriteTime,
-    ) {
+    pub(super) fn add(&self, table: TableId, key: PartitionKey, mut committed: Committed) {
         let mut waiting = self.waiting.borrow_mut();
         if waiting.is_empty() {
             self.added.notify_one();
         }
         if waiting.len() < WAITING_MAX {
-            waiting.insert((table, key), (ballot, truncation));
+            match waiting.entry((table, key)) {
+                Entry::Vacant(entry) => drop(entry.insert(committed)),
+                Entry::Occupied(mut earlier) => {
+                    if earlier.get().acceptors != committed.acceptors {
+                        committed.acceptors.clear();
+                    }
+                    earlier.insert(committed);
+                }
+            }
         }
     }
 
@@ -74,7 +86,12 @@ impl Pruner {
                     self.clock.expiry_seconds(),
                     Vec::new(),
                 );
-                for ((id, key), (ballot, truncation)) in waiting.by_ref().take(BATCH) {
+                for ((id, key), committed) in waiting.by_ref().take(BATCH) {
+                    let Committed {
+                        ballot,
+                        truncation,
+                        acceptors,
+                    } = committed;
                     // After a truncation, ballots may start lower again.
                     let Some(table) = state
                         .schema
@@ -84,9 +101,12 @@ impl Pruner {
                         continue;
                     };
                     let mutation = Mutation::new(table, key, state_row::prune(ballot, now));
-                    if let Some(quorum) =
+                    let quorum = if acceptors.is_empty() {
                         Quorum::for_write(&state, table, Consistency::One, mutation.token)
-                    {
+                    } else {
+                        Some(Quorum::among(Consistency::One, &acceptors))
+                    };
+                    if let Some(quorum) = quorum {
                         ReplicaGroup::add(&mut groups, quorum, mutation);
                     }
                 }

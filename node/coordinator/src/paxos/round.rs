@@ -1,16 +1,17 @@
-//! One Paxos round: a request to all acceptors, until a majority has granted it or cannot.
+//! One Paxos round: a request to the acceptors, until a majority has granted it or cannot.
 
+use std::cell::RefCell;
 use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_mutation::ReadResult;
-use cql_types::Consistency;
+use cql_types::{Consistency, HostId};
 use futures_util::StreamExt as _;
 use futures_util::stream::FuturesUnordered;
 use node_cluster::VersionHold;
 use node_env::{Deadline, Stopwatch, injected_bug};
-use node_paxos::{AcceptorState, Ballot, Summary};
+use node_paxos::{AcceptorState, Ballot, Proposal, Summary};
 use node_replica::truncation::fence_of;
 use node_replica::{Fence, FencingToken, Operation, ShardView, Update, Updated, Vote, WriteError};
 use smallvec::SmallVec;
@@ -27,6 +28,8 @@ pub(super) struct Acceptors {
     pub(super) quorum: Quorum,
     pub(super) fence: Fence,
     pub(super) deadline: Deadline,
+    /// The majority that is asked first. Empty once all are asked.
+    chosen: RefCell<SmallVec<[HostId; 3]>>,
     _version: Rc<VersionHold>,
 }
 
@@ -83,7 +86,23 @@ impl Acceptors {
             state,
             quorum,
             deadline,
+            chosen: RefCell::default(),
         })
+    }
+
+    /// Spares the other acceptors two synced writes, as long as the nearest majority responds in time.
+    pub(super) fn prefer_majority(&self, paxos: &Paxos) {
+        let chosen = paxos
+            .majority
+            .choose(&self.quorum, &paxos.reader.replicated);
+        if chosen.len() < self.quorum.voters().count() {
+            self.chosen.replace(chosen);
+        }
+    }
+
+    /// The only acceptors that were asked, unless all were.
+    pub(super) fn asked(&self) -> SmallVec<[HostId; 3]> {
+        self.chosen.borrow().clone()
     }
 
     pub(super) fn update(&self, operation: Operation) -> UpdateCall {
@@ -98,7 +117,7 @@ impl Acceptors {
         UpdateCall::new(Arc::new(update), self.fence, self.deadline)
     }
 
-    /// Returns when a majority has granted the request. The other acceptors get it too, but nobody waits for them.
+    /// Returns when a majority has granted the request. Nobody waits for the other acceptors.
     pub(super) async fn round(
         &self,
         paxos: &Paxos,
@@ -109,24 +128,43 @@ impl Acceptors {
             matches!(operation, Operation::Propose(_)),
             Stopwatch::start(),
         );
+        if matches!(operation, Operation::Propose(Proposal { value: None, .. })) {
+            // No commit follows it, and a SERIAL read takes one round only if its acceptors know the same.
+            self.chosen.take();
+        }
         let (call, mut quorum) = (&self.update(operation), self.quorum.clone());
-        let mut votes = FuturesUnordered::new();
+        let (chosen, mut votes) = (self.asked(), FuturesUnordered::new());
+        let ask = |host| async move { (host, paxos.remote.update(host, call).await) };
+        let mut spare = SmallVec::<[HostId; 3]>::new();
         for host in self.quorum.voters() {
-            if paxos.remote.is_up(host) {
-                votes.push(async move { (host, paxos.remote.update(host, call).await) });
-            } else {
+            if !paxos.remote.is_up(host) {
                 quorum.count(host, false);
+            } else if chosen.is_empty() || chosen.contains(&host) {
+                votes.push(ask(host));
+            } else {
+                spare.push(host);
             }
         }
+        let ask_all = Deadline::after(paxos.majority.delay().min(self.deadline.remaining() / 8));
         let (mut promises, mut rejection, mut error) = (SmallVec::new(), None, None::<WriteError>);
         while quorum.verdict() == Verdict::Open {
             let next = match rejection {
+                Some(_) if !may_outvote => None,
+                _ if !spare.is_empty() => {
+                    let is_enough = spare.iter().all(|host| !quorum.needs(*host, &chosen));
+                    if is_enough && let Ok(next) = ask_all.run(pin!(votes.next())).await {
+                        next
+                    } else {
+                        self.chosen.take();
+                        votes.extend(spare.drain(..).map(ask));
+                        continue;
+                    }
+                }
                 None => votes.next().await,
-                Some(_) if may_outvote => Deadline::after(began.elapsed())
+                Some(_) => Deadline::after(began.elapsed())
                     .run(pin!(votes.next()))
                     .await
                     .unwrap_or(None),
-                Some(_) => None,
             };
             let Some((host, vote)) = next else { break };
             quorum.count(
@@ -147,7 +185,13 @@ impl Acceptors {
             }
         }
         match (quorum.verdict(), rejection, error) {
-            (Verdict::Reached, ..) => Ok(Promises(promises)),
+            (Verdict::Reached, ..) => {
+                if !chosen.is_empty() {
+                    let missing = quorum.pending().find(|host| chosen.contains(host));
+                    paxos.majority.record(began.elapsed(), missing);
+                }
+                Ok(Promises(promises))
+            }
             (_, Some(ballot), _) => Err(Failure::Preempted(ballot)),
             (_, None, Some(error)) => Err(Failure::Replicas(quorum.received(), error)),
             // Nodes were marked down since the attempt began.

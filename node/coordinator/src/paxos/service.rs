@@ -12,6 +12,7 @@ use node_paxos::ProposerId;
 use node_replica::{ApplyError, LocalShards, LogError, PartitionLocks, WriteError};
 
 use super::ballots::Ballots;
+use super::majority::MajorityChoice;
 use super::prune::Pruner;
 use crate::background::BackgroundTasks;
 use crate::counters::CoordinatorCounters;
@@ -32,6 +33,7 @@ pub struct Paxos {
     pub(crate) tasks: Rc<BackgroundTasks>,
     pub(crate) pruner: Rc<Pruner>,
     pub(crate) ballots: Ballots,
+    pub(crate) majority: MajorityChoice,
     /// Transactions on one partition take turns here, instead of preempting each other.
     pub(crate) queues: Rc<PartitionLocks>,
     pub(crate) options: Setting<CoordinatorOptions>,

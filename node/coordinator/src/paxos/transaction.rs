@@ -112,6 +112,10 @@ impl<'t> Transaction<'t> {
             );
             let acceptors = acceptors.map_err(|error| self.fail(error))?;
             self.required = acceptors.quorum.required();
+            if matches!(goal, Goal::Write(_)) && self.truncation.is_none() {
+                // Only the first attempt: after it, all acceptors are better told.
+                acceptors.prefer_majority(self.paxos);
+            }
             let truncation = acceptors.state.last_truncation([self.partition.table.id]);
             if self
                 .truncation

@@ -217,7 +217,7 @@ impl ReplicatedReader {
 
     /// The nodes that live: this one first, and those of this data center and rack before others. Last come those that
     /// have failed a read repair lately.
-    pub(super) fn nearest_first(&self, hosts: &[HostId]) -> SmallVec<[HostId; 3]> {
+    pub(crate) fn nearest_first(&self, hosts: &[HostId]) -> SmallVec<[HostId; 3]> {
         let state = self.local.state();
         let local = &state.local;
         let mut hosts: SmallVec<[HostId; 3]> = hosts

@@ -20,14 +20,14 @@ const BURST: u32 = 256;
 
 /// How long the reads of a shard have taken lately, and how many more replicas they have asked.
 #[derive(Default)]
-pub(super) struct Speculation {
+pub(crate) struct Speculation {
     reads: [u32; BUCKETS],
     /// Reads that must end until all speculative retries are paid for.
     debt: u32,
 }
 
 impl Speculation {
-    pub(super) fn record(&mut self, latency: Duration) {
+    pub(crate) fn record(&mut self, latency: Duration) {
         let bucket = latency
             .as_millis()
             .checked_ilog2()
@@ -42,7 +42,7 @@ impl Speculation {
     }
 
     /// The time within which so many percent of reads completed, rounded up to a power of two.
-    pub(super) fn percentile(&self, percent: f64) -> Duration {
+    pub(crate) fn percentile(&self, percent: f64) -> Duration {
         let all: u32 = self.reads.iter().sum();
         if all < MIN_SAMPLES {
             return DEFAULT_DELAY;
