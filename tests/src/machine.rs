@@ -103,6 +103,7 @@ fn options(seed: u64) -> NodeOptions {
             rpc_address: address,
             native_port: 9042,
             ignore_msb: 12,
+            join: Default::default(),
         },
         storage: StorageOptions {
             log_directory: PathBuf::from("/node/log"),
@@ -142,6 +143,7 @@ fn options(seed: u64) -> NodeOptions {
             hints: HintOptions::default(),
         },
         large_responses: LargeResponses::new(1, 64 << 20),
+        balancing: Default::default(),
         query: QueryOptions {
             policy: Default::default(),
             snitch: "SimpleSnitch".to_owned(),

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use cql_types::UdtType;
 
 use crate::keyspace::Keyspace;
+use crate::options::TabletOptions;
 use crate::schema::Schema;
 use crate::table::Table;
 
@@ -51,6 +52,15 @@ impl Delta {
     #[must_use]
     pub fn is_empty(&self) -> bool {
         self.keyspaces.is_empty() && self.types.is_empty() && self.tables.is_empty()
+    }
+
+    /// Whether it writes a vnode keyspace or a table with the `tablets` option, which earlier releases would ignore.
+    #[must_use]
+    pub fn uses_tablet_options(&self) -> bool {
+        let mut keyspaces = self.keyspaces.iter().filter_map(Diff::after);
+        let mut tables = self.tables.iter().filter_map(Diff::after);
+        keyspaces.any(|keyspace| keyspace.uses_vnodes())
+            || tables.any(|table| table.options.tablets != TabletOptions::default())
     }
 }
 

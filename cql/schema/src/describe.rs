@@ -3,7 +3,7 @@
 use cql_types::{ComponentOrder, CqlType, UdtType, quoted, to_text};
 
 use crate::keyspace::{Keyspace, KeyspaceKind};
-use crate::options::{OptionMap, RateLimit};
+use crate::options::{OptionMap, RateLimit, TabletOptions};
 use crate::table::{Column, ColumnKind, Table};
 use crate::types;
 
@@ -95,6 +95,10 @@ pub fn describe_table(table: &Table, internals: Internals) -> String {
     let rate_limit = table.options.rate_limit.to_map();
     if !rate_limit.is_empty() {
         options.push(format!("{} = {}", RateLimit::NAME, map(&rate_limit)));
+    }
+    let tablets = table.options.tablets.to_map();
+    if !tablets.is_empty() {
+        options.push(format!("{} = {}", TabletOptions::NAME, map(&tablets)));
     }
     if !table.clustering().is_empty() {
         options.insert(0, clustering_order(table));

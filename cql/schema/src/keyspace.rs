@@ -20,7 +20,7 @@ pub struct Keyspace {
     pub replication: Replication,
     /// Stored and shown; the commit log is written either way.
     pub durable_writes: bool,
-    /// Whether tables are cut into tablets; `None` if the statement said nothing.
+    /// The `tablets` option; `None` if the statement said nothing.
     pub tablets: Option<Tablets>,
     /// Tables by name.
     pub tables: RedBlackTreeMapSync<Arc<str>, Arc<Table>>,
@@ -42,7 +42,7 @@ pub enum KeyspaceKind {
 /// The `tablets` option of a keyspace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Tablets {
-    /// Whether tables of this keyspace are cut into tablets.
+    /// `false` makes a vnode keyspace; see [`Keyspace::uses_vnodes`].
     pub enabled: bool,
     /// How many tablets a new table starts with; `None` lets the balancer choose.
     pub initial: Option<u32>,
@@ -61,6 +61,12 @@ impl Keyspace {
             tables: Default::default(),
             types: BTreeMap::new(),
         }
+    }
+
+    /// Whether its tablets are always cut at the tokens of the ring, and stay on the replicas that the ring gives.
+    #[must_use]
+    pub fn uses_vnodes(&self) -> bool {
+        self.tablets.is_some_and(|tablets| !tablets.enabled)
     }
 
     /// This keyspace with `table` put in, or put in the place of the one with its name.

@@ -49,7 +49,9 @@ pub use describe::{
 };
 pub use error::{SchemaError, SchemaErrorKind};
 pub use keyspace::{Keyspace, KeyspaceKind, Tablets};
-pub use options::{MAX_TTL_SECONDS, OptionMap, RateLimit, TableOptions, speculation_delay};
+pub use options::{
+    MAX_TTL_SECONDS, OptionMap, RateLimit, TableOptions, TabletOptions, speculation_delay,
+};
 pub use replication::{Replication, ReplicationError};
 pub use schema::Schema;
 pub use table::{

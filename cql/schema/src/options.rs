@@ -7,6 +7,7 @@ mod property;
 mod rate_limit;
 mod rule;
 mod speculative;
+mod tablets;
 
 mod with;
 
@@ -15,6 +16,7 @@ use std::collections::BTreeMap;
 pub(crate) use property::Reader;
 pub use rate_limit::RateLimit;
 pub use speculative::speculation_delay;
+pub use tablets::TabletOptions;
 
 /// A map option such as `compaction`, keys and values as text.
 pub type OptionMap = BTreeMap<String, String>;
@@ -58,6 +60,8 @@ pub struct TableOptions {
     pub rate_limit: RateLimit,
     /// Whether the guardrails for large writes hold for it.
     pub large_data_guardrails_enabled: bool,
+    /// How many tablets it has at least.
+    pub tablets: TabletOptions,
 }
 
 /// Longest TTL: 20 years in seconds, of tables and of statements.
@@ -94,6 +98,7 @@ impl Default for TableOptions {
             max_index_interval: 2048,
             rate_limit: RateLimit::default(),
             large_data_guardrails_enabled: false,
+            tablets: TabletOptions::default(),
         }
     }
 }

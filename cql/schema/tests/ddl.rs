@@ -27,6 +27,7 @@ use support::Command;
 #[case("options")]
 #[case("types")]
 #[case("describe")]
+#[case("tablets")]
 fn script(#[case] name: &str) {
     let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/scripts");
     goldenscript::run(&mut Session::new(), format!("{folder}/{name}")).unwrap();
@@ -192,6 +193,9 @@ impl Session {
         }
         for warning in &delta.warnings {
             out += &format!("warning: {warning}\n");
+        }
+        if delta.uses_tablet_options() {
+            out += "uses tablet options\n";
         }
         if delta.is_empty() {
             assert_eq!(delta.schema.version(), self.schema.version());

@@ -68,6 +68,14 @@ impl Drain {
     }
 }
 
+impl VersionHold {
+    /// The version that it holds.
+    #[must_use]
+    pub const fn version(&self) -> i64 {
+        self.version
+    }
+}
+
 impl Drop for VersionHold {
     fn drop(&mut self) {
         self.drain.count(self.version, -1);

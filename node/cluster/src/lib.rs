@@ -12,7 +12,11 @@ mod drain;
 mod identity;
 mod incarnation;
 mod load;
+mod load_topology;
+mod node_load;
 mod reload;
+mod requests;
+mod ring;
 mod schema_events;
 mod schema_rows;
 mod state;
@@ -20,21 +24,26 @@ mod system_cache;
 mod system_keyspaces;
 mod tablet;
 mod topology;
+mod transition;
 
 pub use drain::{Drain, VersionHold};
 pub use identity::StoredIdentity;
 pub use incarnation::truncation_id;
 pub use load::{LoadError, SCHEMA_VERSION_KEY, load};
+pub use load_topology::FORCED;
+pub use node_load::NodeLoad;
 pub use reload::{Reloaded, reload};
+pub use requests::{LocalProgress, TopologyRequest};
+pub use ring::Ring;
 pub use schema_events::schema_events;
 pub use schema_rows::{ColumnPart, rows_of_delta, rows_of_keyspace};
-pub use state::{ClusterState, LocalNode, SpaceAssignment, history_key};
+pub use state::{ClusterState, JoinOptions, LocalNode, SpaceAssignment, history_key};
 pub use system_cache::SystemTableCache;
 pub use system_keyspaces::{
     cached_columns, group0_tables, missing_option_defaults, stored_tables, system_keyspace_rows,
 };
 pub use tablet::{
-    ReplicaSets, Tablet, TabletMap, TabletMapError, TabletReplica, Tablets, Transition,
-    even_last_tokens, shard_for_tablet,
+    Tablet, TabletMap, TabletMapError, TabletReplica, Tablets, even_last_tokens, shard_for_tablet,
 };
-pub use topology::{ClusterNode, NodeAddresses, Topology, topology_key};
+pub use topology::{ClusterNode, NodeAddresses, ReplicationChange, Topology, topology_key};
+pub use transition::{Completeness, MIGRATION_FEATURE, ReplicaSets, StreamPlan, Transition};

@@ -9,24 +9,21 @@ use std::sync::Arc;
 
 use cql_schema::{
     Column, ColumnKind, ColumnNumber, DroppedColumn, Keyspace, KeyspaceKind, RateLimit,
-    RawUserType, Replication, Schema, Table, TableOptions, TableParts, Tablets, resolve_user_types,
+    RawUserType, Replication, Schema, Table, TableOptions, TableParts, TabletOptions, Tablets,
+    resolve_user_types,
 };
-use cql_types::{
-    ComponentOrder, HostId, Partitioner, ShardId, Space, TableId, Token, UdtType, Uuid, WriteTime,
-    parse_type,
-};
+use cql_types::{ComponentOrder, Partitioner, TableId, UdtType, Uuid, WriteTime, parse_type};
 use node_auth::Access;
 use rpds::RedBlackTreeMapSync;
-use system_tables::types::{
-    ClusteringOrder, ColumnRole, SpaceState, TabletReplica as TabletReplicaRow,
-};
+use system_tables::types::{ClusteringOrder, ColumnRole};
 use system_tables::{TableError, catalog, system, system_schema};
 
+use crate::load_topology::{load_spaces, load_tablets, load_topology};
+use crate::schema_rows::VNODES;
 use crate::state::{ClusterState, LocalNode, SpaceAssignment};
 use crate::system_cache::SystemTableCache;
 use crate::system_keyspaces::shard_tables;
-use crate::tablet::{Tablet, TabletMap, TabletReplica, Transition};
-use crate::topology::{ClusterNode, NodeAddresses, Topology, topology_key};
+use crate::tablet::TabletMap;
 
 /// Why the system tables of a node do not form a valid cluster state.
 #[derive(Debug, thiserror::Error)]
@@ -44,7 +41,7 @@ pub enum LoadError {
     },
 }
 
-fn invalid(name: impl Into<String>, detail: impl fmt::Display) -> LoadError {
+pub(crate) fn invalid(name: impl Into<String>, detail: impl fmt::Display) -> LoadError {
     LoadError::Object {
         name: name.into(),
         detail: detail.to_string(),
@@ -147,7 +144,19 @@ pub(crate) fn load_keyspace_properties(
     let scylla = system_schema::scylla_keyspaces::Key {
         keyspace_name: name.to_owned(),
     };
-    let initial = system_schema::scylla_keyspaces::read(system_cache, &scylla)?
+    let scylla = system_schema::scylla_keyspaces::read(system_cache, &scylla)?;
+    let options = scylla.as_ref().and_then(|row| row.storage_options.as_ref());
+    if options
+        .and_then(|options| options.get(VNODES.0))
+        .is_some_and(|value| value == VNODES.1)
+    {
+        keyspace.tablets = Some(Tablets {
+            enabled: false,
+            initial: None,
+        });
+        return Ok(keyspace);
+    }
+    let initial = scylla
         .and_then(|row| row.initial_tablets)
         .map(|initial| non_negative(initial, || format!("initial_tablets of keyspace {name}")))
         .transpose()?;
@@ -194,7 +203,7 @@ pub(crate) fn load_types(
 }
 
 /// A number that is stored with a sign and never has one.
-fn non_negative(value: i32, what: impl Fn() -> String) -> Result<u32, LoadError> {
+pub(crate) fn non_negative(value: i32, what: impl Fn() -> String) -> Result<u32, LoadError> {
     u32::try_from(value).map_err(|_| invalid(what(), format!("{value} is negative")))
 }
 
@@ -224,6 +233,12 @@ pub(crate) fn load_table(
         .as_ref()
         .and_then(|row| row.large_data_guardrails_enabled)
         == Some(true);
+    let tablets = scylla.as_ref().and_then(|row| row.tablets.as_ref());
+    let mut faults = Vec::new();
+    let tablets = tablets.map(|map| TabletOptions::from_map(map, &mut faults));
+    if let Some(fault) = faults.first() {
+        return Err(invalid(full, fault));
+    }
     let class = scylla.and_then(|row| row.partitioner);
     let partitioner = match &class {
         None => Partitioner::default(),
@@ -269,6 +284,7 @@ pub(crate) fn load_table(
             min_index_interval: option("min_index_interval", row.min_index_interval)?,
             max_index_interval: option("max_index_interval", row.max_index_interval)?,
             large_data_guardrails_enabled,
+            tablets: tablets.unwrap_or_default(),
             rate_limit: row
                 .extensions
                 .get(RateLimit::NAME)
@@ -419,113 +435,50 @@ fn load_dropped(
     Ok(dropped)
 }
 
-pub(crate) fn load_tablets(
-    system_cache: &SystemTableCache,
-    table: &Table,
-) -> Result<TabletMap, LoadError> {
-    let key = system::tablets::Key {
-        table_id: table.id.0,
-    };
-    let name = || format!("the tablets of {}.{}", table.keyspace, table.name);
-    let (_, rows) = system::tablets::read(system_cache, &key)?
-        .ok_or_else(|| invalid(name(), "no tablets found"))?;
-    let replica = |replica: TabletReplicaRow| {
-        Ok(TabletReplica {
-            host: HostId(replica.host_id),
-            shard: ShardId(non_negative(replica.shard, || {
-                format!("a shard in {}", name())
-            })?),
-        })
-    };
-    let tablets = rows.into_iter().map(|row| {
-        let replicas = |rows: Vec<TabletReplicaRow>| {
-            rows.into_iter()
-                .map(replica)
-                .collect::<Result<Vec<_>, LoadError>>()
-        };
-        let transition = match row.stage.zip(row.new_replicas) {
-            Some((stage, new)) => Some(Box::new(Transition {
-                stage,
-                new_replicas: replicas(new)?,
-            })),
-            None => None,
-        };
-        Ok(Tablet {
-            last_token: Token(row.last_token),
-            replicas: replicas(row.replicas)?,
-            transition,
-        })
-    });
-    let tablets = tablets.collect::<Result<_, LoadError>>()?;
-    TabletMap::new(tablets).map_err(|error| invalid(name(), error))
-}
+#[cfg(test)]
+mod tests {
+    use cql_types::CqlType;
 
-pub(crate) fn load_spaces(
-    system_cache: &SystemTableCache,
-    table: &Table,
-) -> Result<Arc<[SpaceAssignment]>, LoadError> {
-    let key = system::messina_spaces::Key {
-        table_id: table.id.0,
-    };
-    let mut places = Vec::new();
-    for row in system::messina_spaces::read(system_cache, &key)? {
-        if row.state != SpaceState::Live {
-            continue;
+    use super::*;
+    use crate::schema_rows::rows_of_keyspace;
+
+    #[test]
+    fn tablet_options_come_back_from_their_rows() {
+        let asked = TabletOptions {
+            min_count: Some(8),
+            min_per_shard: Some(0.25),
+            expected_gb: Some(1 << 40),
+        };
+        let of = |enabled, initial| Some(Tablets { enabled, initial });
+        for (tablets, options) in [
+            (None, asked),
+            (of(false, None), TabletOptions::default()),
+            (of(true, Some(4)), asked),
+        ] {
+            let options = TableOptions {
+                tablets: options,
+                ..TableOptions::default()
+            };
+            let table = Table::builder("k", "t")
+                .partition_key("p", CqlType::Int)
+                .options(options);
+            let keyspace = Keyspace::new("k", KeyspaceKind::User, Replication::Simple { rf: 1 });
+            let keyspace = Keyspace {
+                tablets,
+                ..keyspace
+            }
+            .with_table(table.build().unwrap());
+            let rows = rows_of_keyspace(&keyspace, WriteTime(10))
+                .into_mutations()
+                .unwrap();
+            let system_cache = SystemTableCache::default().with(&rows);
+            let key = system_schema::keyspaces::Key {
+                keyspace_name: "k".to_owned(),
+            };
+            let row = system_schema::keyspaces::read(&system_cache, &key)
+                .unwrap()
+                .unwrap();
+            assert_eq!(load_keyspace(&system_cache, "k", row).unwrap(), keyspace);
         }
-        places.push(SpaceAssignment {
-            first: Token(row.first_token),
-            last: Token(row.last_token),
-            space: u32::try_from(row.space).map(Space).map_err(|_| {
-                invalid(
-                    format!("space {} of {}.{}", row.space, table.keyspace, table.name),
-                    "its number does not fit in 32 bits",
-                )
-            })?,
-        });
     }
-    places.sort_by_key(|place| place.first);
-    Ok(places.into())
-}
-
-pub(crate) fn load_topology(system_cache: &SystemTableCache) -> Result<Arc<Topology>, LoadError> {
-    let Some((statics, rows)) = system::topology::read(system_cache, &topology_key())? else {
-        return Ok(Arc::default());
-    };
-    let nodes = rows.into_iter().map(|row| {
-        let host = HostId(row.host_id);
-        Ok((host, load_node(row)?))
-    });
-    Ok(Arc::new(Topology {
-        version: statics.version,
-        fence_version: statics.fence_version,
-        requests: statics.global_requests,
-        session: statics.session,
-        features: statics.enabled_features,
-        nodes: nodes.collect::<Result<_, LoadError>>()?,
-    }))
-}
-
-fn load_node(row: system::topology::Row) -> Result<ClusterNode, LoadError> {
-    let named = |what: &str| format!("the {what} of node {}", row.host_id);
-    let shards = non_negative(row.shard_count, || named("shards"))?;
-    let addresses = match (row.broadcast_address, row.rpc_address, row.rpc_port) {
-        (Some(internal), Some(clients), Some(port)) => Some(NodeAddresses {
-            internal,
-            clients,
-            native_port: u16::try_from(port)
-                .map_err(|_| invalid(named("port"), format!("{port} is not a valid port")))?,
-        }),
-        (_, _, _) => None,
-    };
-    Ok(ClusterNode {
-        state: row.node_state,
-        request: row.topology_request,
-        request_id: row.request_id,
-        data_center: row.datacenter,
-        rack: row.rack,
-        release: row.release_version,
-        shards,
-        features: row.supported_features,
-        addresses,
-    })
 }

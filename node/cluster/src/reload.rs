@@ -11,9 +11,10 @@ use cql_types::TableId;
 use system_tables::{TableError, system, system_schema};
 
 use crate::load::{
-    LoadError, load, load_keyspace, load_keyspace_properties, load_spaces, load_table,
-    load_tablets, load_topology, load_types, schema_version,
+    LoadError, load, load_keyspace, load_keyspace_properties, load_table, load_types,
+    schema_version,
 };
+use crate::load_topology::{load_spaces, load_tablets, load_topology};
 use crate::state::ClusterState;
 use crate::system_cache::SystemTableCache;
 
@@ -71,14 +72,15 @@ pub fn reload<'m>(
             .filter(|id| schema.table_by_id(**id).is_some() != before.spaces.contains_key(*id)),
     );
     let (mut tablets, mut spaces) = (before.tablets.clone(), before.spaces.clone());
+    let local = before.local.host_id;
     for id in places {
         match schema.table_by_id(id) {
             Some(table) => {
-                tablets.set(id, Some(load_tablets(&system_cache, table)?));
+                tablets.set(id, Some(load_tablets(&system_cache, table)?), local);
                 spaces.insert_mut(id, load_spaces(&system_cache, table)?);
             }
             None => {
-                tablets.set(id, None);
+                tablets.set(id, None, local);
                 spaces.remove_mut(&id);
             }
         }

@@ -10,6 +10,9 @@ use cql_types::{ComponentOrder, Partitioner, UdtType, WriteTime, length_u32};
 use system_tables::types::{ClusteringOrder, ColumnRole};
 use system_tables::{Change, Group0, system, system_schema};
 
+/// The entry of `storage_options` that marks a vnode keyspace. Drivers take any `initial_tablets` to mean tablets.
+pub(crate) const VNODES: (&str, &str) = ("tablets", "disabled");
+
 /// The rows that make a delta lasting.
 pub fn rows_of_delta(delta: &Delta, at: WriteTime) -> Change<Group0> {
     let mut change = Change::new();
@@ -58,7 +61,12 @@ fn keyspace_row(keyspace: &Keyspace, at: WriteTime) -> Change<Group0> {
     let scylla = system_schema::scylla_keyspaces::Key {
         keyspace_name: keyspace.name.to_string(),
     };
-    if let Some(tablets) = keyspace.tablets.filter(|tablets| tablets.enabled) {
+    if keyspace.uses_vnodes() {
+        let options = BTreeMap::from([(VNODES.0.to_owned(), VNODES.1.to_owned())]);
+        change.add(system_schema::scylla_keyspaces::set_storage_options(
+            &scylla, &options, at,
+        ));
+    } else if let Some(tablets) = keyspace.tablets {
         // A schema takes far fewer than fit, and 0 stands for none.
         let initial = tablets.initial.map_or(0, u32::cast_signed);
         change.add(system_schema::scylla_keyspaces::set_initial_tablets(
@@ -292,6 +300,7 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
         partitioner: (table.partitioner != Partitioner::Murmur3)
             .then(|| table.partitioner.class().to_owned()),
         large_data_guardrails_enabled: options.large_data_guardrails_enabled.then_some(true),
+        tablets: Some(options.tablets.to_map()).filter(|map| !map.is_empty()),
         ..system_schema::scylla_tables::Row::new(table.name.to_string())
     };
     change.add(system_schema::scylla_tables::upsert(&scylla_key, &more, at));

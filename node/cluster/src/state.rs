@@ -8,10 +8,11 @@ use cql_schema::{Schema, Table};
 use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime, timeuuid_micros};
 use node_auth::Access;
 use rpds::RedBlackTreeMapSync;
+use system_tables::catalog;
 use system_tables::system::{group0_history, tablets};
 
 use crate::system_cache::SystemTableCache;
-use crate::tablet::Tablets;
+use crate::tablet::{TabletMap, Tablets};
 use crate::topology::Topology;
 
 /// This node, as it presents itself.
@@ -37,20 +38,46 @@ pub struct LocalNode {
     pub shards: u32,
     /// How many upper bits of a token do not count for the shard.
     pub ignore_msb: u8,
+    /// What it asks for when it joins.
+    pub join: JoinOptions,
+}
+
+/// The place in the cluster that a new node asks for. A member has its place, and ignores these.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct JoinOptions {
+    /// How many tokens the leader is to choose; 0 for a node that only coordinates.
+    pub num_tokens: u32,
+    /// Its tokens instead, separated by commas or blanks.
+    pub initial_token: Option<String>,
+    /// The host id or address of the dead node whose place it takes.
+    pub replace: Option<String>,
+    /// The host ids or addresses of other dead nodes, which are excluded with that one.
+    pub ignore_nodes: Vec<String>,
+}
+
+impl Default for JoinOptions {
+    fn default() -> Self {
+        Self {
+            num_tokens: LocalNode::RING_TOKENS.into(),
+            initial_token: None,
+            replace: None,
+            ignore_nodes: Vec::new(),
+        }
+    }
 }
 
 impl LocalNode {
-    /// How many [`ring_tokens`](Self::ring_tokens) there are.
+    /// The default of `num_tokens`.
     pub const RING_TOKENS: u8 = 16;
 
-    /// The tokens that the node shows to drivers. They place no data, but a driver that knows no tablets chooses its
-    /// coordinators by them: so there is one in each sixteenth of the ring.
+    /// The tokens of a node that no leader assigns any: the ring is cut into as many equal parts, with one in each.
     pub fn ring_tokens(&self) -> impl Iterator<Item = i64> {
-        (0..Self::RING_TOKENS).map(|part| {
+        let count = self.join.num_tokens;
+        (0..count).map(move |part| {
             let (random, _) =
-                Uuid::from_u128(self.host_id.0.as_u128().rotate_left(8 * u32::from(part)))
-                    .as_u64_pair();
-            (u64::from(part) << 60 | random >> 4).cast_signed()
+                Uuid::from_u128(self.host_id.0.as_u128().rotate_left(8 * part)).as_u64_pair();
+            let position = (u128::from(part) << 64 | u128::from(random)) / u128::from(count);
+            u64::try_from(position).unwrap_or(u64::MAX).cast_signed()
         })
     }
 }
@@ -64,6 +91,8 @@ pub struct SpaceAssignment {
     pub last: Token,
     /// The number of the space in the engine.
     pub space: Space,
+    /// Whether its tablet is still arriving.
+    pub is_pending: bool,
 }
 
 impl SpaceAssignment {
@@ -74,6 +103,7 @@ impl SpaceAssignment {
             first: Token::MIN,
             last: Token::MAX,
             space,
+            is_pending: false,
         }
     }
 }
@@ -157,6 +187,19 @@ impl ClusterState {
             }),
             Err(error) => unreachable!("the history was read at the start: {error}"),
         }
+    }
+
+    /// Whether a barrier is open, for a truncation or for tablets in transition.
+    #[must_use]
+    pub fn has_topology_work(&self) -> bool {
+        !self.topology.requests.is_empty() || self.tablets.has_transitions()
+    }
+
+    /// The tablets of the tables of users. Those of system tables never leave their node.
+    pub fn user_tablets(&self) -> impl Iterator<Item = (TableId, &TabletMap)> {
+        self.tablets
+            .iter()
+            .filter(|(table, _)| catalog::find(*table).is_none())
     }
 
     /// The spaces of a table on this node.

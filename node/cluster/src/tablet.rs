@@ -7,9 +7,10 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cql_types::{HostId, Partitioner, ShardId, TableId, Token, length_usize};
-use rpds::RedBlackTreeMapSync;
-use system_tables::types::TabletStage;
+use cql_types::{HostId, Partitioner, ShardId, TableId, Token, WriteTime, length_usize};
+use rpds::{RedBlackTreeMapSync, RedBlackTreeSetSync};
+
+use crate::transition::Transition;
 
 /// A place for a tablet: a shard of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -44,28 +45,6 @@ pub struct Tablet {
     pub transition: Option<Box<Transition>>,
 }
 
-/// A tablet's way to other replicas.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Transition {
-    /// How far it has come.
-    pub stage: TabletStage,
-    /// All replicas afterwards, also those that stay.
-    pub new_replicas: Vec<TabletReplica>,
-}
-
-/// The replicas that serve a tablet.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct ReplicaSets<'t> {
-    /// Those that are read.
-    pub read: &'t [TabletReplica],
-    /// Those that are written.
-    pub write: &'t [TabletReplica],
-    /// A second set that is written, and must reach the consistency level by itself.
-    pub pending: Option<&'t [TabletReplica]>,
-    /// Whether one node has all of the tablet's data, and no other is about to get any.
-    pub is_single: bool,
-}
-
 impl Tablet {
     /// Its replicas, and then its new ones.
     pub fn all_replicas(&self) -> impl Iterator<Item = &TabletReplica> {
@@ -76,49 +55,11 @@ impl Tablet {
         )
     }
 
-    /// The shard of `host` that keeps it or is about to, if one does, while that node runs with so many shards.
+    /// The shard of `host` that stores it in its current stage, if one does, while that node runs with so many shards.
     #[must_use]
     pub fn shard_on(&self, host: HostId, shards: u32) -> Option<ShardId> {
-        let here = self.all_replicas().find(|replica| replica.host == host);
-        here.map(|replica| replica.shard_of(shards))
-    }
-
-    /// Who is read and written in its current stage.
-    #[must_use]
-    #[inline]
-    pub fn replica_sets(&self) -> ReplicaSets<'_> {
-        let old = &self.replicas[..];
-        let Some(transition) = &self.transition else {
-            return ReplicaSets {
-                read: old,
-                write: old,
-                pending: None,
-                is_single: old.len() == 1,
-            };
-        };
-        let new = &transition.new_replicas[..];
-        let (read, write, pending) = match transition.stage {
-            TabletStage::WriteBothReadOld
-            | TabletStage::RebuildRepair
-            | TabletStage::Streaming
-            | TabletStage::WriteBothReadOldFallbackCleanup => (old, old, Some(new)),
-            TabletStage::WriteBothReadNew => (new, old, Some(new)),
-            TabletStage::UseNew | TabletStage::Cleanup | TabletStage::EndMigration => {
-                (new, new, None)
-            }
-            TabletStage::AllowWriteBothReadOld
-            | TabletStage::CleanupTarget
-            | TabletStage::RevertMigration
-            | TabletStage::Repair
-            | TabletStage::EndRepair
-            | TabletStage::Restore => (old, old, None),
-        };
-        ReplicaSets {
-            read,
-            write,
-            pending,
-            is_single: false,
-        }
+        let (here, _) = self.storage_on(host)?;
+        Some(here.shard_of(shards))
     }
 }
 
@@ -126,6 +67,7 @@ impl Tablet {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TabletMap {
     tablets: Arc<[Tablet]>,
+    ballot_floor: WriteTime,
 }
 
 /// Why a list of tablets is not a valid tablet map.
@@ -173,7 +115,23 @@ impl TabletMap {
         }
         Ok(Self {
             tablets: tablets.into(),
+            ballot_floor: WriteTime::MIN,
         })
+    }
+
+    /// The same with a [floor](Self::ballot_floor).
+    #[must_use]
+    pub fn with_ballot_floor(self, ballot_floor: WriteTime) -> Self {
+        Self {
+            ballot_floor,
+            ..self
+        }
+    }
+
+    /// No node that was the only replica of a tablet, and no longer is, has applied a conditional update at a later time.
+    #[must_use]
+    pub const fn ballot_floor(&self) -> WriteTime {
+        self.ballot_floor
     }
 
     /// Divides a table evenly into at least `least` tablets, a power of two, and assigns them to the shards of one node:
@@ -193,6 +151,7 @@ impl TabletMap {
         });
         Self {
             tablets: tablets.collect(),
+            ballot_floor: WriteTime::MIN,
         }
     }
 
@@ -221,6 +180,7 @@ impl TabletMap {
         });
         Self {
             tablets: tablets.collect(),
+            ballot_floor: WriteTime::MIN,
         }
     }
 
@@ -228,6 +188,48 @@ impl TabletMap {
     #[must_use]
     pub fn tablets(&self) -> &[Tablet] {
         &self.tablets
+    }
+
+    /// The tablets, ascending, each with its first token.
+    pub fn ranges(&self) -> impl Iterator<Item = (Token, &Tablet)> {
+        let mut next = Token::MIN;
+        self.tablets.iter().map(move |tablet| {
+            let last = tablet.last_token;
+            (
+                std::mem::replace(&mut next, last.next().unwrap_or(last)),
+                tablet,
+            )
+        })
+    }
+
+    /// Whether some tablet is in transition.
+    #[must_use]
+    pub fn has_transitions(&self) -> bool {
+        self.tablets
+            .iter()
+            .any(|tablet| tablet.transition.is_some())
+    }
+
+    /// What `host` has of the table: the last token of each run of tokens with the same shard, and whether that is read.
+    fn local_runs(&self, host: HostId) -> Vec<(Token, Option<(ShardId, bool)>)> {
+        let mut runs: Vec<(Token, Option<(ShardId, bool)>)> = Vec::new();
+        for tablet in &*self.tablets {
+            let is_read = || {
+                tablet
+                    .replica_sets()
+                    .read
+                    .iter()
+                    .any(|one| one.host == host)
+            };
+            let role = tablet
+                .storage_on(host)
+                .map(|(here, _)| (here.shard, is_read()));
+            match runs.last_mut() {
+                Some((last, same)) if *same == role => *last = tablet.last_token,
+                _ => runs.push((tablet.last_token, role)),
+            }
+        }
+        runs
     }
 
     /// The tablet that owns a token.
@@ -296,7 +298,8 @@ pub fn shard_for_tablet(index: usize, count: usize, shards: u32) -> ShardId {
 #[derive(Debug, Clone, Default)]
 pub struct Tablets {
     maps: RedBlackTreeMapSync<TableId, TabletMap>,
-    /// How often tablets have moved while this process runs.
+    in_transition: RedBlackTreeSetSync<TableId>,
+    /// How often the tablets of this node have moved while this process runs.
     moves: u64,
 }
 
@@ -320,7 +323,27 @@ impl Tablets {
         self.maps.iter().map(|(table, map)| (*table, map))
     }
 
-    /// Grows whenever a tablet of a table has moved or was cut; tables that come and go do not count.
+    /// The tablets that are in transition, each with its table and first token.
+    pub fn transitions(&self) -> impl Iterator<Item = (TableId, Token, &Tablet, &Transition)> {
+        let maps = self
+            .in_transition
+            .iter()
+            .filter_map(|id| Some((*id, self.get(*id)?)));
+        maps.flat_map(|(id, map)| {
+            map.ranges().filter_map(move |(first, tablet)| {
+                Some((id, first, tablet, tablet.transition.as_deref()?))
+            })
+        })
+    }
+
+    /// Whether some tablet is in transition.
+    #[must_use]
+    pub fn has_transitions(&self) -> bool {
+        !self.in_transition.is_empty()
+    }
+
+    /// Grows whenever a shard of this node gains or loses tokens, or begins or ceases to be read for some; tables that come
+    /// and go do not count.
     #[must_use]
     pub const fn moves(&self) -> u64 {
         self.moves
@@ -332,13 +355,19 @@ impl Tablets {
         self.maps.ptr_eq(&other.maps)
     }
 
-    /// Other tablets for a table, or none any more.
-    pub(crate) fn set(&mut self, table: TableId, map: Option<TabletMap>) {
+    /// Other tablets for a table, or none any more, on the node `local`.
+    pub fn set(&mut self, table: TableId, map: Option<TabletMap>, local: HostId) {
+        if map.as_ref().is_some_and(TabletMap::has_transitions) {
+            self.in_transition.insert_mut(table);
+        } else {
+            self.in_transition.remove_mut(&table);
+        }
         let Some(map) = map else {
             self.maps.remove_mut(&table);
             return;
         };
-        self.moves += u64::from(self.get(table).is_some_and(|old| *old != map));
+        let has_moved = |old: &TabletMap| old.local_runs(local) != map.local_runs(local);
+        self.moves += u64::from(self.get(table).is_some_and(has_moved));
         self.maps.insert_mut(table, map);
     }
 
@@ -351,8 +380,11 @@ impl Tablets {
 
 impl FromIterator<(TableId, TabletMap)> for Tablets {
     fn from_iter<I: IntoIterator<Item = (TableId, TabletMap)>>(maps: I) -> Self {
+        let maps: RedBlackTreeMapSync<_, _> = maps.into_iter().collect();
+        let in_transition = maps.iter().filter(|(_, map)| map.has_transitions());
         Self {
-            maps: maps.into_iter().collect(),
+            in_transition: in_transition.map(|(table, _)| *table).collect(),
+            maps,
             moves: 0,
         }
     }

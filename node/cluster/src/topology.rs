@@ -3,7 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use cql_types::{HostId, Uuid};
+use cql_schema::Replication;
+use cql_types::{HostId, Token, Uuid};
 use system_tables::system;
 use system_tables::types::{NodeRequest, NodeState};
 
@@ -22,6 +23,19 @@ pub struct Topology {
     pub features: BTreeSet<String>,
     /// The nodes, those that have left among them.
     pub nodes: BTreeMap<HostId, ClusterNode>,
+    /// Whether an operator has stopped the balancer. Nodes are still drained, and missing replicas added.
+    pub is_balancing_disabled: bool,
+    /// The keyspaces whose tablets are on their way to another replication.
+    pub replication_changes: BTreeMap<String, ReplicationChange>,
+}
+
+/// A pending `ALTER KEYSPACE`. The keyspace keeps its replication until all tablets have the new one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReplicationChange {
+    /// Its id in `system.topology_requests`.
+    pub request: Uuid,
+    /// The replication afterwards.
+    pub goal: Replication,
 }
 
 /// A node, as the others know it.
@@ -45,6 +59,29 @@ pub struct ClusterNode {
     pub features: BTreeSet<String>,
     /// Where it can be reached; `None` for nodes that an older version has written down.
     pub addresses: Option<NodeAddresses>,
+    /// Its tokens on the ring, ascending; none before it is admitted, and with `join_ring: false`.
+    pub tokens: Vec<Token>,
+    /// How many tokens it asks for.
+    pub num_tokens: u32,
+    /// The tokens that it asks for instead, as its `initial_token` has them.
+    pub initial_token: Option<String>,
+    /// The node whose place it takes.
+    pub replaces: Option<HostId>,
+    /// Whether it has left, or is being removed or replaced: nothing is sent to it, and nobody waits for it.
+    pub is_excluded: bool,
+    /// Whether its request may leave tablets with fewer replicas than their factor, or lose their data.
+    pub is_forced: bool,
+}
+
+impl ClusterNode {
+    /// Whether it may get tablets: it is normal, has tokens, and is not on its way out.
+    #[must_use]
+    pub fn accepts_tablets(&self) -> bool {
+        self.state == NodeState::Normal
+            && !self.is_excluded
+            && !matches!(self.request, Some(NodeRequest::Leave | NodeRequest::Remove))
+            && !self.tokens.is_empty()
+    }
 }
 
 /// Where a node can be reached.
@@ -83,6 +120,41 @@ impl Topology {
     pub fn present(&self) -> impl Iterator<Item = (HostId, &ClusterNode)> {
         let nodes = self.nodes.iter().map(|(host, node)| (*host, node));
         nodes.filter(|(_, node)| node.state != NodeState::Left)
+    }
+
+    /// The node that has this host id or internode address, and has not left.
+    #[must_use]
+    pub fn find_node(&self, name: &str) -> Option<HostId> {
+        let (id, address) = (
+            Uuid::parse_str(name).ok().map(HostId),
+            name.parse::<IpAddr>().ok(),
+        );
+        let has_address = |node: &ClusterNode| {
+            node.addresses
+                .is_some_and(|at| Some(at.internal) == address)
+        };
+        let named = self
+            .present()
+            .filter(|(host, node)| Some(*host) == id || has_address(node));
+        // A joining node may have the address of the one that it replaces.
+        named
+            .min_by_key(|(host, _)| !self.is_member(*host))
+            .map(|(host, _)| host)
+    }
+
+    /// See [`ClusterNode::is_excluded`]. So is a node that the topology does not know.
+    #[must_use]
+    pub fn is_excluded(&self, host: HostId) -> bool {
+        self.nodes.get(&host).is_none_or(|node| node.is_excluded)
+    }
+
+    /// Whether a node has joined and not left, so that it may coordinate requests.
+    #[must_use]
+    pub fn is_member(&self, host: HostId) -> bool {
+        let node = self.nodes.get(&host);
+        node.is_some_and(|node| {
+            matches!(node.state, NodeState::Normal | NodeState::Decommissioning)
+        })
     }
 
     /// Whether a node takes part in everything.

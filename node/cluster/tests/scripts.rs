@@ -82,6 +82,7 @@ const HOST: HostId = HostId(Uuid::from_u128(7));
 fn local() -> Arc<LocalNode> {
     let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
     Arc::new(LocalNode {
+        join: Default::default(),
         host_id: HOST,
         cluster_name: "test".to_owned(),
         data_center: "dc1".to_owned(),
@@ -347,6 +348,7 @@ impl Runner for Node {
                     table_id: table(name, "int").id.0,
                 };
                 let row = system::messina_spaces::Row {
+                    transition: None,
                     first_token: i64::MIN,
                     space: *space,
                     last_token: i64::MAX,

@@ -7,9 +7,12 @@
 //! * A keyspace may ask for more replicas than a table has. [`Quorum::check_alive`] rejects such a request, so a quorum that is
 //!   sent never requires more responses than it has replicas.
 
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
 use cql_schema::{Replication, Table};
 use cql_types::{Consistency, HostId, Token, length_u32};
-use node_cluster::{ClusterState, ReplicaSets, TabletReplica};
+use node_cluster::{ClusterNode, ClusterState, ReplicaSets, TabletReplica};
 use node_replica::{ShardView, Unavailable};
 use smallvec::{SmallVec, smallvec};
 
@@ -55,6 +58,48 @@ struct Voter {
 
 fn majority(count: u32) -> u32 {
     count / 2 + 1
+}
+
+/// A replica with its data center, unless it is excluded: that one gets no request and no hint, but counts towards the factor.
+fn voter((host, node): (HostId, Option<&ClusterNode>)) -> Option<(HostId, &str)> {
+    match node {
+        Some(node) if node.is_excluded => None,
+        node => Some((host, node.map_or("", |node| &node.data_center))),
+    }
+}
+
+/// What levels are counted from while a keyspace changes its replication: the replicas that a tablet has, but no fewer than
+/// both the old and the new factor. So a higher factor causes no outage, and quorums still meet.
+fn replication_in_change<'d>(
+    old: &Replication,
+    goal: &Replication,
+    data_centers: impl Iterator<Item = &'d str>,
+) -> Replication {
+    let Replication::NetworkTopology { per_dc: old } = old else {
+        let least = total_factor(old).min(total_factor(goal));
+        return Replication::Simple {
+            rf: length_u32(data_centers.count()).max(least),
+        };
+    };
+    let mut per_dc = BTreeMap::<Arc<str>, u32>::new();
+    for name in data_centers {
+        *per_dc.entry(name.into()).or_default() += 1;
+    }
+    if let Replication::NetworkTopology { per_dc: goal } = goal {
+        for (name, factor) in old {
+            let count = per_dc.entry(Arc::clone(name)).or_default();
+            *count = (*count).max(goal.get(name).map_or(0, |goal| *goal.min(factor)));
+        }
+    }
+    Replication::NetworkTopology { per_dc }
+}
+
+fn total_factor(replication: &Replication) -> u32 {
+    match replication {
+        Replication::Local | Replication::Everywhere => 1,
+        Replication::Simple { rf } => *rf,
+        Replication::NetworkTopology { per_dc } => per_dc.values().sum(),
+    }
 }
 
 impl Quorum {
@@ -139,16 +184,27 @@ impl Quorum {
         level: Consistency,
         hosts: impl Iterator<Item = HostId>,
     ) -> Option<Self> {
+        let (topology, local_dc) = (&state.topology, &*state.local.data_center);
         let replication = &state.schema.keyspace(&table.keyspace)?.replication;
-        let replicas = hosts.map(|host| {
-            let node = state.topology.nodes.get(&host);
-            (host, node.map_or("", |node| &node.data_center))
-        });
+        let nodes = hosts.map(|host| (host, topology.nodes.get(&host)));
+        let Some(change) = topology.replication_changes.get(&*table.keyspace) else {
+            return Some(Self::new(
+                level,
+                replication,
+                local_dc,
+                nodes.filter_map(voter),
+            ));
+        };
+        let nodes = Vec::from_iter(nodes);
+        let data_centers = nodes
+            .iter()
+            .map(|(_, node)| node.map_or("", |node| &*node.data_center));
+        let replication = replication_in_change(replication, &change.goal, data_centers);
         Some(Self::new(
             level,
-            replication,
-            &state.local.data_center,
-            replicas,
+            &replication,
+            local_dc,
+            nodes.into_iter().filter_map(voter),
         ))
     }
 
@@ -244,6 +300,11 @@ impl Quorum {
             .iter()
             .filter(|voter| voter.sets != [None; 2])
             .map(|voter| voter.host)
+    }
+
+    /// Whether one response reaches the level.
+    pub(crate) fn is_one_response(&self) -> bool {
+        self.required[..] == [1]
     }
 
     /// Whether every replica has responded with success.
@@ -417,7 +478,12 @@ pub(crate) fn check_single_replica(
         return Ok(());
     }
     let (host, local_dc) = (state.local.host_id, &*state.local.data_center);
-    Quorum::new(level, &keyspace.replication, local_dc, [(host, local_dc)]).check_alive(|_| true)
+    let change = state.topology.replication_changes.get(&*table.keyspace);
+    let changing = change.map(|change| {
+        replication_in_change(&keyspace.replication, &change.goal, [local_dc].into_iter())
+    });
+    let replication = changing.as_ref().unwrap_or(&keyspace.replication);
+    Quorum::new(level, replication, local_dc, [(host, local_dc)]).check_alive(|_| true)
 }
 
 #[cfg(test)]

@@ -108,11 +108,10 @@ impl Coordinator {
         }
         if owner.is_none()
             && let Some(key) = key_of_one_row(command)
-            && let Some(route) = route
+            && route.is_some()
         {
-            let hosts = route.read_hosts(table.token(key)).collect();
             return Ok(ReadOutcome::Pending(self.reader.read_short_row(
-                hosts,
+                table.token(key),
                 Arc::clone(table),
                 command.clone(),
                 options,

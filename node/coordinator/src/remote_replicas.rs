@@ -208,13 +208,13 @@ impl RemoteReplicas {
         table: &Arc<Table>,
         command: &ReadCommand,
         mode: ReadMode,
-        deadline: Deadline,
+        (version, deadline): (i64, Deadline),
     ) -> Result<ReadResult, ReadError> {
         if host == self.local.state().local.host_id {
             return self.local.read_local(table, command, mode, deadline).await;
         }
         let decode = |content: &Bytes| Ok(ReadResult::decode_response(content, command)?);
-        self.call_read(host, &verb::READ, command, deadline, decode)
+        self.call_read(host, &verb::READ, command, (version, deadline), decode)
             .await
     }
 
@@ -223,10 +223,10 @@ impl RemoteReplicas {
         &self,
         host: HostId,
         command: &ReadCommand,
-        deadline: Deadline,
+        (version, deadline): (i64, Deadline),
     ) -> Result<u128, ReadError> {
         let decode = |content: &Bytes| read::decode_digest(content);
-        self.call_read(host, &verb::DIGEST, command, deadline, decode)
+        self.call_read(host, &verb::DIGEST, command, (version, deadline), decode)
             .await
     }
 
@@ -237,7 +237,7 @@ impl RemoteReplicas {
         table: &Arc<Table>,
         command: &ReadCommand,
         mode: ReadMode,
-        deadline: Deadline,
+        (version, deadline): (i64, Deadline),
     ) -> Result<ReplicaRows, ReadError> {
         if host == self.local.state().local.host_id {
             return self
@@ -246,8 +246,14 @@ impl RemoteReplicas {
                 .await;
         }
         let decode = |content: &Bytes| Ok(ReplicaRows::decode(content, command, table)?);
-        self.call_read(host, &verb::MUTATION_READ, command, deadline, decode)
-            .await
+        self.call_read(
+            host,
+            &verb::MUTATION_READ,
+            command,
+            (version, deadline),
+            decode,
+        )
+        .await
     }
 
     async fn call_read<T>(
@@ -255,13 +261,17 @@ impl RemoteReplicas {
         host: HostId,
         verb: &'static Verb,
         command: &ReadCommand,
-        deadline: Deadline,
+        (version, deadline): (i64, Deadline),
         decode: impl FnOnce(&Bytes) -> Result<T, MessageError>,
     ) -> Result<T, ReadError> {
+        let state = self.local.state();
+        let version = state.may_migrate().then_some(version);
         let request = read::encode(
-            request_truncation(&self.local.state(), [command.table]),
+            version,
+            request_truncation(&state, [command.table]),
             command,
         );
+        drop(state);
         let response = self.call(host, verb, &request, deadline).await;
         let response = response.map_err(|error| read_call_error(host, error))?;
         decode(&decode_read(&response)?)

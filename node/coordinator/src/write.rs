@@ -121,15 +121,15 @@ impl Coordinator {
     pub fn on_shard_write(
         self: &Rc<Self>,
         response: ShardResult,
+        RequestOptions { level, timeout }: RequestOptions,
     ) -> Result<WriteOutcome, WriteError> {
         match response?.written() {
             Ok(()) => Ok(WriteOutcome::Local(LogPosition::NONE)),
             Err(ApplyError::Moved(mutations)) => {
-                let deadline = Deadline::after(self.options.get().write_timeout);
+                let deadline =
+                    Deadline::after(timeout.unwrap_or_else(|| self.options.get().write_timeout));
                 let assigned = Some(self.clock.newest_time());
                 let coordinator = Rc::clone(self);
-                // It was on one shard alone, which is enough for every level.
-                let level = Consistency::One;
                 Ok(WriteOutcome::Pending(Box::pin(async move {
                     let writing = coordinator.write_batch(mutations, level, assigned, deadline);
                     writing.await
@@ -149,12 +149,13 @@ impl Coordinator {
     pub async fn written(
         self: &Rc<Self>,
         mut outcome: WriteOutcome,
+        options: RequestOptions,
     ) -> Result<LogPosition, WriteError> {
         loop {
             outcome = match outcome {
                 WriteOutcome::Local(position) => return Ok(position),
                 WriteOutcome::OtherShard(request_id) => {
-                    self.on_shard_write(self.shard_response(request_id).await)?
+                    self.on_shard_write(self.shard_response(request_id).await, options)?
                 }
                 WriteOutcome::Pending(pending) => {
                     pending.await?;

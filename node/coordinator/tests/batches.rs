@@ -77,7 +77,10 @@ async fn write_batch(
 ) -> Result<(), WriteError> {
     let coordinator = coordinator(node);
     let writing = coordinator.write(arrived, batch, Consistency::One.into(), true)?;
-    coordinator.written(writing).await.map(drop)
+    coordinator
+        .written(writing, Consistency::One.into())
+        .await
+        .map(drop)
 }
 
 #[rstest]
@@ -116,7 +119,10 @@ fn an_unlogged_batch_that_is_written_in_part_is_not_called_refused() {
         query(&node, "DROP TABLE k.u").await;
         let coordinator = coordinator(&node);
         let writing = coordinator.write(&arrived, batch, Consistency::One.into(), false);
-        let failed = coordinator.written(writing.unwrap()).await.unwrap_err();
+        let failed = coordinator
+            .written(writing.unwrap(), Consistency::One.into())
+            .await
+            .unwrap_err();
         // Who is told that nothing was written may send all of it again.
         assert!(matches!(failed, WriteError::Unknown { .. }), "{failed}");
         assert!(!keys_written(&node).await.is_empty());
@@ -188,7 +194,10 @@ async fn leave_entry(node: &Node, written_at: i64, mutation: &Mutation) {
     let state = coordinator.state();
     let entry = entry.into_mutations().unwrap();
     let writing = coordinator.write(&state, entry, Consistency::One.into(), false);
-    let position = coordinator.written(writing.unwrap()).await.unwrap();
+    let position = coordinator
+        .written(writing.unwrap(), Consistency::One.into())
+        .await
+        .unwrap();
     coordinator.durable_at(position).await.unwrap();
 }
 

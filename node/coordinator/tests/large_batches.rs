@@ -49,7 +49,10 @@ fn a_batch_that_does_not_fit_into_the_log_of_a_shard_is_refused() {
             let rows = first.iter().take(count).chain(second.first());
             let rows = rows.cloned().collect();
             let outcome = coordinator.write(&state, rows, Consistency::One.into(), true);
-            match coordinator.written(outcome.unwrap()).await {
+            match coordinator
+                .written(outcome.unwrap(), Consistency::One.into())
+                .await
+            {
                 Ok(_) => written += 1,
                 Err(WriteError::Rejected { .. }) => refused += 1,
                 Err(error) => panic!("{count} rows: {error}"),

@@ -41,7 +41,10 @@ async fn write(node: &Node, update: PartitionUpdate) {
     let table = state.schema.table("k", "t").unwrap();
     let mutation = Mutation::new(table, key(), update);
     let written = coordinator.write(&state, vec![mutation], Consistency::One.into(), false);
-    let position = coordinator.written(written.unwrap()).await.unwrap();
+    let position = coordinator
+        .written(written.unwrap(), Consistency::One.into())
+        .await
+        .unwrap();
     coordinator.durable_at(position).await.unwrap();
 }
 

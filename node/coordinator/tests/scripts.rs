@@ -152,7 +152,9 @@ impl Run {
                     WriteOutcome::OtherShard(_) => "there",
                     WriteOutcome::Local(_) | WriteOutcome::Pending(_) => "elsewhere",
                 };
-                let written = self.runtime.block_on(coordinator.written(outcome));
+                let written = self
+                    .runtime
+                    .block_on(coordinator.written(outcome, Consistency::One.into()));
                 (
                     place,
                     written.map(|_| ()).map_err(|error| error.to_string()),

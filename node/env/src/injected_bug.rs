@@ -59,6 +59,20 @@ pub enum InjectedBug {
     UnlockBeforeAppend,
     /// A counter's writer id is used again after a restart.
     ReuseCounterWriterId,
+    /// A replica serves a read that was routed by a topology before the fence.
+    SkipReadFence,
+    /// A tablet enters its next stage without a barrier.
+    SkipTabletBarrier,
+    /// A tablet's Paxos state is not streamed.
+    SkipPaxosStream,
+    /// A rebuild copies one of the old replicas.
+    RebuildFromOneSource,
+    /// A replica is dropped without streaming its data to those that stay.
+    DropWithoutStreaming,
+    /// A stream begins without a flush of its source.
+    ExportWithoutFlush,
+    /// Tombstones are purged in the space of a tablet that is still arriving.
+    PurgePendingSpace,
 }
 
 /// Which [`injected_bug!`](crate::injected_bug!) is switched on in a node: one at most, and none outside of simulations.

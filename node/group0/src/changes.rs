@@ -11,6 +11,7 @@
 mod budget;
 mod prepare;
 mod propose;
+mod topology;
 mod truncate;
 
 use std::collections::VecDeque;
@@ -234,7 +235,12 @@ impl PendingChanges {
             return None;
         }
         // Whatever becomes of the command, its space numbers are used.
-        cx.machine.spaces.consume(prepared.spaces);
+        let for_tablets = if is_local {
+            prepared.applied.spaces_used
+        } else {
+            0
+        };
+        cx.machine.spaces.consume(prepared.spaces + for_tablets);
         let outcome = std::mem::take(&mut prepared.outcome);
         if is_local {
             let outcome = change.is_awaited().then_some(outcome);
@@ -351,7 +357,7 @@ impl PendingChanges {
                 submitted.at = tick;
                 cx.raft.submit(&submitted.command, cx.peers, cx.out);
             }
-            Stage::Space if cx.machine.spaces.free().is_empty() => {
+            Stage::Space if cx.machine.spaces.free().is_empty() || cx.machine.spaces.is_short() => {
                 cx.machine.spaces.request(cx.out, tick);
             }
             // The number came while a snapshot was being installed.
@@ -398,7 +404,7 @@ impl Change {
         };
         let timeout = cx.raft.timeout(operation);
         tracing::warn!(error = %timeout, description = self.request.description, "group 0 change timed out");
-        if let ChangeKind::Join(host, _) = self.request.kind
+        if let ChangeKind::Join(host, ..) = self.request.kind
             && !may_commit
         {
             cx.out.send(host, Body::rejected(&timeout));

@@ -13,13 +13,16 @@ use node_local::{LocalFrame, LocalStore, LocalStoreError, SpaceAllocator};
 
 use crate::error::{FatalError, Rejection};
 use crate::event::Event;
-use crate::state_machine::apply::DeadSpace;
+use crate::state_machine::spaces::DeadSpace;
 
 /// A frame that is not durable after this time never will be: the disk is stalled.
 const PERSIST_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// The delay after a dead space could not be discarded.
 const DISCARD_RETRY: Duration = Duration::from_secs(10);
+
+/// So many dead ranges share the syncs of one discard.
+const DISCARDS_MAX: usize = 256;
 
 /// A change can still be rejected.
 pub(crate) const BEFORE_PERSIST: InjectionPoint = InjectionPoint::new(
@@ -48,8 +51,10 @@ pub(crate) struct EffectRunner {
     /// Since when a frame is being persisted, by the monotonic clock.
     pub(crate) writing_since: Published<Option<Duration>>,
     pub(crate) listener: SchemaListener,
-    /// Spaces to discard, one at a time.
+    /// Ranges to discard.
     pub(crate) dead: VecDeque<DeadSpace>,
+    /// So many at its front were discarded with an earlier one.
+    pub(crate) discarded: usize,
 }
 
 impl EffectRunner {
@@ -82,9 +87,16 @@ impl EffectRunner {
     /// Discards the next dead space, with as many retries as it takes.
     pub(crate) fn discard_next(&mut self) -> Option<PendingEvent> {
         let (dead, spaces) = (self.dead.pop_front()?, self.spaces.clone());
+        if let Some(left) = self.discarded.checked_sub(1) {
+            self.discarded = left;
+            return Some(Box::pin(std::future::ready(Event::Discarded(dead))));
+        }
+        let others = self.dead.iter().take(DISCARDS_MAX - 1);
+        let ranges = Vec::from_iter([&dead].into_iter().chain(others).map(|dead| dead.range));
+        self.discarded = ranges.len() - 1;
         Some(Box::pin(async move {
-            while let Err(error) = spaces.discard(dead.space).await {
-                tracing::warn!(space = dead.space.0, %error, "failed to discard the data of a dropped or truncated table; retrying");
+            while let Err(error) = spaces.discard(&ranges).await {
+                tracing::warn!(table = %dead.table, %error, "failed to discard data that was dropped, truncated or moved away; retrying");
                 tokio::time::sleep(DISCARD_RETRY).await;
             }
             Event::Discarded(dead)

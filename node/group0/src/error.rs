@@ -9,7 +9,7 @@ use node_cluster::LoadError;
 use node_env::Injected;
 use node_local::{LocalStoreError, StorageError};
 use node_raft::{GroupId, InvalidState, RaftError};
-use node_topology::{PlacementError, TabletMoveError};
+use node_topology::{OperationError, PlacementError, TabletMoveError};
 use system_tables::TableError;
 use thiserror::Error;
 
@@ -28,6 +28,9 @@ pub enum Group0Error {
     /// The tablet cannot be moved as requested.
     #[error(transparent)]
     InvalidMove(#[from] TabletMoveError),
+    /// A node operation is refused.
+    #[error(transparent)]
+    InvalidOperation(#[from] OperationError),
     /// The change does not fit in a Raft entry, or in a commit log frame.
     #[error(
         "the change takes {bytes} bytes in the Raft log, and the limit is {limit}; split it, or shorten comments and names"
@@ -125,6 +128,11 @@ pub enum TimeoutCause {
     /// The node has installed a snapshot whose history does not tell whether the change was applied.
     #[error("too many other changes were applied in the meantime")]
     HistoryExpired,
+    /// The tablets of a keyspace take longer to reach its new replication.
+    #[error(
+        "the replicas are still being streamed, which goes on; repeat the statement to wait again, or see `nodetool tasks`"
+    )]
+    ReplicationChange,
 }
 
 /// A Raft operation has timed out. The text is the Raft driver's, and names the dead voters if they are the cause.
@@ -146,9 +154,9 @@ pub enum StopCause {
 /// Why a command is not applied.
 #[derive(Debug, Error)]
 pub enum ApplyError {
-    /// This node must allocate a space first.
+    /// This node must allocate space numbers first, until it has so many.
     #[error("no space number is allocated for it")]
-    NeedsSpace,
+    NeedsSpaces(usize),
     /// Another command came first, so this one does nothing on any node.
     #[error("it was built from a state that is not the newest")]
     StaleState,
@@ -163,6 +171,14 @@ pub enum ApplyError {
 /// Why the node cannot take part in group 0 any more, and must stop.
 #[derive(Debug, Error)]
 pub enum FatalError {
+    /// The other nodes have excluded it.
+    #[error(
+        "this node was removed from the cluster, or replaced; to add it again, start it with an empty data directory"
+    )]
+    Removed,
+    /// It has left at its own request.
+    #[error("this node was decommissioned; to add it again, start it with an empty data directory")]
+    Decommissioned,
     /// A system table cannot be read or written.
     #[error(transparent)]
     Table(#[from] TableError),

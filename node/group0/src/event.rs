@@ -6,13 +6,13 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cql_schema::SchemaChange;
 use cql_types::{HostId, Space, TableId};
-use node_cluster::ClusterState;
+use node_cluster::{ClusterState, LocalProgress, NodeLoad};
 use node_local::LocalFrame;
 
 use crate::error::{FatalError, Group0Error, LogRegression, Rejection};
 use crate::message::Body;
 use crate::request::{ChangeOutcome, ChangeRequest};
-use crate::state_machine::apply::DeadSpace;
+use crate::state_machine::spaces::DeadSpace;
 
 /// An input. After [`Effect::Persist`] only [`Event::Persisted`] may come.
 #[derive(Debug)]
@@ -31,6 +31,10 @@ pub(crate) enum Event {
     Discarded(DeadSpace),
     /// No shard uses a topology version before this one any more.
     Drained(i64),
+    /// This node has got further with its streams, or is ready to leave.
+    Progress(Arc<LocalProgress>),
+    /// This node has measured how much it stores.
+    Load(Arc<NodeLoad>),
     /// A tick has passed. A single node needs none.
     Tick,
     /// Messages of other nodes: all that are waiting, so that they share a frame.
@@ -59,6 +63,12 @@ pub(crate) enum Effect {
     Discard(DeadSpace),
     /// Send a message without waiting. It may be lost or reordered.
     Send { to: HostId, message: Bytes },
+    /// Publish the load that a node has reported.
+    PublishLoad(HostId, NodeLoad),
+    /// Publish what the tablets in transition wait for.
+    PublishObstacles(Vec<String>),
+    /// The node has left at its own request.
+    Left,
     /// The node must stop.
     Fatal(FatalError),
     /// The node must stop and not start again: its data directory is an older copy.

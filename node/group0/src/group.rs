@@ -28,9 +28,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use cql_types::{HostId, Uuid, WriteTime};
+use node_cluster::{LocalProgress, MIGRATION_FEATURE, NodeLoad};
 use node_env::injected_bug;
-use node_topology::{JoinRejection, JoinRequest};
-use system_tables::types::NodeState;
+use node_topology::JoinRequest;
 
 use crate::changes::{LocalCommit, PendingChanges, Started};
 use crate::command::Command;
@@ -38,7 +38,7 @@ use crate::context::Context;
 use crate::error::{FatalError, LogRegression, RaftTimeout};
 use crate::event::{Effect, Event, Output};
 use crate::message::{Body, Message, Rejected, Status};
-use crate::peers::{DOWN_TICKS, PeerCheck, Peers};
+use crate::peers::{DOWN_TICKS, PeerCheck, Peers, other_nodes};
 use crate::raft_group::{NO_GROUP, RaftGroup};
 use crate::request::ChangeOutcome;
 use crate::snapshot::receiver::{AwaitingSnapshot, InstallStep, SnapshotReceiver};
@@ -47,7 +47,9 @@ use crate::state_id::write_time;
 use crate::state_machine::{Batch, StateMachine, Update, entries_max};
 use crate::status::{STATUS_TICKS, StatusReporter};
 use crate::time::Now;
-use crate::topology_coordinator::{TopologyCoordinator, announce_joins, handle_join_request};
+use crate::topology_coordinator::{
+    TopologyCoordinator, announce_members, handle_join_request, rejection_of,
+};
 
 /// A forwarded command whose time is so far ahead, in µs, is dropped: all later states would have its times.
 const CLOCK_AHEAD_MAX_MICROS: i64 = 10_000_000;
@@ -135,9 +137,14 @@ impl Group0 {
         self.peers.down_ticks = ticks;
     }
 
-    /// Whether there are other nodes, so that ticks are needed.
+    /// Whether there are other nodes.
     pub(crate) fn has_peers(&self) -> bool {
         self.snapshot_receiver.is_awaiting() || self.machine.has_peers()
+    }
+
+    /// Whether ticks are needed: a node that is left alone may still have transitions to end.
+    pub(crate) fn needs_ticks(&self) -> bool {
+        self.has_peers() || self.machine.state().has_topology_work()
     }
 
     /// Changes whenever this node applies an entry, or receives a chunk of a snapshot.
@@ -229,19 +236,46 @@ impl Group0 {
             Event::Discarded(dead) => self.machine.on_discarded(dead, self.now)?,
             Event::Drained(version) => {
                 self.coordinator.on_drained(version);
-                if !self.snapshot_receiver.is_awaiting() && self.has_topology_requests() {
-                    self.coordinator.wake();
-                    self.status.broadcast(&self.machine, version, &mut self.out);
-                }
+                self.report_progress();
             }
+            Event::Progress(progress) => {
+                self.coordinator
+                    .on_progress(LocalProgress::clone(&progress));
+                self.report_progress();
+            }
+            Event::Load(load) => self.report_load(&load),
             Event::Tick => self.on_tick(),
             Event::Received(messages) => self.inbox.extend(messages),
         }
         Ok(())
     }
 
-    fn has_topology_requests(&self) -> bool {
-        !self.machine.state().topology.requests.is_empty()
+    /// Tells the leader at once what an open barrier waits for.
+    fn report_progress(&mut self) {
+        let state = self.machine.state();
+        if !self.snapshot_receiver.is_awaiting() && state.has_topology_work() {
+            self.coordinator.wake();
+            // Whoever waits for a truncation needs it too.
+            let to = self.leader().filter(|_| state.topology.requests.is_empty());
+            self.send_status(to);
+        }
+    }
+
+    fn send_status(&mut self, to: Option<HostId>) {
+        let report = self
+            .coordinator
+            .local_report(self.machine.state(), self.now);
+        self.status.send(to, &self.machine, report, &mut self.out);
+    }
+
+    fn report_load(&mut self, load: &NodeLoad) {
+        let state = self.machine.state();
+        if state.feature_enabled(MIGRATION_FEATURE) {
+            other_nodes(state).for_each(|host| self.out.send(host, Body::Load(load.into())));
+        }
+        self.status.load = Some(load.into());
+        self.out
+            .push(Effect::PublishLoad(state.local.host_id, load.clone()));
     }
 
     fn on_tick(&mut self) {
@@ -257,10 +291,10 @@ impl Group0 {
                 self.out.send(contact, Body::Join(request));
             }
         } else if tick.is_multiple_of(STATUS_TICKS) {
-            let oldest_version = self.coordinator.oldest_version();
-            self.status
-                .broadcast(&self.machine, oldest_version, &mut self.out);
             self.raft.set_down(self.peers.down(state, tick));
+            self.send_status(None);
+            let (coordinator, _, mut cx) = self.split();
+            coordinator.publish_obstacles(&mut cx);
         }
         self.raft.tick(tick);
         self.with_changes(PendingChanges::on_tick);
@@ -455,9 +489,14 @@ impl Group0 {
                 &update.applied.state.topology,
             );
             self.peers.on_topology(old, new, self.now.tick);
-            announce_joins(old, new, &mut self.out);
+            announce_members(old, new, &mut self.out);
+            // A new version is reported when the shards have drained the old one; a fence alone makes none.
+            let is_fence = old.version == new.version && old.fence_version != new.fence_version;
             snapshot = update.snapshot.take();
             self.machine.publish(update, &mut self.out);
+            if is_fence && self.machine.state().tablets.has_transitions() {
+                self.report_progress();
+            }
         }
         if let Some(write) = write {
             self.raft.on_persisted(write);
@@ -529,10 +568,11 @@ impl Group0 {
         if topology
             .nodes
             .get(&from)
-            .is_some_and(|node| node.state == NodeState::Left)
+            .is_some_and(|node| node.is_excluded)
         {
             if !matches!(body, Body::Rejected(_)) {
-                self.out.send(from, Body::rejected(&JoinRejection::Left));
+                self.out
+                    .send(from, rejection_of(from, self.machine.state()));
             }
             return false;
         }
@@ -562,7 +602,7 @@ impl Group0 {
 
     fn dispatch(&mut self, from: HostId, message: Message) -> Result<(), FatalError> {
         let (state, now) = (self.machine.state(), self.now);
-        let is_joining = !state.topology.is_normal(state.local.host_id);
+        let is_joining = !state.topology.is_member(state.local.host_id);
         let has_tables = !self.snapshot_receiver.is_awaiting();
         let is_same_group = message.group == self.raft.id;
         let is_member = is_same_group && has_tables;
@@ -574,8 +614,18 @@ impl Group0 {
                 self.raft.id = message.group;
                 self.fetch_snapshot(from, 0);
             }
-            Body::Rejected(Rejected { reason }) if is_joining => {
+            Body::Rejected(Rejected { reason, .. }) if is_joining => {
                 return Err(FatalError::JoinRejected(from, reason));
+            }
+            Body::Rejected(Rejected { has_left: true, .. }) if is_member => {
+                if state.topology.is_normal(state.local.host_id) {
+                    return Err(FatalError::Removed);
+                }
+                self.out.push(Effect::Left);
+            }
+            Body::Load(load) if is_member && state.topology.is_member(from) => {
+                self.status.loads_known.insert(from);
+                self.out.push(Effect::PublishLoad(from, load.into()));
             }
             Body::SnapshotChunk(chunk) if is_same_group => {
                 let (raft, machine, out) = (&mut self.raft, &mut self.machine, &mut self.out);
@@ -592,7 +642,7 @@ impl Group0 {
             }
             Body::Raft(message) if is_member => self.raft.receive(from, message),
             Body::Propose(command) if is_member => self.on_forwarded_command(from, command),
-            Body::Status(status) if is_member => self.on_status(from, &status),
+            Body::Status(status) if is_member => self.on_status(from, status),
             Body::Join(_)
             | Body::Admitted
             | Body::Rejected(_)
@@ -600,7 +650,8 @@ impl Group0 {
             | Body::SnapshotRequest(_)
             | Body::Raft(_)
             | Body::Propose(_)
-            | Body::Status(_) => {}
+            | Body::Status(_)
+            | Body::Load(_) => {}
         }
         Ok(())
     }
@@ -619,17 +670,20 @@ impl Group0 {
         }
     }
 
-    fn on_status(&mut self, from: HostId, status: &Status) {
-        self.peers.set_oldest_version(from, status.oldest_version);
-        if self.has_topology_requests() {
-            self.coordinator.wake();
-        }
-        if self.status.has_diverged(status) {
-            let (state, local) = (
-                Uuid::from_u128(status.state),
-                self.machine.state().local.host_id,
-            );
+    fn on_status(&mut self, from: HostId, status: Status) {
+        let state = self.machine.state();
+        if self.status.has_diverged(&status) {
+            let (state, local) = (Uuid::from_u128(status.state), state.local.host_id);
             tracing::error!(%from, %local, %state, "group 0 tables have diverged: two nodes have different digests for one state");
+        }
+        if let Some(load) = self.status.load.as_ref().filter(|_| status.lacks_load) {
+            self.out.send(from, Body::Load(load.clone()));
+        }
+        if state.topology.nodes.contains_key(&from) {
+            self.coordinator.on_report(from, status.into());
+        }
+        if state.has_topology_work() {
+            self.coordinator.wake();
         }
     }
 }

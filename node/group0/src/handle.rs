@@ -1,17 +1,19 @@
 //! How the rest of the node requests group 0 changes.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use cql_schema::Change;
-use cql_types::{HostId, TableId, Token};
+use cql_schema::{Change, SchemaError};
+use cql_types::{HostId, TableId, Uuid};
 use node_auth::{AccessChange, Login};
-use node_cluster::{Drain, Transition};
+use node_cluster::{ClusterState, Drain};
 use node_env::{Deadline, Published};
-use node_topology::TabletMove;
+use node_topology::{Action, NodeOperation, TabletMove, TopologyStep};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::error::{Group0Error, RaftTimeout, StopCause};
+use crate::error::{Group0Error, RaftTimeout, StopCause, TimeoutCause};
 use crate::options::ChangeTimeouts;
+use crate::reports::Reports;
 use crate::request::{Author, ChangeKind, ChangeOutcome};
 use crate::rows::history;
 
@@ -41,11 +43,16 @@ pub struct Group0Handle {
     leader: Published<Leader>,
     writing_since: Published<Option<Duration>>,
     drain: Drain,
+    reports: Reports,
+    states: Arc<Published<ClusterState>>,
 }
 
 impl Group0Handle {
     /// A handle, and the queue that the control task serves.
-    pub(crate) fn new(timeouts: ChangeTimeouts) -> (Self, mpsc::Receiver<Request>) {
+    pub(crate) fn new(
+        timeouts: ChangeTimeouts,
+        states: Arc<Published<ClusterState>>,
+    ) -> (Self, mpsc::Receiver<Request>) {
         let (queue, requests) = mpsc::channel(QUEUE_MAX);
         let timeouts = Published::new(timeouts);
         let leader = Published::new(Ok(HostId::default()));
@@ -55,6 +62,8 @@ impl Group0Handle {
             leader,
             writing_since: Published::new(None),
             drain: Drain::default(),
+            reports: Reports::new(),
+            states,
         };
         (handle, requests)
     }
@@ -84,6 +93,12 @@ impl Group0Handle {
         &self.drain
     }
 
+    /// Progress and load, to and from the other nodes.
+    #[must_use]
+    pub fn reports(&self) -> &Reports {
+        &self.reports
+    }
+
     pub(crate) fn leader_cell(&self) -> &Published<Leader> {
         &self.leader
     }
@@ -104,7 +119,49 @@ impl Group0Handle {
     ) -> Result<ChangeOutcome, Group0Error> {
         let kind = ChangeKind::Schema(Box::new(change), author);
         let timeout = self.timeouts.load().change;
-        self.request(kind, description, timeout).await
+        let deadline = Deadline::after(timeout);
+        let outcome = self.request(kind, description, timeout).await?;
+        if let Some(request) = outcome.pending {
+            let late = Group0Error::Timeout {
+                cause: TimeoutCause::ReplicationChange,
+                may_commit: true,
+            };
+            let done = deadline
+                .run(self.await_request(request))
+                .await
+                .map_err(|_| late)?;
+            done.map_err(SchemaError::invalid)?;
+        }
+        Ok(outcome)
+    }
+
+    /// Waits until a topology request that this node knows is done.
+    ///
+    /// # Errors
+    /// Why it has failed.
+    ///
+    /// # Cancel safety
+    /// Safe; the request goes on.
+    pub async fn await_request(&self, id: Uuid) -> Result<(), String> {
+        let (mut states, mut has_left) =
+            (self.states.subscribe(), self.reports.has_left.subscribe());
+        loop {
+            let state = states.load();
+            let request = state
+                .request(id)
+                .ok_or("the request is no longer recorded")?;
+            match request.outcome {
+                Some(outcome) => return outcome,
+                None if **has_left.load() && request.target == Some(state.local.host_id) => {
+                    return Ok(());
+                }
+                None => tokio::select! {
+                    biased;
+                    _ = states.changed() => {}
+                    _ = has_left.changed() => {}
+                },
+            }
+        }
     }
 
     /// Changes roles, permissions or service levels, by as many commands as it takes.
@@ -150,7 +207,7 @@ impl Group0Handle {
             .await
     }
 
-    /// Gives a tablet to another shard of its node; when it returns, that shard owns it and is taking it over.
+    /// Gives a tablet to another shard of this node, which owns it when this returns; or begins its transition to another node.
     ///
     /// # Errors
     /// [`Group0Error`] if the move is invalid, is rejected or times out, or if the node stops.
@@ -168,24 +225,55 @@ impl Group0Handle {
             .await
     }
 
-    /// Sets or clears the transitions of the tablets that own these tokens. No data is streamed, so only stages that read the
-    /// old replicas are safe, and each new replica must already keep a part of the table.
+    /// Records the request of an operator; [`ChangeOutcome::pending`] names it, if there is something to wait for.
     ///
     /// # Errors
     /// As [`Group0Handle::move_tablet`].
     ///
     /// # Cancel safety
     /// As [`Group0Handle::change_schema`].
-    pub async fn set_transitions(
-        &self,
-        table: TableId,
-        transitions: Vec<(Token, Option<Transition>)>,
-    ) -> Result<ChangeOutcome, Group0Error> {
-        let (kind, timeout) = (
-            ChangeKind::SetTransitions(table, transitions),
-            self.timeouts.load().change,
-        );
-        self.request(kind, "set tablet transitions", timeout).await
+    pub async fn operate(&self, operation: NodeOperation) -> Result<ChangeOutcome, Group0Error> {
+        let description = match &operation {
+            NodeOperation::Decommission { .. } => "decommission".to_owned(),
+            NodeOperation::Remove { host, .. } => format!("remove node {host}"),
+            NodeOperation::Cancel(request) => format!("cancel request {request}"),
+            NodeOperation::SetBalancing(is_enabled) => {
+                format!("set tablet balancing to {is_enabled}")
+            }
+        };
+        let timeout = self.timeouts.load().change;
+        self.request(ChangeKind::Operation(operation), &description, timeout)
+            .await
+    }
+
+    /// Begins those actions of a plan that still apply, as far as they fit in a command.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::move_tablet`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn balance(&self, actions: Vec<Action>) -> Result<(), Group0Error> {
+        let reason = actions.first().map_or("", |action| &action.reason);
+        let description = format!("{} tablet changes: {reason}", actions.len());
+        let timeout = self.timeouts.load().change;
+        self.request(ChangeKind::Balance(actions), &description, timeout)
+            .await
+            .map(drop)
+    }
+
+    /// Takes a step of a request, if it still applies.
+    ///
+    /// # Errors
+    /// As [`Group0Handle::move_tablet`].
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn take_step(&self, step: TopologyStep) -> Result<(), Group0Error> {
+        let (description, timeout) = (step.to_string(), self.timeouts.load().change);
+        self.request(ChangeKind::Step(step), &description, timeout)
+            .await
+            .map(drop)
     }
 
     /// Waits until this node has everything that was committed anywhere before this call.

@@ -20,7 +20,7 @@
 //! | a change from request to response | `changes.rs` |
 //! | what a command does | `state_machine/apply.rs` |
 //! | sending, receiving and installing a Raft snapshot | `snapshot/` |
-//! | joining nodes and voters | `topology_coordinator.rs`; the decisions are in [`node_topology`] |
+//! | nodes that join and leave, voters, tablet transitions | `topology_coordinator.rs`; the decisions are in [`node_topology`] |
 //! | what is stored in which system table | `rows/` |
 //!
 //! # What the owner does
@@ -53,6 +53,7 @@ mod message;
 mod options;
 mod peers;
 mod raft_group;
+mod reports;
 mod request;
 mod rows;
 mod snapshot;
@@ -78,8 +79,9 @@ pub use error::{
 pub use features::COMMAND_FORMAT_2;
 pub use handle::Group0Handle;
 pub use membership::{MembershipStore, Refusal, group_id, is_standalone};
-pub use node_topology::TabletMove;
+pub use node_topology::{NodeOperation, TabletMove};
 pub use options::{ChangeTimeouts, Group0Options, LogRetention};
+pub use reports::Reports;
 pub use request::{Author, ChangeOutcome};
 pub use rows::raft::committed_terms;
 pub use start::{new_host_id, start};

@@ -53,8 +53,10 @@ pub(crate) enum Body {
     Join(JoinRequest),
     /// The receiver may fetch a snapshot of this group.
     Admitted,
-    /// The receiver must not join.
+    /// The receiver must not join, or is no member any more.
     Rejected(Rejected),
+    /// How much the sender stores.
+    Load(Load),
 }
 
 impl Body {
@@ -62,6 +64,15 @@ impl Body {
     pub(crate) fn rejected(reason: &dyn fmt::Display) -> Self {
         Self::Rejected(Rejected {
             reason: reason.to_string(),
+            has_left: false,
+        })
+    }
+
+    /// Tells a node that it has left or is excluded, and why.
+    pub(crate) fn left(reason: &dyn fmt::Display) -> Self {
+        Self::Rejected(Rejected {
+            reason: reason.to_string(),
+            has_left: true,
         })
     }
 }
@@ -76,6 +87,31 @@ pub(crate) struct Status {
     /// The oldest version of the topology under which it may still work.
     #[serde(default = "not_reported")]
     pub(crate) oldest_version: i64,
+    /// Only while tablets are in transition or it is leaving.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) progress: Option<Progress>,
+    /// It has no load of the receiver, which then sends its last one.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) lacks_load: bool,
+}
+
+/// A [`NodeReport`](node_topology::NodeReport) on the wire.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Progress {
+    pub(crate) version: i64,
+    pub(crate) fence_version: i64,
+    pub(crate) write_time: i64,
+    pub(crate) streamed: Vec<u128>,
+    pub(crate) failed: Vec<(u128, String)>,
+    pub(crate) is_ready_to_leave: bool,
+}
+
+/// A [`NodeLoad`](node_cluster::NodeLoad) on the wire.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Load {
+    pub(crate) used_bytes: u64,
+    pub(crate) available_bytes: u64,
+    pub(crate) table_bytes: Vec<(u128, u64)>,
 }
 
 /// An older version is not waited for; the fence shuts it out like a node that is down.
@@ -122,6 +158,9 @@ pub(crate) struct SnapshotChunk {
 pub(crate) struct Rejected {
     #[serde(rename = "why")]
     pub(crate) reason: String,
+    /// Not a late response to a join: the node is out for good.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_left: bool,
 }
 
 /// Why bytes are not a message of this version.
@@ -156,9 +195,12 @@ impl Message {
             Body::Status(_) => 3,
             Body::SnapshotRequest(_) => 4,
             Body::SnapshotChunk(_) => 5,
+            // An earlier release would ignore what it asks for; this it drops.
+            Body::Join(request) if request.needs_migration() => 9,
             Body::Join(_) => 6,
             Body::Admitted => 7,
             Body::Rejected(_) => 8,
+            Body::Load(_) => 10,
         };
         let mut out = vec![FORMAT, kind];
         out.extend(self.group.0.to_be_bytes());
@@ -174,6 +216,7 @@ impl Message {
             Body::Join(request) => write(&mut out, request),
             Body::Admitted => {}
             Body::Rejected(rejected) => write(&mut out, rejected),
+            Body::Load(load) => write(&mut out, load),
         }
         out.into()
     }
@@ -200,9 +243,10 @@ impl Message {
             3 => Body::Status(read(content)?),
             4 => Body::SnapshotRequest(read(content)?),
             5 => Body::SnapshotChunk(read(content)?),
-            6 => Body::Join(read(content)?),
+            6 | 9 => Body::Join(read(content)?),
             7 => Body::Admitted,
             8 => Body::Rejected(read(content)?),
+            10 => Body::Load(read(content)?),
             kind => return Err(MessageError::UnknownType(*kind)),
         };
         Ok(Self {

@@ -23,8 +23,6 @@ struct Peer {
     applied: u64,
     /// It reports a lower one since a restart.
     has_regressed: bool,
-    /// The oldest topology version that it may still use.
-    oldest_version: i64,
 }
 
 impl Peer {
@@ -33,7 +31,6 @@ impl Peer {
             start,
             applied,
             has_regressed: false,
-            oldest_version: 0,
         }
     }
 }
@@ -152,14 +149,16 @@ impl Peers {
         self.silent(state, tick, self.down_ticks)
     }
 
-    /// The other normal nodes that are up. A joining node has no shards yet, and starts them with a newer state.
-    pub(crate) fn live_normal(
+    /// The other members that are up. A joining node has no shards yet, and starts them with a newer state.
+    pub(crate) fn live_members(
         &self,
         state: &ClusterState,
         tick: u64,
     ) -> impl Iterator<Item = HostId> {
         other_nodes(state).filter(move |host| {
-            state.topology.is_normal(*host) && !self.is_silent(*host, tick, self.down_ticks)
+            state.topology.is_member(*host)
+                && !state.topology.is_excluded(*host)
+                && !self.is_silent(*host, tick, self.down_ticks)
         })
     }
 
@@ -173,18 +172,6 @@ impl Peers {
         self.peers
             .get(&host)
             .is_some_and(|peer| (start, applied) > (peer.start, peer.applied))
-    }
-
-    /// Records up to which topology version a node has drained.
-    pub(crate) fn set_oldest_version(&mut self, host: HostId, version: i64) {
-        if let Some(peer) = self.peers.get_mut(&host) {
-            peer.oldest_version = version;
-        }
-    }
-
-    /// The oldest topology version that a node may still use.
-    pub(crate) fn oldest_version(&self, host: HostId) -> i64 {
-        self.peers.get(&host).map_or(0, |peer| peer.oldest_version)
     }
 }
 

@@ -1,14 +1,13 @@
 //! A request for a group 0 change, and its outcome.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::{Change, SchemaChange};
-use cql_types::{HostId, TableId, Token, WriteTime};
+use cql_types::{HostId, TableId, Uuid, WriteTime};
 use node_auth::{AccessChange, GuardrailCounters, Guardrails, Login};
-use node_cluster::Transition;
-use node_topology::{JoinRequest, TabletMove, TopologyStep};
+use node_topology::{Action, JoinRequest, NodeOperation, TabletMove, TabletStep, TopologyStep};
 
 use crate::versions::Versions;
 
@@ -46,18 +45,22 @@ pub(crate) enum ChangeKind {
     UpdateNode(Versions),
     /// Balances the tablets of this node over its current shards.
     BalanceShards,
-    /// Moves a tablet to another shard.
+    /// Moves a tablet to another shard, or begins its move to another node.
     MoveTablet(TabletMove),
-    /// Begins, advances or ends the transitions of the tablets that own these tokens.
-    SetTransitions(TableId, Vec<(Token, Option<Transition>)>),
+    /// Begins those actions of the balancer that still apply.
+    Balance(Vec<Action>),
+    /// Advances tablets in transition.
+    AdvanceTablets(TabletStep),
+    /// Records the request of an operator.
+    Operation(NodeOperation),
     /// A read barrier alone.
     Barrier,
     /// Compacts the Raft log up to the applied index.
     Snapshot,
     /// Transfers the leadership, if this node has it.
     StepDown,
-    /// Records the request of a joining node.
-    Join(HostId, Box<JoinRequest>),
+    /// Records the request of a joining node. It may replace those nodes that were down when it came.
+    Join(HostId, Box<JoinRequest>, BTreeSet<HostId>),
     /// A step of the topology coordinator.
     Step(TopologyStep),
 }
@@ -82,6 +85,8 @@ pub struct ChangeOutcome {
     pub done: Option<SchemaChange>,
     /// Warnings for the client that asked.
     pub warnings: Vec<String>,
+    /// The id of the topology request or tablet transition that it has begun, or found pending.
+    pub pending: Option<Uuid>,
     /// Whether more commands must follow.
     pub(crate) is_partial: bool,
 }

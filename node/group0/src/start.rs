@@ -36,7 +36,8 @@ use crate::rows::markers::{
 use crate::rows::raft::{Hosts, StoredGroup, entry_bytes, member_rows, snapshot_rows};
 use crate::snapshot::receiver::AwaitingSnapshot;
 use crate::state_id::{StateClock, state_id};
-use crate::state_machine::apply::{Applied, dead_spaces};
+use crate::state_machine::apply::Applied;
+use crate::state_machine::spaces::dead_spaces;
 use crate::state_machine::{StateMachine, Update, entries_max};
 use crate::task::{Group0Deps, Group0Task, POINTS, StartupTask, UPDATE_NODE};
 use crate::versions::Versions;
@@ -84,7 +85,7 @@ pub async fn start(
     };
     let (group0, effects) = start.begin(origin, versions, now)?;
     let too_slow = group0.timeout("add_entry");
-    let (handle, requests) = Group0Handle::new(options.timeouts);
+    let (handle, requests) = Group0Handle::new(options.timeouts, Arc::clone(&deps.published));
     let runner = EffectRunner {
         store: deps.store,
         spaces: deps.spaces,
@@ -93,6 +94,7 @@ pub async fn start(
         writing_since: handle.writing_since().clone(),
         listener: deps.listener,
         dead: VecDeque::new(),
+        discarded: 0,
     };
     if let Some(Effect::Persist(frame)) = effects.first() {
         // Nothing has changed yet: a full disk is a reason not to start, and no broken promise.
@@ -296,7 +298,7 @@ impl Start<'_> {
         check_supported(&state.topology.features, versions)?;
         let applied = Applied {
             tables: state.spaces.keys().copied().collect(),
-            dead: dead_spaces(&state)?,
+            dead: dead_spaces(&state.system_cache)?,
             spaces_used: 0,
             state,
         };

@@ -1,6 +1,7 @@
 //! The replicated state machine: the durable state, and the frame that collects the rows of the next one.
 
 pub(crate) mod apply;
+pub(crate) mod spaces;
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -13,7 +14,8 @@ use node_local::LocalFrame;
 use node_raft::{LogEntry, Payload, Snapshot};
 use system_tables::TableError;
 
-use self::apply::{Applied, DeadSpace, apply, forget_rows};
+use self::apply::{Applied, apply};
+use self::spaces::{DeadSpace, forget_rows};
 use crate::command::{Command, CommandError};
 use crate::error::{ApplyError, FatalError};
 use crate::event::{Effect, Output};
@@ -69,6 +71,8 @@ pub(crate) struct SpacePool {
     free: Vec<Space>,
     /// The tick of the outstanding request.
     requested_at: Option<u64>,
+    /// So many are needed for the next command or snapshot. Finding that out applies it, so it is done once.
+    wanted: usize,
 }
 
 impl SpacePool {
@@ -87,6 +91,15 @@ impl SpacePool {
         }
     }
 
+    /// Requests numbers until there are so many.
+    pub(crate) fn want(&mut self, count: usize) {
+        self.wanted = count;
+    }
+
+    pub(crate) fn is_short(&self) -> bool {
+        self.free.len() < self.wanted
+    }
+
     pub(crate) fn on_allocated(&mut self, space: Space) {
         self.requested_at = None;
         self.free.push(space);
@@ -99,6 +112,7 @@ impl SpacePool {
     /// Removes the first numbers.
     pub(crate) fn consume(&mut self, count: usize) {
         drop(self.free.drain(..count));
+        self.wanted = 0;
     }
 }
 
@@ -193,6 +207,10 @@ impl StateMachine {
         out: &mut Output,
         now: Now,
     ) -> Result<Option<Batch>, FatalError> {
+        if self.spaces.is_short() && !committed.is_empty() {
+            self.spaces.request(out, now.tick);
+            return Ok(None);
+        }
         let (mut index, mut update) = (self.applied, None);
         while update.is_none()
             && let Some(entry) = committed.pop_front()
@@ -205,7 +223,8 @@ impl StateMachine {
             {
                 match self.apply_command(&command, now.local) {
                     Ok((applied, frame)) => update = Some(self.accept(&command, applied, frame)?),
-                    Err(ApplyError::NeedsSpace) => {
+                    Err(ApplyError::NeedsSpaces(count)) => {
+                        self.spaces.want(count);
                         committed.push_front(entry);
                         self.spaces.request(out, now.tick);
                         break;
@@ -257,6 +276,14 @@ impl StateMachine {
         frame: LocalFrame,
     ) -> Result<Update, FatalError> {
         check_supported(&applied.state.topology.features, &self.versions)?;
+        let local = applied
+            .state
+            .topology
+            .nodes
+            .get(&applied.state.local.host_id);
+        if local.is_some_and(|node| node.is_excluded) {
+            return Err(FatalError::Removed);
+        }
         self.frame = frame;
         self.spaces.consume(applied.spaces_used);
         self.clock.follow(command.new_state_id);
@@ -265,7 +292,7 @@ impl StateMachine {
 
     /// Removes the record of a space that was discarded.
     pub(crate) fn on_discarded(&mut self, dead: DeadSpace, now: Now) -> Result<(), TableError> {
-        let rows = forget_rows(dead, self.clock.next(now.local));
+        let rows = forget_rows(self.frame.system_cache(), dead, self.clock.next(now.local))?;
         self.frame.write(rows)
     }
 

@@ -1,9 +1,13 @@
-//! The status that members send each other: state id, digest of the tables, and drained topology version.
+//! The status that members send each other: state id, digest of the tables, drained topology version, and progress of transitions.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
+
+use cql_types::{HostId, TableId, Uuid};
+use node_cluster::{LocalProgress, MIGRATION_FEATURE, NodeLoad};
+use node_topology::NodeReport;
 
 use crate::event::Output;
-use crate::message::{Body, Status};
+use crate::message::{Body, Load, Progress, Status};
 use crate::peers::other_nodes;
 use crate::state_machine::StateMachine;
 
@@ -17,14 +21,19 @@ const STATES_MAX: usize = 16;
 #[derive(Debug, Default)]
 pub(crate) struct StatusReporter {
     recent: VecDeque<Status>,
+    /// Its last load.
+    pub(crate) load: Option<Load>,
+    /// The nodes whose load it has.
+    pub(crate) loads_known: BTreeSet<HostId>,
 }
 
 impl StatusReporter {
-    /// Sends the status to all other nodes. The digest is computed once for each state.
-    pub(crate) fn broadcast(
+    /// Sends the status to one node, or to all others. The digest is computed once for each state.
+    pub(crate) fn send(
         &mut self,
+        to: Option<HostId>,
         machine: &StateMachine,
-        oldest_version: i64,
+        report: &NodeReport,
         out: &mut Output,
     ) {
         let state = machine.state_id().map_or(0, |id| id.as_u128());
@@ -33,10 +42,24 @@ impl StatusReporter {
         let status = Status {
             state,
             digest: known.unwrap_or_else(|| machine.state().system_cache.group0_part().digest()),
-            oldest_version,
+            oldest_version: report.oldest_version,
+            progress: None,
+            lacks_load: false,
         };
-        for host in other_nodes(machine.state()) {
-            out.send(host, Body::Status(status.clone()));
+        let is_wanted =
+            machine.state().tablets.has_transitions() || report.progress.is_ready_to_leave;
+        let progress = is_wanted.then(|| Progress::from(report));
+        for host in other_nodes(machine.state()).filter(|host| to.is_none_or(|to| to == *host)) {
+            let lacks_load = !self.loads_known.contains(&host)
+                && machine.state().feature_enabled(MIGRATION_FEATURE);
+            out.send(
+                host,
+                Body::Status(Status {
+                    progress: progress.clone(),
+                    lacks_load,
+                    ..status.clone()
+                }),
+            );
         }
         if known.is_none() {
             self.recent.truncate(STATES_MAX - 1);
@@ -48,5 +71,84 @@ impl StatusReporter {
     pub(crate) fn has_diverged(&self, status: &Status) -> bool {
         let same = self.recent.iter().find(|known| known.state == status.state);
         same.is_some_and(|known| known.digest != status.digest)
+    }
+}
+
+impl From<&NodeReport> for Progress {
+    fn from(report: &NodeReport) -> Self {
+        let LocalProgress {
+            streamed,
+            failed,
+            is_ready_to_leave,
+        } = &report.progress;
+        Self {
+            version: report.version,
+            fence_version: report.fence_version,
+            write_time: report.write_time,
+            streamed: streamed.iter().map(Uuid::as_u128).collect(),
+            failed: failed
+                .iter()
+                .map(|(session, cause)| (session.as_u128(), cause.clone()))
+                .collect(),
+            is_ready_to_leave: *is_ready_to_leave,
+        }
+    }
+}
+
+impl From<Status> for NodeReport {
+    fn from(
+        Status {
+            oldest_version,
+            progress,
+            ..
+        }: Status,
+    ) -> Self {
+        let Some(progress) = progress else {
+            return Self {
+                oldest_version,
+                ..Self::default()
+            };
+        };
+        let failed = progress.failed.into_iter();
+        Self {
+            oldest_version,
+            version: progress.version,
+            fence_version: progress.fence_version,
+            write_time: progress.write_time,
+            progress: LocalProgress {
+                streamed: progress.streamed.into_iter().map(Uuid::from_u128).collect(),
+                failed: failed
+                    .map(|(session, cause)| (Uuid::from_u128(session), cause))
+                    .collect(),
+                is_ready_to_leave: progress.is_ready_to_leave,
+            },
+        }
+    }
+}
+
+impl From<&NodeLoad> for Load {
+    fn from(load: &NodeLoad) -> Self {
+        Self {
+            used_bytes: load.used_bytes,
+            available_bytes: load.available_bytes,
+            table_bytes: load
+                .table_bytes
+                .iter()
+                .map(|(table, bytes)| (table.0.as_u128(), *bytes))
+                .collect(),
+        }
+    }
+}
+
+impl From<Load> for NodeLoad {
+    fn from(load: Load) -> Self {
+        let tables = load.table_bytes.into_iter();
+        Self {
+            used_bytes: load.used_bytes,
+            available_bytes: load.available_bytes,
+            table_bytes: tables
+                .map(|(table, bytes)| (TableId(Uuid::from_u128(table)), bytes))
+                .collect(),
+        }
     }
 }

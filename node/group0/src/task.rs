@@ -10,8 +10,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use cql_types::{HostId, Space, TableId};
-use node_cluster::{ClusterState, Drain, LocalNode, SpaceAssignment, SystemTableCache};
-use node_env::{Deadline, Env, InjectionPoint, Published};
+use node_cluster::{
+    ClusterState, Drain, LocalNode, LocalProgress, NodeLoad, SpaceAssignment, SystemTableCache,
+};
+use node_env::{Deadline, Env, InjectionPoint, Published, Reader};
 use node_local::{LocalStore, SpaceAllocator};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Interval, MissedTickBehavior};
@@ -26,6 +28,7 @@ use crate::handle::{Group0Handle, Leader, Request};
 use crate::membership::{MembershipStore, Refusal};
 use crate::options::ChangeTimeouts;
 use crate::peers::DOWN_TICKS;
+use crate::reports::Reports;
 use crate::request::{ChangeKind, ChangeOutcome, ChangeRequest, Requester};
 use crate::time::TICK;
 use crate::versions::Versions;
@@ -133,6 +136,9 @@ pub struct Group0Task {
     capacity: Option<PendingEvent>,
     discarding: Option<PendingEvent>,
     drain: Drain,
+    reports: Reports,
+    progress: Reader<LocalProgress>,
+    load: Reader<NodeLoad>,
     /// What the drain said last.
     oldest_version: i64,
     ticker: Interval,
@@ -165,6 +171,9 @@ impl Group0Task {
             timeouts: handle.timeouts().clone(),
             leader: handle.leader_cell().clone(),
             drain: handle.drain().clone(),
+            reports: handle.reports().clone(),
+            progress: handle.reports().progress.subscribe(),
+            load: handle.reports().load.subscribe(),
             oldest_version: 0,
             versions,
             waiter: None,
@@ -188,7 +197,7 @@ impl Group0Task {
     #[must_use]
     pub fn has_joined(&self) -> bool {
         let state = self.runner.published.load();
-        state.topology.is_normal(state.local.host_id)
+        state.topology.is_member(state.local.host_id)
     }
 
     /// Why the node has stopped, if it has.
@@ -320,10 +329,12 @@ impl Group0Task {
             event = wait_for(&mut self.discarding) => event,
             event = wait_for(&mut self.space) => event,
             event = wait_for(&mut self.capacity) => event,
-            oldest = self.drain.wait_past(self.oldest_version), if self.group0.has_peers() => {
+            oldest = self.drain.wait_past(self.oldest_version), if self.group0.needs_ticks() => {
                 self.oldest_version = oldest;
                 Event::Drained(oldest)
             }
+            progress = self.progress.changed() => Event::Progress(Arc::clone(progress)),
+            load = self.load.changed() => Event::Load(Arc::clone(load)),
             first = self.transport.inbox.recv(), if self.is_connected => match first {
                 Some(first) => Event::Received(self.messages(first)),
                 None => {
@@ -331,7 +342,7 @@ impl Group0Task {
                     return true;
                 }
             },
-            _ = self.ticker.tick(), if self.group0.has_peers() => {
+            _ = self.ticker.tick(), if self.group0.needs_ticks() => {
                 self.group0.set_down_ticks(self.injected_down_ticks().unwrap_or(DOWN_TICKS));
                 Event::Tick
             }
@@ -476,14 +487,31 @@ impl Group0Task {
                     Err(error) => return self.fail_stop(&error),
                 },
                 Effect::Publish { state, tables } => {
-                    self.runner.spaces.configure(&state, &tables);
+                    self.runner
+                        .spaces
+                        .configure(&state, &tables, self.runner.env.bugs);
                     self.runner.published.publish(state);
                 }
                 Effect::NotifyClients(changes) => (self.runner.listener)(&changes),
                 Effect::Respond(result) => self.respond(result),
                 Effect::Discard(dead) => self.runner.dead.push_back(dead),
                 Effect::Send { to, message } => (self.transport.outbox)(to, message),
-                Effect::Fatal(error) if self.is_running => return self.fail_stop(&error),
+                Effect::PublishLoad(host, load) => {
+                    self.reports
+                        .add_load(host, load, &self.runner.published.load().topology)
+                }
+                Effect::PublishObstacles(texts) => {
+                    self.reports.obstacles.publish(texts);
+                }
+                Effect::Left if self.is_running => {
+                    self.reports.has_left.publish(true);
+                }
+                Effect::Left => effects.push_front(Effect::Fatal(FatalError::Decommissioned)),
+                Effect::Fatal(error)
+                    if self.is_running && !matches!(error, FatalError::Removed) =>
+                {
+                    return self.fail_stop(&error);
+                }
                 // It follows from the disk and from what the others say, so every start would end here.
                 Effect::Fatal(error) => {
                     self.runner.env.fail_stop.refuse(error);
@@ -526,7 +554,8 @@ impl Group0Task {
     /// would vanish.
     pub(crate) fn tables_in_dead_spaces(&self) -> Vec<TableId> {
         let state = self.runner.published.load();
-        let is_dead = |place: &SpaceAssignment| self.runner.spaces.is_dead(place.space);
+        let is_dead =
+            |place: &SpaceAssignment| self.runner.spaces.is_dead(place.space, place.first);
         let tables = state.spaces.iter();
         let lost = tables.filter(|(_, ranges)| ranges.iter().any(is_dead));
         lost.map(|(table, _)| *table).collect()
@@ -534,7 +563,7 @@ impl Group0Task {
 
     /// Spaces of tables that are gone, and that are still to be discarded.
     pub fn dead_spaces(&self) -> impl Iterator<Item = Space> {
-        self.runner.dead.iter().map(|dead| dead.space)
+        self.runner.dead.iter().map(|dead| dead.range.space)
     }
 
     /// The node's system tables, for their maintenance.

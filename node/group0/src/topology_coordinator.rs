@@ -2,17 +2,23 @@
 //!
 //! [`node_topology`] decides; this gathers its inputs and queues the changes.
 
+use std::collections::BTreeMap;
+
 use cql_types::HostId;
-use node_cluster::Topology;
-use node_topology::{JoinRequest, JoinStatus, LeaderView, Step, check_join, member_id, next_step};
-use system_tables::types::NodeState;
+use node_cluster::{ClusterState, LocalProgress, Topology};
+use node_env::injected_bug;
+use node_topology::{
+    JoinRejection, JoinRequest, JoinStatus, LeaderView, NodeReport, Obstacle, Step, TransitionView,
+    check_join, member_id, next_step, next_tablet_step, obstacles,
+};
+use system_tables::types::{NodeRequest, NodeState};
 
 use crate::changes::PendingChanges;
 use crate::context::Context;
-use crate::event::Output;
+use crate::event::{Effect, Output};
 use crate::message::Body;
 use crate::request::{ChangeKind, ChangeRequest, Requester};
-use crate::time::Now;
+use crate::time::{Now, duration};
 
 /// A voter that is silent for so many ticks is replaced, if another node can vote: a restart is shorter.
 const UNREACHABLE_TICKS: u64 = 100;
@@ -29,28 +35,61 @@ const QUEUE_MAX: usize = 16;
 /// A learner has caught up if it lacks at most so many entries.
 const LAG_MAX: u64 = 16;
 
+/// A barrier stops waiting for requests after so many ticks, and fences them off.
+const DRAIN_TICKS: u64 = 100;
+
+/// A tablet is not moved to a node that has been silent for so many ticks.
+const LONG_DOWN_TICKS: u64 = 600;
+
+/// The leader warns of transitions that have waited so long, and as often.
+const WARNING_TICKS: u64 = 600;
+
 /// The state of the coordinator on this node.
 #[derive(Debug, Default)]
 pub(crate) struct TopologyCoordinator {
-    /// The oldest topology version that a local shard may still use.
-    oldest_version: i64,
+    /// This node's part in barriers and transitions.
+    local: NodeReport,
+    /// That of all nodes. Every member follows them, so that a new leader need not ask.
+    reports: BTreeMap<HostId, NodeReport>,
+    /// The tick at which this node has applied the versions that began the current stages.
+    applied_at: BTreeMap<i64, u64>,
+    /// What was published last.
+    obstacles: Vec<String>,
     /// Whether something has happened that may allow a step.
     is_woken: bool,
 }
 
 impl TopologyCoordinator {
-    pub(crate) fn oldest_version(&self) -> i64 {
-        self.oldest_version
+    /// This node's report in a state, at a time behind all its writes.
+    pub(crate) fn local_report(&mut self, state: &ClusterState, now: Now) -> &NodeReport {
+        let topology = &state.topology;
+        (self.local.version, self.local.fence_version) = (topology.version, topology.fence_version);
+        self.local.write_time = now.local.0;
+        &self.local
     }
 
     /// No local shard uses a version before this one any more.
     pub(crate) fn on_drained(&mut self, version: i64) {
-        let old = self.oldest_version;
+        let old = self.local.oldest_version;
         assert!(
             version >= old,
             "drained version regression {old} -> {version}"
         );
-        self.oldest_version = version;
+        self.local.oldest_version = version;
+    }
+
+    pub(crate) fn on_progress(&mut self, progress: LocalProgress) {
+        self.local.progress = progress;
+    }
+
+    /// Messages come in any order, but a node's versions only grow.
+    pub(crate) fn on_report(&mut self, host: HostId, report: NodeReport) {
+        let known = self.reports.entry(host).or_default();
+        if report.version == 0
+            || (report.version, report.fence_version) >= (known.version, known.fence_version)
+        {
+            *known = report;
+        }
     }
 
     /// Makes the next [`poll`](Self::poll) look for a step.
@@ -60,39 +99,144 @@ impl TopologyCoordinator {
 
     /// Takes the next step, if this member is the leader and no other step is in flight.
     pub(crate) fn poll(&mut self, changes: &mut PendingChanges, cx: &mut Context<'_>) {
-        if !std::mem::take(&mut self.is_woken)
-            || cx.is_awaiting_snapshot
-            || !cx.machine.has_peers()
-            || changes.contains(|kind| matches!(kind, ChangeKind::Step(_)))
-        {
+        let is_stepping =
+            |kind: &ChangeKind| matches!(kind, ChangeKind::Step(_) | ChangeKind::AdvanceTablets(_));
+        if !self.is_woken || cx.is_awaiting_snapshot || changes.contains(is_stepping) {
             return;
         }
-        let Some(status) = cx.raft.leader_status() else {
+        self.is_woken = false;
+        let has_work = cx.machine.has_peers() || cx.machine.state().has_topology_work();
+        let Some(status) = cx.raft.leader_status().filter(|_| has_work) else {
             return;
         };
+        self.refresh(cx);
         let (state, peers, tick) = (cx.machine.state(), cx.peers, cx.now.tick);
         let caught_up = status.peers.iter().filter(|peer| {
             peer.is_active && peer.matched > 0 && peer.matched + LAG_MAX >= status.last_index
         });
-        let versions = peers
-            .live_normal(state, tick)
-            .map(|host| peers.oldest_version(host));
+        let versions = peers.live_members(state, tick).map(|host| {
+            self.reports
+                .get(&host)
+                .map_or(0, |report| report.oldest_version)
+        });
+        let ready = self
+            .reports
+            .iter()
+            .filter(|(_, report)| report.progress.is_ready_to_leave);
         let view = LeaderView {
-            oldest_version: versions.fold(self.oldest_version, Ord::min),
+            oldest_version: versions.fold(self.local.oldest_version, Ord::min),
+            ready_to_leave: ready.map(|(host, _)| *host).collect(),
             members: &status.members,
             leader: status.member,
             caught_up: caught_up.map(|peer| peer.member).collect(),
             unreachable: peers.silent(state, tick, UNREACHABLE_TICKS),
             abandoned: peers.silent(state, tick, ABANDONED_TICKS),
         };
-        match next_step(&state.topology, &view) {
-            None => {}
-            Some(Step::Topology(step)) => {
-                let description = step.to_string();
-                changes.enqueue(request(ChangeKind::Step(step), description, cx.now));
-            }
-            // If it is rejected, the next tick finds it again.
+        let step = next_step(&state.topology, &view);
+        if let Some(Step::Topology(step)) = step {
+            let description = step.to_string();
+            return changes.enqueue(request(ChangeKind::Step(step), description, cx.now));
+        }
+        // A truncation waits until the newest version is drained, so no newer one is made meanwhile.
+        if state.tablets.has_transitions()
+            && state.topology.requests.is_empty()
+            && let Some(step) = next_tablet_step(state, &self.view(cx))
+        {
+            let description = format!("advance {} tablet transitions", step.changes.len());
+            changes.enqueue(request(
+                ChangeKind::AdvanceTablets(step),
+                description,
+                cx.now,
+            ));
+        }
+        // If it is rejected, the next tick finds it again.
+        match step {
             Some(Step::Members(steps)) => cx.raft.change_members(steps),
+            Some(Step::TransferLeadership) => {
+                cx.raft.transfer_leadership();
+            }
+            Some(Step::Topology(_)) | None => {}
+        }
+    }
+
+    /// Notes this node's own report, and since when the current stages are known.
+    fn refresh(&mut self, cx: &Context<'_>) {
+        let state = cx.machine.state();
+        let report = self.local_report(state, cx.now).clone();
+        self.reports.insert(state.local.host_id, report);
+        self.reports
+            .retain(|host, _| state.topology.is_member(*host));
+        let versions = state
+            .tablets
+            .transitions()
+            .map(|(.., transition)| transition.version);
+        let known = |version| {
+            (
+                version,
+                self.applied_at
+                    .get(&version)
+                    .copied()
+                    .unwrap_or(cx.now.tick),
+            )
+        };
+        self.applied_at = versions.map(known).collect();
+    }
+
+    fn view(&self, cx: &Context<'_>) -> TransitionView<'_> {
+        let (state, tick) = (cx.machine.state(), cx.now.tick);
+        let overdue = self
+            .applied_at
+            .iter()
+            .filter(|(_, at)| *at + DRAIN_TICKS <= tick);
+        TransitionView {
+            reports: &self.reports,
+            down: cx.peers.down(state, tick),
+            long_down: cx.peers.silent(state, tick, LONG_DOWN_TICKS),
+            overdue_version: overdue.map(|(version, _)| *version).max().unwrap_or(0),
+            skips_barriers: injected_bug!(cx.machine.bugs, SkipTabletBarrier),
+        }
+    }
+
+    /// Publishes what the tablets in transition have been waiting for, for more than a second.
+    pub(crate) fn publish_obstacles(&mut self, cx: &mut Context<'_>) {
+        if self.obstacles.is_empty() && !cx.machine.state().tablets.has_transitions() {
+            return;
+        }
+        self.refresh(cx);
+        let (state, tick, view) = (cx.machine.state(), cx.now.tick, self.view(cx));
+        let warns = tick.is_multiple_of(WARNING_TICKS) && cx.raft.leader_status().is_some();
+        let mut texts = Vec::new();
+        for (obstacle, (count, version)) in obstacles(state, &view) {
+            let ticks = tick - self.applied_at.get(&version).copied().unwrap_or(tick);
+            let (host, what) = match obstacle {
+                Obstacle::Replica(host) => (host, "apply their stage"),
+                Obstacle::Requests(host) => {
+                    (host, "finish the reads and writes of an earlier stage")
+                }
+                Obstacle::Stream(host) => (host, "receive their data"),
+            };
+            let (node, seconds) = (
+                state.topology.format_addresses([host]).unwrap_or_default(),
+                duration(ticks).as_secs(),
+            );
+            let down = if view.down.contains(&host) {
+                ", which is down,"
+            } else {
+                ""
+            };
+            let text =
+                format!("{count} tablets have waited {seconds} s for node {node}{down} to {what}");
+            if warns
+                && ticks >= WARNING_TICKS
+                && (!down.is_empty() || !matches!(obstacle, Obstacle::Stream(_)))
+            {
+                tracing::warn!("{text}");
+            }
+            texts.extend((seconds > 0).then_some(text));
+        }
+        if texts != self.obstacles {
+            self.obstacles.clone_from(&texts);
+            cx.out.push(Effect::PublishObstacles(texts));
         }
     }
 }
@@ -104,7 +248,8 @@ pub(crate) fn handle_join_request(
     changes: &mut PendingChanges,
     cx: &mut Context<'_>,
 ) {
-    match check_join(&join, host, cx.machine.state(), cx.now.for_peers()) {
+    let down = cx.peers.down(cx.machine.state(), cx.now.tick);
+    match check_join(&join, host, cx.machine.state(), &down, cx.now.for_peers()) {
         JoinStatus::Pending if has_lost_quorum(cx) => {
             let timeout = cx.raft.timeout("read_barrier");
             cx.out.send(host, Body::rejected(&timeout));
@@ -114,19 +259,19 @@ pub(crate) fn handle_join_request(
         JoinStatus::Rejected(rejection) => cx.out.send(host, Body::rejected(&rejection)),
         JoinStatus::New => {
             let is_queued = changes
-                .contains(|kind| matches!(kind, ChangeKind::Join(known, _) if *known == host));
+                .contains(|kind| matches!(kind, ChangeKind::Join(known, ..) if *known == host));
             if !is_queued && changes.queued() < QUEUE_MAX {
                 let description = format!("join request of node {host}");
-                let kind = ChangeKind::Join(host, Box::new(join));
+                let kind = ChangeKind::Join(host, Box::new(join), down);
                 changes.enqueue(request(kind, description, cx.now));
             }
         }
     }
 }
 
-/// Tells nodes that they are admitted, without waiting for their next request, and logs completed joins.
-pub(crate) fn announce_joins(old: &Topology, new: &Topology, out: &mut Output) {
-    for (host, node) in new.present() {
+/// Tells nodes that they are admitted or have left, without waiting for their next message, and logs who has come and gone.
+pub(crate) fn announce_members(old: &Topology, new: &Topology, out: &mut Output) {
+    for (&host, node) in &new.nodes {
         match (old.nodes.get(&host).map(|node| node.state), node.state) {
             (Some(NodeState::None), NodeState::Bootstrapping) => out.send(host, Body::Admitted),
             (Some(NodeState::Bootstrapping), NodeState::Normal) => {
@@ -134,6 +279,10 @@ pub(crate) fn announce_joins(old: &Topology, new: &Topology, out: &mut Output) {
                     .addresses
                     .map(|at| tracing::field::display(at.internal));
                 tracing::info!(node = %host, address, "node joined the cluster");
+            }
+            (Some(NodeState::Normal | NodeState::Decommissioning), NodeState::Left) => {
+                out.send(host, Body::left(&JoinRejection::Left));
+                tracing::info!(node = %host, address = new.format_addresses([host]), "node left the cluster");
             }
             _ => {}
         }
@@ -157,5 +306,17 @@ fn request(kind: ChangeKind, description: String, now: Now) -> ChangeRequest {
         at: now.local,
         requester: Requester::Coordinator,
         timeout_ticks: STEP_TICKS,
+    }
+}
+
+/// What a node that has left is told: why its join has failed, if it never got further.
+pub(crate) fn rejection_of(host: HostId, state: &ClusterState) -> Body {
+    let joins = [NodeRequest::Join.stored(), NodeRequest::Replace.stored()];
+    let mut requests = state.requests().into_iter();
+    let join = requests
+        .rfind(|request| request.initiator == Some(host) && joins.contains(&&*request.kind));
+    match join.and_then(|request| request.outcome?.err()) {
+        Some(error) => Body::left(&format_args!("{error}; {}", JoinRejection::Left)),
+        None => Body::left(&JoinRejection::Left),
     }
 }

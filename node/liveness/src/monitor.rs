@@ -95,6 +95,12 @@ mod tests {
     fn status(monitor: &mut HeartbeatMonitor, millis: u64) -> (bool, bool) {
         let address = [10, 0, 0, 2].into();
         let node = ClusterNode {
+            tokens: Vec::new(),
+            num_tokens: 0,
+            initial_token: None,
+            replaces: None,
+            is_excluded: false,
+            is_forced: false,
             state: NodeState::Normal,
             request: None,
             request_id: None,

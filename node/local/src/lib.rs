@@ -11,6 +11,6 @@
 mod spaces;
 mod store;
 
-pub use node_storage::{LogError, StorageError, WriteError as StorageWriteError};
+pub use node_storage::{LogError, SpaceRange, StorageError, WriteError as StorageWriteError};
 pub use spaces::SpaceAllocator;
 pub use store::{LocalFrame, LocalStore, LocalStoreError, LocalTable};

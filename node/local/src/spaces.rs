@@ -5,6 +5,7 @@ use std::fmt;
 
 use cql_types::{Space, TableId, Token};
 use node_cluster::ClusterState;
+use node_env::{InjectedBugs, injected_bug};
 use node_storage::{SpaceOptions, SpaceRange, Storage, StorageError};
 
 /// Creates and discards spaces.
@@ -37,25 +38,27 @@ impl SpaceAllocator {
         self.storage.new_space().await
     }
 
-    /// Discards everything in a space: constant time; its bytes come back by compaction.
+    /// Discards everything in ranges of spaces: constant time; its bytes come back by compaction.
     ///
     /// # Errors
     /// The engine's; asking again is right.
     ///
     /// # Cancel safety
     /// Safe; the space may or may not be dead.
-    pub async fn discard(&self, space: Space) -> Result<(), StorageError> {
-        self.storage.drop_range(SpaceRange::whole(space)).await
+    pub async fn discard(&self, ranges: &[SpaceRange]) -> Result<(), StorageError> {
+        self.storage.drop_ranges(ranges).await
     }
 
-    /// Whether a space was discarded.
+    /// Whether a token of a space was discarded.
     #[must_use]
-    pub fn is_dead(&self, space: Space) -> bool {
-        self.storage.is_dead(space, Token::MIN)
+    pub fn is_dead(&self, space: Space, token: Token) -> bool {
+        self.storage.is_dead(space, token)
     }
 
     /// Tells storage how long the tombstones of some tables are kept, and which columns they have dropped.
-    pub fn configure(&self, state: &ClusterState, tables: &BTreeSet<TableId>) {
+    ///
+    /// It is told nothing of a pending space, so it purges nothing there: the stream may yet bring what a tombstone covers.
+    pub fn configure(&self, state: &ClusterState, tables: &BTreeSet<TableId>, bugs: InjectedBugs) {
         let tables = tables.iter().filter_map(|id| {
             let table = state.schema.table_by_id(*id)?;
             Some((state.space_assignments(*id)?, table))
@@ -69,7 +72,10 @@ impl SpaceAllocator {
                 gc_grace_s: table.options.gc_grace_seconds,
                 dropped: dropped.collect(),
             };
-            let spaces = places.iter().map(|place| place.space);
+            let complete = places
+                .iter()
+                .filter(move |place| !place.is_pending || injected_bug!(bugs, PurgePendingSpace));
+            let spaces = complete.map(|place| place.space);
             spaces.map(move |space| (space, options.clone()))
         });
         self.storage.set_space_options(options);

@@ -180,6 +180,29 @@ pub fn commit_directly(
     with_state(update, row)
 }
 
+/// Takes the committed ballot out of a state row that was exported from its space. The value stays accepted until it is pruned,
+/// which is when all replicas have its commit.
+pub fn remove_commit(update: &mut PartitionUpdate) {
+    for (_, row) in &mut update.rows {
+        let mut rest = RowBuilder::with_capacity([row.as_bytes().len()].into_iter());
+        for (number, column) in row.as_ref().cells() {
+            match column {
+                ColumnRef::Simple(_) if number == COMMITTED => {}
+                ColumnRef::Simple(cell) => {
+                    rest.cell(number, cell);
+                }
+                ColumnRef::Complex(ids) => {
+                    for (id, cell) in ids.elements() {
+                        rest.element(number, id, cell);
+                    }
+                }
+            }
+        }
+        *row = rest.finish();
+    }
+    update.rows.retain(|(_, row)| !row.as_ref().is_empty());
+}
+
 /// Whether a bound on the ballots of writes without Paxos is to be honoured: such a ballot is kept no longer than a day either.
 #[must_use]
 pub fn is_plausible(floor: Ballot, now: WriteTime) -> bool {

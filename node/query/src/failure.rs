@@ -256,6 +256,7 @@ pub(crate) fn truncate(error: &Group0Error, text: &str) -> ErrorBody {
         | Group0Error::Unauthorized(_)
         | Group0Error::TooLarge { .. }
         | Group0Error::InvalidMove(_)
+        | Group0Error::InvalidOperation(_)
         | Group0Error::Stopping => group0(error, text),
     }
 }
@@ -264,7 +265,9 @@ pub(crate) fn group0(error: &Group0Error, text: &str) -> ErrorBody {
     let kind = match error {
         Group0Error::Schema(error) => return schema(error, text),
         Group0Error::Unauthorized(error) => return unauthorized(error, text),
-        Group0Error::TooLarge { .. } | Group0Error::InvalidMove(_) => ErrorKind::Invalid,
+        Group0Error::TooLarge { .. }
+        | Group0Error::InvalidMove(_)
+        | Group0Error::InvalidOperation(_) => ErrorKind::Invalid,
         Group0Error::Rejected(_) | Group0Error::QueueTimeout { .. } => ErrorKind::Overloaded,
         Group0Error::Timeout { .. }
         | Group0Error::Internal(_)

@@ -62,3 +62,12 @@ impl Origin {
         }
     }
 }
+
+impl FencingToken {
+    /// Whether its sender writes to the other replicas, too.
+    #[must_use]
+    #[inline]
+    pub const fn is_replicated(self) -> bool {
+        matches!(self, Self::Fenced(_) | Self::Session(_))
+    }
+}

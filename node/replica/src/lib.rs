@@ -52,7 +52,7 @@ pub use node_storage::{LogError, LogPosition, WriteBatch};
 pub use paging::{Pager, ReadDeadline, ReadPage, check_tombstones};
 pub use partition_locks::{PartitionGuard, PartitionLocks};
 pub use read_memory::{LargeResponses, PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit};
-pub use read_routing::{RoutedParts, Scope, read_owner, route_read};
+pub use read_routing::{ReadHosts, RoutedParts, Scope, read_owner, route_read};
 pub use replica::{MIGRATION_POINTS, Replica, UpdateResult, serve_shards};
 pub use request::{Read, ReplicaRequest, ReplicaResponse, Write};
 pub use shard_client::{Mailbox, RequestId, ShardClient, ShardResponse, ShardResult};

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use cql_mutation::{PageLimit, Position, ReadCommand, ReadResult, ReadStats};
 use cql_schema::Table;
-use cql_types::{HostId, ShardId};
+use cql_types::ShardId;
 use node_env::Deadline;
 use node_storage::{LogPosition, StorageError};
 use system_tables::system::{batchlog_v2, messina_hints};
@@ -18,7 +18,7 @@ use system_tables::system::{batchlog_v2, messina_hints};
 use crate::error::{FetchError, ReadCause, ReadError};
 use crate::local_shards::LocalShards;
 use crate::read_memory::{PART_BYTES_MAX, ReadMemory, ReadPermit};
-use crate::read_routing::{ReadTarget, RoutedPart, RoutedParts, Scope, route_read};
+use crate::read_routing::{ReadHosts, ReadTarget, RoutedPart, RoutedParts, Scope, route_read};
 use crate::request::{Read, ReplicaRequest};
 
 /// Rows and partitions that storage looks at before the coordinator looks at the time. Their response is encoded in one poll.
@@ -144,7 +144,7 @@ pub struct Pager<'p, R> {
     pub deadline: ReadDeadline,
 }
 
-impl<R: AsyncFn(&[HostId], &ReadCommand) -> Result<ReadResult, ReadError>> Pager<'_, R> {
+impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Pager<'_, R> {
     /// Reads one part after the other until the page is full.
     ///
     /// # Errors
@@ -173,7 +173,12 @@ impl<R: AsyncFn(&[HostId], &ReadCommand) -> Result<ReadResult, ReadError>> Pager
         let mut rows_left = command.rows_left();
         let mut left = Some(limit);
         let mut page = ReadPage::default();
-        while let Some(RoutedPart { part, moves }) = parts.pop_front() {
+        while let Some(RoutedPart {
+            part,
+            moves,
+            version,
+        }) = parts.pop_front()
+        {
             let Some(mut page_left) = left else {
                 page.more = page.behind_last_partition(limited.then_some(rows_left));
                 break;
@@ -195,7 +200,9 @@ impl<R: AsyncFn(&[HostId], &ReadCommand) -> Result<ReadResult, ReadError>> Pager
                         .await?;
                 }
                 command.page = self.response_limit(page_left, &permit);
-                let response = self.read_part(&part.target, &command, moves).await?;
+                let response = self
+                    .read_part(&part.target, &command, (moves, version))
+                    .await?;
                 if let Err(FetchError::Moved) = response {
                     // What is left of this part may be elsewhere now. The parts behind it find out when it is their turn.
                     let RoutedParts(mut again) =
@@ -263,12 +270,15 @@ impl<R: AsyncFn(&[HostId], &ReadCommand) -> Result<ReadResult, ReadError>> Pager
         &self,
         target: &ReadTarget,
         command: &ReadCommand,
-        moves: u64,
+        (moves, version): (u64, i64),
     ) -> Result<Result<(ReadResult, LogPosition), FetchError>, ReadError> {
         let hosts = match target {
             ReadTarget::Shard(shard) => {
                 let read = self.read_shard(*shard, command, moves).await;
                 return Ok(read.inspect(|(rows, _)| self.local.tracer().note_read(*shard, rows)));
+            }
+            ReadTarget::Nodes(_) if self.local.state().topology.version != version => {
+                return Ok(Err(FetchError::Moved));
             }
             ReadTarget::Nodes(hosts) => hosts,
         };
@@ -277,6 +287,7 @@ impl<R: AsyncFn(&[HostId], &ReadCommand) -> Result<ReadResult, ReadError>> Pager
             Err(ReadError::RowOutgrowsPage) => {
                 Ok(Err(FetchError::Storage(StorageError::RowOutgrowsPage)))
             }
+            Err(error) if error.is_stale() => Ok(Err(FetchError::Moved)),
             found => Ok(Ok((found?, LogPosition::NONE))),
         }
     }

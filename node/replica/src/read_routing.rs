@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 use std::ops::Bound;
-use std::rc::Rc;
 
 use cql_mutation::{Partitions, Position, ReadCommand};
 use cql_schema::Table;
 use cql_types::{HostId, ShardId, Token};
+use node_cluster::{ReplicaSets, TabletReplica};
+use smallvec::SmallVec;
 
 use crate::error::ReadError;
 use crate::view::{Route, ShardView};
@@ -17,7 +18,7 @@ pub(crate) enum ReadTarget {
     /// This shard can respond alone.
     Shard(ShardId),
     /// These nodes.
-    Nodes(Rc<[HostId]>),
+    Nodes(ReadHosts),
 }
 
 /// Whose partitions are read.
@@ -31,6 +32,34 @@ pub enum Scope {
     Several,
 }
 
+/// The nodes that a read asks.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ReadHosts {
+    /// They must reach the consistency level.
+    pub hosts: SmallVec<[HostId; 3]>,
+    /// So must these, while a tablet is written to two sets: else a value that one reader saw could leave with its replica.
+    pub pending: Option<Box<[HostId]>>,
+}
+
+impl ReadHosts {
+    /// For a level that needs one replica, or several.
+    #[must_use]
+    #[inline]
+    pub fn new(sets: ReplicaSets<'_>, needs_several: bool) -> Self {
+        let host = |replica: &TabletReplica| replica.host;
+        let pending = sets.pending.filter(|_| needs_several);
+        let first = if pending.is_some() {
+            sets.write
+        } else {
+            sets.read
+        };
+        Self {
+            hosts: first.iter().map(host).collect(),
+            pending: pending.map(|set| set.iter().map(host).collect()),
+        }
+    }
+}
+
 impl Scope {
     fn target(self, route: &Route, token: Token) -> Option<ReadTarget> {
         let shard = route.owner(token).map(ReadTarget::Shard);
@@ -38,9 +67,14 @@ impl Scope {
             Self::Node => shard,
             _ if !route.has_remote_replicas() => shard,
             Self::Nearest if route.read_owner(token).is_some() => shard,
-            Self::Nearest | Self::Several => {
-                Some(ReadTarget::Nodes(route.read_hosts(token).collect()))
-            }
+            Self::Nearest => Some(ReadTarget::Nodes(ReadHosts::new(
+                route.replica_sets(token),
+                false,
+            ))),
+            Self::Several => Some(ReadTarget::Nodes(ReadHosts::new(
+                route.replica_sets(token),
+                true,
+            ))),
         }
     }
 }
@@ -131,6 +165,8 @@ pub(crate) struct RoutedPart {
     pub(crate) part: ReadPart,
     /// The moves of the tablets by which the shard was found.
     pub(crate) moves: u64,
+    /// Of the topology in that state.
+    pub(crate) version: i64,
 }
 
 /// Splits a read by its targets in this state.
@@ -143,10 +179,22 @@ pub fn route_read(
     command: &ReadCommand,
     scope: Scope,
 ) -> Result<RoutedParts, ReadError> {
-    let parts = split(state, table, command, scope).ok_or_else(|| ReadError::no_table(table))?;
-    let moves = state.tablets.moves();
-    let parts = parts.into_iter().map(|part| RoutedPart { part, moves });
+    let parts = split(state, table, command, scope).ok_or_else(|| not_routed(state, table))?;
+    let (moves, version) = (state.tablets.moves(), state.topology.version);
+    let parts = parts.into_iter().map(|part| RoutedPart {
+        part,
+        moves,
+        version,
+    });
     Ok(RoutedParts(parts.collect()))
+}
+
+/// The error for a read of tokens that no shard here owns: the coordinator has missed a move, or the table is gone.
+pub(crate) fn not_routed(state: &ShardView, table: &Table) -> ReadError {
+    match state.route(table.id) {
+        Some(_) => ReadError::stale(),
+        None => ReadError::no_table(table),
+    }
 }
 
 /// The smallest token that a lower bound lets in.

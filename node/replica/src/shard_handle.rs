@@ -56,6 +56,8 @@ pub(crate) enum Control {
     AwaitTablet(TableId, Token, oneshot::Sender<()>),
     /// Bring everything written so far into the engine.
     Flush(oneshot::Sender<Result<(), FetchError>>),
+    /// The same for some ranges.
+    FlushRanges(Arc<[SpaceRange]>, oneshot::Sender<Result<(), FetchError>>),
     /// How the shard's store is doing.
     Stats(oneshot::Sender<ShardStats>),
 }
@@ -184,6 +186,20 @@ impl ShardHandle {
     /// Safe; the flush goes on.
     pub async fn flush(&self) -> Result<(), FetchError> {
         let flushed = self.control(Control::Flush).await;
+        flushed.unwrap_or(Err(FetchError::NoResponse(NoResponse::Stopping)))
+    }
+
+    /// Flushes the shard if it has unflushed rows in some ranges.
+    ///
+    /// # Errors
+    /// As [`ShardHandle::flush`].
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn flush_ranges(&self, ranges: Arc<[SpaceRange]>) -> Result<(), FetchError> {
+        let flushed = self
+            .control(|reply| Control::FlushRanges(ranges, reply))
+            .await;
         flushed.unwrap_or(Err(FetchError::NoResponse(NoResponse::Stopping)))
     }
 

@@ -12,14 +12,17 @@ use std::sync::Arc;
 
 use cql_schema::Table;
 use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime, timeuuid_micros};
-use node_cluster::{ClusterState, ReplicaSets, SpaceAssignment, Tablet, TabletMap};
+use node_cluster::{ClusterState, MIGRATION_FEATURE, ReplicaSets, Tablet, TabletMap};
+use node_storage::SpaceRange;
 
+use crate::error::WriteError;
 use crate::fencing::{Fence, FencingToken};
 
 /// A state of the cluster, and the routes to its tables.
 pub struct ShardView {
     state: Arc<ClusterState>,
     time: WriteTime,
+    may_migrate: bool,
     routes: RefCell<BTreeMap<TableId, Rc<Route>>>,
     /// Most requests want the table of the one before.
     last: RefCell<Option<(TableId, Rc<Route>)>>,
@@ -32,11 +35,13 @@ pub struct Route {
     owners: Vec<Option<ShardId>>,
     /// Whether other nodes keep any of them, too.
     has_remote_replicas: bool,
-    /// This node, if some tablet is in transition.
-    host_in_transition: Option<HostId>,
+    has_transitions: bool,
+    /// This node.
+    host: HostId,
     truncation: WriteTime,
     created_with_id: Option<WriteTime>,
-    spaces: Arc<[SpaceAssignment]>,
+    /// Ascending.
+    ranges: Vec<SpaceRange>,
 }
 
 impl Route {
@@ -100,27 +105,42 @@ impl Route {
     #[must_use]
     #[inline]
     pub fn read_owner(&self, token: Token) -> Option<ShardId> {
-        let is_read = |host| self.read_hosts(token).any(|one| one == host);
+        let is_read = || self.read_hosts(token).any(|one| one == self.host);
         self.owner(token)
-            .filter(|_| self.host_in_transition.is_none_or(is_read))
+            .filter(|_| !self.has_transitions || is_read())
     }
 
-    /// The spaces of the table on this node.
+    /// Whether a write to this token needs no other node.
     #[must_use]
-    pub fn spaces(&self) -> &[SpaceAssignment] {
-        &self.spaces
+    #[inline]
+    pub fn is_local(&self, token: Token) -> bool {
+        !self.has_remote_replicas || {
+            let sets = self.replica_sets(token);
+            sets.pending.is_none() && matches!(sets.write, [only] if only.host == self.host)
+        }
+    }
+
+    /// See [`TabletMap::ballot_floor`].
+    #[must_use]
+    pub fn ballot_floor(&self) -> WriteTime {
+        self.tablets.ballot_floor()
+    }
+
+    /// The spaces of the table on this node, ascending by token.
+    #[must_use]
+    pub fn ranges(&self) -> &[SpaceRange] {
+        &self.ranges
     }
 
     /// The number of the space that holds a token.
     #[must_use]
     #[inline]
     pub fn space(&self, token: Token) -> Option<Space> {
-        let holds =
-            |assignment: &&SpaceAssignment| assignment.first <= token && token <= assignment.last;
-        self.spaces
-            .iter()
-            .find(holds)
-            .map(|assignment| assignment.space)
+        let range = match &self.ranges[..] {
+            [one] => one,
+            ranges => ranges.get(ranges.partition_point(|range| range.last < token))?,
+        };
+        (range.first <= token && token <= range.last).then_some(range.space)
     }
 }
 
@@ -128,6 +148,7 @@ impl ShardView {
     pub(crate) fn new(state: Arc<ClusterState>) -> Self {
         Self {
             time: state.newest_change_time(),
+            may_migrate: state.feature_enabled(MIGRATION_FEATURE),
             state,
             routes: RefCell::default(),
             last: RefCell::default(),
@@ -138,6 +159,12 @@ impl ShardView {
     #[must_use]
     pub fn time(&self) -> WriteTime {
         self.time
+    }
+
+    /// Whether tablets may move between nodes.
+    #[must_use]
+    pub fn may_migrate(&self) -> bool {
+        self.may_migrate
     }
 
     /// The first of these tables that is gone, or is another one than in the state of that time.
@@ -171,6 +198,14 @@ impl ShardView {
                     && truncation.is_none_or(|known| known >= self.last_truncation(tables))
             }
             FencingToken::Session(session) => self.topology.session == Some(session),
+        }
+    }
+
+    /// The error for a write to a token that no shard here owns: the coordinator has missed a move, or the table is gone.
+    pub(crate) fn not_owned(&self, table: TableId) -> WriteError {
+        match self.route(table) {
+            Some(_) => WriteError::Stale,
+            None => WriteError::no_table(table),
         }
     }
 
@@ -221,23 +256,25 @@ impl ShardView {
         let mut replicas = tablets.tablets().iter().flat_map(Tablet::all_replicas);
         let has_remote_replicas = replicas.any(|replica| replica.host != local.host_id);
         let spaces = match self.state.space_assignments(table) {
-            Some(spaces) => Arc::clone(spaces),
+            Some(spaces) => &spaces[..],
             // Others keep all of it.
-            None if has_remote_replicas => Arc::default(),
+            None if has_remote_replicas => &[],
             None => return None,
         };
+        let ranges = spaces.iter().map(|one| SpaceRange {
+            space: one.space,
+            first: one.first,
+            last: one.last,
+        });
         Some(Route {
             owners: owners.collect(),
             has_remote_replicas,
-            host_in_transition: tablets
-                .tablets()
-                .iter()
-                .any(|tablet| tablet.transition.is_some())
-                .then_some(local.host_id),
+            has_transitions: tablets.has_transitions(),
+            host: local.host_id,
             truncation: self.state.truncation(table),
             created_with_id: self.state.created_with_id(table),
             tablets: tablets.clone(),
-            spaces,
+            ranges: ranges.collect(),
         })
     }
 

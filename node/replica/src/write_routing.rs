@@ -48,7 +48,7 @@ pub fn group_by_shard(
     let mut owners = Vec::with_capacity(mutations.len());
     for mutation in &mutations {
         let owner = state.owner(mutation.table, mutation.token);
-        owners.push(owner.ok_or_else(|| WriteError::no_table(mutation.table))?);
+        owners.push(owner.ok_or_else(|| state.not_owned(mutation.table))?);
     }
     if let Some(&first) = owners.first()
         && owners.iter().all(|owner| *owner == first)

@@ -223,6 +223,7 @@ fn state(table: &Arc<Table>, shards: u32, space: Option<u32>) -> ClusterState {
     let keyspace = Keyspace::new("k", KeyspaceKind::User, replication);
     let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
     let place = |space| SpaceAssignment {
+        is_pending: false,
         first: Token::MIN,
         last: Token::MAX,
         space,
@@ -232,6 +233,7 @@ fn state(table: &Arc<Table>, shards: u32, space: Option<u32>) -> ClusterState {
         version: 1,
         schema: Schema::from_parts(vec![keyspace.with_table(Arc::clone(table))], Uuid::nil()),
         local: Arc::new(LocalNode {
+            join: Default::default(),
             host_id: HOST,
             cluster_name: "test".to_owned(),
             data_center: "dc1".to_owned(),

@@ -139,6 +139,8 @@ verbs! {
     CONDITIONAL_UPDATE = 16 "conditional_update" { class: Data, mutates: true, fencing: Token, idempotent: false, feature: Some("lightweight_transactions") }
     /// Has a replica lead a counter update, and return its new totals.
     COUNTER_UPDATE = 17 "counter_update" { class: Data, mutates: true, fencing: Token, idempotent: false, feature: Some("counters") }
+    /// Reads the next chunk of a tablet that is streamed under a session.
+    STREAM = 18 "stream" { class: Background, mutates: false, fencing: Token, idempotent: true, feature: Some("tablet_migration") }
 }
 
 /// The verb with that number.

@@ -10,6 +10,7 @@
 //!
 //! Nothing here opens a socket or starts a thread, so a simulation boots a node with the same steps on one thread.
 
+mod balancer;
 mod clock_file;
 mod clock_readings;
 mod clocks;
@@ -17,7 +18,9 @@ mod discovery;
 mod error;
 mod group0;
 mod identity;
+mod leave;
 mod liveness;
+mod load;
 mod membership;
 mod open;
 mod options;
@@ -36,7 +39,10 @@ use node_group0::Group0Task;
 use node_query::Clients;
 use node_replica::AllPinned;
 use node_storage::Replayed;
+use node_streaming::Streams;
+use tokio_util::sync::CancellationToken;
 
+pub use balancer::BalancerOptions;
 pub use clock_file::ClockFile;
 pub use clock_readings::ClockSkews;
 pub(crate) use clock_readings::clock_problems;
@@ -143,6 +149,9 @@ pub(crate) async fn boot_with(
     let replayed = shards::replay(&storage, &raft.published, &raft.running).await?;
     let shared = NodeShared {
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),
+        streams: Streams::new(Arc::clone(&env.clock)),
+        closes_clients: CancellationToken::new(),
+        balancing: Published::new(options.balancing),
         env,
         storage,
         published: raft.published,
@@ -165,8 +174,7 @@ pub(crate) async fn boot_with(
         started,
     };
     clocks::check_at_start(&shared, is_member).await;
-    let maintenance = clocks::run_maintenance(shared.clone());
-    spawn_until_stopped(&tasks, "clock maintenance", maintenance)?;
+    spawn_maintenance(&shared, &tasks)?;
     let creating = superuser::ensure(shared.clone(), superuser);
     spawn_until_stopped(&tasks, "superuser", creating)?;
     let inits = shard_inits(&shared, inboxes, replayed, batchlog_pin);
@@ -176,6 +184,16 @@ pub(crate) async fn boot_with(
         tasks,
     };
     Ok((control, inits))
+}
+
+fn spawn_maintenance(shared: &NodeShared, tasks: &TaskGroup) -> Result<(), BootError> {
+    spawn_until_stopped(
+        tasks,
+        "clock maintenance",
+        clocks::run_maintenance(shared.clone()),
+    )?;
+    spawn_until_stopped(tasks, "load reports", load::run(shared.clone()))?;
+    spawn_until_stopped(tasks, "balancer", balancer::run(shared.clone()))
 }
 
 /// What each shard starts from; the first one finishes the logged batches of earlier runs.

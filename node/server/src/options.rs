@@ -36,6 +36,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             rpc_address: config.broadcast_rpc_address(),
             native_port: options.native_transport_port,
             ignore_msb: options.murmur3_partitioner_ignore_msb_bits,
+            join: Default::default(),
         },
         storage: storage_options(config),
         group0: Group0Options {
@@ -69,6 +70,7 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             },
         },
         large_responses: large_responses(config),
+        balancing: Default::default(),
         query: QueryOptions {
             policy: policy(options),
             snitch: options.endpoint_snitch.to_string(),

@@ -49,6 +49,7 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), A
         token: wanted.token,
         from,
         to,
+        force: false,
     };
     let committed = node.group0.move_tablet(change, &wanted.to_string()).await;
     committed.map_err(from_group0_error)?;
@@ -83,7 +84,9 @@ async fn wait_for_shard(
 pub(crate) fn from_group0_error(error: Group0Error) -> AdminError {
     let why = error.to_string();
     match error {
-        Group0Error::InvalidMove(_) => AdminError::Rejected { why },
+        Group0Error::InvalidMove(_) | Group0Error::InvalidOperation(_) => {
+            AdminError::Rejected { why }
+        }
         Group0Error::Stopping => AdminError::Stopping,
         Group0Error::Schema(_)
         | Group0Error::Unauthorized(_)

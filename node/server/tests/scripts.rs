@@ -159,7 +159,10 @@ impl Operator {
         self.runtime.block_on(async {
             let written =
                 coordinator.write(&coordinator.state(), rows, Consistency::One.into(), false);
-            let position = coordinator.written(written.unwrap()).await.unwrap();
+            let position = coordinator
+                .written(written.unwrap(), Consistency::One.into())
+                .await
+                .unwrap();
             coordinator.durable_at(position).await.unwrap();
         });
         let changed = counts().zip(before).enumerate();

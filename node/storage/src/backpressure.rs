@@ -44,6 +44,10 @@ impl CompactionBacklog {
         self.0.store(behind, Ordering::Relaxed);
     }
 
+    pub(crate) fn delays_writes(&self) -> bool {
+        self.permille() > UNTHROTTLED
+    }
+
     pub(crate) fn permille(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
     }

@@ -6,7 +6,7 @@
 use std::ops::RangeInclusive;
 
 use backend::{Direction, Engine};
-use cql_types::{Space, Token};
+use cql_types::Token;
 
 use crate::error::StorageError;
 use crate::layout::key::{PartitionPrefix, parse_front};
@@ -97,11 +97,11 @@ struct Partition {
 /// Counts what there is, or the beginning of it. Reads about `bytes_max`, or the first entries of a few partitions.
 pub(crate) fn sample(
     engine: &dyn Engine,
-    space: Space,
+    range: SpaceRange,
     bytes_max: u64,
 ) -> Result<Sample, StorageError> {
     let reader = Reader::new(engine);
-    let (start, end) = key_bounds(SpaceRange::whole(space));
+    let (start, end) = key_bounds(range);
     let mut scan = reader.scan(start, end.clone(), Direction::Forward)?;
     let mut partition: Option<Partition> = None;
     let mut sample = Sample::default();
@@ -118,7 +118,7 @@ pub(crate) fn sample(
                     PARTITIONS_LEAST
                 };
                 if sample.tokens.len() >= enough {
-                    sample.searched = sample.tokens.last().map(|end| width(Token::MIN, *end));
+                    sample.searched = sample.tokens.last().map(|end| width(range.first, *end));
                     break;
                 }
                 let front = parse_front(&key);

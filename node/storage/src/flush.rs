@@ -29,6 +29,7 @@ mod tombstone_gc;
 mod worker;
 
 pub(crate) use metadata::MetadataChange;
+pub(crate) use partition::decode_header;
 use tombstone_gc::GcCursors;
 pub(crate) use worker::{FlushLoop, FlushWorker};
 

@@ -265,18 +265,20 @@ impl Node {
     }
 
     /// Marks tokens of a space and of its companion dead, durably, and begins to reclaim them.
-    pub(crate) async fn drop_range(&self, range: SpaceRange) -> Result<(), StorageError> {
-        let ranges = [range, range.companion()];
+    pub(crate) async fn drop_ranges(&self, ranges: &[SpaceRange]) -> Result<(), StorageError> {
+        let ranges = Vec::from_iter(ranges.iter().flat_map(|range| [*range, range.companion()]));
         // No merge that does not know of the mark may run after it.
         let spaces = Arc::clone(&self.spaces);
         let change = self.metadata_change(
             ranges
-                .map(|range| (MetadataKey::Dead(range), Some(0)))
-                .into(),
+                .iter()
+                .map(|range| (MetadataKey::Dead(*range), Some(0)))
+                .collect(),
         );
+        let marked = ranges.clone();
         self.flush_worker
             .store(
-                change.then(move || ranges.into_iter().for_each(|range| spaces.mark_dead(range))),
+                change.then(move || marked.into_iter().for_each(|range| spaces.mark_dead(range))),
             )
             .await?;
         let engine = Arc::clone(&self.engine);

@@ -46,11 +46,13 @@ pub struct ReadOutput {
     pub depends_on: LogPosition,
 }
 
-/// The space that holds a token, in a list of disjoint ranges.
+/// The space that holds a token, in a list of disjoint ranges; fast if they ascend.
 fn space_of(owned_ranges: &[SpaceRange], token: Token) -> Option<Space> {
-    let range = owned_ranges
-        .iter()
-        .find(|range| range.first <= token && token <= range.last)?;
+    let holds = |range: &&SpaceRange| range.first <= token && token <= range.last;
+    let likely = owned_ranges.get(owned_ranges.partition_point(|range| range.last < token));
+    let range = likely
+        .filter(holds)
+        .or_else(|| owned_ranges.iter().find(holds))?;
     Some(range.space)
 }
 

@@ -9,9 +9,11 @@ use cql_types::{ShardId, Space, TableId, Token, WriteTime};
 use node_env::spawn::LoopEnd;
 use node_env::{Deadline, Env, Metric};
 
-use crate::commitlog::{LogId, LogPosition};
+use crate::commitlog::LogId;
 use crate::error::StorageError;
 use crate::estimate::{Sample, sample};
+use crate::export::{ExportChunk, ExportCursor, export};
+use crate::import::ImportBatch;
 use crate::memtable::Origin;
 use crate::node::Node;
 use crate::options::StorageOptions;
@@ -123,7 +125,18 @@ impl Storage {
     /// # Cancel safety
     /// Safe; the mark may or may not be there.
     pub async fn drop_range(&self, range: SpaceRange) -> Result<(), StorageError> {
-        self.node.drop_range(range).await
+        self.node.drop_ranges(&[range]).await
+    }
+
+    /// As [`Storage::drop_range`], with one ingest for all.
+    ///
+    /// # Errors
+    /// As [`Storage::drop_range`].
+    ///
+    /// # Cancel safety
+    /// Safe; the marks may or may not be there.
+    pub async fn drop_ranges(&self, ranges: &[SpaceRange]) -> Result<(), StorageError> {
+        self.node.drop_ranges(ranges).await
     }
 
     /// Whether a token of a space is dead.
@@ -157,17 +170,70 @@ impl Storage {
     /// # Cancel safety
     /// Safe; the rows may or may not come in.
     pub async fn import(&self, mutations: Vec<(Space, Mutation)>) -> Result<(), StorageError> {
-        let mut memtable = self.node.memtable(Origin::Import);
-        for (
-            space,
-            Mutation {
-                key, token, update, ..
-            },
-        ) in mutations
-        {
-            memtable.apply(space, token, key, update, LogPosition::NONE);
+        let mut batch = self.import_batch();
+        for (space, mutation) in mutations {
+            batch.add(space, mutation);
         }
-        self.node.flush_worker.flush(Arc::new(memtable)).await
+        self.install(batch).await
+    }
+
+    /// An empty batch, to be filled on any thread.
+    #[must_use]
+    pub fn import_batch(&self) -> ImportBatch {
+        ImportBatch(self.node.memtable(Origin::Import))
+    }
+
+    /// As [`Storage::import`].
+    ///
+    /// # Errors
+    /// As [`Storage::import`].
+    ///
+    /// # Cancel safety
+    /// Safe; the rows may or may not come in.
+    pub async fn install(&self, ImportBatch(memtable): ImportBatch) -> Result<(), StorageError> {
+        if memtable.is_empty() {
+            return Ok(());
+        }
+        let memtable = Arc::new(memtable);
+        let flushed = self.node.flush_worker.flush(Arc::clone(&memtable)).await;
+        // Freeing takes long; if no thread is to be had, it happens here.
+        let _is_offloaded = self.node.env.spawn.offload_job(
+            "drop an imported memtable",
+            Box::new(move || drop(memtable)),
+        );
+        flushed
+    }
+
+    /// Reads about `bytes` of what the engine has of a range of a table, from a cursor on. Blocks.
+    ///
+    /// # Errors
+    /// The engine's; an entry is damaged.
+    pub fn export(
+        &self,
+        table: TableId,
+        range: SpaceRange,
+        from: &ExportCursor,
+        bytes: usize,
+    ) -> Result<ExportChunk, StorageError> {
+        export(&*self.node.engine, table, range, from, bytes)
+    }
+
+    /// Whether compactions are so far behind that writes are about to be delayed.
+    #[must_use]
+    pub fn is_compaction_behind(&self) -> bool {
+        self.node.backlog.delays_writes()
+    }
+
+    /// The directory of the engine.
+    #[must_use]
+    pub fn data_directory(&self) -> &std::path::Path {
+        &self.node.options.directory
+    }
+
+    /// The bytes that memtables may take on this node.
+    #[must_use]
+    pub fn memtable_bytes(&self) -> u64 {
+        self.node.options.memtable_bytes
     }
 
     /// Purges range and partition tombstones whose time has come, and forgets dead spaces of which nothing is left.
@@ -212,7 +278,15 @@ impl Storage {
     /// # Errors
     /// The engine's error if the space cannot be read.
     pub fn sample(&self, space: Space, bytes_max: u64) -> Result<Sample, StorageError> {
-        sample(&*self.node.engine, space, bytes_max)
+        self.sample_range(SpaceRange::whole(space), bytes_max)
+    }
+
+    /// As [`Storage::sample`], of some tokens only.
+    ///
+    /// # Errors
+    /// As [`Storage::sample`].
+    pub fn sample_range(&self, range: SpaceRange, bytes_max: u64) -> Result<Sample, StorageError> {
+        sample(&*self.node.engine, range, bytes_max)
     }
 
     /// Rewrites everything that is stored, so that what is dead gives back its disk space. One such compaction runs at a

@@ -20,7 +20,7 @@ use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::rc::Rc;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -35,7 +35,7 @@ use crate::backpressure::{ADMISSION_TIMEOUT, Admission, MemtableBudget};
 use crate::batch::WriteBatch;
 use crate::commitlog::{LogError, LogId, LogOptions, LogPosition, SharedLog, SyncLoop, Waiters};
 use crate::error::{StorageError, WriteError};
-use crate::memtable::Origin;
+use crate::memtable::{Memtable, Origin};
 use crate::node::Node;
 use crate::purge::watermark::WatermarkPin;
 use crate::read::{self, BareRow, ReadOutput, ScanOutput};
@@ -403,8 +403,15 @@ impl ShardStore {
             .sealed
             .borrow()
             .back()
-            .map(|one| Arc::as_ptr(&one.memtable));
-        let Some(target) = target else { return Ok(()) };
+            .map(|one| Arc::downgrade(&one.memtable));
+        match target {
+            Some(target) => self.await_flush(target).await,
+            None => Ok(()),
+        }
+    }
+
+    /// The weak reference keeps a later memtable from getting the same address.
+    async fn await_flush(&self, target: Weak<Memtable>) -> Result<(), StorageError> {
         loop {
             let flushed = self.shard.was_flushed.notified();
             let waits = self
@@ -412,7 +419,7 @@ impl ShardStore {
                 .sealed
                 .borrow()
                 .iter()
-                .any(|one| Arc::as_ptr(&one.memtable) == target);
+                .any(|one| Arc::as_ptr(&one.memtable) == target.as_ptr());
             if !waits {
                 return Ok(());
             }

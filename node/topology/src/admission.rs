@@ -4,11 +4,19 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use cql_types::{HostId, WriteTime};
-use node_cluster::{ClusterNode, ClusterState, LocalNode, NodeAddresses, Topology};
+use node_cluster::{
+    ClusterNode, ClusterState, LocalNode, MIGRATION_FEATURE, NodeAddresses, Topology,
+};
 use serde::{Deserialize, Serialize};
-use system_tables::types::NodeState;
+use system_tables::types::{NodeRequest, NodeState};
 
 use crate::member::member_id;
+use crate::operations::{OperationError, check_dead};
+use crate::removal::check_data_loss;
+use crate::tokens::{TokenError, parse_tokens};
+
+/// As in Cassandra.
+const TOKENS_MAX: u32 = 1_536;
 
 /// The largest clock skew of a joining node: its writes compete with those of the others by timestamp.
 const CLOCK_SKEW_MAX_MICROS: u64 = 10_000_000;
@@ -38,6 +46,18 @@ pub struct JoinRequest {
     pub native_port: u16,
     /// Its clock, in µs.
     pub clock: i64,
+    /// How many tokens it asks for; an earlier release names none.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub num_tokens: Option<u32>,
+    /// The tokens that it asks for instead.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub initial_token: Option<String>,
+    /// The host id or address of the node that it replaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub replace: Option<String>,
+    /// Those of other dead nodes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub ignore_nodes: Vec<String>,
 }
 
 /// The status of a node that asks to join.
@@ -73,7 +93,8 @@ pub enum JoinRejection {
     MemberIdTaken(HostId),
     /// A normal node has its address.
     #[error(
-        "its address {address} belongs to node {owner}; start it with the data directory of that node, or at another address"
+        "its address {address} belongs to node {owner}; start it with the data directory of that node, or at another address, or \
+         with --replace-node-first-boot {owner} if that directory is lost"
     )]
     AddressTaken {
         /// The address in the request.
@@ -115,6 +136,30 @@ pub enum JoinRejection {
     /// It is unreachable, and keeps the cluster from enabling this feature.
     #[error("it became unreachable while joining and lacks {0}, which all members support")]
     BlocksFeature(String),
+    /// It asks for what the cluster cannot do yet.
+    #[error(
+        "replacing a node, initial_token and join_ring: false need all nodes at this release; upgrade them first"
+    )]
+    MigrationDisabled,
+    /// It cannot have the tokens that it asks for.
+    #[error("Failed to assign tokens: {0}")]
+    Tokens(#[from] TokenError),
+    /// It asks for more tokens than a node may have.
+    #[error("it asks for {0} tokens, and the limit is {TOKENS_MAX}; lower num_tokens")]
+    TooManyTokens(u32),
+    /// The node that it names cannot be replaced.
+    #[error("it cannot replace that node: {0}")]
+    Replace(#[from] OperationError),
+    /// It is in another place than the node that it replaces.
+    #[error(
+        "the node that it replaces is in data center {data_center}, rack {rack}; give it the same dc and rack"
+    )]
+    OtherRack {
+        /// That of the dead node.
+        data_center: String,
+        /// That of the dead node.
+        rack: String,
+    },
 }
 
 impl JoinRequest {
@@ -133,7 +178,39 @@ impl JoinRequest {
             clients: local.rpc_address,
             native_port: local.native_port,
             clock: now.0,
+            num_tokens: features
+                .contains(&MIGRATION_FEATURE)
+                .then_some(local.join.num_tokens),
+            initial_token: local.join.initial_token.clone(),
+            replace: local.join.replace.clone(),
+            ignore_nodes: local.join.ignore_nodes.clone(),
         }
+    }
+
+    /// Whether it asks for something that an earlier release would ignore.
+    #[must_use]
+    pub fn needs_migration(&self) -> bool {
+        self.replace.is_some() || self.initial_token.is_some() || self.num_tokens == Some(0)
+    }
+
+    /// The node that it replaces, if any, and all that it excludes.
+    ///
+    /// # Errors
+    /// It names a node that the cluster does not have.
+    pub fn dead_nodes(
+        &self,
+        topology: &Topology,
+    ) -> Result<(Option<HostId>, BTreeSet<HostId>), OperationError> {
+        let Some(replace) = &self.replace else {
+            return Ok((None, BTreeSet::new()));
+        };
+        let find = |name: &String| {
+            topology
+                .find_node(name)
+                .ok_or_else(|| OperationError::UnknownNode(name.clone()))
+        };
+        let all = self.ignore_nodes.iter().chain([replace]).map(find);
+        Ok((Some(find(replace)?), all.collect::<Result<_, _>>()?))
     }
 
     pub(crate) fn addresses(&self) -> NodeAddresses {
@@ -145,12 +222,13 @@ impl JoinRequest {
     }
 }
 
-/// Decides on the request of `host`; `now` is the local time.
+/// Decides on the request of `host`; `now` is the local time, and `down` are the nodes that may be replaced.
 #[must_use]
 pub fn check_join(
     request: &JoinRequest,
     host: HostId,
     state: &ClusterState,
+    down: &BTreeSet<HostId>,
     now: WriteTime,
 ) -> JoinStatus {
     let status = if state.local.cluster_name != request.cluster_name {
@@ -161,7 +239,9 @@ pub fn check_join(
     } else if let Some(node) = state.topology.nodes.get(&host) {
         check_known_node(node, request)
     } else {
-        check_new_node(request, host, &state.topology, now).map(|()| JoinStatus::New)
+        check_place(request, state, down)
+            .and_then(|replaced| check_new_node(request, host, replaced, &state.topology, now))
+            .map(|()| JoinStatus::New)
     };
     status.unwrap_or_else(|rejection| {
         tracing::debug!(node = %host, %rejection, "join request rejected");
@@ -190,9 +270,58 @@ fn check_known_node(
     }
 }
 
+/// Checks the tokens or the place of a dead node that it asks for; returns that node.
+fn check_place(
+    request: &JoinRequest,
+    state: &ClusterState,
+    down: &BTreeSet<HostId>,
+) -> Result<Option<HostId>, JoinRejection> {
+    let topology = &*state.topology;
+    if request.needs_migration() && !state.feature_enabled(MIGRATION_FEATURE) {
+        return Err(JoinRejection::MigrationDisabled);
+    }
+    if let Some(count) = request.num_tokens.filter(|count| *count > TOKENS_MAX) {
+        return Err(JoinRejection::TooManyTokens(count));
+    }
+    request
+        .initial_token
+        .as_deref()
+        .map(parse_tokens)
+        .transpose()?;
+    let (replaced, dead) = request.dead_nodes(topology)?;
+    let Some((replaced, old)) = replaced.and_then(|host| Some((host, topology.nodes.get(&host)?)))
+    else {
+        return Ok(None);
+    };
+    dead.iter()
+        .try_for_each(|host| check_dead(topology, *host, down))?;
+    let busy = |host, request: NodeRequest| {
+        OperationError::Busy(
+            topology.format_addresses([host]).unwrap_or_default(),
+            request.stored(),
+        )
+    };
+    if old.request == Some(NodeRequest::Remove) {
+        return Err(busy(replaced, NodeRequest::Remove).into());
+    }
+    if let Some((other, _)) = topology
+        .present()
+        .find(|(_, node)| node.replaces == Some(replaced))
+    {
+        return Err(busy(other, NodeRequest::Replace).into());
+    }
+    if (&old.data_center, &old.rack) != (&request.data_center, &request.rack) {
+        let (data_center, rack) = (old.data_center.clone(), old.rack.clone());
+        return Err(JoinRejection::OtherRack { data_center, rack });
+    }
+    check_data_loss(state, &dead).map_err(OperationError::from)?;
+    Ok(Some(replaced))
+}
+
 fn check_new_node(
     request: &JoinRequest,
     host: HostId,
+    replaced: Option<HostId>,
     topology: &Topology,
     now: WriteTime,
 ) -> Result<(), JoinRejection> {
@@ -201,10 +330,12 @@ fn check_new_node(
         return Err(JoinRejection::MemberIdTaken(*other));
     }
     let address = request.internal;
-    let has_address = |node: &ClusterNode| {
-        node.state == NodeState::Normal && node.addresses.is_some_and(|at| at.internal == address)
+    let has_address = |(host, node): &(HostId, &ClusterNode)| {
+        topology.is_member(*host)
+            && Some(*host) != replaced
+            && node.addresses.is_some_and(|at| at.internal == address)
     };
-    if let Some((owner, _)) = topology.present().find(|(_, node)| has_address(node)) {
+    if let Some((owner, _)) = topology.present().find(has_address) {
         return Err(JoinRejection::AddressTaken { address, owner });
     }
     if request.shards < 1 {
@@ -242,7 +373,7 @@ mod tests {
         let state = cluster(&[(1, NodeState::Normal), (2, state)]);
         let mut request = request();
         change(&mut request);
-        match check_join(&request, id, &state, NOW) {
+        match check_join(&request, id, &state, &BTreeSet::new(), NOW) {
             JoinStatus::Rejected(rejection) => rejection.to_string(),
             status => format!("{status:?}"),
         }

@@ -4,9 +4,13 @@ use cql_types::{HostId, Token};
 use node_cluster::{Tablet, TabletMap, TabletReplica, shard_for_tablet};
 
 /// The same tablets, split if there are too few, with those of `host` spread over its shards so that their counts differ by
-/// one at most. `None` if they are balanced, or if they were and an operator has moved some since.
+/// one at most. `None` if they are balanced, or if they were and an operator has moved some since, or while some are in
+/// transition.
 #[must_use]
 pub fn balance_shards(map: &TabletMap, host: HostId, shards: u32) -> Option<TabletMap> {
+    if map.has_transitions() {
+        return None;
+    }
     let is_local = |tablet: &Tablet| tablet.replicas.iter().any(|replica| replica.host == host);
     let mut counts = vec![0_usize; shards as usize];
     let mut were_balanced = true;
@@ -68,6 +72,7 @@ mod tests {
     use cql_types::{ShardId, Uuid};
 
     use super::*;
+    use crate::balancer::model::transition;
 
     const HOST: HostId = HostId(Uuid::from_u128(7));
 
@@ -119,5 +124,13 @@ mod tests {
             "an operator wants it so"
         );
         assert!(balance_shards(&moved, HOST, 5).is_some());
+        let mut moving = moved.tablets().to_vec();
+        moving[0].transition = Some(transition(&moving[0].replicas, Vec::new()));
+        let moving = TabletMap::new(moving).unwrap();
+        assert_eq!(
+            balance_shards(&moving, HOST, 5),
+            None,
+            "one is in transition"
+        );
     }
 }

@@ -31,12 +31,22 @@ pub(crate) fn request() -> JoinRequest {
         clients: address,
         native_port: 9042,
         clock: NOW.0,
+        num_tokens: None,
+        initial_token: None,
+        replace: None,
+        ignore_nodes: Vec::new(),
     }
 }
 
 fn node(state: NodeState) -> ClusterNode {
     let request = request();
     ClusterNode {
+        tokens: Vec::new(),
+        num_tokens: 0,
+        initial_token: None,
+        replaces: None,
+        is_excluded: state == NodeState::Left,
+        is_forced: false,
         state,
         request: (state == NodeState::None).then_some(NodeRequest::Join),
         request_id: None,
@@ -58,6 +68,7 @@ pub(crate) fn topology(nodes: &[(u64, NodeState)]) -> Topology {
         fence_version: 1,
         features: BTreeSet::from(["one".to_owned(), "two".to_owned()]),
         nodes: nodes.collect(),
+        ..Topology::default()
     }
 }
 
@@ -69,6 +80,7 @@ pub(crate) fn cluster(nodes: &[(u64, NodeState)]) -> ClusterState {
         version: 1,
         schema: Schema::empty(Uuid::nil()),
         local: Arc::new(LocalNode {
+            join: Default::default(),
             host_id: host(1, 1),
             cluster_name: "test".to_owned(),
             data_center: "dc1".to_owned(),

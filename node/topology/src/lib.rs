@@ -10,12 +10,18 @@
 
 mod admission;
 mod balance;
+mod balancer;
 mod features;
 mod member;
 mod new_table;
+mod operations;
 mod placement;
+mod plan;
+mod removal;
 mod step;
 mod tablet_move;
+mod tokens;
+mod transitions;
 mod voters;
 
 #[cfg(test)]
@@ -23,11 +29,23 @@ mod fixtures;
 
 pub use admission::{JoinRejection, JoinRequest, JoinStatus, check_join};
 pub use balance::balance_shards;
+pub use balancer::{BalancerInput, plan};
 pub use features::common_features;
 pub use member::member_id;
 pub use new_table::{
     PlacementLimits, TABLET_BYTES, check_replication_change, tablets_for_new_table,
 };
+pub use operations::{
+    Accepted, NodeOperation, OperationError, check_operation, node_request_step, request_steps,
+};
 pub use placement::PlacementError;
+pub use plan::{Action, Plan, ReplicaChange, TabletChange};
+pub use removal::{
+    RemovalError, check_data_loss, check_removal, missing_replicas, replication_reached,
+};
 pub use step::{LeaderView, Step, TopologyStep, next_step};
-pub use tablet_move::{TabletMove, TabletMoveError, plan_move};
+pub use tablet_move::{TabletMove, TabletMoveError, plan_migration, plan_move};
+pub use tokens::{TokenError, allocate_tokens, parse_tokens};
+pub use transitions::{
+    NodeReport, Obstacle, StageChange, TabletStep, TransitionView, next_tablet_step, obstacles,
+};

@@ -1,24 +1,32 @@
 //! How many tablets a new table gets, on which nodes, and the warnings for its client.
 //!
-//! Tables do not move yet, so a replica on a lost node is missing for ever, and a node that is left out never gets one.
+//! Tablets begin at their home on the ring. Until all nodes can move tablets the ring is not used: a replica on a lost node is
+//! then missing for ever, and a node that is left out never gets one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use cql_schema::{Diff, Keyspace, Replication};
-use cql_types::HostId;
-use node_cluster::{ClusterState, TabletMap};
+use cql_schema::{Diff, Keyspace, Replication, Table, TabletOptions};
+use cql_types::{HostId, ShardId, Token, length_u32};
+use node_cluster::{
+    ClusterNode, ClusterState, MIGRATION_FEATURE, Ring, Tablet, TabletMap, TabletReplica, Topology,
+    even_last_tokens,
+};
 use system_tables::types::NodeState;
 
+use crate::balancer::counts::{CLUSTER_TABLETS_MAX, Counts, RING_CUTS_MAX, TABLETS_MIN};
+use crate::balancer::homes::{Homes, has_replica, ring_cuts};
+use crate::balancer::rules::{Rules, goal_of};
 use crate::placement::{
-    PlacementError, PlacementNode, default_tablet_count, exclude_if_spare, place_tablets,
+    PlacementError, PlacementNode, assign_shards, default_tablet_count, exclude_if_spare,
+    place_tablets,
 };
 
 /// The most bytes that a tablet with one replica takes in a commit log frame, as Raft entry and as rows.
 pub const TABLET_BYTES: usize = 160;
 
-/// Tablets that a new table has at least, so that it can be spread over the shards and nodes that come later.
-const TABLETS_MIN: u32 = 16;
+/// The tablet size by which `expected_data_size_in_gb` counts at first; the balancer goes by the configured one.
+const TARGET_TABLET_BYTES: u64 = 5 << 30;
 
 /// A node that is down for so long is not merely restarting; it also loses its vote then.
 const LONG_DOWN: Duration = Duration::from_secs(10);
@@ -38,8 +46,199 @@ pub struct PlacementLimits<'a> {
 /// The tablets of a new table of a keyspace.
 ///
 /// # Errors
-/// There are too few nodes for the replicas that the keyspace names.
+/// The strategy has no tablets, or tablets cannot move yet and there are too few nodes for the replicas of the keyspace.
 pub fn tablets_for_new_table(
+    state: &ClusterState,
+    keyspace: &Keyspace,
+    table: &Table,
+    limits: &PlacementLimits<'_>,
+    warnings: &mut Vec<String>,
+) -> Result<TabletMap, PlacementError> {
+    let topology = &*state.topology;
+    let rules = Rules::new(topology, keyspace, goal_of(topology, keyspace));
+    if !state.feature_enabled(MIGRATION_FEATURE) || rules.anywhere.nodes.is_empty() {
+        return fixed_tablets(state, keyspace, limits, warnings);
+    }
+    let has_tablets = !matches!(
+        keyspace.replication,
+        Replication::Local | Replication::Everywhere
+    );
+    if !has_tablets && rules.anywhere.nodes.len() > 1 {
+        return Err(PlacementError::NoTablets);
+    }
+    warnings.extend(missing_replicas_warning(keyspace, &rules));
+    let mut nodes = Vec::from_iter(
+        rules
+            .anywhere
+            .nodes
+            .iter()
+            .map(|(host, node)| placement_node(*host, node)),
+    );
+    let (mut avoided, mut needed) = (Vec::new(), Vec::from_iter(limits.downtimes.keys().copied()));
+    if !keyspace.uses_vnodes() {
+        (avoided, needed) = avoid_down_nodes(&mut nodes, &reachable_replication(&rules), limits);
+    }
+    let ring = ring_without(topology, &avoided);
+    let homes = Homes::new(&ring, &rules.replication);
+    let counts = Counts::new(keyspace, &rules, homes.cuts().len());
+    let fitting = fitting_tablets(limits.bytes_max, rules.reachable());
+    let count = even_count(keyspace, table, counts, fitting, warnings);
+    let cuts = if keyspace.uses_vnodes() {
+        ring_cuts(&ring)
+    } else {
+        homes.cuts().to_vec()
+    };
+    let mut ends = BTreeSet::from_iter(even_last_tokens(count));
+    if !cuts.is_empty() && ends.len() + cuts.len() <= fitting {
+        let others: usize = state
+            .tablets
+            .iter()
+            .map(|(_, map)| map.tablets().len())
+            .sum();
+        let is_sane =
+            cuts.len() <= RING_CUTS_MAX && others + ends.len() + cuts.len() <= CLUSTER_TABLETS_MAX;
+        if is_sane || keyspace.uses_vnodes() {
+            ends.extend(cuts);
+        }
+    }
+    let mut first = Token::MIN;
+    let mut tablets = Vec::from_iter(ends.into_iter().map(|last_token| {
+        let (token, _) = homes.largest_part(first, last_token);
+        first = last_token.next().unwrap_or(last_token);
+        let hosts = ring.replicas(&rules.replication, token).into_iter();
+        Tablet {
+            last_token,
+            replicas: hosts
+                .map(|host| TabletReplica {
+                    host,
+                    shard: ShardId(0),
+                })
+                .collect(),
+            transition: None,
+        }
+    }));
+    assign_shards(&mut tablets, &nodes);
+    warnings.extend(topology.format_addresses(avoided).map(|nodes| {
+        format!("the table has no replicas on nodes that are down ({nodes}); they get their share when they return")
+    }));
+    needed.retain(|host| {
+        tablets
+            .iter()
+            .any(|tablet| has_replica(&tablet.replicas, *host))
+    });
+    warnings.extend(topology.format_addresses(needed).map(|nodes| {
+        format!(
+            "the table has replicas on nodes that are down ({nodes}), so ALL and TRUNCATE fail until they are back, \
+             replaced or removed"
+        )
+    }));
+    Ok(TabletMap::new(tablets)?)
+}
+
+fn missing_replicas_warning(keyspace: &Keyspace, rules: &Rules<'_>) -> Option<String> {
+    let lacking = rules
+        .domains
+        .iter()
+        .find(|domain| domain.reachable() < domain.factor)?;
+    let (count, factor) = (
+        rules.reachable(),
+        rules
+            .domains
+            .iter()
+            .map(|domain| domain.factor)
+            .sum::<usize>(),
+    );
+    let (plural, name) = (if count == 1 { "" } else { "s" }, &keyspace.name);
+    Some(
+        if rules.domains.iter().all(|domain| domain.nodes.is_empty()) {
+            format!(
+                "no data center of keyspace {name} has a node, so the table has 1 replica elsewhere; its replicas are added when \
+             nodes join {}",
+                lacking.place()
+            )
+        } else {
+            format!(
+                "the table has {count} replica{plural}, and keyspace {name} asks for {factor}: the others are added when nodes join {}",
+                lacking.place()
+            )
+        },
+    )
+}
+
+/// The replication with no factor above its nodes.
+fn reachable_replication(rules: &Rules<'_>) -> Replication {
+    match rules.replication {
+        Replication::NetworkTopology { .. } => {
+            let domains = rules.domains.iter();
+            let factors = domains.filter_map(|domain| {
+                Some((domain.data_center?.into(), length_u32(domain.reachable())))
+            });
+            Replication::NetworkTopology {
+                per_dc: factors.collect(),
+            }
+        }
+        Replication::Simple { .. } | Replication::Local | Replication::Everywhere => {
+            Replication::Simple {
+                rf: length_u32(rules.reachable()),
+            }
+        }
+    }
+}
+
+/// Removes the spare nodes that are long down, the longest first. Returns those, and the other nodes that are down.
+fn avoid_down_nodes(
+    nodes: &mut Vec<PlacementNode>,
+    replication: &Replication,
+    limits: &PlacementLimits<'_>,
+) -> (Vec<HostId>, Vec<HostId>) {
+    let mut down = Vec::from_iter(limits.downtimes.keys().copied());
+    down.sort_by_key(|host| std::cmp::Reverse(limits.downtimes.get(host)));
+    down.into_iter().partition(|host| {
+        limits.downtimes.get(host) >= Some(&LONG_DOWN)
+            && exclude_if_spare(nodes, replication, *host)
+    })
+}
+
+fn ring_without(topology: &Topology, hosts: &[HostId]) -> Ring {
+    if hosts.is_empty() {
+        return Ring::new(topology);
+    }
+    let mut topology = topology.clone();
+    topology.nodes.retain(|host, _| !hosts.contains(host));
+    Ring::new(&topology)
+}
+
+/// The minimum count of a table, as far as that fits.
+fn even_count(
+    keyspace: &Keyspace,
+    table: &Table,
+    counts: Counts,
+    fitting: usize,
+    warnings: &mut Vec<String>,
+) -> u32 {
+    let count = halved_to_fit(
+        counts.minimum(table, TARGET_TABLET_BYTES),
+        counts.default,
+        fitting,
+    );
+    warnings.extend(initial_warning(keyspace, count));
+    let requested = counts.requested(table, TARGET_TABLET_BYTES);
+    if u64::from(count) < requested {
+        let reason = if count < TabletOptions::COUNT_MAX {
+            "more do not fit in a Raft log entry or in the memory for tablets; the balancer splits them, to at most"
+        } else {
+            "every node keeps all tablets in memory, so a table has at most"
+        };
+        warnings.push(format!(
+            "the table has {count} tablets, and its options ask for {requested}: {reason} {}",
+            TabletOptions::COUNT_MAX
+        ));
+    }
+    count
+}
+
+/// The tablets of a table that will never move.
+fn fixed_tablets(
     state: &ClusterState,
     keyspace: &Keyspace,
     limits: &PlacementLimits<'_>,
@@ -64,26 +263,25 @@ pub fn tablets_for_new_table(
             )
         }));
     }
-    let mut down = Vec::from_iter(limits.downtimes);
-    down.sort_by_key(|(_, downtime)| std::cmp::Reverse(**downtime));
-    let (excluded, needed): (Vec<_>, Vec<_>) = down.into_iter().partition(|(host, downtime)| {
-        **downtime >= LONG_DOWN && exclude_if_spare(&mut nodes, replication, **host)
-    });
+    let (excluded, mut needed) = avoid_down_nodes(&mut nodes, replication, limits);
     let default = default_tablet_count(&nodes, TABLETS_MIN);
-    let count = tablet_count(keyspace, default, limits.bytes_max, warnings);
+    let initial = keyspace.tablets.and_then(|tablets| tablets.initial);
+    let fitting = fitting_tablets(limits.bytes_max, factor as usize);
+    let count = halved_to_fit(
+        initial.map_or(default, u32::next_power_of_two),
+        default,
+        fitting,
+    );
+    warnings.extend(initial_warning(keyspace, count));
     let map = place_tablets(&nodes, replication, count)?;
-    let has_replica = |host: &HostId| {
-        let mut replicas = map.tablets().iter().flat_map(|tablet| &tablet.replicas);
-        replicas.any(|replica| replica.host == *host)
-    };
-    let excluded = excluded.into_iter().map(|(host, _)| *host);
     warnings.extend(state.topology.format_addresses(excluded).map(|nodes| {
         format!("the table has no replicas on nodes that are down ({nodes}), and will get none when they return")
     }));
-    let needed = needed
-        .into_iter()
-        .map(|(host, _)| *host)
-        .filter(has_replica);
+    needed.retain(|host| {
+        map.tablets()
+            .iter()
+            .any(|tablet| has_replica(&tablet.replicas, *host))
+    });
     warnings.extend(state.topology.format_addresses(needed).map(|nodes| {
         format!(
             "the table has replicas on nodes that are down ({nodes}), so ALL and TRUNCATE fail until they are back; if they are \
@@ -93,7 +291,7 @@ pub fn tablets_for_new_table(
     Ok(map)
 }
 
-/// Rejects a new replication for keyspaces with tables, which would have to move.
+/// Rejects a new replication for keyspaces with tables, unless all nodes can move tablets.
 ///
 /// # Errors
 /// [`PlacementError::ReplicationChange`].
@@ -107,7 +305,10 @@ pub fn check_replication_change(
         }
         Diff::Created(_) | Diff::Dropped(_) => false,
     };
-    if placement_nodes(state).is_empty() || !keyspaces.iter().any(moves_tables) {
+    if state.feature_enabled(MIGRATION_FEATURE)
+        || placement_nodes(state).is_empty()
+        || !keyspaces.iter().any(moves_tables)
+    {
         return Ok(());
     }
     Err(PlacementError::ReplicationChange)
@@ -118,15 +319,17 @@ pub fn check_replication_change(
 fn placement_nodes(state: &ClusterState) -> Vec<PlacementNode> {
     let nodes = state.topology.nodes.iter();
     let nodes = nodes.filter(|(_, node)| node.state == NodeState::Normal);
-    let nodes: Vec<PlacementNode> = nodes
-        .map(|(host, node)| PlacementNode {
-            host: *host,
-            shards: node.shards,
-            data_center: node.data_center.clone(),
-            rack: node.rack.clone(),
-        })
-        .collect();
+    let nodes = Vec::from_iter(nodes.map(|(host, node)| placement_node(*host, node)));
     if nodes.len() < 2 { Vec::new() } else { nodes }
+}
+
+fn placement_node(host: HostId, node: &ClusterNode) -> PlacementNode {
+    PlacementNode {
+        host,
+        shards: node.shards,
+        data_center: node.data_center.clone(),
+        rack: node.rack.clone(),
+    }
 }
 
 /// The replicas of each tablet, in all data centers.
@@ -140,30 +343,29 @@ fn factor(replication: &Replication) -> u32 {
     }
 }
 
-/// The `initial` of the keyspace, rounded up to a power of two, as far as that fits.
-fn tablet_count(
-    keyspace: &Keyspace,
-    default: u32,
-    bytes_max: usize,
-    warnings: &mut Vec<String>,
-) -> u32 {
-    let Some(initial) = keyspace.tablets.and_then(|tablets| tablets.initial) else {
-        return default;
-    };
-    let further = factor(&keyspace.replication).saturating_sub(1) as usize;
-    let fitting = bytes_max / (TABLET_BYTES + further * REPLICA_BYTES);
-    let mut count = initial.next_power_of_two();
+/// How many tablets with so many replicas fit in some bytes.
+fn fitting_tablets(bytes: usize, replicas: usize) -> usize {
+    bytes / (TABLET_BYTES + replicas.saturating_sub(1) * REPLICA_BYTES)
+}
+
+/// The default always fits.
+fn halved_to_fit(mut count: u32, default: u32, fitting: usize) -> u32 {
     while count > default && count as usize > fitting {
         count /= 2;
     }
-    if count < initial {
-        warnings.push(format!(
-            "the table has {count} tablets, and keyspace {} asks for {initial}: more do not fit in a Raft log entry or in \
-             the memory for tablets",
-            keyspace.name
-        ));
-    }
     count
+}
+
+fn initial_warning(keyspace: &Keyspace, count: u32) -> Option<String> {
+    let initial = keyspace
+        .tablets?
+        .initial
+        .filter(|initial| count < *initial)?;
+    Some(format!(
+        "the table has {count} tablets, and keyspace {} asks for {initial}: more do not fit in a Raft log entry or in \
+         the memory for tablets",
+        keyspace.name
+    ))
 }
 
 #[cfg(test)]
@@ -171,6 +373,7 @@ mod tests {
     use cql_schema::KeyspaceKind;
 
     use super::*;
+    use crate::balancer::model::{self, Model, replication};
     use crate::fixtures::{cluster, host};
 
     /// Places a table with two replicas while node 2 has been down for some time.
@@ -184,7 +387,8 @@ mod tests {
             bytes_max: usize::MAX,
         };
         let mut warnings = Vec::new();
-        let map = tablets_for_new_table(&state, &keyspace, &limits, &mut warnings).unwrap();
+        let table = model::table("k", "t", &[]);
+        let map = tablets_for_new_table(&state, &keyspace, &table, &limits, &mut warnings).unwrap();
         let mut replicas = map.tablets().iter().flat_map(|tablet| &tablet.replicas);
         (replicas.any(|replica| replica.host == host(2, 1)), warnings)
     }
@@ -214,5 +418,154 @@ mod tests {
                 "{warnings:?}"
             );
         }
+    }
+
+    /// Places a table of keyspace `k` while node 2 is long down or up.
+    fn place_on_ring(
+        model: &Model,
+        options: &[(&str, &str)],
+        is_down: bool,
+        bytes_max: usize,
+    ) -> (TabletMap, String) {
+        let limits = PlacementLimits {
+            downtimes: &BTreeMap::from_iter(is_down.then_some((model::host(2), LONG_DOWN))),
+            bytes_max,
+        };
+        let (keyspace, table) = (
+            model.state.schema.keyspace("k").unwrap(),
+            model::table("k", "t", options),
+        );
+        let mut warnings = Vec::new();
+        let map = tablets_for_new_table(&model.state, keyspace, &table, &limits, &mut warnings);
+        (map.unwrap(), warnings.join("\n"))
+    }
+
+    #[test]
+    fn tablets_begin_at_home_and_on_all_shards() {
+        for (places, factors, uses_vnodes, counts, warning) in [
+            (
+                "a/1",
+                "3",
+                false,
+                16..=16,
+                "has 1 replica, and keyspace k asks for 3: the others are added",
+            ),
+            ("a/1 a/1 a/1", "a=3", false, 16..=16, ""),
+            ("a/1 a/1 a/1", "a=3", true, 28..=28, ""),
+            ("a/1 a/2 a/1 a/2 a/1", "a=2", false, 17..=36, ""),
+            (
+                "a/1 a/1 a/1 b/1",
+                "a=2 b=2 c=1",
+                false,
+                17..=32,
+                "has 3 replicas, and keyspace k asks for 5",
+            ),
+        ] {
+            let mut model = Model::new(places, 4);
+            model.keyspace("k", factors, uses_vnodes.then_some(model::VNODES));
+            let (map, warnings) = place_on_ring(&model, &[], false, usize::MAX);
+            assert!(
+                counts.contains(&map.tablets().len()),
+                "{places}: {}",
+                map.tablets().len()
+            );
+            assert!(
+                warnings.contains(warning) && warnings.is_empty() == warning.is_empty(),
+                "{warnings}"
+            );
+            assert!(model.is_at_home(&map, &replication(factors)), "{places}");
+            let shards =
+                BTreeSet::from_iter(map.tablets().iter().flat_map(|tablet| &tablet.replicas));
+            assert_eq!(
+                shards.len(),
+                2 * model.state.topology.nodes.len(),
+                "{places}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_table_has_replicas_even_if_its_data_centers_have_no_nodes() {
+        let mut model = Model::new("a/1 a/1", 4);
+        model.keyspace("k", "b=2", None);
+        let (map, warnings) = place_on_ring(&model, &[], false, usize::MAX);
+        assert!(
+            map.tablets()
+                .iter()
+                .all(|tablet| tablet.replicas.len() == 1)
+        );
+        assert!(
+            warnings.contains("when nodes join data center b"),
+            "{warnings}"
+        );
+    }
+
+    #[test]
+    fn only_a_vnode_keyspace_keeps_a_spare_node_that_is_long_down() {
+        for (tablets, is_used, warning) in [
+            (None, false, "has no replicas on"),
+            (Some(model::VNODES), true, "has replicas on"),
+        ] {
+            let mut model = Model::new("a/1 a/1 a/1 b/1", 4);
+            model.keyspace("k", "a=2 b=3", tablets);
+            let (map, warnings) = place_on_ring(&model, &[], true, usize::MAX);
+            assert_eq!(
+                map.tablets()
+                    .iter()
+                    .any(|tablet| has_replica(&tablet.replicas, model::host(2))),
+                is_used
+            );
+            assert!(warnings.contains(warning), "{warnings}");
+        }
+    }
+
+    #[test]
+    fn options_and_limits_decide_the_count() {
+        let mut model = Model::new("a/1 a/1 a/1", 16);
+        model.keyspace("k", "3", None);
+        for (option, value, bytes_max, count, warning) in [
+            ("min_tablet_count", "3", usize::MAX, 4, ""),
+            ("min_per_shard_tablet_count", "20.5", usize::MAX, 64, ""),
+            ("expected_data_size_in_gb", "1", usize::MAX, 16, ""),
+            ("expected_data_size_in_gb", "500", usize::MAX, 128, ""),
+            (
+                "expected_data_size_in_gb",
+                "1000000000",
+                usize::MAX,
+                16_384,
+                "at most 16384",
+            ),
+            ("min_tablet_count", "1000", 100_000, 256, "more do not fit"),
+        ] {
+            let (map, warnings) = place_on_ring(&model, &[(option, value)], false, bytes_max);
+            assert_eq!(map.tablets().len(), count, "{option} {value}");
+            assert!(
+                warnings.contains(warning) && warnings.is_empty() == warning.is_empty(),
+                "{warnings}"
+            );
+        }
+        model.keyspace("k", "1", None);
+        let (map, _) = place_on_ring(&model, &[], false, 20 * TABLET_BYTES);
+        assert_eq!(map.tablets().len(), 16, "the cuts do not fit");
+    }
+
+    #[test]
+    fn the_replication_of_tables_changes_once_all_nodes_can_move_tablets() {
+        let mut model = Model::new("a/1 a/1", 1);
+        model.keyspace("k", "1", None);
+        model.table("k", "t", 0);
+        let before = model.state.schema.keyspace("k").unwrap().clone();
+        let mut after = Keyspace::clone(&before);
+        after.replication = replication("2");
+        let change = [Diff::Updated {
+            before,
+            after: after.into(),
+        }];
+        assert_eq!(check_replication_change(&model.state, &change), Ok(()));
+        model.topology().features.clear();
+        assert_eq!(
+            check_replication_change(&model.state, &change),
+            Err(PlacementError::ReplicationChange)
+        );
     }
 }

@@ -1,4 +1,4 @@
-//! Replica placement: which nodes own the tablets of a new table.
+//! Replica placement without the ring, for clusters whose tablets cannot move yet.
 //!
 //! ```text
 //!  nodes of a data center, racks alternate   a1 b1 c1 a2 b2 c2
@@ -48,9 +48,9 @@ pub enum PlacementError {
     /// The replication strategy has no tablets.
     #[error("the tables of this keyspace are not divided into tablets")]
     NoTablets,
-    /// The replication of a keyspace with tables would change.
+    /// The replication of a keyspace with tables would change, and some node cannot move tablets.
     #[error(
-        "tables cannot move between nodes yet, so the replication of a keyspace with tables cannot change; create another keyspace"
+        "tables cannot move between nodes yet, so the replication of a keyspace with tables cannot change; upgrade all nodes"
     )]
     ReplicationChange,
     /// The replication leaves a tablet without replicas.
@@ -199,7 +199,7 @@ fn replicas(
 }
 
 /// Spreads what each node keeps over its shards, neighbours to the same.
-fn assign_shards(tablets: &mut [Tablet], nodes: &[PlacementNode]) {
+pub(crate) fn assign_shards(tablets: &mut [Tablet], nodes: &[PlacementNode]) {
     for node in nodes {
         let replicas = tablets.iter_mut().flat_map(|tablet| &mut tablet.replicas);
         let mut owned: Vec<&mut TabletReplica> =

@@ -33,6 +33,8 @@ pub struct LeaderView<'a> {
     pub abandoned: BTreeSet<HostId>,
     /// The oldest topology version that a live node may still use.
     pub oldest_version: i64,
+    /// Nodes that are being decommissioned, and have handed over their hints and logged batches.
+    pub ready_to_leave: BTreeSet<HostId>,
 }
 
 /// What the leader does next.
@@ -42,6 +44,8 @@ pub enum Step {
     Topology(TopologyStep),
     /// Change the Raft configuration.
     Members(Vec<MemberStep>),
+    /// Let another voter lead: the leader is about to leave.
+    TransferLeadership,
 }
 
 /// A change of the topology. Its text is the description in the group 0 history.
@@ -57,6 +61,16 @@ pub enum TopologyStep {
     EnableFeatures(BTreeSet<String>),
     /// All live nodes have drained the versions before this one, which completes these requests.
     Fence(i64, BTreeSet<Uuid>),
+    /// The leaving node has no tablets any more.
+    Drained(HostId),
+    /// The tablets of the leaving node can go nowhere, so it stays.
+    FailDrain(HostId, String),
+    /// The node is out of the Raft group, and has left.
+    Leave(HostId),
+    /// All replicas of the node that this request has removed or replaced are rebuilt.
+    CompleteRequest(HostId),
+    /// All tablets of the keyspace have its new replication.
+    CompleteReplicationChange(String),
 }
 
 impl fmt::Display for TopologyStep {
@@ -65,6 +79,13 @@ impl fmt::Display for TopologyStep {
             Self::Admit(host) => write!(f, "admit node {host}"),
             Self::Reject(host, rejection) => write!(f, "reject node {host}: {rejection}"),
             Self::CompleteJoin(host) => write!(f, "complete the join of node {host}"),
+            Self::Drained(host) => write!(f, "node {host} has no tablets left"),
+            Self::FailDrain(host, reason) => write!(f, "node {host} cannot leave: {reason}"),
+            Self::Leave(host) => write!(f, "node {host} has left"),
+            Self::CompleteRequest(host) => write!(f, "complete the request of node {host}"),
+            Self::CompleteReplicationChange(keyspace) => {
+                write!(f, "complete the replication change of {keyspace}")
+            }
             Self::EnableFeatures(features) => write!(f, "enable features {features:?}"),
             Self::Fence(version, requests) => {
                 write!(
@@ -87,6 +108,12 @@ fn decide(topology: &Topology, view: &LeaderView<'_>) -> Option<Step> {
         let fence = TopologyStep::Fence(topology.version, topology.requests.clone());
         return Some(Step::Topology(fence));
     }
+    if let Some(step) = topology
+        .present()
+        .find_map(|(host, node)| departure(host, node, topology, view))
+    {
+        return Some(step);
+    }
     for (host, node) in topology.present() {
         let member = member_id(host)?;
         if let Some(rejection) = abort_reason(host, node, topology, view) {
@@ -98,7 +125,7 @@ fn decide(topology: &Topology, view: &LeaderView<'_>) -> Option<Step> {
             });
         }
         match (node.state, node.request) {
-            (NodeState::None, Some(NodeRequest::Join)) => {
+            (NodeState::None, Some(NodeRequest::Join | NodeRequest::Replace)) => {
                 let step = match check_features(topology, &node.features) {
                     Ok(()) => TopologyStep::Admit(host),
                     Err(rejection) => TopologyStep::Reject(host, rejection),
@@ -138,6 +165,46 @@ fn decide(topology: &Topology, view: &LeaderView<'_>) -> Option<Step> {
     voter_changes(topology, view).map(Step::Members)
 }
 
+/// The next step of a node that is excluded, or has been drained.
+fn departure(
+    host: HostId,
+    node: &ClusterNode,
+    topology: &Topology,
+    view: &LeaderView<'_>,
+) -> Option<Step> {
+    let (member, is_drained) = (member_id(host)?, node.state == NodeState::Decommissioning);
+    if !node.is_excluded && !is_drained || !view.members.outgoing.is_empty() {
+        return None;
+    }
+    if member == view.leader {
+        let staying = topology
+            .present()
+            .filter(|(host, node)| topology.is_normal(*host) && !node.is_excluded);
+        let staying = staying.filter_map(|(host, _)| member_id(host));
+        let successor = staying
+            .filter(|member| view.caught_up.contains(member))
+            .max_by_key(|member| view.members.voters.contains(member))?;
+        return Some(if view.members.voters.contains(&successor) {
+            Step::TransferLeadership
+        } else {
+            Step::Members(vec![MemberStep::AddVoter(successor)])
+        });
+    }
+    if !node.is_excluded && !view.ready_to_leave.contains(&host) {
+        return None;
+    }
+    if view.members.contains(member) {
+        // Others take its vote first, so that no failure more is needed to lose the quorum.
+        let votes = voter_changes(topology, view).filter(|_| view.members.voters.contains(&member));
+        return Some(Step::Members(
+            votes.unwrap_or_else(|| vec![MemberStep::Remove(member)]),
+        ));
+    }
+    // One that is only ignored or being replaced waits for its own request.
+    matches!(node.request, Some(NodeRequest::Leave | NodeRequest::Remove))
+        .then_some(Step::Topology(TopologyStep::Leave(host)))
+}
+
 /// Why the join of an unreachable node is aborted. It has no data yet, so nothing is lost.
 fn abort_reason(
     host: HostId,
@@ -159,8 +226,9 @@ fn abort_reason(
 
 fn voter_changes(topology: &Topology, view: &LeaderView<'_>) -> Option<Vec<MemberStep>> {
     let present = topology.present();
-    let admitted = present
-        .filter(|(_, node)| matches!(node.state, NodeState::Bootstrapping | NodeState::Normal));
+    let admitted = present.filter(|(_, node)| {
+        matches!(node.state, NodeState::Bootstrapping | NodeState::Normal) && !node.is_excluded
+    });
     let candidates = admitted.filter_map(|(host, node)| {
         let member = member_id(host)?;
         let is_voter = view.members.voters.contains(&member);
@@ -175,7 +243,11 @@ fn voter_changes(topology: &Topology, view: &LeaderView<'_>) -> Option<Vec<Membe
         })
     });
     let wanted = select_voters(&candidates.collect::<Vec<_>>());
-    if wanted.is_empty() || wanted == view.members.voters {
+    // A leader that is about to leave hands over first.
+    let is_leaving = |(host, node): (HostId, &ClusterNode)| {
+        member_id(host) == Some(view.leader) && node.state == NodeState::Decommissioning
+    };
+    if wanted.is_empty() || wanted == view.members.voters || topology.present().any(is_leaving) {
         return None;
     }
     let new = wanted.difference(&view.members.voters);
@@ -200,6 +272,7 @@ mod tests {
         (topology.version, topology.requests) = (2, [Uuid::nil()].into());
         let step = |oldest_version| {
             let view = LeaderView {
+                ready_to_leave: BTreeSet::new(),
                 members: &Members::of_voters([leader]),
                 leader,
                 caught_up: BTreeSet::new(),
@@ -224,6 +297,7 @@ mod tests {
                 ..Members::of_voters([leader])
             };
             let view = LeaderView {
+                ready_to_leave: BTreeSet::new(),
                 oldest_version: 0,
                 members: &members,
                 leader,
@@ -261,6 +335,7 @@ mod tests {
                     ..Members::default()
                 };
                 let view = LeaderView {
+                    ready_to_leave: BTreeSet::new(),
                     oldest_version: 0,
                     members: &members,
                     leader: MemberId::new(1).unwrap(),

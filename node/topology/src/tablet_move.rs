@@ -1,10 +1,12 @@
 //! Moves of tablets that an operator requests.
 
 use cql_types::{HostId, ShardId, TableId, Token};
-use node_cluster::{ClusterState, Tablet, TabletReplica};
+use node_cluster::{ClusterNode, ClusterState, MIGRATION_FEATURE, Tablet, TabletReplica};
 use system_tables::catalog;
 
-/// A request to move a tablet to another shard.
+use crate::plan::ReplicaChange;
+
+/// A request to move a tablet to another shard or node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TabletMove {
     /// The table that the tablet belongs to.
@@ -15,6 +17,8 @@ pub struct TabletMove {
     pub from: TabletReplica,
     /// The destination.
     pub to: TabletReplica,
+    /// Also to another data center, or to the rack of another replica.
+    pub force: bool,
 }
 
 /// Why a tablet cannot be moved as requested.
@@ -29,9 +33,32 @@ pub enum TabletMoveError {
     /// Source or destination is not in the topology.
     #[error("there is no node {0} in this cluster")]
     UnknownNode(HostId),
-    /// No data would be streamed.
-    #[error("tablets cannot move between nodes yet; src_host and dst_host must be the same")]
+    /// The cluster has not enabled migrations.
+    #[error("tablets move between nodes only when all nodes run this release; upgrade them first")]
     BetweenNodes,
+    /// The tablet is moving.
+    #[error("the tablet is in transition, in stage {0}; wait until that has ended")]
+    InTransition(&'static str),
+    /// The destination is joining or leaving, or has no tokens.
+    #[error("node {0} is not a normal node that owns tablets")]
+    NotNormal(HostId),
+    /// The source is being removed.
+    #[error("node {0} is being removed; its replicas are rebuilt by themselves")]
+    Excluded(HostId),
+    /// The destination has another replica.
+    #[error("node {0} already has a replica of the tablet")]
+    AlreadyReplica(HostId),
+    /// The move would change the replicas of a data center.
+    #[error(
+        "the destination is in data center {0}, and the source is not; pass force=true to move it all the same"
+    )]
+    OtherDataCenter(String),
+    /// The move would put two replicas into one rack.
+    #[error("rack {0} has another replica of the tablet; pass force=true to move it all the same")]
+    SharedRack(String),
+    /// The ring alone places its table.
+    #[error("the tablets of a keyspace with vnodes stay where the ring puts them")]
+    Vnodes,
     /// The move is within this other node.
     #[error("a node moves only its own tablets; send the request to node {0}")]
     NotLocal(HostId),
@@ -59,7 +86,104 @@ pub enum TabletMoveError {
     AlreadyThere(ShardId),
 }
 
-/// Validates a move, and returns the tablets that change with their new replicas.
+/// Validates a move between nodes, and returns the new replicas.
+///
+/// # Errors
+/// The tablet is not at the source, or cannot go to the destination.
+pub fn plan_migration(
+    state: &ClusterState,
+    request: &TabletMove,
+) -> Result<ReplicaChange, TabletMoveError> {
+    let TabletMove {
+        table,
+        token,
+        from,
+        to,
+        force,
+    } = *request;
+    let tablet = movable_tablet(state, table, token)?;
+    let node = |host| {
+        state
+            .topology
+            .nodes
+            .get(&host)
+            .ok_or(TabletMoveError::UnknownNode(host))
+    };
+    let (source, destination) = (node(from.host)?, node(to.host)?);
+    if !state.feature_enabled(MIGRATION_FEATURE) {
+        return Err(TabletMoveError::BetweenNodes);
+    }
+    let on = |host| tablet.replicas.iter().find(|replica| replica.host == host);
+    let actual = on(from.host)
+        .ok_or(TabletMoveError::NotAReplica(from.host))?
+        .shard_of(source.shards);
+    let keyspace = state
+        .schema
+        .table_by_id(table)
+        .and_then(|table| state.schema.keyspace(&table.keyspace));
+    let is_in_rack = |host, rack: &ClusterNode| {
+        node(host)
+            .is_ok_and(|node| (&node.data_center, &node.rack) == (&rack.data_center, &rack.rack))
+    };
+    let shares_rack = !is_in_rack(from.host, destination)
+        && tablet
+            .replicas
+            .iter()
+            .any(|replica| is_in_rack(replica.host, destination));
+    let refusal = if actual != from.shard {
+        TabletMoveError::WrongSource {
+            actual,
+            requested: from.shard,
+        }
+    } else if source.is_excluded {
+        TabletMoveError::Excluded(from.host)
+    } else if !destination.accepts_tablets() {
+        TabletMoveError::NotNormal(to.host)
+    } else if on(to.host).is_some() {
+        TabletMoveError::AlreadyReplica(to.host)
+    } else if to.shard.0 >= destination.shards {
+        TabletMoveError::NoSuchShard {
+            shard: to.shard,
+            shards: destination.shards,
+        }
+    } else if keyspace.is_some_and(|keyspace| keyspace.uses_vnodes()) {
+        TabletMoveError::Vnodes
+    } else if !force && source.data_center != destination.data_center {
+        TabletMoveError::OtherDataCenter(destination.data_center.clone())
+    } else if !force && shares_rack {
+        TabletMoveError::SharedRack(destination.rack.clone())
+    } else {
+        let replicas = tablet.replicas.iter();
+        return Ok(ReplicaChange {
+            last_token: tablet.last_token,
+            from: tablet.replicas.clone(),
+            to: replicas
+                .map(|one| if one.host == from.host { to } else { *one })
+                .collect(),
+        });
+    };
+    Err(refusal)
+}
+
+fn movable_tablet(
+    state: &ClusterState,
+    table: TableId,
+    token: Token,
+) -> Result<&Tablet, TabletMoveError> {
+    let map = state.tablets.get(table);
+    let tablet = map
+        .and_then(|map| map.tablet(token))
+        .ok_or(TabletMoveError::NoTablets)?;
+    if catalog::find(table).is_some() {
+        return Err(TabletMoveError::SystemTable);
+    }
+    match &tablet.transition {
+        Some(transition) => Err(TabletMoveError::InTransition(transition.stage.stored())),
+        None => Ok(tablet),
+    }
+}
+
+/// Validates a move between the shards of this node, and returns the tablets that change with their new replicas.
 ///
 /// # Errors
 /// The tablet is not at the source, or cannot go to the destination.
@@ -72,11 +196,10 @@ pub fn plan_move(
         token,
         from,
         to,
+        ..
     } = *request;
     let map = state.tablets.get(table).ok_or(TabletMoveError::NoTablets)?;
-    if catalog::find(table).is_some() {
-        return Err(TabletMoveError::SystemTable);
-    }
+    movable_tablet(state, table, token)?;
     check_hosts(state, from.host, to.host)?;
     let local = &state.local;
     // Other nodes have their own shard counts.
@@ -108,7 +231,7 @@ pub fn plan_move(
         let is_moved = |replica| Some(tablet) == moved && replica == source;
         let replicas = tablet.replicas.iter().map(effective);
         let replicas = Vec::from_iter(replicas.map(|one| if is_moved(one) { to } else { one }));
-        (replicas != tablet.replicas).then_some(Tablet {
+        (replicas != tablet.replicas && tablet.transition.is_none()).then_some(Tablet {
             last_token: tablet.last_token,
             replicas,
             transition: tablet.transition.clone(),
@@ -155,6 +278,7 @@ mod tests {
         let changed = plan_move(
             &state,
             &TabletMove {
+                force: false,
                 table,
                 token,
                 from,

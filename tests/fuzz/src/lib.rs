@@ -20,6 +20,7 @@ pub fn feed(target: &str, bytes: &[u8]) {
             node_replica::messages::fuzz::bodies(&bytes);
         }
         "updates" => node_replica::messages::fuzz::updates(&Bytes::copy_from_slice(bytes)),
+        "stream" => node_streaming::fuzz::stream(bytes),
         "requests" => clients::requests(bytes),
         "segments" => clients::segments(bytes),
         "cql" => clients::cql(bytes),

@@ -286,6 +286,7 @@ fn options(directory: &Path, address: IpAddr, storage_port: u16) -> BenchResult<
             rpc_address: address,
             native_port: 9042,
             ignore_msb: 12,
+            join: Default::default(),
         },
         storage: StorageOptions {
             log_directory: directory.join("commitlog"),
@@ -316,6 +317,7 @@ fn options(directory: &Path, address: IpAddr, storage_port: u16) -> BenchResult<
             hints: HintOptions::default(),
         },
         large_responses: LargeResponses::new(1, 64 << 20),
+        balancing: Default::default(),
         query: QueryOptions {
             policy: Default::default(),
             snitch: "SimpleSnitch".to_owned(),

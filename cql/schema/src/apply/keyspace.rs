@@ -54,11 +54,10 @@ pub(super) fn create(
     let replication = set
         .replication
         .ok_or_else(|| without_replication(SchemaError::invalid, transaction))?;
-    let data_centers = transaction.proposer.data_centers();
-    let warning = replication::too_few_nodes(name, &replication, &data_centers);
+    let warning = replication::too_few_nodes(name, &replication, transaction.proposer);
     let mut keyspace = Keyspace::new(name, KeyspaceKind::User, replication);
     keyspace.durable_writes = set.durable_writes.unwrap_or(true);
-    keyspace.tablets = set.tablets.filter(|tablets| tablets.enabled);
+    keyspace.tablets = set.tablets;
     let version = transaction.proposer.version();
     let mut delta = transaction.put_keyspace(keyspace, version);
     delta.warnings.extend(warning);
@@ -101,12 +100,11 @@ pub(super) fn alter(
     if alter.properties.is_empty() {
         return Err(SchemaError::syntax("ALTER KEYSPACE requires a WITH clause"));
     }
-    let set = read(&alter.properties, Some(&before), transaction)?;
+    let mut set = read(&alter.properties, Some(&before), transaction)?;
     let mut keyspace = Keyspace::clone(&before);
     let mut warning = None;
     if let Some(replication) = set.replication {
-        let data_centers = transaction.proposer.data_centers();
-        warning = replication::too_few_nodes(&alter.name, &replication, &data_centers);
+        warning = replication::too_few_nodes(&alter.name, &replication, transaction.proposer);
         keyspace.replication = replication;
     }
     if let Some(durable_writes) = set.durable_writes {
@@ -123,7 +121,15 @@ pub(super) fn alter(
             .at("tablets")
             .help("create another keyspace and copy the rows"));
         }
-        keyspace.tablets = tablets.enabled.then_some(tablets);
+        if tablets.enabled {
+            keyspace.tablets = Some(tablets);
+        } else if !keyspace.uses_vnodes() {
+            // Earlier releases accepted this, also after a CREATE whose `'enabled': false` they did not store.
+            set.warnings.push(format!(
+                "keyspace {} uses tablets; 'enabled': false has no effect on an existing keyspace",
+                alter.name
+            ));
+        }
     }
     let mut delta = if keyspace == *before {
         transaction.nothing()
@@ -182,12 +188,7 @@ fn read(
                 set.replication = Some(after);
             }
             "durable_writes" => set.durable_writes = Some(property.boolean()?),
-            "tablets" => {
-                if !set.tablets.insert(tablets(property)?).enabled {
-                    let warning = "all tables use tablets; 'enabled': false has no effect";
-                    set.warnings.push(warning.to_owned());
-                }
-            }
+            "tablets" => set.tablets = Some(tablets(property)?),
             "storage" => match property.map()?.get("type").map(String::as_str) {
                 Some("LOCAL") => {}
                 Some(_) | None => {

@@ -17,6 +17,11 @@ pub trait Proposer {
 
     /// The data centers that have nodes; a `replication_factor` of `NetworkTopologyStrategy` means these.
     fn data_centers(&self) -> Vec<DataCenter>;
+
+    /// Whether tables get their missing replicas when nodes join; decides what a factor above the nodes is warned of.
+    fn adds_missing_replicas(&self) -> bool {
+        false
+    }
 }
 
 /// A data center with nodes.

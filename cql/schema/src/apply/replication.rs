@@ -1,6 +1,6 @@
 //! The `replication` property: strategies, factors, and the factor that stands for all data centers.
 
-use super::proposer::DataCenter;
+use super::proposer::{DataCenter, Proposer};
 use crate::error::SchemaError;
 use crate::options::{OptionMap, Reader};
 use crate::replication::{Replication, ReplicationError};
@@ -145,8 +145,9 @@ pub(super) fn ignored_factor(map: &OptionMap, after: &Replication) -> Option<Str
 pub(super) fn too_few_nodes(
     keyspace: &str,
     replication: &Replication,
-    data_centers: &[DataCenter],
+    proposer: &dyn Proposer,
 ) -> Option<String> {
+    let data_centers = proposer.data_centers();
     let (wanted, nodes, place) = match replication {
         Replication::Local | Replication::Everywhere => return None,
         Replication::Simple { rf } => {
@@ -165,7 +166,9 @@ pub(super) fn too_few_nodes(
     };
     (wanted > nodes).then(|| {
         let is_alone = data_centers.iter().map(|dc| dc.nodes).sum::<u32>() == 1;
-        let effect = if is_alone {
+        let effect = if proposer.adds_missing_replicas() {
+            "; its tables get the missing replicas when nodes join"
+        } else if is_alone {
             "; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated"
         } else {
             "; tables cannot be created in it until there are enough nodes"

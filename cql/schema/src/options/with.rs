@@ -10,7 +10,7 @@ use crate::options::compression::compression;
 use crate::options::property::{Reader, parse_boolean};
 use crate::options::rate_limit::{KEYS, RateLimit};
 use crate::options::rule::{Rule, check_all};
-use crate::options::{MAX_TTL_SECONDS, TableOptions, speculative};
+use crate::options::{MAX_TTL_SECONDS, TableOptions, TabletOptions, speculative};
 
 /// Options after a statement's properties were applied.
 #[derive(Debug)]
@@ -124,6 +124,9 @@ impl AlteredOptions {
                 options.additional_write_policy = speculative_retry(property)?;
             }
             RateLimit::NAME => options.rate_limit = rate_limit(property)?,
+            TabletOptions::NAME => {
+                options.tablets = TabletOptions::from_map(&property.map()?, &mut self.warnings);
+            }
             "read_repair" => options.read_repair = read_repair(property)?,
             "allow_auto_snapshot" => options.allow_auto_snapshot = property.boolean()?,
             "incremental_backups" => options.incremental_backups = property.boolean()?,
@@ -201,10 +204,6 @@ fn accept_without_effect(property: Reader<'_>) -> Result<Option<String>, SchemaE
         "paxos_grace_seconds" => property.integer(0, MAX_INT)? == 864_000,
         "dclocal_read_repair_chance" | "read_repair_chance" => share(property)? == 0.0,
         "cdc" => return reject_unless_off(property, "cdc is not supported yet"),
-        "tablets" => {
-            property.map()?;
-            false
-        }
         "tombstone_gc" => {
             let map = property.map()?;
             return match map.get("mode").map(String::as_str) {

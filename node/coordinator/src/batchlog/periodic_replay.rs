@@ -16,7 +16,7 @@ use system_tables::types::BatchStage;
 use system_tables::{TableError, Timestamp};
 
 use super::manager::BatchlogManager;
-use super::replay::{ALL_PARTITIONS, PERIOD, entries_in, is_replicated};
+use super::replay::{ALL_PARTITIONS, PERIOD, ReplayStats, entries_in, is_replicated};
 use crate::clock_check::await_checked_clock;
 use crate::injection_points::REPLAY_ROUND;
 use crate::system_tables::ReplayError;
@@ -71,6 +71,22 @@ impl BatchlogManager {
     }
 
     /// Returns how many batches it has replayed. Before `cleaned` the first stage is empty.
+    /// Replays every entry of this node, however young, for a node that leaves. Returns whether none is left.
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn replay_all(&self) -> bool {
+        let stats = self
+            .replay_entries(entries_in(ALL_PARTITIONS), |_, _| true)
+            .await;
+        let replayed = stats.and_then(ReplayStats::into_result);
+        replayed
+            .inspect_err(
+                |error| tracing::warn!(%error, "failed to replay logged batches before leaving"),
+            )
+            .is_ok()
+    }
+
     async fn replay_round(
         &self,
         cleaned: &mut Option<Timestamp>,

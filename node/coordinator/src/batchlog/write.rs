@@ -42,6 +42,8 @@ impl BatchlogManager {
                     .await;
             }
         };
+        // No tablet gets a second set of replicas meanwhile.
+        let _version = self.local.replica().hold_version();
         for (_, part) in &parts {
             self.check_size(part)?;
         }

@@ -2,17 +2,21 @@
 //!
 //! A queue has one page in flight, so a node that comes back gets its hints no faster than it responds.
 
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::time::Duration;
 
 use cql_mutation::{Mutation, Partitions, ReadCommand, Slices};
 use cql_types::{HostId, Partitioner, Seconds, ShardId, WriteTime};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
+use node_cluster::TabletReplica;
 use node_env::{Deadline, NodeClock};
+use node_replica::ShardView;
 use node_replica::messages::hints::encode;
 use node_replica::messages::write::WriteRequest;
 use node_replica::{Fence, WriteError};
 use node_rpc::verb;
+use smallvec::{SmallVec, smallvec};
 use system_tables::TableReader as _;
 use system_tables::system::messina_hints;
 use tokio::time::sleep;
@@ -33,6 +37,27 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a node may take for a page; no client waits.
 const PAGE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Who gets a hint: its target and the replica that may take its place, or all replicas once it is none.
+fn recipients(state: &ShardView, target: HostId, hint: &Mutation) -> SmallVec<[HostId; 3]> {
+    let Some(route) = state.route(hint.table) else {
+        return smallvec![target];
+    };
+    let sets = route.replica_sets(hint.token);
+    let has = |set: &[TabletReplica], host| set.iter().any(|replica| replica.host == host);
+    let pending = sets.pending.unwrap_or_default();
+    let is_replica =
+        (has(sets.write, target) || has(pending, target)) && !state.topology.is_excluded(target);
+    let old = sets
+        .write
+        .iter()
+        .filter(|one| !is_replica || one.host == target);
+    let new = pending.iter().filter(|one| !has(sets.write, one.host));
+    let hosts = old.chain(new).map(|replica| replica.host);
+    hosts
+        .filter(|host| !state.topology.is_excluded(*host))
+        .collect()
+}
 
 impl HintManager {
     pub(super) async fn replay_queues(&self) {
@@ -158,8 +183,7 @@ impl HintManager {
         let bytes: usize = rows.iter().map(|row| row.mutation.len()).sum();
         let found = rows.len() as u64;
         let hints = self.unexpired_hints(rows, began);
-        let sent = self.send_deliverable(queue.target, &hints).await?;
-        drop(hints);
+        let sent = self.send_to_replicas(queue.target, hints).await?;
         self.counters.hints_sent.add(sent);
         self.counters.hints_discarded.add(found - sent);
         let removal = messina_hints::delete_range(&queue.key(), ..=last, self.clock.write_time());
@@ -182,16 +206,39 @@ impl HintManager {
         Deadline::after(least_s.map_or(PAGE_TIMEOUT, |seconds| Duration::from_secs(seconds.into())))
     }
 
+    /// Sends hints to where their tablets are now. Returns how many were not discarded.
+    async fn send_to_replicas(
+        &self,
+        target: HostId,
+        hints: Vec<(WriteTime, Mutation)>,
+    ) -> Result<u64, WriteError> {
+        let (state, hold) = (self.local.state(), self.local.replica().hold_version());
+        let (count, mut by_host) = (hints.len() as u64, BTreeMap::<HostId, Vec<_>>::new());
+        for hint in hints {
+            for host in recipients(&state, target, &hint.1) {
+                by_host.entry(host).or_default().push(hint.clone());
+            }
+        }
+        drop(state);
+        let mut discarded = 0;
+        for (host, hints) in by_host {
+            let sent = self.send_deliverable(host, &hints, hold.version()).await?;
+            discarded = discarded.max(hints.len() as u64 - sent);
+        }
+        Ok(count - discarded)
+    }
+
     /// Sends hints, and returns how many. One that its node will never take is left out, or it would block the queue.
     async fn send_deliverable(
         &self,
         target: HostId,
         hints: &[(WriteTime, Mutation)],
+        version: i64,
     ) -> Result<u64, WriteError> {
         let (mut unsent, mut sent) = (vec![hints], 0);
         let deadline = self.send_deadline(hints);
         while let Some(hints) = unsent.pop() {
-            let sending = self.send_hints(target, hints, deadline);
+            let sending = self.send_hints(target, hints, version, deadline);
             match (sending.await, hints) {
                 (Ok(()), _) => sent += hints.len() as u64,
                 (Err(error), [(_, hint)]) if error.is_rejection() => tracing::warn!(
@@ -215,6 +262,7 @@ impl HintManager {
         &self,
         host: HostId,
         hints: &[(WriteTime, Mutation)],
+        version: i64,
         deadline: Deadline,
     ) -> Result<(), WriteError> {
         let (truncations, mutations): (Vec<_>, Vec<_>) = hints.iter().cloned().unzip();
@@ -222,7 +270,7 @@ impl HintManager {
             &truncations,
             &WriteRequest::new(
                 Fence {
-                    version: self.local.state().topology.version,
+                    version,
                     truncation: truncations.iter().copied().max(),
                 },
                 &mutations,

@@ -59,13 +59,12 @@ impl Paxos {
                 fencing_token: FencingToken::Planned(state.time()),
                 operation,
             };
-            if let Some((Updated::Conditional(Some(result)), position)) = self
-                .local
-                .replica()
-                .update_now(&update)
-                .map_err(direct_error)?
-            {
-                return Ok(CasOutcome::Local(result, position));
+            match self.local.replica().update_now(&update) {
+                Ok(Some((Updated::Conditional(Some(result)), position))) => {
+                    return Ok(CasOutcome::Local(result, position));
+                }
+                Ok(_) | Err(WriteError::Stale) => {}
+                Err(error) => return Err(direct_error(error)),
             }
         }
         let paxos = Rc::clone(self);

@@ -135,21 +135,28 @@ impl Paxos {
         ) else {
             return Vec::new();
         };
-        let (mut ranges, mut first) = (Vec::<(_, Token, Token)>::new(), Token::MIN);
-        for last in map.tablets().iter().map(|tablet| tablet.last_token) {
-            let (start, end) = (first.max(*tokens.start()), last.min(*tokens.end()));
-            first = last.next().unwrap_or(last);
-            let Some(space) = route
-                .space(last)
-                .filter(|_| start <= end && route.owner(last) == Some(self.local.shard()))
-            else {
-                continue;
-            };
-            match ranges.last_mut() {
-                Some((same, _, until)) if *same == space && until.next() == Some(start) => {
-                    *until = end
+        let mut ranges = Vec::<(_, Token, Token)>::new();
+        let owned = map
+            .ranges()
+            .filter(|(first, _)| route.owner(*first) == Some(self.local.shard()));
+        for (first, tablet) in owned {
+            // A tablet that was merged lies in several spaces.
+            let spaces = route.ranges();
+            let spaces = spaces
+                .iter()
+                .skip(spaces.partition_point(|range| range.last < first));
+            for stored in spaces.take_while(|range| range.first <= tablet.last_token) {
+                let start = first.max(stored.first).max(*tokens.start());
+                let end = tablet.last_token.min(stored.last).min(*tokens.end());
+                match ranges.last_mut() {
+                    _ if start > end => {}
+                    Some((same, _, until))
+                        if *same == stored.space && until.next() == Some(start) =>
+                    {
+                        *until = end
+                    }
+                    _ => ranges.push((stored.space, start, end)),
                 }
-                _ => ranges.push((space, start, end)),
             }
         }
         ranges

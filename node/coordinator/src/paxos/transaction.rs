@@ -131,6 +131,11 @@ impl<'t> Transaction<'t> {
                 self.highest.0,
                 self.highest.1.elapsed(),
             );
+            let floor = acceptors
+                .state
+                .route(self.partition.table.id)
+                .map(|route| route.ballot_floor());
+            let ballot = floor.map_or(ballot, |floor| ballot.max(Ballot(floor).plus(1)));
             let (attempt, began) = (
                 Attempt {
                     paxos: self.paxos,

@@ -6,8 +6,9 @@ use cql_mutation::{Partitions, ReadCommand, ReadResult};
 use cql_schema::Table;
 use cql_types::{Consistency, HostId};
 use node_env::Deadline;
-use node_replica::{ReadCause, ReadError, ReadMode};
+use node_replica::{ReadCause, ReadError, ReadHosts, ReadMode};
 use node_rpc::verb;
+use smallvec::SmallVec;
 
 use super::executor::{ReadKind, ReplicatedRead, ReplicatedReader};
 use crate::quorum::Quorum;
@@ -19,40 +20,84 @@ enum ReadResponse {
 }
 
 impl ReplicatedReader {
-    /// Reads a part of a page whose partitions these nodes keep, from as many as the level needs.
+    /// Reads a part of a page whose partitions these nodes keep in the current topology, from as many as the level needs.
+    ///
+    /// It fails as [stale](ReadError::stale) once this node has a newer topology to route it by.
     pub(crate) async fn read(
         &self,
-        hosts: &[HostId],
+        hosts: &ReadHosts,
         table: &Arc<Table>,
         command: &ReadCommand,
         level: Consistency,
         mode: ReadMode,
         deadline: Deadline,
     ) -> Result<ReadResult, ReadError> {
-        let quorum = Quorum::for_table(&self.local.state(), table, level, hosts.iter().copied());
-        let quorum = quorum.ok_or_else(|| ReadError::no_table(table))?;
+        let hold = self.local.replica().hold_version();
+        let version = hold.version();
+        let read = self.plan(hosts, table, command, level, mode, (version, deadline))?;
+        let digests_suffice = read.quorum.is_one_response()
+            || command.digests_suffice() && verb_supported(&self.local.state(), &verb::DIGEST);
+        let matched = if digests_suffice {
+            self.read_and_match_digests(&read, command).await
+        } else {
+            Ok(None)
+        };
+        let rows = match matched.transpose() {
+            Some(rows) => rows,
+            // Rare, and large: other reads need not carry it in their futures.
+            None => Box::pin(deadline.run(self.read_and_repair(read, command)))
+                .await
+                .map_err(|_| ReadError::Timeout(ReadCause::RepairTimedOut))?,
+        };
+        drop(hold);
+        if rows.as_ref().is_err_and(ReadError::is_stale) {
+            let newer = self
+                .local
+                .await_state(|state| state.topology.version > version);
+            let late = |_| ReadError::Timeout(ReadCause::Replica(Box::new(ReadError::stale())));
+            Box::pin(deadline.run(newer)).await.map_err(late)?;
+        }
+        rows
+    }
+
+    fn plan<'r>(
+        &self,
+        ReadHosts { hosts, pending }: &ReadHosts,
+        table: &'r Arc<Table>,
+        command: &ReadCommand,
+        level: Consistency,
+        mode: ReadMode,
+        (version, deadline): (i64, Deadline),
+    ) -> Result<ReplicatedRead<'r>, ReadError> {
+        let state = self.local.replica().state_seen();
+        let of = |hosts: &[HostId]| {
+            let quorum = Quorum::for_table(&state, table, level, hosts.iter().copied());
+            quorum.ok_or_else(|| ReadError::no_table(table))
+        };
+        let mut quorum = of(hosts)?;
+        if let Some(pending) = pending {
+            quorum = quorum.and(of(pending)?);
+        }
         quorum
             .check_alive(|host| self.remote.is_up(host))
             .map_err(ReadError::Unavailable)?;
-        if command.filter.is_extended() && !self.local.state().feature_enabled("extended_filters") {
+        if command.filter.is_extended() && !state.feature_enabled("extended_filters") {
             return Err(ReadError::Rejected(ReadCause::UnsupportedFilter));
         }
-        let read = ReplicatedRead {
+        let mut nearest = self.nearest_first(&SmallVec::<[HostId; 3]>::from_iter(quorum.hosts()));
+        if let Some(pending) = pending {
+            // Those that stay count for both sets. The new one comes last, since it may lack rows.
+            nearest.sort_by_key(|host| (!hosts.contains(host), !pending.contains(host)));
+        }
+        Ok(ReplicatedRead {
             table,
+            version,
             deadline,
             mode,
             quorum,
-            hosts: self.nearest_first(hosts),
+            hosts: nearest,
             may_speculate: matches!(command.partitions, Partitions::Keys(_)),
-        };
-        let digests_suffice = read.quorum.required() == 1
-            || command.digests_suffice() && verb_supported(&self.local.state(), &verb::DIGEST);
-        if digests_suffice && let Some(rows) = self.read_and_match_digests(&read, command).await? {
-            return Ok(rows);
-        }
-        // Rare, and large: other reads need not carry it in their futures.
-        let reconciled = Box::pin(deadline.run(self.read_and_repair(read, command))).await;
-        reconciled.map_err(|_| ReadError::Timeout(ReadCause::RepairTimedOut))?
+        })
     }
 
     /// The rows, if all replicas that respond have the same.
@@ -63,6 +108,7 @@ impl ReplicatedReader {
     ) -> Result<Option<ReadResult>, ReadError> {
         let ReplicatedRead {
             table,
+            version,
             deadline,
             mode,
             ..
@@ -71,12 +117,12 @@ impl ReplicatedReader {
             match kind {
                 ReadKind::Digest if host != self.local.state().local.host_id => self
                     .remote
-                    .read_digest(host, command, deadline)
+                    .read_digest(host, command, (version, deadline))
                     .await
                     .map(ReadResponse::Digest),
                 ReadKind::Rows | ReadKind::Digest => self
                     .remote
-                    .read_rows(host, table, command, mode, deadline)
+                    .read_rows(host, table, command, mode, (version, deadline))
                     .await
                     .map(ReadResponse::Rows),
             }

@@ -39,6 +39,8 @@ pub(crate) struct ReplicatedReader {
 /// A part of a page whose partitions have the same replicas.
 pub(super) struct ReplicatedRead<'r> {
     pub(super) table: &'r Arc<Table>,
+    /// Of the topology that names its replicas.
+    pub(super) version: i64,
     pub(super) deadline: Deadline,
     pub(super) mode: ReadMode,
     pub(super) quorum: Quorum,
@@ -189,6 +191,12 @@ impl ReplicatedReader {
                 Err(error @ (ReadError::Rejected { .. } | ReadError::RowOutgrowsPage)) => {
                     return Err(error);
                 }
+                // Waiting for the others would only hold up the barrier that has fenced it.
+                Err(error)
+                    if error.is_stale() && self.local.state().topology.version > read.version =>
+                {
+                    return Err(error);
+                }
                 Err(error) => errors.push((host, error)),
             }
         }
@@ -261,6 +269,9 @@ fn too_few_responses(
     mut errors: Vec<(HostId, ReadError)>,
     has_rows: bool,
 ) -> ReadError {
+    if errors.iter().any(|(_, error)| error.is_stale()) {
+        return ReadError::stale();
+    }
     let failed = errors
         .iter()
         .filter(|(_, error)| !matches!(error, ReadError::Timeout { .. }));

@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use cql_mutation::ReadCommand;
 use cql_schema::Table;
-use cql_types::{Consistency, HostId};
+use cql_types::{Consistency, Token};
 use node_env::{Deadline, Setting};
 use node_replica::{
-    LocalShards, LogPosition, Pager, ReadCause, ReadDeadline, ReadError, ReadMemory, ReadMode,
-    ReadPage, Scope, ShardView, check_tombstones, route_read,
+    LocalShards, LogPosition, Pager, ReadCause, ReadDeadline, ReadError, ReadHosts, ReadMemory,
+    ReadMode, ReadPage, Scope, ShardView, check_tombstones, route_read,
 };
-use smallvec::SmallVec;
 
 use super::executor::ReplicatedReader;
 use super::outcome::PendingRead;
@@ -79,7 +78,7 @@ impl PagedReader {
             let permit = memory.acquire(command.page.bytes, deadline.at).await?;
             let pager = Pager {
                 local,
-                read_replicas: async |hosts: &[HostId], part: &ReadCommand| {
+                read_replicas: async |hosts: &ReadHosts, part: &ReadCommand| {
                     replicated
                         .read(hosts, &table, part, level, ReadMode::Paged, deadline.at)
                         .await
@@ -103,7 +102,7 @@ impl PagedReader {
     /// so few would be on their way between nodes; a short row takes no more than its request, which is counted.
     pub(super) fn read_short_row(
         self: &Rc<Self>,
-        hosts: SmallVec<[HostId; 3]>,
+        token: Token,
         table: Arc<Table>,
         mut command: ReadCommand,
         options: RequestOptions,
@@ -112,6 +111,11 @@ impl PagedReader {
         let deadline = Deadline::after(self.page_timeout(&command, options));
         command.page = ReadMode::short_row_limit(limit);
         Box::pin(async move {
+            let route = reader.local.state().route(table.id);
+            let route = route.ok_or_else(|| ReadError::no_table(&table))?;
+            let hosts =
+                ReadHosts::new(route.replica_sets(token), !needs_one_replica(options.level));
+            drop(route);
             match reader
                 .replicated
                 .read(
@@ -129,6 +133,7 @@ impl PagedReader {
                     return Ok(ReadPage::of(row, LogPosition::NONE));
                 }
                 Ok(_) | Err(ReadError::RowOutgrowsPage) => command.page = limit,
+                Err(error) if error.is_stale() => command.page = limit,
                 Err(error) => return Err(error),
             }
             let options = RequestOptions {

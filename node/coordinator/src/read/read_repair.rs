@@ -110,15 +110,19 @@ impl ReplicatedReader {
     ) -> Result<Round, ReadError> {
         let ReplicatedRead {
             table,
+            version,
             deadline,
             mode,
             ..
         } = *read;
-        let fence = fence_of(&self.local.state(), [table.id]);
+        let fence = Fence {
+            version,
+            ..fence_of(&self.local.state(), [table.id])
+        };
         let wide = widened(command, factor);
         let responses = self.query_replicas(read, |host, _| {
             self.remote
-                .read_mutations(host, table, &wide, mode, deadline)
+                .read_mutations(host, table, &wide, mode, (version, deadline))
         });
         let (hosts, mut responses): (Vec<HostId>, Vec<ReplicaRows>) =
             responses.await?.into_iter().unzip();
@@ -162,6 +166,9 @@ impl ReplicatedReader {
                 .await
                 .is_ok()
         {
+            if self.local.state().topology.version != version {
+                return Err(ReadError::stale());
+            }
             return Ok(Round::Again);
         }
         let cause = ReadCause::RepairFailed(host, Box::new(error));

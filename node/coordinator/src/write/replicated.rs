@@ -69,7 +69,12 @@ impl ReplicatedWriter {
                     Rc::clone(&self.local),
                     Origin::planned(assigned, state.time()),
                 );
-                Box::pin(async move { local.write_shards(parts, origin, deadline).await })
+                // No tablet gets a second set of replicas meanwhile.
+                let version = self.local.replica().hold_version();
+                Box::pin(async move {
+                    let _version = version;
+                    local.write_shards(parts, origin, deadline).await
+                })
             }
             WriteTargets::Nodes(groups) => {
                 self.write_groups(state, groups, assigned, HintPolicy::Hint, deadline)

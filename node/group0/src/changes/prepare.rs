@@ -10,7 +10,7 @@ use system_tables::Group0Rows;
 use super::budget::check_growth;
 use super::propose::{Draft, Proposal, propose};
 use crate::command::{COMMAND_MAX, Command, Format};
-use crate::error::Group0Error;
+use crate::error::{ApplyError, Group0Error};
 use crate::features::{COMMAND_FORMAT_2, require_tables};
 use crate::request::{ChangeKind, ChangeOutcome, ChangeRequest};
 use crate::state_id::{StateClock, state_id, write_time};
@@ -65,6 +65,9 @@ impl CommandBuilder {
         machine: &mut StateMachine,
         now: Now,
     ) -> Result<Preparation, Group0Error> {
+        if machine.spaces.is_short() {
+            return Ok(Preparation::NeedsSpace);
+        }
         let (new_state_id, local_time) = self.next_state_id(&request.kind, machine, now);
         let proposal = propose(
             request,
@@ -78,9 +81,13 @@ impl CommandBuilder {
         Ok(match proposal {
             Proposal::Change(draft) => {
                 let description = &request.description;
-                let prepared =
-                    self.validate(draft, new_state_id, local_time, description, machine)?;
-                Preparation::Command(Box::new(prepared))
+                match self.validate(draft, new_state_id, local_time, description, machine) {
+                    Err(Group0Error::Internal(ApplyError::NeedsSpaces(count))) => {
+                        machine.spaces.want(count);
+                        Preparation::NeedsSpace
+                    }
+                    prepared => Preparation::Command(Box::new(prepared?)),
+                }
             }
             Proposal::Nothing(outcome) => Preparation::Nothing(outcome),
             Proposal::NeedsSpace => Preparation::NeedsSpace,
@@ -151,7 +158,9 @@ impl CommandBuilder {
         );
         // Every node would fail alike: a bug, which must not get into the log.
         let applied = applied.inspect_err(|error| {
-            tracing::error!(%error, description, "group 0 change would produce an invalid state");
+            if !matches!(error, ApplyError::NeedsSpaces(_)) {
+                tracing::error!(%error, description, "group 0 change would produce an invalid state");
+            }
         })?;
         if applied.state.feature_enabled(COMMAND_FORMAT_2) {
             command.format = Format::Two;

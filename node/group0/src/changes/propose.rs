@@ -9,15 +9,16 @@ use node_auth::{
     AccessChange, AccessRows, GuardrailCheck, Login, User, check_schema_change,
     permission_rows_for_schema_change,
 };
-use node_cluster::{ClusterState, rows_of_delta, truncation_id};
+use node_cluster::{ClusterState, MIGRATION_FEATURE, rows_of_delta, truncation_id};
 use node_env::{Rng, SeededRng};
 use node_topology::{
-    JoinStatus, PlacementLimits, check_join, check_replication_change, plan_move,
+    JoinStatus, PlacementLimits, TabletChange, check_join, check_replication_change,
     tablets_for_new_table,
 };
 use system_tables::{Change, Group0, system};
 
 use super::budget::{Budget, left_for_tablets};
+use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
 use crate::command::{COMMAND_MAX, SpaceChange};
 use crate::error::Group0Error;
 use crate::features::require;
@@ -25,7 +26,7 @@ use crate::request::{Author, ChangeKind, ChangeOutcome, ChangeRequest};
 use crate::rows::join::{request_rows, step_rows};
 use crate::rows::local_node::topology_rows;
 use crate::rows::requests;
-use crate::rows::tablets::{balanced_tablet_rows, moved_tablet_rows, tablet_rows, transition_rows};
+use crate::rows::tablets::{balanced_tablet_rows, tablet_rows};
 use crate::state_id::write_time;
 use crate::state_machine::apply::spaces_of;
 
@@ -75,6 +76,10 @@ impl Proposer for Ids<'_> {
 
     fn write_time(&self) -> WriteTime {
         self.requested_at
+    }
+
+    fn adds_missing_replicas(&self) -> bool {
+        self.state.feature_enabled(MIGRATION_FEATURE)
     }
 
     fn data_centers(&self) -> Vec<DataCenter> {
@@ -134,13 +139,14 @@ pub(super) fn propose(
                 .map(|login| User::new(login, &state.access));
             user.iter()
                 .try_for_each(|user| check_schema_change(user, change))?;
-            let delta = checked_delta(change, author, &mut ids)?;
+            let mut delta = checked_delta(change, author, &mut ids)?;
+            let replication = defer_replication(change, &mut delta, state, state_id)?;
             let limits = PlacementLimits {
                 downtimes: &author.downtimes,
                 bytes_max: left_for_tablets(state, schema_max).min(COMMAND_MAX.min(frame_max / 2)),
             };
             let proposal = schema_change(delta, user.as_ref(), state, state_id, spaces, &limits)?;
-            return truncate_given_id(proposal, change, state, state_id);
+            return truncate_given_id(replication.add_to(proposal), change, state, state_id);
         }
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
         ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
@@ -152,23 +158,23 @@ pub(super) fn propose(
             rows: balanced_tablet_rows(state, frame_max, write_time(state_id)),
             ..Draft::default()
         },
-        ChangeKind::MoveTablet(tablet_move) => Draft {
-            rows: moved_tablet_rows(
-                tablet_move.table,
-                &plan_move(state, tablet_move)?,
-                write_time(state_id),
-            ),
-            ..Draft::default()
-        },
-        ChangeKind::SetTransitions(table, transitions) => Draft {
-            rows: transition_rows(state, *table, transitions, write_time(state_id)),
-            ..Draft::default()
-        },
+        ChangeKind::MoveTablet(tablet_move) => move_draft(tablet_move, state, state_id, frame_max)?,
+        ChangeKind::Balance(actions) => tablet_draft(state, state_id, frame_max, |rows| {
+            let may_split = left_for_tablets(state, schema_max) > 0;
+            let actions = actions
+                .iter()
+                .filter(|action| may_split || !matches!(action.change, TabletChange::Split(_)));
+            actions.for_each(|action| rows.add_action(action));
+        }),
+        ChangeKind::AdvanceTablets(step) => {
+            tablet_draft(state, state_id, frame_max, |rows| rows.add_step(step))
+        }
+        ChangeKind::Operation(operation) => return operation_proposal(operation, state, state_id),
         // The requester has seen by now what is committed.
         ChangeKind::Barrier | ChangeKind::Snapshot | ChangeKind::StepDown => Draft::default(),
-        ChangeKind::Join(host, join) => {
+        ChangeKind::Join(host, join, down) => {
             let at = write_time(state_id);
-            match check_join(join, *host, state, request.at) {
+            match check_join(join, *host, state, down, request.at) {
                 JoinStatus::New => Draft {
                     rows: request_rows(state, *host, join, state_id, at)?,
                     ..Draft::default()
@@ -180,7 +186,7 @@ pub(super) fn propose(
             }
         }
         ChangeKind::Step(step) => Draft {
-            rows: step_rows(&state.topology, step, write_time(state_id)),
+            rows: step_rows(state, step, write_time(state_id)),
             ..Draft::default()
         },
     };
@@ -283,9 +289,9 @@ fn access_change(
         at,
     )?;
     let outcome = ChangeOutcome {
-        done: None,
         warnings,
         is_partial,
+        ..ChangeOutcome::default()
     };
     if rows.is_empty() {
         return Ok(Proposal::Nothing(outcome));
@@ -317,7 +323,7 @@ fn schema_change(
     let outcome = ChangeOutcome {
         done: delta.done.clone(),
         warnings: delta.warnings.clone(),
-        is_partial: false,
+        ..ChangeOutcome::default()
     };
     if delta.is_empty() {
         return Ok(Proposal::Nothing(outcome));
@@ -344,8 +350,13 @@ fn schema_change(
                 let Some(keyspace) = delta.schema.keyspace(&table.keyspace) else {
                     unreachable!("table {} was created in no keyspace", table.name)
                 };
-                let tablets =
-                    tablets_for_new_table(state, keyspace, limits, &mut draft.outcome.warnings)?;
+                let tablets = tablets_for_new_table(
+                    state,
+                    keyspace,
+                    table,
+                    limits,
+                    &mut draft.outcome.warnings,
+                )?;
                 let mut replicas = tablets.tablets().iter().flat_map(|one| &one.replicas);
                 let live = if replicas.any(|replica| replica.host == state.local.host_id) {
                     let Some(space) = spaces.next() else {
@@ -413,6 +424,7 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
                 .filter_map(Diff::after)
                 .any(|def| def.added > 0),
         ),
+        (MIGRATION_FEATURE, delta.uses_tablet_options()),
         ("counters", tables().any(|table| table.is_counter())),
         (
             "custom_types",

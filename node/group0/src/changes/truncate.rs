@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use cql_types::{HostId, TableId, Uuid};
-use node_cluster::{ClusterState, TabletMap};
+use node_cluster::{ClusterState, Tablet, TabletMap};
 
 use crate::context::Context;
 use crate::error::{Group0Error, Rejection, TimeoutCause};
@@ -26,7 +26,7 @@ impl PendingTruncate {
         let (state, tick) = (cx.machine.state(), cx.now.tick);
         let mut lagging = remote_replicas(state, self.table);
         // The others coordinate: a hint that they store before they know would count as older.
-        lagging.extend(cx.peers.live_normal(state, tick));
+        lagging.extend(cx.peers.live_members(state, tick));
         lagging.retain(|host| cx.peers.applied(*host) < self.index);
         if lagging.is_empty() && !state.topology.requests.contains(&self.request) {
             return Some(Ok(ChangeOutcome::default()));
@@ -56,10 +56,9 @@ pub(super) fn check_replicas_up(table: TableId, cx: &Context<'_>) -> Result<(), 
 /// The other nodes that have replicas of a table.
 fn remote_replicas(state: &ClusterState, table: TableId) -> BTreeSet<HostId> {
     let tablets = state.tablets.get(table).map(TabletMap::tablets);
-    let replicas = tablets
-        .into_iter()
-        .flatten()
-        .flat_map(|tablet| &tablet.replicas);
+    let replicas = tablets.into_iter().flatten().flat_map(Tablet::all_replicas);
     let hosts = replicas.map(|replica| replica.host);
-    hosts.filter(|host| *host != state.local.host_id).collect()
+    hosts
+        .filter(|host| *host != state.local.host_id && !state.topology.is_excluded(*host))
+        .collect()
 }

@@ -2,17 +2,18 @@
 
 use std::collections::BTreeSet;
 
-use cql_types::{HostId, Uuid, WriteTime};
-use node_cluster::{ClusterState, Topology, topology_key};
-use node_topology::{JoinRequest, TopologyStep, common_features};
+use cql_types::{HostId, Token, Uuid, WriteTime};
+use node_cluster::{ClusterState, MIGRATION_FEATURE, Topology, topology_key};
+use node_topology::{JoinRejection, JoinRequest, TopologyStep, allocate_tokens, common_features};
 use system_tables::types::{NodeRequest, NodeState};
 use system_tables::{Change, Group0, TableError, system};
 
+use super::operations::{
+    close_node_request, clustering, completed_replication_rows, departure_rows, exclusion_rows,
+    left_rows, next_version,
+};
 use super::requests;
-
-fn clustering(host: HostId) -> system::topology::Clustering {
-    system::topology::Clustering { host_id: host.0 }
-}
+use super::tablets::int;
 
 /// The rows of a node that asks to join, and the end of requests that are long done.
 pub(crate) fn request_rows(
@@ -22,6 +23,14 @@ pub(crate) fn request_rows(
     id: Uuid,
     at: WriteTime,
 ) -> Result<Change<Group0>, TableError> {
+    let Ok((replaced, dead)) = request.dead_nodes(&state.topology) else {
+        unreachable!("the join request of {host} names unknown nodes, and has passed its checks")
+    };
+    let kind = replaced.map_or(NodeRequest::Join, |_| NodeRequest::Replace);
+    // A leader of an earlier release assigns none, and the node then writes its own.
+    let num_tokens = request
+        .num_tokens
+        .filter(|_| state.feature_enabled(MIGRATION_FEATURE));
     let row = system::topology::Row {
         host_id: host.0,
         broadcast_address: Some(request.internal),
@@ -30,90 +39,155 @@ pub(crate) fn request_rows(
         ignore_msb: i32::from(request.ignore_msb),
         intended_storage_mode: None,
         node_state: NodeState::None,
-        num_tokens: 0,
+        num_tokens: int(num_tokens.unwrap_or(0)),
         rack: request.rack.clone(),
         rebuild_option: None,
         release_version: request.release.clone(),
-        replaced_id: None,
+        replaced_id: replaced.map(|host| host.0),
         request_id: Some(id),
         rpc_address: Some(request.clients),
         rpc_port: Some(i32::from(request.native_port)),
         shard_count: request.shards,
         supported_features: request.features.clone(),
         tokens: BTreeSet::new(),
-        tokens_string: None,
-        topology_request: Some(NodeRequest::Join),
+        tokens_string: request.initial_token.clone(),
+        topology_request: Some(kind),
     };
     let mut rows = system::topology::upsert(&topology_key(), &row, at);
-    rows.add(requests::opened(
-        state,
-        id,
-        NodeRequest::Join.stored(),
-        host,
-    )?);
+    rows.add(requests::opened(state, id, kind.stored(), host)?);
+    if let Some(replaced) = replaced {
+        rows.add(system::topology_requests::set_target_host(
+            &system::topology_requests::Key { id },
+            replaced.0,
+            at,
+        ));
+        rows.add(exclusion_rows(&state.topology, &dead, None, at));
+    }
     Ok(rows)
 }
 
 /// The rows of a step; none if it was decided in another state than this one, and no longer applies.
-pub(crate) fn step_rows(topology: &Topology, step: &TopologyStep, at: WriteTime) -> Change<Group0> {
-    let key = topology_key();
-    let mut rows = Change::new();
-    let (host, before, state, error) = match step {
-        TopologyStep::Admit(host) => (host, NodeState::None, NodeState::Bootstrapping, None),
-        TopologyStep::Reject(host, rejection) => {
-            let before = match topology.nodes.get(host) {
-                Some(node) if node.state == NodeState::Bootstrapping => node.state,
-                _ => NodeState::None,
-            };
-            (host, before, NodeState::Left, Some(rejection.to_string()))
+pub(crate) fn step_rows(
+    state: &ClusterState,
+    step: &TopologyStep,
+    at: WriteTime,
+) -> Change<Group0> {
+    let topology = &*state.topology;
+    let is_in = |host: &HostId, wanted| {
+        topology
+            .nodes
+            .get(host)
+            .is_some_and(|node| node.state == wanted)
+    };
+    match step {
+        TopologyStep::Admit(host) if is_in(host, NodeState::None) => {
+            admission_rows(state, *host, at)
         }
-        TopologyStep::CompleteJoin(host) => {
-            (host, NodeState::Bootstrapping, NodeState::Normal, None)
+        TopologyStep::Reject(host, rejection)
+            if is_in(host, NodeState::None) || is_in(host, NodeState::Bootstrapping) =>
+        {
+            rejection_rows(topology, *host, rejection, at)
         }
-        TopologyStep::Fence(version, done) => {
-            return requests::fenced(topology, *version, done, at);
+        TopologyStep::CompleteJoin(host) if is_in(host, NodeState::Bootstrapping) => {
+            completion_rows(topology, *host, at)
         }
+        TopologyStep::Admit(_) | TopologyStep::Reject(..) | TopologyStep::CompleteJoin(_) => {
+            Change::new()
+        }
+        TopologyStep::Fence(version, done) => requests::fenced(topology, *version, done, at),
         TopologyStep::EnableFeatures(features) => {
             let mut nodes = topology.present();
             if !nodes.all(|(_, node)| features.is_subset(&node.features)) {
-                return rows;
+                return Change::new();
             }
-            let features = &topology.features | features;
-            return system::topology::set_enabled_features(&key, &features, at);
+            system::topology::set_enabled_features(
+                &topology_key(),
+                &(&topology.features | features),
+                at,
+            )
         }
-    };
-    if topology.nodes.get(host).map(|node| node.state) != Some(before) {
+        TopologyStep::Drained(host)
+        | TopologyStep::FailDrain(host, _)
+        | TopologyStep::Leave(host)
+        | TopologyStep::CompleteRequest(host) => departure_rows(state, *host, step, at),
+        TopologyStep::CompleteReplicationChange(keyspace) => {
+            completed_replication_rows(state, keyspace, at)
+        }
+    }
+}
+
+fn state_rows(
+    topology: &Topology,
+    host: HostId,
+    state: NodeState,
+    at: WriteTime,
+) -> Change<Group0> {
+    system::topology::set_node_state(&topology_key(), &clustering(host), state, at)
+        .and(next_version(topology, at))
+}
+
+fn token_rows(host: HostId, tokens: &[Token], at: WriteTime) -> Change<Group0> {
+    let (key, row) = (topology_key(), clustering(host));
+    let texts = tokens.iter().map(|token| token.0.to_string()).collect();
+    system::topology::set_tokens(&key, &row, &texts, at).and(system::topology::set_num_tokens(
+        &key,
+        &row,
+        int(tokens.len()),
+        at,
+    ))
+}
+
+/// Assigns the node's tokens for life, unless it takes over those of another.
+fn admission_rows(state: &ClusterState, host: HostId, at: WriteTime) -> Change<Group0> {
+    let topology = &*state.topology;
+    let rows = state_rows(topology, host, NodeState::Bootstrapping, at);
+    let is_replacement = topology
+        .nodes
+        .get(&host)
+        .is_some_and(|node| node.replaces.is_some());
+    if is_replacement || !state.feature_enabled(MIGRATION_FEATURE) {
         return rows;
     }
-    rows.add(system::topology::set_node_state(
-        &key,
-        &clustering(*host),
-        state,
-        at,
-    ));
-    rows.add(system::topology::set_version(
-        &key,
-        topology.version + 1,
-        at,
-    ));
+    match allocate_tokens(state, host) {
+        Ok(tokens) => rows.and(token_rows(host, &tokens, at)),
+        Err(error) => rejection_rows(topology, host, &error.into(), at),
+    }
+}
+
+fn rejection_rows(
+    topology: &Topology,
+    host: HostId,
+    rejection: &JoinRejection,
+    at: WriteTime,
+) -> Change<Group0> {
+    let mut rows = state_rows(topology, host, NodeState::Left, at);
     // In the same step, for a node that is left alone.
-    if state == NodeState::Left
-        && let Some(supported) = common_features(topology, |other| other != *host)
+    if let Some(supported) = common_features(topology, |other| other != host)
         && !supported.is_subset(&topology.features)
     {
         let features = &topology.features | &supported;
-        rows.add(system::topology::set_enabled_features(&key, &features, at));
-    }
-    let request = topology.nodes.get(host).and_then(|node| node.request_id);
-    if let Some(id) = request.filter(|_| state != NodeState::Bootstrapping) {
-        let clustering = clustering(*host);
-        rows.add(system::topology::clear_topology_request(
-            &key,
-            &clustering,
+        rows.add(system::topology::set_enabled_features(
+            &topology_key(),
+            &features,
             at,
         ));
-        rows.add(system::topology::clear_request_id(&key, &clustering, at));
-        rows.add(requests::closed(id, error.as_deref(), at));
     }
-    rows
+    rows.and(close_node_request(
+        topology,
+        host,
+        Some(&rejection.to_string()),
+        at,
+    ))
+}
+
+/// A replacement becomes normal as the old node leaves, and its request stays open until the replicas are rebuilt.
+fn completion_rows(topology: &Topology, host: HostId, at: WriteTime) -> Change<Group0> {
+    let rows = state_rows(topology, host, NodeState::Normal, at);
+    let replaced = topology.nodes.get(&host).and_then(|node| node.replaces);
+    match replaced.and_then(|old| Some((old, topology.nodes.get(&old)?))) {
+        Some((old, node)) => rows
+            .and(token_rows(host, &node.tokens, at))
+            .and(left_rows(topology, old, at)),
+        None => rows.and(close_node_request(topology, host, None, at)),
+    }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use cql_types::{Partitioner, Uuid, WriteTime};
 use node_cluster::{ClusterState, LocalNode, SystemTableCache, topology_key};
+use node_topology::parse_tokens;
 use system_tables::types::{BootstrapState, NodeState};
 use system_tables::{Change, Group0, Local, TableError, system};
 
@@ -42,7 +43,7 @@ pub(crate) fn local_rows(
             .as_ref()
             .map_or(Uuid::nil(), |row| row.schema_version),
         supported_features: Some(versions.features.join(",")),
-        tokens: local.ring_tokens().map(|token| token.to_string()).collect(),
+        tokens: own_tokens(system_cache, local)?,
         truncated_at: Default::default(),
         broadcast_port: Some(i32::from(local.storage_port)),
         listen_port: Some(i32::from(local.storage_port)),
@@ -62,6 +63,27 @@ pub(crate) fn local_rows(
     Ok(rows)
 }
 
+/// The tokens of this node: those that it has, for life. The first node, and one that an earlier release has admitted, chooses.
+pub(crate) fn own_tokens(
+    system_cache: &SystemTableCache,
+    local: &LocalNode,
+) -> Result<BTreeSet<String>, TableError> {
+    let own = system::topology::Clustering {
+        host_id: local.host_id.0,
+    };
+    let row = system::topology::read_row(system_cache, &topology_key(), &own)?;
+    let given = local
+        .join
+        .initial_token
+        .as_deref()
+        .and_then(|text| parse_tokens(text).ok());
+    Ok(match (row, given) {
+        (Some(row), _) if !row.tokens.is_empty() => row.tokens,
+        (None, Some(tokens)) => tokens.iter().map(|token| token.0.to_string()).collect(),
+        _ => local.ring_tokens().map(|token| token.to_string()).collect(),
+    })
+}
+
 /// What the cluster knows of this node, if it has changed. The first node creates the cluster with it; all others have joined.
 pub(crate) fn topology_rows(
     state: &ClusterState,
@@ -79,6 +101,10 @@ pub(crate) fn topology_rows(
         .iter()
         .map(|name| (*name).to_owned())
         .collect();
+    let stored = system::topology::read(&*state.system_cache, &key)?;
+    let mut rows = stored.iter().flat_map(|(_, rows)| rows);
+    let own = rows.find(|row| row.host_id == local.host_id.0);
+    let tokens = own_tokens(&state.system_cache, local)?;
     let row = system::topology::Row {
         host_id: local.host_id.0,
         cleanup_status: None,
@@ -86,22 +112,24 @@ pub(crate) fn topology_rows(
         ignore_msb: i32::from(local.ignore_msb),
         intended_storage_mode: None,
         node_state: NodeState::Normal,
-        num_tokens: LocalNode::RING_TOKENS.into(),
+        num_tokens: int(tokens.len()),
         rack: local.rack.clone(),
-        rebuild_option: None,
+        rebuild_option: own.and_then(|own| own.rebuild_option.clone()),
         release_version: versions.release.to_owned(),
-        replaced_id: None,
-        request_id: None,
+        replaced_id: own.and_then(|own| own.replaced_id),
+        request_id: own.and_then(|own| own.request_id),
         shard_count: int(local.shards),
         supported_features: features.clone(),
-        tokens: local.ring_tokens().map(|token| token.to_string()).collect(),
-        tokens_string: None,
-        topology_request: None,
+        tokens,
+        tokens_string: own.map_or_else(
+            || local.join.initial_token.clone(),
+            |own| own.tokens_string.clone(),
+        ),
+        topology_request: own.and_then(|own| own.topology_request),
         broadcast_address: Some(local.listen_address),
         rpc_address: Some(local.rpc_address),
         rpc_port: Some(i32::from(local.native_port)),
     };
-    let stored = system::topology::read(&*state.system_cache, &key)?;
     let is_known = |(_, rows): &(_, Vec<system::topology::Row>)| rows.contains(&row);
     // Among several nodes the leader enables features; a node alone takes no steps.
     let is_alone = state.topology.present().nth(1).is_none();

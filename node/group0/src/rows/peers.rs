@@ -8,6 +8,8 @@ use node_cluster::{LocalNode, SystemTableCache, topology_key};
 use system_tables::types::NodeState;
 use system_tables::{Change, Local, TableError, system};
 
+use super::local_node::own_tokens;
+
 /// The changes that bring these tables up to the topology in `system_cache`.
 ///
 /// The stored version of the schema stays that of the moment at which a node became a peer. Reads show the one that it has
@@ -20,7 +22,8 @@ pub(crate) fn peer_rows(
     let own = system::local::Key {
         key: "local".to_owned(),
     };
-    let version = system::local::read(system_cache, &own)?.map(|row| row.schema_version);
+    let stored = system::local::read(system_cache, &own)?;
+    let version = stored.as_ref().map(|row| row.schema_version);
     let nodes = system::topology::read(system_cache, &topology_key())?;
     let nodes = nodes.into_iter().flat_map(|(_, nodes)| nodes);
     let others = nodes
@@ -28,6 +31,10 @@ pub(crate) fn peer_rows(
     let mut wanted: BTreeMap<IpAddr, system::topology::Row> = BTreeMap::new();
     wanted.extend(others.filter_map(|node| Some((node.broadcast_address?, node))));
     let mut rows = Change::new();
+    let tokens = own_tokens(system_cache, local)?;
+    if stored.is_some_and(|row| row.tokens != tokens) {
+        rows.add(system::local::set_tokens(&own, &tokens, at));
+    }
     let port = i32::from(local.storage_port);
     let mut known = BTreeMap::new();
     for (key, row) in system::peers::scan(system_cache)? {

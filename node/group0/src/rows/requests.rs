@@ -105,10 +105,10 @@ pub(crate) fn fenced(
     at: WriteTime,
 ) -> Change<Group0> {
     // Another leader was quicker.
-    if version <= old.fence_version {
+    if old.requests.is_disjoint(done) {
         return Change::new();
     }
-    let mut rows = topology::set_fence_version(&topology_key(), version, at);
+    let mut rows = topology::set_fence_version(&topology_key(), version.max(old.fence_version), at);
     rows.add(topology::set_global_requests(
         &topology_key(),
         &(&old.requests - done),

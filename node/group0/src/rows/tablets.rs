@@ -1,8 +1,8 @@
 //! The rows of `system.tablets`.
 
 use cql_schema::Table;
-use cql_types::{TableId, Token, WriteTime};
-use node_cluster::{ClusterState, Tablet, TabletMap, TabletReplica, Transition, topology_key};
+use cql_types::{TableId, WriteTime};
+use node_cluster::{ClusterState, Tablet, TabletMap, TabletReplica};
 use node_topology::{TABLET_BYTES, balance_shards};
 use system_tables::types::TabletReplica as ReplicaRow;
 use system_tables::{Change, Group0, system};
@@ -33,7 +33,7 @@ pub(crate) fn tablet_rows(table: &Table, map: &TabletMap, at: WriteTime) -> Chan
 }
 
 /// Merges halves: adding thousands of rows one by one would take quadratic time.
-fn rows_of_tablets(
+pub(super) fn rows_of_tablets(
     key: &system::tablets::Key,
     tablets: &[Tablet],
     at: WriteTime,
@@ -56,7 +56,7 @@ fn replica_rows(key: &system::tablets::Key, tablet: &Tablet, at: WriteTime) -> C
     system::tablets::set_replicas(key, &clustering, &stored(&tablet.replicas), at)
 }
 
-fn stored(replicas: &[TabletReplica]) -> Vec<ReplicaRow> {
+pub(super) fn stored(replicas: &[TabletReplica]) -> Vec<ReplicaRow> {
     let rows = replicas.iter().map(|replica| ReplicaRow {
         host_id: replica.host.0,
         shard: int(replica.shard.0),
@@ -100,44 +100,4 @@ pub(crate) fn moved_tablet_rows(
 ) -> Change<Group0> {
     let key = system::tablets::Key { table_id: table.0 };
     rows_of_tablets(&key, changed, at)
-}
-
-/// The rows that set or clear the transitions of a table's tablets, in a new version of the topology.
-pub(crate) fn transition_rows(
-    state: &ClusterState,
-    table: TableId,
-    transitions: &[(Token, Option<Transition>)],
-    at: WriteTime,
-) -> Change<Group0> {
-    let (key, map) = (
-        system::tablets::Key { table_id: table.0 },
-        state.tablets.get(table),
-    );
-    let mut rows = Change::new();
-    for (token, transition) in transitions {
-        let Some(tablet) = map.and_then(|map| map.tablet(*token)) else {
-            continue;
-        };
-        let row = system::tablets::Clustering {
-            last_token: tablet.last_token.0,
-        };
-        rows.add(match transition {
-            Some(Transition {
-                stage,
-                new_replicas,
-            }) => system::tablets::set_stage(&key, &row, *stage, at).and(
-                system::tablets::set_new_replicas(&key, &row, &stored(new_replicas), at),
-            ),
-            None => system::tablets::clear_stage(&key, &row, at)
-                .and(system::tablets::clear_new_replicas(&key, &row, at)),
-        });
-    }
-    if !rows.is_empty() {
-        rows.add(system::topology::set_version(
-            &topology_key(),
-            state.topology.version + 1,
-            at,
-        ));
-    }
-    rows
 }

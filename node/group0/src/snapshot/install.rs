@@ -8,8 +8,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use cql_mutation::Mutation;
-use cql_types::{Space, WriteTime};
-use node_cluster::{ClusterState, SystemTableCache, load};
+use cql_types::WriteTime;
+use node_cluster::{SystemTableCache, load};
 use node_env::injected_bug;
 use node_local::LocalFrame;
 use node_raft::{HardState, Snapshot};
@@ -24,9 +24,7 @@ use crate::rows::markers::{complete_rows, group_rows, incomplete_rows};
 use crate::rows::peers::peer_rows;
 use crate::rows::raft::{Hosts, applied_rows, hard_state_rows, member_rows, snapshot_rows};
 use crate::state_id::write_time;
-use crate::state_machine::apply::{
-    Applied, dead_spaces_of, space_changes_after_snapshot, space_rows, truncated_rows, version_rows,
-};
+use crate::state_machine::apply::{Applied, SpaceUpdate, version_rows};
 use crate::state_machine::{StateMachine, Update};
 use crate::time::Now;
 
@@ -50,8 +48,6 @@ pub(super) struct SnapshotInstall {
     hard_state: Option<HardState>,
     /// Whether the tables are marked as incomplete.
     is_marked: bool,
-    /// How many new spaces the tables need, once that is known. Finding out loads all tables, so it is done once.
-    spaces_needed: usize,
 }
 
 impl SnapshotInstall {
@@ -80,7 +76,6 @@ impl SnapshotInstall {
             mutations: local.difference(rows, at).into(),
             hard_state,
             is_marked: hard_state.is_some(),
-            spaces_needed: 0,
         }
     }
 
@@ -95,14 +90,14 @@ impl SnapshotInstall {
         self.write_some(&mut machine.frame, machine.frame_max / 2);
         let (at, index) = (machine.clock.next(now.local), self.meta.snapshot.index);
         let is_last = self.mutations.is_empty();
-        if is_last && machine.spaces.free().len() >= self.spaces_needed {
+        if is_last && !machine.spaces.is_short() {
             let digest = machine.frame.system_cache().group0_part().digest();
             if digest != self.meta.digest && !machine.bugs.any() {
                 return Err(FatalError::SnapshotDigest);
             }
             match self.finish(machine, raft, peers, at) {
                 Ok(update) => return Ok(InstallStep::Complete(Box::new(update), index)),
-                Err(ApplyError::NeedsSpace) => {}
+                Err(ApplyError::NeedsSpaces(count)) => machine.spaces.want(count),
                 Err(error) => return Err(FatalError::Snapshot(error)),
             }
         }
@@ -151,21 +146,11 @@ impl SnapshotInstall {
         for (host, _) in state.topology.present() {
             peers.register(host);
         }
-        let spaces = space_changes_after_snapshot(&state, machine.spaces.free());
-        if let Err(ApplyError::NeedsSpace) = spaces {
-            self.spaces_needed = count_new_spaces(&state)?;
-        }
-        let spaces = spaces?;
+        let free = machine.spaces.free();
+        let mut spaces = SpaceUpdate::new(free.iter().copied(), at);
+        spaces.after_snapshot(&mut frame, &state)?;
+        let (dead, spaces_used) = spaces.finish(free.len())?;
         let state_id = history::newest(frame.system_cache())?;
-        // Not `at`: commands after this snapshot may have been built already, and their rows must win over these.
-        let state_time = state_id.map_or(at, write_time);
-        for change in &spaces {
-            frame.write(space_rows(change, state_time))?;
-            // Also of a table that is new here, or the next snapshot would truncate it once more.
-            if change.live.is_some() && state.truncation(change.table) > WriteTime(0) {
-                frame.write(truncated_rows(change.table, state_time))?;
-            }
-        }
         self.write_raft_rows(&mut frame, raft, peers.hosts(), at)?;
         let old = machine.state();
         let state = load_state(&frame)?.replacing(old);
@@ -176,12 +161,11 @@ impl SnapshotInstall {
                 .chain(old.spaces.keys())
                 .copied()
                 .collect(),
-            dead: dead_spaces_of(&spaces),
+            dead,
             spaces_used: 0,
             state,
         };
-        let used = spaces.iter().filter(|change| change.live.is_some());
-        machine.spaces.consume(used.count());
+        machine.spaces.consume(spaces_used);
         machine.frame = frame;
         raft.members = self.meta.snapshot.members.clone();
         Ok(Update {
@@ -218,14 +202,4 @@ impl SnapshotInstall {
         }
         Ok(())
     }
-}
-
-/// How many space numbers this node needs for the tables of a snapshot.
-fn count_new_spaces(state: &ClusterState) -> Result<usize, ApplyError> {
-    let enough = vec![Space(0); state.schema.tables().count()];
-    let changes = space_changes_after_snapshot(state, &enough)?;
-    Ok(changes
-        .iter()
-        .filter(|change| change.live.is_some())
-        .count())
 }

@@ -13,26 +13,23 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use cql_types::{HostId, Space, TableId, Token, Uuid, WriteTime};
-use node_cluster::{ClusterState, Reloaded, SCHEMA_VERSION_KEY, SystemTableCache, reload};
+use cql_types::{HostId, Space, TableId, Uuid, WriteTime};
+use node_cluster::{
+    ClusterState, MIGRATION_FEATURE, Reloaded, SCHEMA_VERSION_KEY, SystemTableCache, Tablet, reload,
+};
 use node_local::LocalFrame;
-use system_tables::types::SpaceState;
 use system_tables::{
     Change, Group0Rows, Local, TableError, Timestamp, catalog, system, system_schema,
 };
 
+use super::spaces::{
+    DeadSpace, FreshSpaces, SpaceRows, follow_tablets, replace_spaces, tables_with_spaces,
+};
 use crate::command::{Command, SpaceChange};
 use crate::error::ApplyError;
 use crate::rows::history;
 use crate::rows::peers::peer_rows;
 use crate::state_id::write_time;
-
-/// A space that no state names any more.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct DeadSpace {
-    pub(crate) table: TableId,
-    pub(crate) space: Space,
-}
 
 /// The result of applying a command.
 #[derive(Debug)]
@@ -64,7 +61,6 @@ pub(crate) fn apply(
     if command.prev_state_id != state_id {
         return Err(ApplyError::StaleState);
     }
-    let at = write_time(command.new_state_id);
     let first = frame.mutations().len();
     frame.apply(&command.rows);
     let history = history::rows(
@@ -74,17 +70,26 @@ pub(crate) fn apply(
     )?;
     frame.apply(&Group0Rows::try_from(history)?);
     let is_local = command.creator == before.local.host_id;
-    let local = if is_local {
-        command.spaces.clone()
-    } else {
-        local_space_changes(command, before, free_spaces, frame.system_cache())?
+    // While it is prepared, the numbers that the command names are still among the free ones.
+    let is_named = |space: &Space| {
+        is_local
+            && command
+                .spaces
+                .iter()
+                .any(|change| change.live == Some(*space))
     };
-    for change in &local {
-        frame.write(space_rows(change, at))?;
-        // A table that is created WITH ID begins with a truncation, which a snapshot must not repeat.
-        if change.live.is_some() && was_truncated(frame.system_cache(), change.table)? {
-            frame.write(truncated_rows(change.table, at))?;
-        }
+    let mut spaces = SpaceUpdate::new(
+        free_spaces.iter().copied().filter(|space| !is_named(space)),
+        local_time,
+    );
+    for SpaceChange { table, live, .. } in &command.spaces {
+        let live = if is_local {
+            *live
+        } else {
+            has_replica(frame.system_cache(), *table, before.local.host_id)?
+                .then(|| spaces.fresh.take())
+        };
+        spaces.replace(frame, *table, live)?;
     }
     if changes_schema(&command.rows) {
         frame.write(version_rows(command.new_state_id, local_time))?;
@@ -102,46 +107,125 @@ pub(crate) fn apply(
     let system_cache = Arc::new(frame.system_cache().clone());
     let changed = frame.mutations().iter().skip(first);
     let Reloaded { state, tables } = reload(before, system_cache, changed)?;
-    let taken = local.iter().filter(|change| change.live.is_some());
+    let (first, mut state) = (frame.mutations().len(), state);
+    spaces.follow(frame, &state, tables.iter().copied())?;
+    let (dead, spaces_used) = spaces.finish(free_spaces.len())?;
+    if frame.mutations().len() > first {
+        let system_cache = Arc::new(frame.system_cache().clone());
+        let reloaded = reload(&state, system_cache, frame.mutations().iter().skip(first))?;
+        state = ClusterState {
+            version: state.version,
+            ..reloaded.state
+        };
+    }
     Ok(Applied {
         state,
         tables,
-        dead: dead_spaces_of(&local),
-        spaces_used: if is_local { 0 } else { taken.count() },
+        dead,
+        spaces_used,
     })
 }
 
-pub(crate) fn dead_spaces_of(changes: &[SpaceChange]) -> Vec<DeadSpace> {
-    let dead = changes.iter().flat_map(|change| {
-        let table = change.table;
-        let spaces = change.dead.iter();
-        spaces.map(move |&space| DeadSpace { table, space })
-    });
-    dead.collect()
+/// Changes the spaces of this node in a frame.
+pub(crate) struct SpaceUpdate {
+    fresh: FreshSpaces,
+    dead: Vec<DeadSpace>,
+    /// Behind all rows that this node has written for itself.
+    at: WriteTime,
 }
 
-/// What the command of another node means for the spaces here: where a table is created or truncated, this node has a space for
-/// it if it owns some of its tablets.
-fn local_space_changes(
-    command: &Command,
-    before: &ClusterState,
-    free_spaces: &[Space],
-    system_cache: &SystemTableCache,
-) -> Result<Vec<SpaceChange>, ApplyError> {
-    let mut free_spaces = free_spaces.iter();
-    let changes = command.spaces.iter().map(|SpaceChange { table, .. }| {
-        let live = if has_replica(system_cache, *table, before.local.host_id)? {
-            Some(*free_spaces.next().ok_or(ApplyError::NeedsSpace)?)
-        } else {
-            None
-        };
-        Ok(SpaceChange {
-            table: *table,
-            live,
-            dead: spaces_of(before, *table),
-        })
-    });
-    changes.collect()
+impl SpaceUpdate {
+    pub(crate) fn new(free: impl IntoIterator<Item = Space>, at: WriteTime) -> Self {
+        Self {
+            fresh: FreshSpaces::new(free),
+            dead: Vec::new(),
+            at,
+        }
+    }
+
+    fn write(
+        &mut self,
+        frame: &mut LocalFrame,
+        table: TableId,
+        SpaceRows { rows, dead }: SpaceRows,
+    ) -> Result<(), TableError> {
+        if rows.is_empty() {
+            return Ok(());
+        }
+        frame.write(rows)?;
+        self.dead.extend(dead);
+        // Its spaces have nothing from before the last truncation now, and a snapshot must not repeat that.
+        match missed_truncation(frame.system_cache(), table)? {
+            Some(at) => frame.write(truncated_rows(table, at)),
+            None => Ok(()),
+        }
+    }
+
+    /// For a table that is created, truncated or dropped.
+    fn replace(
+        &mut self,
+        frame: &mut LocalFrame,
+        table: TableId,
+        live: Option<Space>,
+    ) -> Result<(), TableError> {
+        let rows = replace_spaces(frame.system_cache(), table, live, self.at)?;
+        self.write(frame, table, rows)
+    }
+
+    /// Lets the spaces of these tables follow their tablets in `state`.
+    fn follow(
+        &mut self,
+        frame: &mut LocalFrame,
+        state: &ClusterState,
+        tables: impl Iterator<Item = TableId>,
+    ) -> Result<(), TableError> {
+        if !state.feature_enabled(MIGRATION_FEATURE) {
+            return Ok(());
+        }
+        for (table, map) in tables.filter_map(|table| Some((table, state.tablets.get(table)?))) {
+            let rows = follow_tablets(
+                frame.system_cache(),
+                (table, map),
+                state.local.host_id,
+                &mut self.fresh,
+                self.at,
+            )?;
+            self.write(frame, table, rows)?;
+        }
+        Ok(())
+    }
+
+    /// After a snapshot: no table keeps a space that is older than its last truncation, and each has those of its tablets.
+    pub(crate) fn after_snapshot(
+        &mut self,
+        frame: &mut LocalFrame,
+        state: &ClusterState,
+    ) -> Result<(), TableError> {
+        for table in tables_with_spaces(&state.system_cache)? {
+            if state.schema.table_by_id(table).is_none() {
+                self.replace(frame, table, None)?;
+            }
+        }
+        for (table, map) in state.user_tablets() {
+            let stores = |tablet: &Tablet| tablet.storage_on(state.local.host_id).is_some();
+            let has_spaces = !spaces_of(state, table).is_empty();
+            if !map.tablets().iter().any(stores) {
+                self.replace(frame, table, None)?;
+            } else if !has_spaces || missed_truncation(&state.system_cache, table)?.is_some() {
+                let live = self.fresh.take();
+                self.replace(frame, table, Some(live))?;
+            }
+        }
+        self.follow(frame, state, state.user_tablets().map(|(table, _)| table))
+    }
+
+    /// The dead ranges, and how many numbers were taken, unless those were more than there were: then `free` is too few.
+    pub(crate) fn finish(self, free: usize) -> Result<(Vec<DeadSpace>, usize), ApplyError> {
+        match self.fresh.missing() {
+            0 => Ok((self.dead, self.fresh.taken())),
+            missing => Err(ApplyError::NeedsSpaces(free + missing)),
+        }
+    }
 }
 
 /// The spaces that a table has on this node.
@@ -150,7 +234,7 @@ pub(crate) fn spaces_of(state: &ClusterState, table: TableId) -> Vec<Space> {
         .space_assignments(table)
         .into_iter()
         .flat_map(|all| all.iter());
-    ranges.map(|place| place.space).collect()
+    Vec::from_iter(BTreeSet::from_iter(ranges.map(|place| place.space)))
 }
 
 fn has_replica(
@@ -167,62 +251,27 @@ fn has_replica(
     Ok(replicas.any(|replica| replica.host_id == host.0))
 }
 
-/// What the spaces of this node have to become after it has installed a snapshot: each table with a local replica has one that is
-/// not older than its last truncation, and no other table has any.
-pub(crate) fn space_changes_after_snapshot(
-    state: &ClusterState,
-    free_spaces: &[Space],
-) -> Result<Vec<SpaceChange>, ApplyError> {
-    let (system_cache, host) = (&*state.system_cache, state.local.host_id);
-    let mut free_spaces = free_spaces.iter();
-    let mut changes = Vec::new();
-    let tables = state.schema.tables().map(|table| table.id);
-    for table in tables.filter(|id| catalog::find(*id).is_none()) {
-        let dead = spaces_of(state, table);
-        let is_replica = has_replica(system_cache, table, host)?;
-        let is_settled = if is_replica {
-            !dead.is_empty() && !was_truncated(system_cache, table)?
-        } else {
-            dead.is_empty()
-        };
-        if is_settled {
-            continue;
-        }
-        let live = if is_replica {
-            Some(*free_spaces.next().ok_or(ApplyError::NeedsSpace)?)
-        } else {
-            None
-        };
-        changes.push(SpaceChange { table, live, dead });
-    }
-    for partition in system::messina_spaces::scan(system_cache)? {
-        let table = TableId(partition.key.table_id);
-        let rows = partition.rows.iter();
-        let live = rows.filter(|row| row.state == SpaceState::Live);
-        let dead: Vec<Space> = live
-            .filter_map(|row| u32::try_from(row.space).map(Space).ok())
-            .collect();
-        if state.schema.table_by_id(table).is_none() && !dead.is_empty() {
-            let live = None;
-            changes.push(SpaceChange { table, live, dead });
-        }
-    }
-    Ok(changes)
-}
-
-/// Whether a table was truncated after the last truncation that this node has applied.
-fn was_truncated(system_cache: &SystemTableCache, table: TableId) -> Result<bool, TableError> {
+/// The time of the last truncation of a table, if this node has not applied it.
+fn missed_truncation(
+    system_cache: &SystemTableCache,
+    table: TableId,
+) -> Result<Option<WriteTime>, TableError> {
     let key = system::tablets::Key { table_id: table.0 };
     let statics = system::tablets::read_static(system_cache, &key)?;
-    let Some(truncated) = statics.and_then(|statics| statics.truncated_by) else {
-        return Ok(false);
+    let Some(at) = statics
+        .and_then(|statics| statics.truncated_by)
+        .map(write_time)
+    else {
+        return Ok(None);
     };
     let key = system::truncated::Key {
         table_uuid: table.0,
     };
     let local = system::truncated::read_static(system_cache, &key)?;
     let local = local.and_then(|statics| statics.truncated_at);
-    Ok(local.is_none_or(|local| local < Timestamp::from(write_time(truncated))))
+    Ok(local
+        .is_none_or(|local| local < Timestamp::from(at))
+        .then_some(at))
 }
 
 fn changes_schema(rows: &Group0Rows) -> bool {
@@ -244,46 +293,8 @@ pub(crate) fn version_rows(version: Uuid, at: WriteTime) -> Change<Local> {
     rows
 }
 
-fn space_key(table: TableId) -> system::messina_spaces::Key {
-    system::messina_spaces::Key { table_id: table.0 }
-}
-
-/// A space holds all tokens of its table.
-fn space_clustering(space: Space) -> system::messina_spaces::Clustering {
-    system::messina_spaces::Clustering {
-        first_token: Token::MIN.0,
-        space: i64::from(space.0),
-    }
-}
-
-pub(crate) fn space_rows(change: &SpaceChange, at: WriteTime) -> Change<Local> {
-    let key = space_key(change.table);
-    let mut rows = Change::new();
-    for space in &change.dead {
-        let place = space_clustering(*space);
-        rows.add(system::messina_spaces::set_state(
-            &key,
-            &place,
-            SpaceState::Dead,
-            at,
-        ));
-    }
-    let Some(live) = change.live else { return rows };
-    let row = system::messina_spaces::Row {
-        first_token: Token::MIN.0,
-        space: i64::from(live.0),
-        last_token: Token::MAX.0,
-        state: SpaceState::Live,
-    };
-    rows.add(system::messina_spaces::upsert(&key, &row, at));
-    if !change.dead.is_empty() {
-        rows.add(truncated_rows(change.table, at));
-    }
-    rows
-}
-
 /// The space of a table has nothing from before this time.
-pub(crate) fn truncated_rows(table: TableId, at: WriteTime) -> Change<Local> {
+fn truncated_rows(table: TableId, at: WriteTime) -> Change<Local> {
     system::truncated::set_truncated_at(
         &system::truncated::Key {
             table_uuid: table.0,
@@ -291,27 +302,4 @@ pub(crate) fn truncated_rows(table: TableId, at: WriteTime) -> Change<Local> {
         Timestamp::from(at),
         at,
     )
-}
-
-/// The rows of a dead space that is discarded.
-pub(crate) fn forget_rows(dead: DeadSpace, at: WriteTime) -> Change<Local> {
-    system::messina_spaces::delete_row(&space_key(dead.table), &space_clustering(dead.space), at)
-}
-
-/// The spaces that were dead and not discarded when the node went down.
-pub(crate) fn dead_spaces(state: &ClusterState) -> Result<Vec<DeadSpace>, TableError> {
-    let mut dead = Vec::new();
-    for partition in system::messina_spaces::scan(&*state.system_cache)? {
-        let table = TableId(partition.key.table_id);
-        let rows = partition.rows.iter();
-        for row in rows.filter(|row| row.state == SpaceState::Dead) {
-            match u32::try_from(row.space).map(Space) {
-                Ok(space) => dead.push(DeadSpace { table, space }),
-                Err(_) => {
-                    tracing::warn!(table = %table.0, space = row.space, "ignoring a dead space with an invalid number");
-                }
-            }
-        }
-    }
-    Ok(dead)
 }

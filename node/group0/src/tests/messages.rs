@@ -17,6 +17,8 @@ fn samples() -> Vec<Message> {
     let bodies = [
         Body::Propose(Bytes::from_static(b"command")),
         Body::Status(Status {
+            progress: None,
+            lacks_load: false,
             oldest_version: 3,
             state: 1 << 100,
             digest: 2,
@@ -38,6 +40,10 @@ fn samples() -> Vec<Message> {
             rows: ByteBuf::from(*b"rows"),
         }),
         Body::Join(JoinRequest {
+            num_tokens: None,
+            initial_token: None,
+            replace: None,
+            ignore_nodes: Vec::new(),
             cluster_name: "c".to_owned(),
             data_center: "d".to_owned(),
             rack: "r".to_owned(),
@@ -52,6 +58,7 @@ fn samples() -> Vec<Message> {
         }),
         Body::Admitted,
         Body::Rejected(Rejected {
+            has_left: false,
             reason: "no".to_owned(),
         }),
     ];

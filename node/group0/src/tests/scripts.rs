@@ -32,8 +32,9 @@ use crate::request::{ChangeKind, ChangeRequest, Requester};
 use crate::rows::markers::stored_group;
 use crate::rows::raft::StoredGroup;
 use crate::start::{Origin, ResumedGroup, Start};
-use crate::state_machine::apply::DeadSpace;
+use crate::state_machine::spaces::DeadSpace;
 use crate::versions::Versions;
+use node_local::SpaceRange;
 
 #[rstest]
 #[case::changes("changes")]
@@ -161,6 +162,7 @@ impl Machine {
         let start = Start {
             system_cache: &self.system_cache,
             local: Arc::new(LocalNode {
+                join: Default::default(),
                 host_id: HOST,
                 cluster_name: "test".to_owned(),
                 data_center: "dc1".to_owned(),
@@ -261,7 +263,10 @@ impl Machine {
                     writeln!(out, "answer: {error}").unwrap();
                     None
                 }
-                Effect::Discard(DeadSpace { space, .. }) => {
+                Effect::Discard(DeadSpace {
+                    range: SpaceRange { space, .. },
+                    ..
+                }) => {
                     writeln!(out, "discard {space}").unwrap();
                     None
                 }
@@ -271,6 +276,9 @@ impl Machine {
                     None
                 }
                 Effect::StaleDataDirectory(error) => panic!("a single node has a peer: {error}"),
+                Effect::PublishLoad(..) | Effect::PublishObstacles(_) | Effect::Left => {
+                    panic!("tablets move on a single node")
+                }
             };
             if let Some(event) = event {
                 effects.extend(self.step(event));
@@ -455,7 +463,7 @@ impl Runner for Machine {
             Command::Kept => self.kept(),
             Command::Discarded(table, space) => Event::Discarded(DeadSpace {
                 table: self.table(table),
-                space: Space(*space),
+                range: SpaceRange::whole(Space(*space)),
             }),
             Command::SpreadTablets => self.ask(ChangeKind::BalanceShards, "spread"),
             Command::MoveTablet {
@@ -475,6 +483,7 @@ impl Runner for Machine {
                     token: Token(*token),
                     from: place(from_host, from),
                     to: place(to_host, to),
+                    force: false,
                 };
                 self.ask(ChangeKind::MoveTablet(kind), "move a tablet")
             }

@@ -200,6 +200,7 @@ impl World {
         let start = Start {
             system_cache: &disk.system_cache,
             local: Arc::new(LocalNode {
+                join: Default::default(),
                 host_id: host(id),
                 cluster_name: "test".to_owned(),
                 data_center: "dc1".to_owned(),
@@ -388,6 +389,9 @@ impl World {
                     node.coming.push((soon, Event::Discarded(dead)));
                 }
                 Effect::Send { to, message } => self.send(id, number(to), &message),
+                Effect::PublishLoad(..) | Effect::PublishObstacles(_) | Effect::Left => {
+                    panic!("tablets move without their feature")
+                }
                 Effect::Fatal(error) => return self.stop(id, error.to_string()),
                 Effect::StaleDataDirectory(error) => return self.stop(id, error.to_string()),
             }

@@ -32,7 +32,10 @@ impl Completer {
                 let read = self.coordinator.on_shard_read(response, reply.terms);
                 read::reply_with(read, reply, &self.offload, out)
             }
-            Reply::Write(reply) => reply.reply_with(self.coordinator.on_shard_write(response), out),
+            Reply::Write(reply) => {
+                let written = self.coordinator.on_shard_write(response, reply.terms);
+                reply.reply_with(written, out)
+            }
         }
     }
 

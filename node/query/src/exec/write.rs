@@ -175,7 +175,7 @@ impl WriteExecution {
             let count = chunk.len();
             let writing = self.coordinate(chunk);
             let last = match writing {
-                Ok(writing) => self.coordinator.written(writing).await,
+                Ok(writing) => self.coordinator.written(writing, self.reply.terms).await,
                 Err(error) => Err(error),
             };
             let last = last.map_err(|error| match written {
@@ -368,7 +368,7 @@ impl WriteExecution {
 
     async fn write_and_wait(mut self, mutations: Vec<Mutation>) -> Result<Response, ErrorBody> {
         let written = match self.begin(mutations) {
-            Ok(writing) => self.coordinator.written(writing).await,
+            Ok(writing) => self.coordinator.written(writing, self.reply.terms).await,
             Err(error) => Err(error),
         };
         self.reply.respond(written)

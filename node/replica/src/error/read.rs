@@ -120,6 +120,9 @@ pub enum ReadCause {
     /// No replica failed, but too few responded.
     #[error("the others timed out")]
     ReplicasTimedOut,
+    /// The read was routed by an older topology than its replica has.
+    #[error("the tablet has moved, and this node has not learnt where to in time; try again")]
+    StaleTopology,
     /// The error of one replica.
     #[error(transparent)]
     Replica(Box<ReadError>),
@@ -146,6 +149,18 @@ impl From<FetchError> for ReadCause {
 }
 
 impl ReadError {
+    /// The read must be routed again, by a newer topology.
+    #[must_use]
+    pub const fn stale() -> Self {
+        Self::Timeout(ReadCause::StaleTopology)
+    }
+
+    /// Whether it is [`ReadError::stale`].
+    #[must_use]
+    pub const fn is_stale(&self) -> bool {
+        matches!(self, Self::Timeout(ReadCause::StaleTopology))
+    }
+
     /// The table was dropped.
     #[must_use]
     #[cold]

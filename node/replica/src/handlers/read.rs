@@ -3,9 +3,11 @@
 use std::rc::Rc;
 
 use cql_mutation::{ReadResult, ReplicaRows};
+use node_env::injected_bug;
 use node_rpc::{HandlerResult, Reply, Request};
 
 use super::service::ReplicaService;
+use crate::error::ReadError;
 use crate::messages::read::{ReadRequest, decode, encode_digest};
 use crate::messages::response::encode_read;
 use crate::truncation::refers_to_dropped_table;
@@ -27,7 +29,8 @@ pub(super) async fn serve_mutations(
             truncation,
             command,
             mode,
-        } = decode(&request.body)?;
+            ..
+        } = decode_unfenced(&service, &request.body)?;
         let deadline = request.deadline;
         let table = service
             .admit_read(command.table, truncation, deadline)
@@ -51,7 +54,8 @@ fn serve_as(
         truncation,
         command,
         mode,
-    } = match decode(&request.body) {
+        ..
+    } = match decode_unfenced(service, &request.body) {
         Ok(read) => read,
         Err(error) => return now(Err(error)),
     };
@@ -84,4 +88,14 @@ fn serve_as(
         };
         Ok(encode_read(rows.await, encode))
     })
+}
+
+fn decode_unfenced(service: &ReplicaService, body: &[u8]) -> Result<ReadRequest, ReadError> {
+    let request = decode(body)?;
+    if request.version < service.local.state().topology.fence_version
+        && !injected_bug!(service.bugs, SkipReadFence)
+    {
+        return Err(ReadError::stale());
+    }
+    Ok(request)
 }

@@ -10,7 +10,7 @@ use node_storage::StorageError;
 use super::LocalShards;
 use crate::error::{FetchError, ReadError};
 use crate::read_memory::{PART_BYTES_MAX, ReadMode};
-use crate::read_routing::{ReadTarget, Scope, split};
+use crate::read_routing::{ReadTarget, Scope, not_routed, split};
 use crate::request::{Read, ReplicaRequest};
 
 impl LocalShards {
@@ -56,7 +56,7 @@ impl LocalShards {
             }
             return rows.map_err(|error| match error {
                 FetchError::Storage(StorageError::RowOutgrowsPage) => ReadError::RowOutgrowsPage,
-                FetchError::NoTable(_) => ReadError::Rejected(error.into()),
+                FetchError::NoTable(_) => not_routed(&self.state(), table),
                 error => ReadError::Failed(error.into()),
             });
         }

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use cql_mutation::{ReadCommand, ReadResult};
 use cql_schema::Table;
-use cql_types::HostId;
 use node_env::Deadline;
 use node_storage::LogPosition;
 
@@ -12,7 +11,7 @@ use super::LocalShards;
 use crate::error::{FetchError, ReadError};
 use crate::paging::{Pager, ReadDeadline};
 use crate::read_memory::ReadMode;
-use crate::read_routing::{Scope, read_owner, route_read};
+use crate::read_routing::{ReadHosts, Scope, read_owner, route_read};
 
 impl LocalShards {
     /// Reads a part of a page, and waits until it is durable. It may end anywhere.
@@ -70,7 +69,9 @@ impl LocalShards {
         let parts = route_read(&self.state(), table, command, Scope::Node)?;
         let pager = Pager {
             local: self,
-            read_replicas: async |_: &[HostId], _: &ReadCommand| -> Result<ReadResult, ReadError> {
+            read_replicas: async |_: &ReadHosts,
+                                  _: &ReadCommand|
+                   -> Result<ReadResult, ReadError> {
                 unreachable!("a local read was routed to other nodes")
             },
             memory: &self.memory,

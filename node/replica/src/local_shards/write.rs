@@ -86,7 +86,7 @@ impl LocalShards {
             let next = match failed {
                 Some(error) => Err(error),
                 None if moved.is_empty() => return Ok(()),
-                None => group_by_shard(&self.state(), moved),
+                None => self.regroup(moved, origin),
             };
             parts = next.map_err(|error| {
                 if is_partial {
@@ -128,6 +128,20 @@ impl LocalShards {
             Err(ApplyError::Moved(mutations)) => Ok(mutations),
             Err(error) => Err(error.into()),
         }
+    }
+
+    /// A write without a fence goes on only while it needs no other node.
+    fn regroup(&self, moved: Vec<Mutation>, origin: Origin) -> Result<Vec<ShardWrite>, WriteError> {
+        let state = self.state();
+        let is_local = |one: &Mutation| {
+            state
+                .route(one.table)
+                .is_none_or(|route| route.is_local(one.token))
+        };
+        if !origin.fencing_token.is_replicated() && !moved.iter().all(is_local) {
+            return Err(WriteError::Stale);
+        }
+        group_by_shard(&state, moved)
     }
 
     fn overload_cause(&self) -> WriteCause {

@@ -1,7 +1,7 @@
 //! The request of the verbs `read`, `digest` and `versions`, and the response to `digest`.
 //!
 //! The request is a `ReadCommand`. That of a table that was truncated follows `00` and the time of the truncation, an i64,
-//! little-endian.
+//! little-endian. Once tablets can move, `ff` and the version of the topology, likewise, come before all.
 //!
 //! `read` returns a `ReadResult`, the live rows of a part of a page; `digest` 16 bytes, little-endian, that stand for these rows
 //! and for where they end; `versions`, the mutation read, `ReplicaRows` with the tombstones.
@@ -14,12 +14,15 @@ use crate::read_memory::ReadMode;
 
 /// No command begins with this.
 const NAMES_TRUNCATION: u8 = 0;
+const NAMES_VERSION: u8 = 0xff;
 
 /// Enough for most commands.
 const COMMAND_BYTES: usize = 128;
 
 /// A decoded request.
 pub(crate) struct ReadRequest {
+    /// That of the topology by which it was routed; the largest if it names none.
+    pub(crate) version: i64,
     /// The last truncation of the table that the coordinator knows.
     pub(crate) truncation: WriteTime,
     pub(crate) command: ReadCommand,
@@ -28,8 +31,16 @@ pub(crate) struct ReadRequest {
 
 /// Encodes a request. Its [`ReadMode`] is implied by the limits of the command.
 #[must_use]
-pub fn encode(truncation: Option<WriteTime>, command: &ReadCommand) -> Vec<u8> {
+pub fn encode(
+    version: Option<i64>,
+    truncation: Option<WriteTime>,
+    command: &ReadCommand,
+) -> Vec<u8> {
     let mut request = Vec::with_capacity(COMMAND_BYTES);
+    if let Some(version) = version {
+        request.push(NAMES_VERSION);
+        request.extend(version.to_le_bytes());
+    }
     if let Some(WriteTime(time @ 1..)) = truncation {
         request.push(NAMES_TRUNCATION);
         request.extend(time.to_le_bytes());
@@ -39,6 +50,10 @@ pub fn encode(truncation: Option<WriteTime>, command: &ReadCommand) -> Vec<u8> {
 }
 
 pub(crate) fn decode(body: &[u8]) -> Result<ReadRequest, ReadError> {
+    let (version, body) = match body.split_first_chunk::<9>() {
+        Some(([NAMES_VERSION, version @ ..], rest)) => (i64::from_le_bytes(*version), rest),
+        Some(_) | None => (i64::MAX, body),
+    };
     let (named, command) = match body.split_first_chunk::<9>() {
         Some(([NAMES_TRUNCATION, time @ ..], rest)) => (i64::from_le_bytes(*time), rest),
         Some(_) | None => (0, body),
@@ -46,6 +61,7 @@ pub(crate) fn decode(body: &[u8]) -> Result<ReadRequest, ReadError> {
     let command = ReadCommand::decode(command)
         .map_err(|error| ReadError::Failed(ReadCause::Malformed(error.into())))?;
     Ok(ReadRequest {
+        version,
         truncation: WriteTime(named),
         mode: ReadMode::decode(&command.page),
         command,

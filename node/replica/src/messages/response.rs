@@ -80,6 +80,7 @@ pub(crate) fn encode_read<T>(
     let kind = match error {
         ReadError::Overloaded { .. } => OVERLOADED,
         ReadError::Rejected { .. } => REJECTED,
+        ReadError::Timeout(ReadCause::StaleTopology) => STALE,
         ReadError::Timeout { .. } => UNKNOWN,
         ReadError::Failed { .. }
         | ReadError::Tombstones(_)
@@ -104,6 +105,7 @@ pub fn decode_read(response: &Bytes) -> Result<Bytes, ReadError> {
         OVERLOADED => ReadError::Overloaded(cause),
         REJECTED => ReadError::Rejected(cause),
         UNKNOWN => ReadError::Timeout(cause),
+        STALE => ReadError::stale(),
         ROW_OUTGROWS_PAGE => ReadError::RowOutgrowsPage,
         _ => ReadError::Failed(cause),
     })

@@ -1,15 +1,16 @@
 //! Reads: of tables whose tablets are here, wherever their data lies.
 
+use std::rc::Rc;
 use std::sync::Arc;
 
 use cql_mutation::{ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
-use node_cluster::SpaceAssignment;
 use node_storage::{ReadOutput, SpaceRange};
 
 use super::Replica;
 use crate::error::FetchError;
 use crate::request::Read;
+use crate::view::Route;
 
 impl Replica {
     /// Serves a read of a few single rows inline; `None` if it asks for more or must wait for its tablets.
@@ -32,11 +33,7 @@ impl Replica {
             .route(table.id)
             .filter(|route| !route.has_replaced(table));
         let route = route.ok_or(FetchError::NoTable(table.id))?;
-        if let [one] = route.spaces() {
-            return Ok(self.store.read_now(table, command, &[range(one)])?);
-        }
-        let ranges: Vec<SpaceRange> = route.spaces().iter().map(range).collect();
-        Ok(self.store.read_now(table, command, &ranges)?)
+        Ok(self.store.read_now(table, command, route.ranges())?)
     }
 
     /// Serves a read, a page at most.
@@ -54,33 +51,52 @@ impl Replica {
         command: &ReadCommand,
         moves: u64,
     ) -> Result<ReadOutput, FetchError> {
-        let ranges = self.await_ranges(table, command, moves).await?;
-        Ok(self.store.read(table, command, &ranges).await?)
+        let route = self.await_route(table, command, moves).await?;
+        let output = self.store.read(table, command, route.ranges()).await;
+        self.check_still_stored(table, &route)?;
+        Ok(output?)
+    }
+
+    /// A range that was discarded during a read may have returned anything.
+    fn check_still_stored(&self, table: &Table, before: &Rc<Route>) -> Result<(), FetchError> {
+        let now = self
+            .state()
+            .route(table.id)
+            .ok_or(FetchError::NoTable(table.id))?;
+        let is_kept = |old: &SpaceRange| {
+            now.ranges()
+                .binary_search_by_key(&old.first, |new| new.first)
+                .is_ok_and(|index| now.ranges().get(index) == Some(old))
+        };
+        if Rc::ptr_eq(&now, before) || before.ranges().iter().all(is_kept) {
+            return Ok(());
+        }
+        Err(FetchError::Moved)
     }
 
     /// Where the table is, once all partitions of the read are on this shard.
-    async fn await_ranges(
+    async fn await_route(
         &self,
         table: &Table,
         command: &ReadCommand,
         moves: u64,
-    ) -> Result<Vec<SpaceRange>, FetchError> {
+    ) -> Result<Rc<Route>, FetchError> {
         loop {
             let arrived = self.arrived.notified();
-            match self.ranges(table, command, moves)? {
-                Some(ranges) => return Ok(ranges),
+            match self.served_route(table, command, moves)? {
+                Some(route) => return Ok(route),
                 None => arrived.await,
             }
         }
     }
 
     /// Where the table is; `None` while partitions of the read are on their way to this shard.
-    fn ranges(
+    fn served_route(
         &self,
         table: &Table,
         command: &ReadCommand,
         moves: u64,
-    ) -> Result<Option<Vec<SpaceRange>>, FetchError> {
+    ) -> Result<Option<Rc<Route>>, FetchError> {
         let state = self.state();
         if state.tablets.moves() != moves {
             return Err(FetchError::Moved);
@@ -91,12 +107,10 @@ impl Replica {
         if !is_served {
             return Ok(None);
         }
-        let is_replaced = state
+        let route = state
             .route(table.id)
-            .is_some_and(|route| route.has_replaced(table));
-        let ranges = state.space_assignments(table.id).filter(|_| !is_replaced);
-        let ranges = ranges.ok_or(FetchError::NoTable(table.id))?;
-        Ok(Some(ranges.iter().map(range).collect()))
+            .filter(|route| !route.has_replaced(table));
+        route.map(Some).ok_or(FetchError::NoTable(table.id))
     }
 
     /// As [`Replica::read`], until what was read is durable.
@@ -120,18 +134,12 @@ impl Replica {
             command,
             moves,
         } = read;
-        let ranges = self.await_ranges(table, command, *moves).await?;
-        let (rows, depends_on) = self.store.read_rows(table, command, &ranges).await?;
+        let route = self.await_route(table, command, *moves).await?;
+        let output = self.store.read_rows(table, command, route.ranges()).await;
+        self.check_still_stored(table, &route)?;
+        let (rows, depends_on) = output?;
         let durable = self.store.durable(depends_on).await;
         durable.map_err(FetchError::Log)?;
         Ok(rows)
-    }
-}
-
-fn range(assignment: &SpaceAssignment) -> SpaceRange {
-    SpaceRange {
-        space: assignment.space,
-        first: assignment.first,
-        last: assignment.last,
     }
 }

@@ -262,6 +262,12 @@ impl ShardServer {
                 let flushed = replica.store.flush().await;
                 let _ = reply.send(flushed.map_err(FetchError::from));
             }),
+            Control::FlushRanges(ranges, reply) => self.spawn(async move {
+                // The shard's last look at the state may be older than its caller's, and let writes in that skip a replica.
+                drop(replica.state());
+                let flushed = replica.store.flush_ranges(&ranges).await;
+                let _ = reply.send(flushed.map_err(FetchError::from));
+            }),
             Control::Stats(reply) => drop(reply.send(replica.stats())),
         }
     }

@@ -16,7 +16,7 @@ use node_storage::{BareRow, LogPosition, ReadOutput, SpaceRange, StorageError};
 
 use super::Replica;
 use crate::error::{ApplyError, FetchError, WriteCause, WriteError};
-use crate::fencing::Origin;
+use crate::fencing::{FencingToken, Origin};
 use crate::update::{Change, Found, ReplicaContext, Update, Updated};
 
 /// So many state rows are looked at in one page of a search for undecided values.
@@ -38,6 +38,7 @@ struct Place {
     is_single: bool,
     /// It has been the only replica, and every majority includes it.
     was_single: bool,
+    ballot_floor: Ballot,
 }
 
 fn failed(error: StorageError) -> WriteError {
@@ -183,7 +184,9 @@ impl Replica {
             .route(id)
             .filter(|route| !route.has_replaced(&update.table));
         let route = route.ok_or_else(|| WriteError::no_table(id))?;
-        if !view.permits(update.fencing_token, [id]) {
+        let is_shared = matches!(update.fencing_token, FencingToken::Planned(_))
+            && !route.is_local(update.token);
+        if is_shared || !view.permits(update.fencing_token, [id]) {
             return Err(WriteError::Stale);
         }
         let pending_tablets = self.pending_tablets.borrow();
@@ -201,6 +204,7 @@ impl Replica {
             moves: view.tablets.moves(),
             is_single: sets.is_single,
             was_single: sets.write.len() == 1,
+            ballot_floor: Ballot(route.ballot_floor()),
         }))
     }
 
@@ -229,7 +233,8 @@ impl Replica {
             },
             now,
             floor: if place.was_single && operation.state_reader().is_some() {
-                self.ballot_floors.get(*token, self.clock.newest_time())
+                let own = self.ballot_floors.get(*token, self.clock.newest_time());
+                own.max(place.ballot_floor)
             } else {
                 Ballot::NONE
             },

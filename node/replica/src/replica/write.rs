@@ -34,7 +34,7 @@ impl Replica {
         {
             return Err(ApplyError::NoTable(table));
         }
-        if !self.holds(&view, &mutations) {
+        if !self.holds(&view, &mutations, origin.fencing_token) {
             return Err(ApplyError::Moved(mutations));
         }
         if !view.permits(origin.fencing_token, tables) {
@@ -98,13 +98,16 @@ impl Replica {
         batch.mutations.push((space.companion(), mutation));
     }
 
-    /// Whether this shard owns all of these partitions and serves them.
-    fn holds(&self, view: &ShardView, mutations: &[Mutation]) -> bool {
+    /// Whether this shard owns all of these partitions and serves them, and a write without a fence needs no other node.
+    fn holds(&self, view: &ShardView, mutations: &[Mutation], fencing_token: FencingToken) -> bool {
         let pending_tablets = self.pending_tablets.borrow();
         mutations.iter().all(|Mutation { table, token, .. }| {
-            // Without tablets the table is gone, which is found out next.
-            let owner = view.owner(*table, *token);
-            owner.is_none_or(|owner| owner == self.shard)
+            // Without a route the table is gone, which is found out next.
+            let is_here = view.route(*table).is_none_or(|route| {
+                route.owner(*token) == Some(self.shard)
+                    && (fencing_token.is_replicated() || route.is_local(*token))
+            });
+            is_here
                 && (!pending_tablets.any_pending()
                     || pending_tablets.holds(*table, *token, self.address(view)))
         })
@@ -142,11 +145,11 @@ impl Replica {
     /// Whether this shard owns all of these partitions, and some are on their way.
     fn awaits(&self, mutations: &[Mutation]) -> bool {
         let view = self.state();
-        let is_here = mutations.iter().all(|mutation| {
-            let owner = view.owner(mutation.table, mutation.token);
-            owner.is_none_or(|owner| owner == self.shard)
-        });
-        is_here && !self.holds(&view, mutations)
+        let pending_tablets = self.pending_tablets.borrow();
+        let is_here = |one: &Mutation| view.owner(one.table, one.token) == Some(self.shard);
+        let is_served =
+            |one: &Mutation| pending_tablets.holds(one.table, one.token, self.address(&view));
+        mutations.iter().all(is_here) && !mutations.iter().all(is_served)
     }
 
     /// Keeps tombstones that are younger than these mutations until the pins are dropped: a caller that may bring the

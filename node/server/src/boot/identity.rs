@@ -49,6 +49,7 @@ pub const VERSIONS: Versions = Versions {
         "hints",
         "large_data_guardrails",
         "lightweight_transactions",
+        node_cluster::MIGRATION_FEATURE,
         "narrowed_comparisons",
         "rate_limits",
         "roles",
@@ -104,6 +105,7 @@ pub(super) fn identify(
         None => node_group0::new_host_id(&mut env.rng("host id")),
     };
     Ok(Arc::new(LocalNode {
+        join: options.identity.join.clone(),
         host_id,
         cluster_name: identity.cluster_name.clone(),
         data_center: identity.data_center.clone(),

@@ -21,6 +21,8 @@ pub struct NodeOptions {
     pub coordinator: CoordinatorOptions,
     /// Places for answers that are larger than their part of the memory for reads, over all shards.
     pub large_responses: LargeResponses,
+    /// The options of balancing and streaming.
+    pub balancing: super::BalancerOptions,
     /// The options for serving clients.
     pub query: QueryOptions,
 }
@@ -44,4 +46,6 @@ pub struct Identity {
     pub native_port: u16,
     /// Bits of a token that a map of tokens to shards leaves out. Tablets need none; it is told to those who ask.
     pub ignore_msb: u8,
+    /// What it asks for when it joins.
+    pub join: node_cluster::JoinOptions,
 }

@@ -19,13 +19,16 @@ use node_query::{Clients, EventHub, Events, RequestCounters, Service};
 use node_replica::{AllPinned, Replica, ShardClient, ShardHandle, ShardInbox, serve_shards};
 use node_rpc::{Endpoint, Handlers, IncomingConnection, Peers, echo, verb};
 use node_storage::{Owner, Replayed, Storage};
+use node_streaming::{StreamReceiver, StreamSource, Streams};
 use tokio::sync::mpsc;
+use tokio_util::sync::CancellationToken;
 
+use super::balancer::BalancerOptions;
 use super::clock_file::ClockFile;
 use super::clock_readings::ClockSkews;
 use super::error::{BootContext, BootError, spawn_until_stopped};
 use super::liveness::{Heartbeat, Phase};
-use super::peers;
+use super::{leave, load, peers};
 
 /// Schema changes, with all their events, that may wait for one shard.
 const EVENTS_MAX: usize = 1_024;
@@ -71,6 +74,12 @@ pub struct NodeShared {
     pub counters: Vec<Arc<RequestCounters>>,
     /// The options that it runs with.
     pub config: Published<Config>,
+    /// The options of balancing and streaming; new values count at once.
+    pub balancing: Published<BalancerOptions>,
+    /// The tablets that it sends and receives.
+    pub streams: Streams,
+    /// Cancelled when it must stop serving clients, because it leaves.
+    pub closes_clients: CancellationToken,
     /// When it started, on its clock that never jumps.
     pub started: Duration,
 }
@@ -233,7 +242,7 @@ impl ShardInit {
             shared.group0.drain().clone(),
             env,
         ));
-        let shard_client = Rc::new(ShardClient::new(inbox.number, shared.requests));
+        let shard_client = Rc::new(ShardClient::new(inbox.number, shared.requests.clone()));
         let receiving = Rc::clone(&shard_client).receive(inbox.others.responses);
         spawn_until_stopped(&tasks, "cross-shard responses", receiving)?;
         let long = Rc::new(TaskGroup::new(&format!("requests to {name}")));
@@ -253,9 +262,9 @@ impl ShardInit {
             clock: Arc::clone(&env.clock),
             rng: env.rng(&format!("coordinator {}", inbox.number)),
             options: Setting::from(&shared.coordinator),
-            large: shared.large_responses,
-            hint_backlog: shared.hint_backlog,
-            counters: shared.coordinator_counters,
+            large: shared.large_responses.clone(),
+            hint_backlog: shared.hint_backlog.clone(),
+            counters: Arc::clone(&shared.coordinator_counters),
             bugs: env.bugs,
             injections: env.injections.clone(),
             virtual_tables,
@@ -267,7 +276,8 @@ impl ShardInit {
         )?;
         let answers = Handlers::default().with(&verb::SHARD_ECHO, echo);
         let answers = coordinator.register_handlers(answers);
-        let serving_peers = peers::serve(shared.endpoint, answers, inbox.incoming);
+        let answers = start_streaming(&shared, inbox.number, answers, &tasks)?;
+        let serving_peers = peers::serve(shared.endpoint.clone(), answers, inbox.incoming);
         spawn_until_stopped(&tasks, "internode connections", serving_peers)?;
         let events = EventHub::default();
         let hub = events.clone();
@@ -280,28 +290,12 @@ impl ShardInit {
         let service = Service::new(
             &shared.clients,
             Rc::clone(&coordinator),
-            shared.group0,
+            shared.group0.clone(),
             events,
             inbox.counters,
             env,
         );
-        // Each takes its turns as a service level with all shares would.
-        let scheduler = || Rc::clone(coordinator.scheduler());
-        spawn_until_stopped(
-            &tasks,
-            "batchlog replay",
-            scheduler().scope(Arc::default(), Rc::clone(coordinator.batchlog()).run()),
-        )?;
-        spawn_until_stopped(
-            &tasks,
-            "hints",
-            scheduler().scope(Arc::default(), Rc::clone(coordinator.hints()).run()),
-        )?;
-        spawn_until_stopped(
-            &tasks,
-            "Paxos",
-            scheduler().scope(Arc::default(), Rc::clone(coordinator.paxos()).run()),
-        )?;
+        spawn_background_work(&shared, &coordinator, &tasks)?;
         Ok(Shard {
             service: Rc::new(service),
             replica,
@@ -309,4 +303,66 @@ impl ShardInit {
             batchlog_pin: Cell::new(batchlog_pin),
         })
     }
+}
+
+/// Each takes its turns as a service level with all shares would.
+fn spawn_background_work(
+    shared: &NodeShared,
+    coordinator: &Rc<Coordinator>,
+    tasks: &TaskGroup,
+) -> Result<(), BootError> {
+    let scheduler = || Rc::clone(coordinator.scheduler());
+    spawn_until_stopped(
+        tasks,
+        "batchlog replay",
+        scheduler().scope(Arc::default(), Rc::clone(coordinator.batchlog()).run()),
+    )?;
+    spawn_until_stopped(
+        tasks,
+        "hints",
+        scheduler().scope(Arc::default(), Rc::clone(coordinator.hints()).run()),
+    )?;
+    spawn_until_stopped(
+        tasks,
+        "Paxos",
+        scheduler().scope(Arc::default(), Rc::clone(coordinator.paxos()).run()),
+    )?;
+    if coordinator.shard() == ShardId(0) {
+        spawn_until_stopped(
+            tasks,
+            "decommission",
+            leave::run(shared.clone(), Rc::clone(coordinator)),
+        )?;
+    }
+    Ok(())
+}
+
+/// Lets a shard receive tablets, and adds the verb by which it sends them.
+fn start_streaming(
+    shared: &NodeShared,
+    shard: ShardId,
+    handlers: Handlers,
+    tasks: &TaskGroup,
+) -> Result<Handlers, BootError> {
+    let options = shared.balancing.clone();
+    let receiver = StreamReceiver {
+        shard,
+        env: shared.env.clone(),
+        storage: shared.storage.clone(),
+        states: Arc::clone(&shared.published),
+        peers: Peers::new(shared.endpoint.clone(), shard),
+        streams: shared.streams.clone(),
+        progress: shared.group0.reports().progress.clone(),
+        rate: Box::new(move || options.load().stream_bytes_per_second),
+        free_space: load::free_space(shared),
+    };
+    spawn_until_stopped(tasks, "incoming streams", receiver.run())?;
+    let source = StreamSource {
+        env: shared.env.clone(),
+        storage: shared.storage.clone(),
+        states: Arc::clone(&shared.published),
+        shards: shared.requests.clone(),
+        streams: shared.streams.clone(),
+    };
+    Ok(source.register_handlers(handlers))
 }

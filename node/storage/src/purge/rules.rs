@@ -39,7 +39,10 @@ impl SpaceOptions {
 /// Rules for all spaces at one moment.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SpaceRules {
+    /// The marks, as they are stored.
     dead: BTreeMap<Space, Vec<(Token, Token)>>,
+    /// The same tokens as disjoint ranges, ascending: flushes and compactions ask for every key.
+    dead_tokens: BTreeMap<Space, Vec<(Token, Token)>>,
     grace: BTreeMap<Space, Grace>,
     dropped: BTreeMap<Space, Vec<(ColumnNumber, WriteTime)>>,
     /// The second at which this run of the process began.
@@ -65,10 +68,10 @@ const SKEW_S: u32 = 60;
 
 impl SpaceRules {
     pub(crate) fn is_dead(&self, space: Space, token: Token) -> bool {
-        let ranges = self.dead.get(&space).map(Vec::as_slice).unwrap_or_default();
-        ranges
-            .iter()
-            .any(|(first, last)| *first <= token && token <= *last)
+        self.dead_tokens.get(&space).is_some_and(|ranges| {
+            let index = ranges.partition_point(|(_, last)| *last < token);
+            ranges.get(index).is_some_and(|(first, _)| *first <= token)
+        })
     }
 
     pub(crate) fn dead_ranges(&self) -> impl Iterator<Item = SpaceRange> {
@@ -171,13 +174,20 @@ impl PurgeRules {
 
     pub(crate) fn mark_dead(&self, range: SpaceRange) {
         let mut rules = self.lock();
-        let ranges = Arc::make_mut(&mut *rules)
-            .dead
-            .entry(range.space)
-            .or_default();
-        if !ranges.contains(&(range.first, range.last)) {
-            ranges.push((range.first, range.last));
+        let rules = Arc::make_mut(&mut *rules);
+        let (mut first, mut last) = (range.first, range.last);
+        let marks = rules.dead.entry(range.space).or_default();
+        if !marks.contains(&(first, last)) {
+            marks.push((first, last));
         }
+        let ranges = rules.dead_tokens.entry(range.space).or_default();
+        let overlapping = ranges.partition_point(|(_, end)| *end < first)
+            ..ranges.partition_point(|(start, _)| *start <= last);
+        let index = overlapping.start;
+        for (start, end) in ranges.drain(overlapping) {
+            (first, last) = (first.min(start), last.max(end));
+        }
+        ranges.insert(index, (first, last));
     }
 
     /// Forgets whole spaces: nothing is left of them.
@@ -186,6 +196,7 @@ impl PurgeRules {
         let rules = Arc::make_mut(&mut *rules);
         for space in spaces {
             rules.dead.remove(space);
+            rules.dead_tokens.remove(space);
             rules.grace.remove(space);
             rules.dropped.remove(space);
         }

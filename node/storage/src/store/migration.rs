@@ -13,6 +13,7 @@ use node_env::InjectedBugs;
 
 use super::ShardStore;
 use crate::commitlog::LogError;
+use crate::error::StorageError;
 use crate::memtable::Memtable;
 use crate::space::SpaceRange;
 
@@ -92,6 +93,33 @@ impl ShardStore {
         Ok(UnflushedRows {
             memtables: memtables.collect(),
         })
+    }
+
+    /// Waits until the engine has all that was written to some ranges so far.
+    ///
+    /// # Errors
+    /// As [`ShardStore::flush`].
+    ///
+    /// # Cancel safety
+    /// Safe.
+    pub async fn flush_ranges(&self, ranges: &[SpaceRange]) -> Result<(), StorageError> {
+        let shard = &self.shard;
+        if shard.active.borrow().has_some_of(ranges) {
+            self.ready_for_migration().await;
+            shard.seal();
+        }
+        let last = shard
+            .sealed
+            .borrow()
+            .iter()
+            .rev()
+            .map(|one| &one.memtable)
+            .find(|memtable| memtable.has_some_of(ranges))
+            .map(Arc::downgrade);
+        match last {
+            Some(memtable) => self.await_flush(memtable).await,
+            None => Ok(()),
+        }
     }
 
     /// Reads what another shard has shared beside its own rows, until it is flushed.

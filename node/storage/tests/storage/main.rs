@@ -13,6 +13,7 @@ mod crash;
 mod damage;
 mod directories;
 mod estimates;
+mod export;
 mod golden;
 mod injected_bugs;
 mod large_rows;

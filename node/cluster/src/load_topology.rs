@@ -1,0 +1,198 @@
+//! From rows to nodes, tablets and spaces; see [`crate::load`].
+
+use std::sync::Arc;
+
+use cql_schema::{Replication, Table};
+use cql_types::{HostId, ShardId, Space, Token, Uuid, WriteTime};
+use system_tables::system;
+use system_tables::types::{NodeState, SpaceState, TabletReplica as TabletReplicaRow};
+
+use crate::load::{LoadError, invalid, non_negative};
+use crate::state::SpaceAssignment;
+use crate::system_cache::SystemTableCache;
+use crate::tablet::{Tablet, TabletMap, TabletReplica};
+use crate::topology::{ClusterNode, NodeAddresses, ReplicationChange, Topology, topology_key};
+use crate::transition::Transition;
+
+/// The `rebuild_option` of a node whose request was forced.
+pub const FORCED: &str = "force";
+
+pub(crate) fn load_tablets(
+    system_cache: &SystemTableCache,
+    table: &Table,
+) -> Result<TabletMap, LoadError> {
+    let key = system::tablets::Key {
+        table_id: table.id.0,
+    };
+    let name = || format!("the tablets of {}.{}", table.keyspace, table.name);
+    let (statics, rows) = system::tablets::read(system_cache, &key)?
+        .ok_or_else(|| invalid(name(), "no tablets found"))?;
+    let replica = |replica: TabletReplicaRow| {
+        Ok(TabletReplica {
+            host: HostId(replica.host_id),
+            shard: ShardId(non_negative(replica.shard, || {
+                format!("a shard in {}", name())
+            })?),
+        })
+    };
+    let tablets = rows.into_iter().map(|row| {
+        let replicas = |rows: Vec<TabletReplicaRow>| {
+            rows.into_iter()
+                .map(replica)
+                .collect::<Result<Vec<_>, LoadError>>()
+        };
+        let transition = match row.stage.zip(row.new_replicas) {
+            Some((stage, new)) => {
+                let incomplete = || invalid(name(), "a transition lacks its kind, id or version");
+                let task = row.migration_task_info.ok_or_else(incomplete)?;
+                Some(Box::new(Transition {
+                    stage,
+                    new_replicas: replicas(new)?,
+                    kind: row.transition.ok_or_else(incomplete)?,
+                    id: task.tablet_task_id.ok_or_else(incomplete)?,
+                    version: task.sched_nr.ok_or_else(incomplete)?,
+                    started: WriteTime(
+                        task.request_time.map_or(0, |at| at.0.saturating_mul(1_000)),
+                    ),
+                    reason: task.request_type.unwrap_or_default().into(),
+                }))
+            }
+            None => None,
+        };
+        Ok(Tablet {
+            last_token: Token(row.last_token),
+            replicas: replicas(row.replicas)?,
+            transition,
+        })
+    });
+    let tablets = tablets.collect::<Result<_, LoadError>>()?;
+    let map = TabletMap::new(tablets).map_err(|error| invalid(name(), error))?;
+    Ok(map.with_ballot_floor(statics.ballot_floor.map_or(WriteTime::MIN, WriteTime)))
+}
+
+pub(crate) fn load_spaces(
+    system_cache: &SystemTableCache,
+    table: &Table,
+) -> Result<Arc<[SpaceAssignment]>, LoadError> {
+    let key = system::messina_spaces::Key {
+        table_id: table.id.0,
+    };
+    let mut places = Vec::new();
+    for row in system::messina_spaces::read(system_cache, &key)? {
+        if row.state == SpaceState::Dead {
+            continue;
+        }
+        places.push(SpaceAssignment {
+            first: Token(row.first_token),
+            last: Token(row.last_token),
+            is_pending: row.state == SpaceState::Pending,
+            space: u32::try_from(row.space).map(Space).map_err(|_| {
+                invalid(
+                    format!("space {} of {}.{}", row.space, table.keyspace, table.name),
+                    "its number does not fit in 32 bits",
+                )
+            })?,
+        });
+    }
+    places.sort_by_key(|place| place.first);
+    Ok(places.into())
+}
+
+pub(crate) fn load_topology(system_cache: &SystemTableCache) -> Result<Arc<Topology>, LoadError> {
+    let Some((statics, rows)) = system::topology::read(system_cache, &topology_key())? else {
+        return Ok(Arc::default());
+    };
+    let nodes = rows.into_iter().map(|row| {
+        let host = HostId(row.host_id);
+        let is_ignored = statics.ignore_nodes.contains(&row.host_id);
+        Ok((host, load_node(row, is_ignored)?))
+    });
+    let nodes = nodes.collect::<Result<_, LoadError>>()?;
+    let changes = statics.ongoing_rf_changes.iter();
+    let changes = changes.map(|id| load_replication_change(system_cache, *id));
+    Ok(Arc::new(Topology {
+        is_balancing_disabled: statics.tablet_balancing_enabled == Some(false),
+        replication_changes: changes.collect::<Result<_, LoadError>>()?,
+        version: statics.version,
+        fence_version: statics.fence_version,
+        requests: statics.global_requests,
+        session: statics.session,
+        features: statics.enabled_features,
+        nodes,
+    }))
+}
+
+fn load_replication_change(
+    system_cache: &SystemTableCache,
+    request: Uuid,
+) -> Result<(String, ReplicationChange), LoadError> {
+    let name = || format!("the replication change {request}");
+    let key = system::topology_requests::Key { id: request };
+    let row = system::topology_requests::read(system_cache, &key)?;
+    let (keyspace, goal) = row
+        .and_then(|row| {
+            row.new_keyspace_rf_change_ks_name
+                .zip(row.new_keyspace_rf_change_data)
+        })
+        .ok_or_else(|| invalid(name(), "it has no request"))?;
+    let goal = goal
+        .iter()
+        .map(|(key, value)| (key.as_str(), value.as_str()));
+    let goal = Replication::from_map(goal).map_err(|error| invalid(name(), error))?;
+    Ok((keyspace, ReplicationChange { request, goal }))
+}
+
+/// The tokens of a node, checked against its state.
+fn load_tokens(row: &system::topology::Row) -> Result<Vec<Token>, LoadError> {
+    let name = || format!("node {} in state {}", row.host_id, row.node_state.stored());
+    let tokens = row.tokens.iter().map(|text| {
+        let token = text.parse().map(Token);
+        token.map_err(|_| invalid(name(), format!("{text:?} is not a token")))
+    });
+    let mut tokens = tokens.collect::<Result<Vec<_>, _>>()?;
+    tokens.sort_unstable();
+    match row.node_state {
+        NodeState::None if !tokens.is_empty() => Err(invalid(name(), "it must have no tokens")),
+        // A node that an earlier release has admitted asks for none until it has written its own.
+        NodeState::Normal | NodeState::Bootstrapping
+            if tokens.is_empty() && row.num_tokens > 0 && row.replaced_id.is_none() =>
+        {
+            Err(invalid(
+                name(),
+                format!("it must have {} tokens, and has none", row.num_tokens),
+            ))
+        }
+        _ => Ok(tokens),
+    }
+}
+
+fn load_node(row: system::topology::Row, is_ignored: bool) -> Result<ClusterNode, LoadError> {
+    let named = |what: &str| format!("the {what} of node {}", row.host_id);
+    let shards = non_negative(row.shard_count, || named("shards"))?;
+    let addresses = match (row.broadcast_address, row.rpc_address, row.rpc_port) {
+        (Some(internal), Some(clients), Some(port)) => Some(NodeAddresses {
+            internal,
+            clients,
+            native_port: u16::try_from(port)
+                .map_err(|_| invalid(named("port"), format!("{port} is not a valid port")))?,
+        }),
+        (_, _, _) => None,
+    };
+    Ok(ClusterNode {
+        tokens: load_tokens(&row)?,
+        num_tokens: non_negative(row.num_tokens, || named("num_tokens"))?,
+        initial_token: row.tokens_string,
+        replaces: row.replaced_id.map(HostId),
+        is_excluded: is_ignored || row.node_state == NodeState::Left,
+        is_forced: row.rebuild_option.as_deref() == Some(FORCED),
+        state: row.node_state,
+        request: row.topology_request,
+        request_id: row.request_id,
+        data_center: row.datacenter,
+        rack: row.rack,
+        release: row.release_version,
+        shards,
+        features: row.supported_features,
+        addresses,
+    })
+}

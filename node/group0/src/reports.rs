@@ -1,0 +1,44 @@
+//! What the rest of the node and group 0 tell each other beside commands.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cql_types::HostId;
+use node_cluster::{LocalProgress, NodeLoad, Topology};
+use node_env::Published;
+
+/// Published values; a clone is the same.
+#[derive(Debug, Clone)]
+pub struct Reports {
+    /// For the leader: how far this node is with its streams, and whether it is ready to leave.
+    pub progress: Published<LocalProgress>,
+    /// For all nodes: how much this one stores.
+    pub load: Published<NodeLoad>,
+    /// The last load of each member, this one included.
+    pub loads: Published<BTreeMap<HostId, NodeLoad>>,
+    /// What tablets in transition have been waiting for, as lines for the operator.
+    pub obstacles: Published<Vec<String>>,
+    /// Whether the decommission of this node is done. Its own state never says so: it is out of the Raft group by then.
+    pub has_left: Published<bool>,
+}
+
+impl Reports {
+    pub(crate) fn new() -> Self {
+        Self {
+            progress: Published::new(LocalProgress::default()),
+            load: Published::new(NodeLoad::default()),
+            loads: Published::new(BTreeMap::new()),
+            obstacles: Published::new(Vec::new()),
+            has_left: Published::new(false),
+        }
+    }
+
+    pub(crate) fn add_load(&self, host: HostId, load: NodeLoad, topology: &Topology) {
+        self.loads.publish_with(|old| {
+            let mut loads = BTreeMap::clone(old);
+            loads.insert(host, load);
+            loads.retain(|host, _| topology.is_member(*host));
+            Arc::new(loads)
+        });
+    }
+}

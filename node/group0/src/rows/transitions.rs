@@ -1,0 +1,385 @@
+//! The rows that begin and advance tablet transitions, and that split and merge tablets.
+//!
+//! What was decided in an older state and no longer applies is skipped, and so is what does not fit in the command.
+
+use std::collections::BTreeSet;
+
+use cql_types::{TableId, Token, Uuid, WriteTime};
+use node_cluster::{ClusterState, Tablet, TabletMap, TabletReplica, Transition, topology_key};
+use node_topology::{Action, ReplicaChange, StageChange, TABLET_BYTES, TabletChange, TabletStep};
+use system_tables::system::{tablets, topology};
+use system_tables::types::{TabletStage, TabletTaskInfo, TabletTransition};
+use system_tables::{Change, Group0, Timestamp};
+
+use super::tablets::{int, rows_of_tablets, stored};
+use crate::command::COMMAND_MAX;
+use crate::state_id::write_time;
+
+/// The most bytes that a step of one transition takes in a frame: as entry, as rows, and for the spaces that follow from it.
+const TRANSITION_BYTES: usize = 2_048;
+
+/// A floor from a clock that is further ahead, in µs, is ignored: it would become the write time of all conditional updates.
+const FLOOR_AHEAD_MAX: i64 = 86_400_000_000;
+
+/// The rows of one command.
+pub(crate) struct TabletRows<'s> {
+    state: &'s ClusterState,
+    state_id: Uuid,
+    at: WriteTime,
+    bytes_left: usize,
+    rows: Change<Group0>,
+    /// The tablets that have changed, by their last tokens before; two changes of one would corrupt it.
+    changed: BTreeSet<(TableId, Token)>,
+    /// The tables that were split or merged.
+    resized: BTreeSet<TableId>,
+}
+
+fn keys(table: TableId, last_token: Token) -> (tablets::Key, tablets::Clustering) {
+    (
+        tablets::Key { table_id: table.0 },
+        tablets::Clustering {
+            last_token: last_token.0,
+        },
+    )
+}
+
+/// The id of the transition that a command begins for a tablet.
+pub(crate) fn transition_id(state_id: Uuid, table: TableId, last_token: Token) -> Uuid {
+    let (time, unique) = state_id.as_u64_pair();
+    let (high, low) = table.0.as_u64_pair();
+    // Tablets of one table differ in their tokens; the products keep tables apart.
+    let mixed = high.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ low.wrapping_mul(0xc2b2_ae3d_27d4_eb4f);
+    Uuid::from_u64_pair(time, unique ^ mixed ^ last_token.unsigned())
+}
+
+impl<'s> TabletRows<'s> {
+    pub(crate) fn new(state: &'s ClusterState, state_id: Uuid, frame_max: usize) -> Self {
+        Self {
+            state,
+            state_id,
+            at: write_time(state_id),
+            bytes_left: (frame_max / 2).min(COMMAND_MAX),
+            rows: Change::new(),
+            changed: BTreeSet::new(),
+            resized: BTreeSet::new(),
+        }
+    }
+
+    /// All rows, in a new version of the topology; none if nothing applies.
+    pub(crate) fn finish(self) -> Change<Group0> {
+        if self.changed.is_empty() {
+            return self.rows;
+        }
+        let version = self.state.topology.version + 1;
+        self.rows
+            .and(topology::set_version(&topology_key(), version, self.at))
+    }
+
+    /// Claims a tablet and bytes of the command for it.
+    fn claim(&mut self, table: TableId, tablet: &Tablet, bytes: usize) -> bool {
+        let bytes = bytes + tablet.all_replicas().count() * TABLET_BYTES;
+        let fits = bytes <= self.bytes_left || self.changed.is_empty();
+        self.bytes_left = self.bytes_left.saturating_sub(bytes);
+        fits && self.changed.insert((table, tablet.last_token))
+    }
+
+    pub(crate) fn add_action(
+        &mut self,
+        Action {
+            table,
+            change,
+            reason,
+        }: &Action,
+    ) {
+        let Some(map) = self.state.tablets.get(*table) else {
+            return;
+        };
+        match change {
+            TabletChange::Transition(change) => self.begin(*table, map, change, reason),
+            TabletChange::Reassign(change) => self.reassign(*table, map, change, reason),
+            TabletChange::Split(_) | TabletChange::Merge(_) if !self.resized.insert(*table) => {}
+            TabletChange::Split(tokens) => self.split(*table, map, tokens, reason),
+            TabletChange::Merge(tokens) => self.merge(*table, map, tokens, reason),
+        }
+    }
+
+    /// The tablet, if it is as the change expects and the new nodes may still get it.
+    fn expected<'m>(&self, map: &'m TabletMap, change: &ReplicaChange) -> Option<&'m Tablet> {
+        let nodes = &self.state.topology.nodes;
+        let may_have = |new: &TabletReplica| {
+            change.from.iter().any(|old| old.host == new.host)
+                || nodes
+                    .get(&new.host)
+                    .is_some_and(|node| node.accepts_tablets())
+        };
+        map.tablet(change.last_token).filter(|tablet| {
+            tablet.last_token == change.last_token
+                && tablet.transition.is_none()
+                && tablet.replicas == change.from
+                && change.to.iter().all(may_have)
+        })
+    }
+
+    fn begin(&mut self, table: TableId, map: &TabletMap, change: &ReplicaChange, reason: &str) {
+        let Some(tablet) = self
+            .expected(map, change)
+            .filter(|tablet| self.claim(table, tablet, TRANSITION_BYTES))
+        else {
+            return;
+        };
+        let only_in = |these: &[TabletReplica], others: &[TabletReplica]| {
+            Vec::from_iter(
+                these
+                    .iter()
+                    .filter(|one| !others.contains(one))
+                    .map(|one| one.host),
+            )
+        };
+        let (leaving, pending) = (
+            only_in(&change.from, &change.to),
+            only_in(&change.to, &change.from),
+        );
+        assert!(
+            leaving.len() <= 1 && pending.len() <= 1 && leaving != pending && !change.to.is_empty(),
+            "a transition must add or drop one replica, or both: {change:?}"
+        );
+        let kind = match (leaving.first(), pending.first()) {
+            (Some(source), Some(_)) if !self.state.topology.is_excluded(*source) => {
+                TabletTransition::Migration
+            }
+            _ => TabletTransition::Rebuild,
+        };
+        tracing::debug!(%table, last_token = tablet.last_token.0, ?leaving, ?pending, reason, "beginning a tablet transition");
+        let transition = Transition {
+            stage: TabletStage::AllowWriteBothReadOld,
+            new_replicas: change.to.clone(),
+            kind,
+            id: transition_id(self.state_id, table, tablet.last_token),
+            version: 0,
+            started: self.at,
+            reason: reason.into(),
+        };
+        let (key, row) = keys(table, tablet.last_token);
+        self.rows.add(tablets::set_new_replicas(
+            &key,
+            &row,
+            &stored(&change.to),
+            self.at,
+        ));
+        self.rows
+            .add(tablets::set_transition(&key, &row, kind, self.at));
+        self.set_stage(table, tablet.last_token, transition);
+    }
+
+    fn set_stage(&mut self, table: TableId, last_token: Token, transition: Transition) {
+        let ((key, row), at) = (keys(table, last_token), self.at);
+        let task = TabletTaskInfo {
+            request_type: Some(transition.reason.to_string()),
+            tablet_task_id: Some(transition.id),
+            request_time: Some(Timestamp::from(transition.started)),
+            sched_nr: Some(self.state.topology.version + 1),
+            sched_time: Some(Timestamp::from(at)),
+            repair_hosts_filter: None,
+            repair_dcs_filter: None,
+        };
+        let session = match transition.session() {
+            Some(session) => tablets::set_session(&key, &row, session, at),
+            None => tablets::clear_session(&key, &row, at),
+        };
+        let rows = tablets::set_stage(&key, &row, transition.stage, at).and(session);
+        self.rows
+            .add(rows.and(tablets::set_migration_task_info(&key, &row, &task, at)));
+    }
+
+    fn reassign(&mut self, table: TableId, map: &TabletMap, change: &ReplicaChange, reason: &str) {
+        let Some(tablet) = self
+            .expected(map, change)
+            .filter(|tablet| self.claim(table, tablet, TRANSITION_BYTES))
+        else {
+            return;
+        };
+        let hosts = |replicas: &[TabletReplica]| {
+            BTreeSet::from_iter(replicas.iter().map(|replica| replica.host))
+        };
+        if hosts(&change.from) != hosts(&change.to) {
+            let is_lost = change
+                .from
+                .iter()
+                .all(|old| self.state.topology.is_excluded(old.host));
+            assert!(
+                is_lost,
+                "a tablet would change nodes without its data: {change:?}"
+            );
+            let first = map
+                .ranges()
+                .nth(map.index(tablet.last_token))
+                .map(|(first, _)| first.0);
+            let name = self
+                .state
+                .schema
+                .table_by_id(table)
+                .map(|table| format!("{}.{}", table.keyspace, table.name));
+            tracing::error!(
+                table = name,
+                first_token = first,
+                last_token = tablet.last_token.0,
+                reason,
+                "a tablet has lost its last replica, and begins again empty"
+            );
+        }
+        let (key, row) = keys(table, tablet.last_token);
+        self.rows.add(tablets::set_replicas(
+            &key,
+            &row,
+            &stored(&change.to),
+            self.at,
+        ));
+    }
+
+    fn split(&mut self, table: TableId, map: &TabletMap, tokens: &[Token], reason: &str) {
+        let (mut new, mut claimed) = (Vec::<Tablet>::new(), None);
+        for token in BTreeSet::from_iter(tokens.iter().copied()) {
+            let Some(tablet) = map
+                .tablet(token)
+                .filter(|one| one.last_token != token && one.transition.is_none())
+            else {
+                continue;
+            };
+            let bytes = (1 + tablet.replicas.len()) * TABLET_BYTES;
+            if claimed == Some(tablet.last_token) && bytes <= self.bytes_left {
+                self.bytes_left -= bytes;
+            } else if !self.claim(table, tablet, TABLET_BYTES) {
+                continue;
+            }
+            claimed = Some(tablet.last_token);
+            new.push(Tablet {
+                last_token: token,
+                ..tablet.clone()
+            });
+        }
+        if !new.is_empty() {
+            tracing::info!(%table, tablets = new.len(), reason, "splitting tablets");
+            let key = tablets::Key { table_id: table.0 };
+            self.rows.add(rows_of_tablets(&key, &new, self.at));
+            self.rows.add(tablets::set_tablet_count(
+                &key,
+                int(map.tablets().len() + new.len()),
+                self.at,
+            ));
+        }
+    }
+
+    fn merge(&mut self, table: TableId, map: &TabletMap, tokens: &[Token], reason: &str) {
+        let (mut count, mut claimed) = (0, None);
+        for token in BTreeSet::from_iter(tokens.iter().copied()) {
+            let Some([this, next]) = map
+                .tablets()
+                .get(map.index(token)..)
+                .and_then(<[Tablet]>::first_chunk)
+            else {
+                continue;
+            };
+            let replicas = |tablet: &Tablet| BTreeSet::from_iter(tablet.replicas.iter().copied());
+            if this.last_token != token
+                || this.transition.is_some()
+                || next.transition.is_some()
+                || replicas(this) != replicas(next)
+                || claimed != Some(token) && !self.claim(table, this, 0)
+                || !self.claim(table, next, 0)
+            {
+                continue;
+            }
+            (count, claimed) = (count + 1, Some(next.last_token));
+            let (key, row) = keys(table, token);
+            self.rows.add(tablets::delete_row(&key, &row, self.at));
+        }
+        if count > 0 {
+            tracing::info!(%table, tablets = count, reason, "merging tablets");
+            let key = tablets::Key { table_id: table.0 };
+            self.rows.add(tablets::set_tablet_count(
+                &key,
+                int(map.tablets().len() - count),
+                self.at,
+            ));
+        }
+    }
+
+    pub(crate) fn add_step(&mut self, step: &TabletStep) {
+        let mut floors = std::collections::BTreeMap::new();
+        for change in &step.changes {
+            if self.advance(change) {
+                let floor = change
+                    .ballot_floor
+                    .filter(|floor| floor.0 <= self.at.0.saturating_add(FLOOR_AHEAD_MAX));
+                let known = floors.entry(change.table).or_insert(None);
+                *known = floor.max(*known);
+            }
+        }
+        for (table, floor) in floors {
+            let known = self.state.tablets.get(table).map(TabletMap::ballot_floor);
+            if let Some(floor) = floor.filter(|floor| Some(*floor) > known) {
+                self.rows.add(tablets::set_ballot_floor(
+                    &tablets::Key { table_id: table.0 },
+                    floor.0,
+                    self.at,
+                ));
+            }
+        }
+        if step.fence_version > self.state.topology.fence_version {
+            self.rows.add(topology::set_fence_version(
+                &topology_key(),
+                step.fence_version,
+                self.at,
+            ));
+        }
+    }
+
+    /// Returns whether the change applies.
+    fn advance(&mut self, change: &StageChange) -> bool {
+        let StageChange {
+            table, last_token, ..
+        } = *change;
+        let tablet = self
+            .state
+            .tablets
+            .get(table)
+            .and_then(|map| map.tablet(last_token));
+        let Some((tablet, transition)) =
+            tablet.and_then(|tablet| Some((tablet, tablet.transition.as_deref()?)))
+        else {
+            return false;
+        };
+        if (transition.id, transition.stage) != (change.transition, change.from)
+            || !self.claim(table, tablet, TRANSITION_BYTES)
+        {
+            return false;
+        }
+        if let Some(stage) = change.to {
+            let mut next = Transition {
+                stage,
+                ..transition.clone()
+            };
+            if let Some(failure) = &change.failure {
+                tracing::warn!(%table, last_token = last_token.0, failure, "rolling back a tablet transition");
+                next.reason = format!("rolled back: {failure}").into();
+            }
+            self.set_stage(table, last_token, next);
+            return true;
+        }
+        let ((key, row), at) = (keys(table, last_token), self.at);
+        let mut rows = tablets::clear_stage(&key, &row, at);
+        rows.add(tablets::clear_new_replicas(&key, &row, at));
+        rows.add(tablets::clear_transition(&key, &row, at));
+        rows.add(tablets::clear_migration_task_info(&key, &row, at));
+        if !transition.is_rolling_back() {
+            rows.add(tablets::set_replicas(
+                &key,
+                &row,
+                &stored(&transition.new_replicas),
+                at,
+            ));
+        }
+        self.rows.add(rows);
+        true
+    }
+}

@@ -1,0 +1,160 @@
+//! Runs the balancer on the leader of group 0, off the control thread, and commits what it plans.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use node_cluster::{ClusterState, MIGRATION_FEATURE};
+use node_env::Stopwatch;
+use node_env::spawn::offload;
+use node_topology::{BalancerInput, Plan, TopologyStep, plan, request_steps};
+use tokio::time::sleep;
+
+use super::shards::NodeShared;
+
+/// How often a node looks whether it leads, and after how long a change of the schema alone is planned for.
+const INTERVAL: Duration = Duration::from_millis(500);
+
+/// Planning takes one part of a thread's time in so many, at most.
+const TIME_SHARE: u32 = 5;
+
+/// The live options of balancing and streaming.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct BalancerOptions {
+    /// What the node may receive by streams; 0 is no limit.
+    pub stream_bytes_per_second: u64,
+    /// A tablet is split at twice this size, and merged below half of it.
+    pub target_tablet_bytes: u64,
+    /// How often the node measures its tables.
+    pub load_interval: Duration,
+}
+
+impl Default for BalancerOptions {
+    fn default() -> Self {
+        Self {
+            stream_bytes_per_second: 0,
+            target_tablet_bytes: 5 << 30,
+            load_interval: Duration::from_secs(60),
+        }
+    }
+}
+
+impl NodeShared {
+    /// What the balancer would do now; `None` before the cluster has enabled it, or while the node stops.
+    pub fn plan(&self) -> impl Future<Output = Option<Plan>> + Send + use<> {
+        let planning = self.plan_with_steps();
+        async { planning.await.map(|(plan, _)| plan) }
+    }
+
+    fn plan_with_steps(
+        &self,
+    ) -> impl Future<Output = Option<(Plan, Vec<TopologyStep>)>> + Send + use<> {
+        let (state, down, loads) = (
+            self.published.load(),
+            self.down.load(),
+            self.group0.reports().loads.load(),
+        );
+        let (spawn, target_tablet_bytes) = (
+            Arc::clone(&self.env.spawn),
+            self.balancing.load().target_tablet_bytes,
+        );
+        async move {
+            if !state.feature_enabled(MIGRATION_FEATURE) {
+                return None;
+            }
+            let planning = move || {
+                let mut state = ClusterState::clone(&state);
+                let is_unknown = |host| {
+                    state.topology.is_normal(host)
+                        && !down.contains(&host)
+                        && !loads.contains_key(&host)
+                };
+                if state.topology.present().any(|(host, _)| is_unknown(host)) {
+                    // Large tables would pass for small ones. Nodes are drained and replicas rebuilt all the same.
+                    Arc::make_mut(&mut state.topology).is_balancing_disabled = true;
+                }
+                let plan = plan(&BalancerInput {
+                    state: &state,
+                    loads: &loads,
+                    down: &down,
+                    target_tablet_bytes,
+                });
+                let steps = request_steps(&state, &plan);
+                (plan, steps)
+            };
+            offload(&spawn, "plan tablet moves", planning).await.ok()
+        }
+    }
+}
+
+/// Never ends.
+pub(super) async fn run(node: NodeShared) {
+    let (mut states, mut down) = (node.published.subscribe(), node.down.subscribe());
+    let (mut loads, mut options) = (
+        node.group0.reports().loads.subscribe(),
+        node.balancing.subscribe(),
+    );
+    // The inputs of the last plan that found nothing to do.
+    let mut settled = None;
+    loop {
+        let state = Arc::clone(states.load());
+        let inputs = (
+            state.version,
+            Arc::clone(down.load()),
+            Arc::clone(loads.load()),
+            **options.load(),
+        );
+        let (topology, is_leader) = (
+            Arc::clone(&state.topology),
+            node.group0.leader() == state.local.host_id,
+        );
+        let has_work = state.user_tablets().next().is_some()
+            || topology.nodes.values().any(|one| one.request.is_some())
+            || !topology.replication_changes.is_empty();
+        drop(state);
+        if is_leader && has_work && settled.as_ref() != Some(&inputs) {
+            settled = balance_once(&node).await.then_some(inputs);
+        }
+        let is_idle = settled.is_some() || !has_work;
+        let changed = async {
+            // A burst of schema changes is planned for once.
+            if Arc::ptr_eq(&states.changed().await.topology, &topology) {
+                sleep(INTERVAL).await;
+            }
+        };
+        let is_alone = topology.present().nth(1).is_none();
+        tokio::select! {
+            biased;
+            () = changed => {}
+            _ = down.changed() => {}
+            _ = loads.changed() => {}
+            _ = options.changed() => {}
+            () = sleep(INTERVAL), if !(is_alone && is_leader && is_idle) => {}
+        }
+    }
+}
+
+/// Returns whether there was nothing to do.
+async fn balance_once(node: &NodeShared) -> bool {
+    let began = Stopwatch::start();
+    let Some((plan, steps)) = node.plan_with_steps().await else {
+        return true;
+    };
+    let (is_settled, pause) = (
+        plan.actions.is_empty() && steps.is_empty(),
+        began.elapsed() * (TIME_SHARE - 1),
+    );
+    let committed = async {
+        for step in steps {
+            node.group0.take_step(step).await?;
+        }
+        if plan.actions.is_empty() {
+            return Ok(());
+        }
+        node.group0.balance(plan.actions).await
+    };
+    if let Err(error) = committed.await {
+        tracing::warn!(%error, "failed to commit a plan of the balancer; planning again");
+    }
+    sleep(pause).await;
+    is_settled
+}

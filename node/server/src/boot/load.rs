@@ -1,0 +1,125 @@
+//! Measures how much this node stores, for the balancer.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cql_types::{TableId, Token};
+use node_cluster::{ClusterState, Completeness, NodeLoad, TabletMap};
+use node_env::spawn::offload;
+use node_storage::{SpaceRange, Storage, StorageError};
+use node_streaming::FreeSpace;
+use tokio::time::sleep;
+
+use super::shards::NodeShared;
+
+/// So many tablets stand for their table.
+const TABLETS_SAMPLED: usize = 4;
+
+/// Bytes that are read for all tables together, and the bounds for one tablet.
+const READ_MAX: u64 = 64 << 20;
+const TABLET_READ_MIN: u64 = 4 << 10;
+const TABLET_READ_MAX: u64 = 256 << 10;
+
+pub(super) fn free_space(node: &NodeShared) -> FreeSpace {
+    let (files, directory) = (
+        Arc::clone(&node.env.files),
+        node.storage.data_directory().to_owned(),
+    );
+    Arc::new(move || files.available_space(&directory).ok())
+}
+
+/// Reports at every interval, and when a stream has failed. Never ends.
+pub(super) async fn run(node: NodeShared) {
+    let reports = node.group0.reports();
+    let (mut progress, mut options) = (reports.progress.subscribe(), node.balancing.subscribe());
+    // The count of ingests at the last sample: without one, no table has changed.
+    let mut sampled = None;
+    loop {
+        let (state, storage, free_space) = (
+            node.published.load(),
+            node.storage.clone(),
+            free_space(&node),
+        );
+        let last = reports.load.load();
+        let measure = move || {
+            let stats = storage.engine().stats();
+            let table_bytes = if sampled == Some(stats.ingests) {
+                last.table_bytes.clone()
+            } else {
+                table_bytes(&state, &storage)
+            };
+            let available_bytes =
+                free_space().unwrap_or(last.available_bytes.max(NodeLoad::RESERVE_BYTES * 2));
+            (
+                stats.ingests,
+                NodeLoad {
+                    used_bytes: stats.disk_bytes,
+                    available_bytes,
+                    table_bytes,
+                },
+            )
+        };
+        if let Ok((ingests, load)) = offload(&node.env.spawn, "measure the load", measure).await {
+            sampled = Some(ingests);
+            reports.load.publish(load);
+        }
+        let (interval, failures) = (options.load().load_interval, progress.load().failed.clone());
+        tokio::select! {
+            biased;
+            () = sleep(interval) => {}
+            _ = options.changed() => {}
+            () = async { while progress.changed().await.failed.keys().all(|session| failures.contains_key(session)) {} } => {}
+        }
+    }
+}
+
+fn table_bytes(state: &ClusterState, storage: &Storage) -> BTreeMap<TableId, u64> {
+    let samples = state.user_tablets().count().max(1) * TABLETS_SAMPLED;
+    let bytes_max = (READ_MAX / samples as u64).clamp(TABLET_READ_MIN, TABLET_READ_MAX);
+    let sizes = state.user_tablets().filter_map(|(table, map)| {
+        let bytes = estimate(storage, &sampled_ranges(state, table, map), bytes_max);
+        let bytes = bytes.inspect_err(
+            |error| tracing::warn!(%table, %error, "failed to estimate the size of a table"),
+        );
+        Some((table, bytes.ok().filter(|bytes| *bytes > 0)?))
+    });
+    sizes.collect()
+}
+
+/// The beginnings of some complete tablets of this node, spread over the ring.
+fn sampled_ranges(state: &ClusterState, table: TableId, map: &TabletMap) -> Vec<SpaceRange> {
+    let is_complete = |tablet: &node_cluster::Tablet| {
+        matches!(
+            tablet.storage_on(state.local.host_id),
+            Some((_, Completeness::Complete))
+        )
+    };
+    let held = Vec::from_iter(map.ranges().filter(|(_, tablet)| is_complete(tablet)));
+    let range = |&(first, tablet): &(Token, &node_cluster::Tablet)| {
+        let spaces = state.space_assignments(table)?;
+        let stored = spaces.get(spaces.partition_point(|one| one.last < first))?;
+        Some(SpaceRange {
+            space: stored.space,
+            first,
+            last: stored.last.min(tablet.last_token),
+        })
+    };
+    held.iter()
+        .step_by(held.len().div_ceil(TABLETS_SAMPLED).max(1))
+        .filter_map(range)
+        .collect()
+}
+
+/// The bytes that all tokens would have, at the density of these.
+fn estimate(storage: &Storage, ranges: &[SpaceRange], bytes_max: u64) -> Result<u64, StorageError> {
+    let (mut bytes, mut tokens) = (0_u64, 0_u128);
+    for range in ranges {
+        let found = storage
+            .sample_range(*range, bytes_max)?
+            .estimate(range.first, range.last);
+        bytes = bytes.saturating_add(found.partitions.saturating_mul(found.partition_bytes));
+        tokens += u128::from(range.last.unsigned() - range.first.unsigned()) + 1;
+    }
+    let all = (u128::from(bytes) << 64).checked_div(tokens).unwrap_or(0);
+    Ok(u64::try_from(all).unwrap_or(u64::MAX))
+}

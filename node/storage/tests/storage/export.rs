@@ -1,0 +1,113 @@
+//! A range that is exported in chunks, while it is written and flushed, arrives whole.
+
+use cql_types::Token;
+use node_env::simulation::run;
+use node_env::{Rng as _, SeededRng};
+use node_storage::{ExportCursor, SpaceRange};
+
+use crate::model::{Batch, Col, Write};
+use crate::world::{Instance, SPACE, World, write_batch};
+
+const PARTITIONS: u64 = 4;
+const ROWS: u64 = 600;
+
+fn number(rng: &mut SeededRng, below: u64) -> i32 {
+    i32::try_from(rng.below(below)).unwrap()
+}
+
+/// Some values make large rows, and some lie in pieces.
+fn value(rng: &mut SeededRng) -> Option<String> {
+    let most = [4, 4, 60, 400][rng.index(4)];
+    (!rng.one_in(8)).then(|| rng.below(10).to_string().repeat(rng.index(most)))
+}
+
+fn random_batch(rng: &mut SeededRng, time: i64) -> Batch {
+    let ck = number(rng, ROWS);
+    let write = match rng.below(400) {
+        0 => Write::DeletePartition,
+        1..20 => Write::Static { value: value(rng) },
+        20..50 => Write::DeleteRow { ck },
+        // Enough for several chunks of range tombstones.
+        50..250 => Write::DeleteRange {
+            from: ck,
+            to: ck + 1,
+        },
+        _ => Write::Insert {
+            ck,
+            cells: vec![(Col::V, value(rng)), (Col::W, value(rng))],
+        },
+    };
+    let pk = if rng.one_in(2) {
+        0
+    } else {
+        number(rng, PARTITIONS)
+    };
+    Batch {
+        time,
+        writes: vec![(pk, write)],
+    }
+}
+
+async fn write(instances: &[&Instance], batches: &[Batch]) {
+    for instance in instances {
+        let now = instance.env.clock.expiry_seconds().0;
+        let mutations = batches
+            .iter()
+            .flat_map(|batch| write_batch(&instance.table, batch, now).mutations);
+        instance.storage.import(mutations.collect()).await.unwrap();
+    }
+}
+
+#[test]
+fn an_export_in_chunks_of_any_size_brings_all_rows_and_tombstones() {
+    for seed in 0..6 {
+        run(async {
+            let mut rng = SeededRng::new(seed);
+            let mut worlds = [World::new(seed), World::new(seed + 100)];
+            for world in &mut worlds {
+                (world.part_bytes, world.gc_grace_s) = ([16, 64, 4_096][rng.index(3)], 86_400);
+            }
+            let [source, target] = &mut worlds;
+            let (source, target) = (source.boot(1).await.unwrap(), target.boot(1).await.unwrap());
+            let mut time = 0;
+            let mut batches = |rng: &mut SeededRng, count| {
+                let next = |_| {
+                    time += 1;
+                    random_batch(rng, time)
+                };
+                Vec::from_iter((0..count).map(next))
+            };
+            // What the target has already shows whether the later tombstones come.
+            write(&[&source, &target], &batches(&mut rng, 300)).await;
+            write(&[&source], &batches(&mut rng, 1_200)).await;
+            let (mut next, mut chunks) = (Some(ExportCursor::before(Token::MIN)), 0);
+            while let Some(cursor) = next {
+                let bytes = [1, 100, 3_000][rng.index(3)];
+                let chunk = source
+                    .storage
+                    .export(source.table.id, SpaceRange::whole(SPACE), &cursor, bytes)
+                    .unwrap();
+                assert!(
+                    chunk.next.as_ref().is_none_or(|next| *next > cursor),
+                    "seed {seed}"
+                );
+                target
+                    .storage
+                    .import(
+                        chunk
+                            .mutations
+                            .into_iter()
+                            .map(|one| (SPACE, one))
+                            .collect(),
+                    )
+                    .await
+                    .unwrap();
+                write(&[&source, &target], &batches(&mut rng, 2)).await;
+                (next, chunks) = (chunk.next, chunks + 1);
+            }
+            let rows = source.scan().await.unwrap();
+            assert!(chunks > 10 && !rows.is_empty(), "seed {seed} tests nothing");
+            assert_eq!(target.scan().await.unwrap(), rows, "seed {seed}");
+        });
+    }
+}

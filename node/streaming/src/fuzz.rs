@@ -1,0 +1,113 @@
+//! The fuzz target of the messages of a stream.
+
+use cql_types::Token;
+use node_rpc::body;
+use node_storage::ExportCursor;
+
+use crate::message::{ChunkRequest, decode_chunk, encode_chunk};
+
+fn request() -> ChunkRequest {
+    ChunkRequest {
+        session: 1,
+        table: 7,
+        first: i64::MIN,
+        last: i64::MAX,
+        truncation: 0,
+        is_paxos_state: false,
+        needs_flush: false,
+        cursor: ExportCursor::before(Token::MIN).into(),
+        bytes: 1,
+    }
+}
+
+/// Reads any bytes as a request and as a chunk. What is accepted must survive another encoding.
+///
+/// # Panics
+/// If it does not.
+pub fn stream(bytes: &[u8]) {
+    if let Ok(asked) = body::from_bytes::<ChunkRequest>(bytes) {
+        assert_eq!(body::from_bytes(&body::to_bytes(&asked)).ok(), Some(asked));
+    }
+    if let Ok(chunk) = decode_chunk(bytes, &request()) {
+        let expected = (chunk.mutations.clone(), chunk.next.clone());
+        let again = decode_chunk(&encode_chunk(chunk), &request()).ok();
+        assert_eq!(
+            again.map(|chunk| (chunk.mutations, chunk.next)),
+            Some(expected)
+        );
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowBuilder};
+    use cql_schema::ColumnNumber;
+    use cql_types::{PartitionKey, Partitioner, TableId, Uuid, WriteTime};
+    use node_env::{Rng as _, SeededRng};
+    use node_storage::ExportChunk;
+
+    use super::*;
+    use crate::message::ChunkError;
+
+    fn chunk(table: u128, next: Option<ExportCursor>) -> Vec<u8> {
+        let key = PartitionKey::from_components(&[b"key"]).unwrap();
+        let mut row = RowBuilder::with_capacity([1].into_iter());
+        row.set(ColumnNumber(0), WriteTime(5), b"v");
+        let mutation = Mutation {
+            table: TableId(Uuid::from_u128(table)),
+            token: Partitioner::Murmur3.token(&key),
+            key,
+            partitioner: Partitioner::Murmur3,
+            update: PartitionUpdate::of_row(ClusteringKey::new(&[]), row.finish()),
+        };
+        encode_chunk(ExportChunk {
+            mutations: vec![mutation.clone(), mutation],
+            next,
+        })
+    }
+
+    #[test]
+    fn a_chunk_that_was_not_asked_for_is_refused() {
+        let decode = |bytes: Vec<u8>, request| {
+            decode_chunk(&bytes, &request).map(|chunk| chunk.mutations.len())
+        };
+        let narrow = ChunkRequest {
+            last: i64::MIN + 1,
+            ..request()
+        };
+        assert!(matches!(decode(chunk(7, None), request()), Ok(2)));
+        assert!(matches!(
+            decode(chunk(8, None), request()),
+            Err(ChunkError::Foreign)
+        ));
+        assert!(matches!(
+            decode(chunk(7, None), narrow.clone()),
+            Err(ChunkError::Foreign)
+        ));
+        let cursor = |token| Some(ExportCursor::before(token));
+        assert!(matches!(
+            decode(chunk(7, cursor(Token::MIN)), request()),
+            Err(ChunkError::NoProgress)
+        ));
+        assert!(matches!(
+            decode(chunk(7, cursor(Token(0))), narrow),
+            Err(ChunkError::NoProgress)
+        ));
+    }
+
+    #[test]
+    fn damaged_messages_are_refused_or_survive_an_encoding() {
+        let samples = [
+            chunk(7, Some(ExportCursor::before(Token(3)))),
+            body::to_bytes(&request()),
+        ];
+        let mut rng = SeededRng::new(1);
+        for _ in 0..5_000 {
+            let mut bytes = samples[rng.index(2)].clone();
+            let at = rng.index(bytes.len());
+            bytes[at] ^= 1 << rng.below(8);
+            bytes.truncate(bytes.len() - rng.index(2) * rng.index(bytes.len()));
+            stream(&bytes);
+        }
+    }
+}

@@ -1,0 +1,123 @@
+//! Which streams a state asks of this node. Pure.
+
+use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime};
+use node_cluster::{ClusterState, Tablet};
+use node_storage::SpaceRange;
+use system_tables::types::TabletStage;
+
+/// A tablet in the stage `streaming`, as this node sees it. A stream begins again if any of this changes.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct StreamJob {
+    pub(crate) session: Uuid,
+    pub(crate) table: TableId,
+    pub(crate) first: Token,
+    pub(crate) last: Token,
+    pub(crate) truncation: WriteTime,
+    /// The other nodes that are read.
+    pub(crate) sources: Vec<HostId>,
+    /// Whether this node is read.
+    pub(crate) is_source: bool,
+    /// Where this node stores its tokens, ascending.
+    pub(crate) ranges: Vec<SpaceRange>,
+    /// The shard that receives it, if this node does.
+    pub(crate) receiver: Option<ShardId>,
+    /// Whether this node is read meanwhile as a complete replica.
+    pub(crate) is_replica: bool,
+}
+
+impl StreamJob {
+    /// The job of the tablet with these tokens, while its session is open.
+    pub(crate) fn find(
+        state: &ClusterState,
+        table: TableId,
+        first: Token,
+        last: Token,
+    ) -> Option<Self> {
+        let map = state.tablets.get(table)?;
+        let (before, from) = map.tablets().split_at(map.index(last));
+        let start = before
+            .last()
+            .map_or(Some(Token::MIN), |tablet| tablet.last_token.next());
+        let tablet = from
+            .first()
+            .filter(|tablet| (start, tablet.last_token) == (Some(first), last))?;
+        Self::of(state, table, first, tablet)
+    }
+
+    /// The jobs of all tablets that this shard receives.
+    pub(crate) fn all(state: &ClusterState, shard: ShardId) -> impl Iterator<Item = Self> {
+        let local = &state.local;
+        let here = state
+            .tablets
+            .transitions()
+            .filter(move |(_, _, tablet, _)| {
+                tablet.shard_on(local.host_id, local.shards) == Some(shard)
+            });
+        here.filter_map(|(table, first, tablet, _)| Self::of(state, table, first, tablet))
+            .filter(|job| job.receiver.is_some())
+    }
+
+    fn of(state: &ClusterState, table: TableId, first: Token, tablet: &Tablet) -> Option<Self> {
+        let transition = tablet
+            .transition
+            .as_ref()
+            .filter(|one| one.stage == TabletStage::Streaming)?;
+        let (local, last, plan) = (
+            &state.local,
+            tablet.last_token,
+            tablet.stream_plan(&state.topology),
+        );
+        let spaces = state.space_assignments(table)?;
+        let spaces = spaces
+            .iter()
+            .skip(spaces.partition_point(|one| one.last < first));
+        let ranges = spaces
+            .take_while(|one| one.first <= last)
+            .map(|one| SpaceRange {
+                space: one.space,
+                first: one.first.max(first),
+                last: one.last.min(last),
+            });
+        Some(Self {
+            session: transition.id,
+            table,
+            first,
+            last,
+            truncation: state.truncation(table),
+            ranges: ranges.collect(),
+            receiver: tablet
+                .shard_on(local.host_id, local.shards)
+                .filter(|_| plan.receivers.contains(&local.host_id)),
+            is_replica: tablet
+                .replicas
+                .iter()
+                .any(|replica| replica.host == local.host_id),
+            is_source: plan.sources.contains(&local.host_id),
+            sources: plan
+                .sources
+                .into_iter()
+                .filter(|host| *host != local.host_id)
+                .collect(),
+        })
+    }
+
+    /// Whether a state still asks for it.
+    pub(crate) fn is_current(&self, state: &ClusterState) -> bool {
+        Self::find(state, self.table, self.first, self.last).as_ref() == Some(self)
+    }
+
+    /// The range that has a token.
+    pub(crate) fn range_of(&self, token: Token) -> Option<SpaceRange> {
+        let range = self
+            .ranges
+            .get(self.ranges.partition_point(|range| range.last < token))?;
+        (range.first <= token).then_some(*range)
+    }
+
+    /// The spaces of its rows and of its Paxos state.
+    pub(crate) fn spaces(&self) -> impl Iterator<Item = Space> {
+        self.ranges
+            .iter()
+            .flat_map(|range| [range.space, range.space.companion()])
+    }
+}

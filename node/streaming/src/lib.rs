@@ -1,0 +1,26 @@
+//! Streams the data of tablets in transition.
+//!
+//! ```text
+//! receiver: sees the stage `streaming` ─ request: session, range, cursor ─► source: flushes once, exports a chunk
+//!           gathers chunks ◄──────────── mutations, next cursor ─────────┘
+//!           imports them, and reports the session as done to the leader of group 0
+//! ```
+//!
+//! The receiver pulls, so the source keeps no state, and no stream can leak. A stream holds no version of the topology, so it
+//! delays no barrier. It ends when its session is closed, and imports nothing afterwards.
+//!
+//! # Cost
+//! A shard receives two streams at a time, each with one chunk and one import batch in memory. Exports, decoding and imports
+//! run on background threads.
+
+#[doc(hidden)]
+pub mod fuzz;
+mod job;
+mod message;
+mod receiver;
+mod source;
+mod streams;
+
+pub use receiver::{FreeSpace, StreamReceiver};
+pub use source::StreamSource;
+pub use streams::{StreamCounters, StreamStatus, Streams};

@@ -1,0 +1,124 @@
+//! The request and the response of the verb `stream`.
+//!
+//! The request is CBOR. The response is a list of pieces, each after its length as a u32, little-endian: first the next cursor
+//! as CBOR, or nothing at the end; then the mutations.
+
+use cql_mutation::{DecodeError, Mutation};
+use cql_types::{TableId, Token, Uuid, length_u32};
+use node_rpc::body::{self, BadBody};
+use node_storage::{ExportChunk, ExportCursor};
+use serde::{Deserialize, Serialize};
+use serde_bytes::ByteBuf;
+
+/// Asks for the next chunk of a tablet.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ChunkRequest {
+    pub(crate) session: u128,
+    pub(crate) table: u128,
+    pub(crate) first: i64,
+    pub(crate) last: i64,
+    /// The last truncation of the table that the receiver has applied.
+    pub(crate) truncation: i64,
+    /// The Paxos state, and not the rows.
+    pub(crate) is_paxos_state: bool,
+    /// The first request to a source: what that has in memtables must get into its engine.
+    pub(crate) needs_flush: bool,
+    pub(crate) cursor: Cursor,
+    /// About how long the chunk should be.
+    pub(crate) bytes: u32,
+}
+
+/// An [`ExportCursor`] on the wire.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Cursor {
+    token: i64,
+    key: ByteBuf,
+    cell: ByteBuf,
+}
+
+impl From<ExportCursor> for Cursor {
+    fn from(ExportCursor { token, key, cell }: ExportCursor) -> Self {
+        Self {
+            token: token.0,
+            key: key.into(),
+            cell: cell.into(),
+        }
+    }
+}
+
+impl From<Cursor> for ExportCursor {
+    fn from(Cursor { token, key, cell }: Cursor) -> Self {
+        Self {
+            token: Token(token),
+            key: key.into_vec(),
+            cell: cell.into_vec(),
+        }
+    }
+}
+
+/// Why a response is refused.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum ChunkError {
+    #[error("the chunk is truncated")]
+    Truncated,
+    #[error("its cursor is malformed: {0}")]
+    Cursor(#[from] BadBody),
+    #[error("a mutation is malformed: {0}")]
+    Mutation(#[from] DecodeError),
+    #[error("it has rows of a table or of tokens that were not asked for")]
+    Foreign,
+    #[error("its cursor makes no progress, or leaves the tablet")]
+    NoProgress,
+}
+
+pub(crate) fn encode_chunk(ExportChunk { mutations, next }: ExportChunk) -> Vec<u8> {
+    let cursor = next.map_or_else(Vec::new, |next| body::to_bytes(&Cursor::from(next)));
+    let bytes: usize = mutations.iter().map(|one| one.encoded_len() + 4).sum();
+    let mut out = Vec::with_capacity(4 + cursor.len() + bytes);
+    out.extend(length_u32(cursor.len()).to_le_bytes());
+    out.extend(cursor);
+    for mutation in mutations {
+        let start = out.len();
+        out.extend([0; 4]);
+        mutation.encode(&mut out);
+        let length = length_u32(out.len() - start - 4).to_le_bytes();
+        out.splice(start..start + 4, length);
+    }
+    out
+}
+
+fn next_piece<'b>(bytes: &mut &'b [u8]) -> Result<&'b [u8], ChunkError> {
+    let (length, rest) = bytes.split_first_chunk().ok_or(ChunkError::Truncated)?;
+    let (piece, rest) = rest
+        .split_at_checked(u32::from_le_bytes(*length) as usize)
+        .ok_or(ChunkError::Truncated)?;
+    *bytes = rest;
+    Ok(piece)
+}
+
+/// Reads the response to `request`, and checks that it is what was asked for.
+pub(crate) fn decode_chunk(
+    mut bytes: &[u8],
+    request: &ChunkRequest,
+) -> Result<ExportChunk, ChunkError> {
+    let from = ExportCursor::from(request.cursor.clone());
+    let next = match next_piece(&mut bytes)? {
+        [] => None,
+        cursor => Some(ExportCursor::from(body::from_bytes::<Cursor>(cursor)?)),
+    };
+    if next
+        .as_ref()
+        .is_some_and(|next| *next <= from || next.token.0 > request.last)
+    {
+        return Err(ChunkError::NoProgress);
+    }
+    let (table, mut mutations) = (TableId(Uuid::from_u128(request.table)), Vec::new());
+    while !bytes.is_empty() {
+        let mutation = Mutation::decode(next_piece(&mut bytes)?)?;
+        if mutation.table != table || !(request.first..=request.last).contains(&mutation.token.0) {
+            return Err(ChunkError::Foreign);
+        }
+        mutations.push(mutation);
+    }
+    Ok(ExportChunk { mutations, next })
+}

@@ -1,0 +1,422 @@
+//! Pulls the tablets that a shard must receive, and reports their sessions as done or failed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cql_types::{HostId, ShardId, Token, WriteTime, length_usize};
+use node_cluster::{ClusterState, LocalProgress, NodeLoad};
+use node_env::spawn::{OffloadError, offload};
+use node_env::{Deadline, Env, InjectionPoint, Published, injected_bug};
+use node_paxos::state_row;
+use node_rpc::{Peer, Peers, body, verb};
+use node_storage::{ExportCursor, ImportBatch, Storage, StorageError};
+use tokio::time::sleep;
+
+use crate::job::StreamJob;
+use crate::message::{ChunkError, ChunkRequest, decode_chunk};
+use crate::streams::{ActiveStream, StreamStatus, Streams};
+
+const BEFORE_FETCH: InjectionPoint = InjectionPoint::new(
+    "stream_before_fetch",
+    "the receiver of a tablet is about to request a chunk; a failure is retried",
+);
+const BEFORE_IMPORT: InjectionPoint = InjectionPoint::new(
+    "stream_before_import",
+    "the receiver of a tablet is about to import what it has fetched; a failure rolls the move back",
+);
+
+const CHUNK_BYTES: u64 = 1 << 20;
+
+/// The bounds of an import. Each costs syncs and a run in the engine, and delays the flushes behind it.
+const BATCH_BYTES_MIN: u64 = 64 << 10;
+const BATCH_BYTES_MAX: u64 = 32 << 20;
+
+/// The first request of a stream waits for a flush.
+const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
+
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
+
+/// How often a stream that waits for compactions looks again.
+const BACKLOG_INTERVAL: Duration = Duration::from_millis(20);
+
+/// A stream whose source keeps failing is logged after so many retries, and as often.
+const RETRIES_PER_WARNING: u32 = 120;
+
+/// The bytes that the data disk has left; `None` if that is not known. It may block.
+pub type FreeSpace = Arc<dyn Fn() -> Option<u64> + Send + Sync>;
+
+/// Why a tablet cannot be received.
+#[derive(Debug, thiserror::Error)]
+enum ReceiveError {
+    #[error("its disk has only {} MiB left", .0 >> 20)]
+    DiskFull(u64),
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error("the source has sent an invalid chunk: {0}")]
+    Chunk(#[from] ChunkError),
+    #[error(transparent)]
+    Offload(#[from] OffloadError),
+    #[error(transparent)]
+    Injected(#[from] node_env::Injected),
+    #[error("the session is closed")]
+    SessionClosed,
+}
+
+/// Receives the tablets of one shard.
+pub struct StreamReceiver {
+    /// That shard.
+    pub shard: ShardId,
+    /// Threads, injection points.
+    pub env: Env,
+    /// Where the data goes.
+    pub storage: Storage,
+    /// The states of the cluster.
+    pub states: Arc<Published<ClusterState>>,
+    /// Connections to the sources.
+    pub peers: Peers,
+    /// Shared by all shards.
+    pub streams: Streams,
+    /// What group 0 reports to its leader.
+    pub progress: Published<LocalProgress>,
+    /// The bytes per second that the node may receive now; 0 is no limit.
+    pub rate: Box<dyn Fn() -> u64>,
+    /// Asked before each import.
+    pub free_space: FreeSpace,
+}
+
+/// One tablet on its way in.
+struct Stream<'s> {
+    receiver: &'s StreamReceiver,
+    job: Arc<StreamJob>,
+    active: ActiveStream,
+    batch: Option<ImportBatch>,
+}
+
+impl StreamReceiver {
+    /// Never ends.
+    ///
+    /// # Cancel safety
+    /// Safe: the next start streams again.
+    pub fn run(self) -> impl Future<Output = ()> {
+        self.env.injections.register(&[BEFORE_FETCH, BEFORE_IMPORT]);
+        async move {
+            tokio::join!(
+                self.receive_in_turn(),
+                self.receive_in_turn(),
+                self.forget_closed_sessions()
+            );
+        }
+    }
+
+    async fn receive_in_turn(&self) {
+        let mut states = self.states.subscribe();
+        loop {
+            let Some((job, active)) = self.next_job(states.load()) else {
+                states.changed().await;
+                continue;
+            };
+            let job = Arc::new(job);
+            let stream = Stream {
+                receiver: self,
+                job: Arc::clone(&job),
+                active,
+                batch: None,
+            };
+            let closed = async { while job.is_current(states.changed().await) {} };
+            tokio::select! {
+                biased;
+                () = closed => tracing::debug!(session = %job.session, "the session of a stream is closed"),
+                received = stream.receive() => self.report(&job, received),
+            }
+        }
+    }
+
+    fn next_job(&self, state: &ClusterState) -> Option<(StreamJob, ActiveStream)> {
+        let progress = self.progress.load();
+        let is_open = |job: &StreamJob| {
+            !progress.streamed.contains(&job.session) && !progress.failed.contains_key(&job.session)
+        };
+        StreamJob::all(state, self.shard)
+            .filter(is_open)
+            .find_map(|job| {
+                let StreamJob {
+                    table, first, last, ..
+                } = job;
+                let status = StreamStatus {
+                    table,
+                    first,
+                    last,
+                    source: *job.sources.first()?,
+                    bytes: 0,
+                    elapsed: Duration::ZERO,
+                    fraction: 0.0,
+                };
+                let active = self.streams.begin(job.session, status)?;
+                Some((job, active))
+            })
+    }
+
+    fn report(&self, job: &StreamJob, received: Result<(), ReceiveError>) {
+        match received {
+            Ok(()) => {
+                self.streams.counters().completed.add(1);
+                self.change_progress(|progress| {
+                    progress.streamed.insert(job.session);
+                });
+            }
+            Err(ReceiveError::SessionClosed) => {
+                tracing::info!(session = %job.session, "dropping streamed data: its session is closed");
+            }
+            Err(error) => {
+                self.streams.counters().failed.add(1);
+                tracing::warn!(table = %job.table, last_token = job.last.0, %error, "failed to receive a tablet; its move is rolled back");
+                self.change_progress(|progress| {
+                    progress.failed.insert(job.session, error.to_string());
+                });
+            }
+        }
+    }
+
+    fn change_progress(&self, change: impl FnOnce(&mut LocalProgress)) {
+        self.progress.publish_with(|old| {
+            let mut progress = LocalProgress::clone(old);
+            change(&mut progress);
+            Arc::new(progress)
+        });
+    }
+
+    /// One shard does it for all.
+    async fn forget_closed_sessions(&self) {
+        let mut states = self.states.subscribe();
+        while self.shard == ShardId(0) {
+            states.changed().await;
+            // Before the state: a session that another shard reports later may be in a newer one.
+            let progress = self.progress.load();
+            let mut closed = BTreeSet::from_iter(
+                progress
+                    .streamed
+                    .iter()
+                    .chain(progress.failed.keys())
+                    .copied(),
+            );
+            if closed.is_empty() {
+                continue;
+            }
+            for (.., transition) in states.load().tablets.transitions() {
+                transition.session().inspect(|session| {
+                    closed.remove(session);
+                });
+            }
+            if !closed.is_empty() {
+                self.change_progress(|progress| {
+                    progress
+                        .streamed
+                        .retain(|session| !closed.contains(session));
+                    progress
+                        .failed
+                        .retain(|session, _| !closed.contains(session));
+                });
+            }
+        }
+    }
+
+    /// All streams of a node together take a quarter of what its memtables may.
+    fn batch_bytes(&self) -> u64 {
+        let streams = 2 * u64::from(self.states.load().local.shards);
+        (self.storage.memtable_bytes() / 4 / streams).clamp(BATCH_BYTES_MIN, BATCH_BYTES_MAX)
+    }
+}
+
+impl Stream<'_> {
+    async fn receive(mut self) -> Result<(), ReceiveError> {
+        let (job, bugs) = (Arc::clone(&self.job), self.receiver.env.bugs);
+        // A tombstone that is written meanwhile must stay until the rows that it covers are in.
+        let watermarks = self.receiver.storage.watermarks();
+        let pinned = job
+            .spaces()
+            .filter(|_| !injected_bug!(bugs, PurgePendingSpace));
+        let _pins = Vec::from_iter(pinned.map(|space| watermarks.pin(space, WriteTime::MIN)));
+        let sources = if job.is_replica && injected_bug!(bugs, DropWithoutStreaming) {
+            0
+        } else if injected_bug!(bugs, RebuildFromOneSource) {
+            1
+        } else {
+            job.sources.len()
+        };
+        for index in 0..sources {
+            // The state first, so that a ballot that arrives as committed has its rows behind it.
+            if !injected_bug!(bugs, SkipPaxosStream) {
+                self.pull(index, true).await?;
+            }
+            self.pull(index, false).await?;
+        }
+        self.import().await
+    }
+
+    /// Copies the Paxos state or the rows of one source.
+    async fn pull(&mut self, index: usize, is_paxos_state: bool) -> Result<(), ReceiveError> {
+        let (receiver, job) = (self.receiver, Arc::clone(&self.job));
+        let Some(&source) = job.sources.get(index) else {
+            unreachable!("a stream has no source {index}")
+        };
+        let mut needs_flush = is_paxos_state || injected_bug!(receiver.env.bugs, SkipPaxosStream);
+        let mut next = Some(ExportCursor::before(job.first));
+        while let Some(cursor) = next {
+            let (rate, batch_bytes) = ((receiver.rate)(), receiver.batch_bytes());
+            // A throttled stream takes small steps, so that a new rate soon counts.
+            let bytes =
+                CHUNK_BYTES
+                    .min(batch_bytes / 2)
+                    .min(if rate == 0 { u64::MAX } else { rate / 4 });
+            let request = ChunkRequest {
+                session: job.session.as_u128(),
+                table: job.table.0.as_u128(),
+                first: job.first.0,
+                last: job.last.0,
+                truncation: job.truncation.0,
+                is_paxos_state,
+                needs_flush: std::mem::take(&mut needs_flush),
+                cursor: cursor.into(),
+                bytes: u32::try_from(bytes).unwrap_or(u32::MAX),
+            };
+            let chunk = self.fetch(source, &request).await;
+            let received = chunk.len() as u64;
+            next = self.add(chunk, request).await?;
+            let done = if is_paxos_state {
+                0.0
+            } else {
+                next.as_ref().map_or(1.0, |next| fraction(&job, next.token))
+            };
+            self.active.note_chunk(
+                source,
+                received,
+                (index as f64 + done) / job.sources.len() as f64,
+            );
+            if self
+                .batch
+                .as_ref()
+                .is_some_and(|batch| batch.bytes() >= length_usize(batch_bytes))
+            {
+                self.import().await?;
+            }
+            let pause = receiver.streams.throttle(received, rate);
+            if !pause.is_zero() {
+                sleep(pause).await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks until the source responds; the leader decides when to give up.
+    async fn fetch(&self, source: HostId, request: &ChunkRequest) -> Bytes {
+        let (receiver, request) = (self.receiver, body::to_bytes(request));
+        let mut retries = 0_u32;
+        loop {
+            let state = receiver.states.load();
+            let addresses = state
+                .topology
+                .nodes
+                .get(&source)
+                .and_then(|node| node.addresses);
+            let peer = addresses.map(|at| Peer {
+                address: (at.internal, state.local.storage_port).into(),
+                host_id: Some(source),
+            });
+            drop(state);
+            let error = match (receiver.env.injections.pass(BEFORE_FETCH).await, peer) {
+                (Ok(()), Some(peer)) => match receiver
+                    .peers
+                    .call(
+                        peer,
+                        &verb::STREAM,
+                        &request,
+                        Deadline::after(CHUNK_TIMEOUT),
+                    )
+                    .await
+                {
+                    Ok(chunk) => return chunk,
+                    Err(error) => error.to_string(),
+                },
+                (Ok(()), None) => "its address is unknown".to_owned(),
+                (Err(injected), _) => injected.to_string(),
+            };
+            receiver.streams.counters().retries.add(1);
+            retries += 1;
+            if retries.is_multiple_of(RETRIES_PER_WARNING) {
+                tracing::warn!(%source, table = %self.job.table, error, "failed to fetch a chunk of a tablet; retrying");
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    /// Adds a chunk to the batch; returns the next cursor.
+    async fn add(
+        &mut self,
+        chunk: Bytes,
+        request: ChunkRequest,
+    ) -> Result<Option<ExportCursor>, ReceiveError> {
+        let mut batch = self
+            .batch
+            .take()
+            .unwrap_or_else(|| self.receiver.storage.import_batch());
+        let job = Arc::clone(&self.job);
+        let add = move || {
+            let chunk = decode_chunk(&chunk, &request)?;
+            for mut mutation in chunk.mutations {
+                let mut space = job
+                    .range_of(mutation.token)
+                    .ok_or(ChunkError::Foreign)?
+                    .space;
+                if request.is_paxos_state {
+                    space = space.companion();
+                }
+                // A replica that votes must not claim a commit whose rows come later, or never.
+                if request.is_paxos_state && job.is_replica {
+                    state_row::remove_commit(&mut mutation.update);
+                }
+                if !mutation.update.is_empty() {
+                    batch.add(space, mutation);
+                }
+            }
+            Ok::<_, ChunkError>((batch, chunk.next))
+        };
+        let (batch, next) = offload(&self.receiver.env.spawn, "decode a chunk", add).await??;
+        self.batch = Some(batch);
+        Ok(next)
+    }
+
+    async fn import(&mut self) -> Result<(), ReceiveError> {
+        let receiver = self.receiver;
+        receiver.env.injections.pass(BEFORE_IMPORT).await?;
+        let Some(batch) = self.batch.take().filter(|batch| batch.bytes() > 0) else {
+            return Ok(());
+        };
+        while receiver.storage.is_compaction_behind() {
+            sleep(BACKLOG_INTERVAL).await;
+        }
+        let free_space = Arc::clone(&receiver.free_space);
+        let free = offload(&receiver.env.spawn, "measure the free space", move || {
+            free_space()
+        })
+        .await?;
+        // Half of the reserve, so that the balancer stops first.
+        if let Some(free) =
+            free.filter(|free| *free < NodeLoad::RESERVE_BYTES / 2 + batch.bytes() as u64)
+        {
+            return Err(ReceiveError::DiskFull(free));
+        }
+        // In the poll that queues the import; the batch keeps tombstones from being purged until it is in.
+        if !self.job.is_current(&receiver.states.load()) {
+            return Err(ReceiveError::SessionClosed);
+        }
+        Ok(receiver.storage.install(batch).await?)
+    }
+}
+
+/// How much of a tablet's tokens lies before this one.
+fn fraction(job: &StreamJob, token: Token) -> f64 {
+    let offset = |token: Token| token.unsigned().saturating_sub(job.first.unsigned()) as f64;
+    offset(token) / (offset(job.last) + 1.0)
+}

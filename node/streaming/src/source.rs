@@ -1,0 +1,137 @@
+//! The handler of the verb `stream`: exports a chunk, if its session is open here.
+
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use cql_types::{TableId, Token, Uuid};
+use futures_util::future::try_join_all;
+use node_cluster::ClusterState;
+use node_env::spawn::{OffloadError, offload};
+use node_env::{Deadline, Env, Published, injected_bug};
+use node_replica::{FetchError, ShardHandle};
+use node_rpc::body::{self, BadBody};
+use node_rpc::{Handlers, Reply, Request, verb};
+use node_storage::{ExportCursor, SpaceRange, Storage, StorageError};
+
+use crate::job::StreamJob;
+use crate::message::{ChunkRequest, encode_chunk};
+use crate::streams::Streams;
+
+/// The receiver may have applied the stage a moment earlier.
+const STAGE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Whatever the receiver asks for.
+const CHUNK_BYTES_MAX: u32 = 4 << 20;
+
+#[derive(Debug, thiserror::Error)]
+enum SourceError {
+    #[error("the request is malformed: {0}")]
+    Malformed(#[from] BadBody),
+    #[error(
+        "the session is not open on the source, or its table was truncated on only one of the nodes so far"
+    )]
+    NoSession,
+    #[error("the cursor is outside of the tablet")]
+    Cursor,
+    #[error("the source cannot flush: {0}")]
+    Flush(#[from] FetchError),
+    #[error("the source cannot read the tablet: {0}")]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Offload(#[from] OffloadError),
+}
+
+/// Serves the streams that read this node.
+pub struct StreamSource {
+    /// Threads for exports.
+    pub env: Env,
+    /// Where the data is.
+    pub storage: Storage,
+    /// The states of the cluster.
+    pub states: Arc<Published<ClusterState>>,
+    /// All shards of the node: any may have unflushed rows of a tablet.
+    pub shards: Vec<ShardHandle>,
+    /// For the counters.
+    pub streams: Streams,
+}
+
+impl StreamSource {
+    /// Adds its verb to the handlers of a shard.
+    #[must_use]
+    pub fn register_handlers(self, handlers: Handlers) -> Handlers {
+        let source = Rc::new(self);
+        handlers.with(&verb::STREAM, move |Request { body, .. }| {
+            let source = Rc::clone(&source);
+            Reply::later(
+                async move { source.serve(&body).await.map_err(|error| error.to_string()) },
+            )
+        })
+    }
+
+    async fn serve(&self, request: &[u8]) -> Result<Bytes, SourceError> {
+        let request: ChunkRequest = body::from_bytes(request)?;
+        let job = Deadline::after(STAGE_TIMEOUT)
+            .run(self.await_session(&request))
+            .await;
+        let job = job.map_err(|_| SourceError::NoSession)?;
+        if request.needs_flush && !injected_bug!(self.env.bugs, ExportWithoutFlush) {
+            let ranges: Arc<[SpaceRange]> = job
+                .ranges
+                .iter()
+                .flat_map(|range| [*range, range.companion()])
+                .collect();
+            try_join_all(
+                self.shards
+                    .iter()
+                    .map(|shard| shard.flush_ranges(Arc::clone(&ranges))),
+            )
+            .await?;
+        }
+        let cursor = ExportCursor::from(request.cursor);
+        let stored = job.range_of(cursor.token).ok_or(SourceError::Cursor)?;
+        let range = if request.is_paxos_state {
+            stored.companion()
+        } else {
+            stored
+        };
+        let (storage, table, last) = (self.storage.clone(), job.table, job.last);
+        let bytes = request.bytes.min(CHUNK_BYTES_MAX) as usize;
+        let export = move || {
+            let mut chunk = storage.export(table, range, &cursor, bytes)?;
+            // A tablet that was merged lies in several spaces.
+            let next_range = range.last.next().filter(|token| *token <= last);
+            chunk.next = chunk.next.or(next_range.map(ExportCursor::before));
+            Ok::<_, StorageError>(encode_chunk(chunk))
+        };
+        let chunk = offload(&self.env.spawn, "export a chunk", export).await??;
+        // A range that was discarded meanwhile may have returned anything.
+        if !job.is_current(&self.states.load()) {
+            return Err(SourceError::NoSession);
+        }
+        self.streams.counters().sent_bytes.add(chunk.len() as u64);
+        Ok(chunk.into())
+    }
+
+    async fn await_session(&self, request: &ChunkRequest) -> StreamJob {
+        let (table, mut states) = (
+            TableId(Uuid::from_u128(request.table)),
+            self.states.subscribe(),
+        );
+        loop {
+            if let Some(job) = StreamJob::find(
+                states.load(),
+                table,
+                Token(request.first),
+                Token(request.last),
+            ) && (job.session.as_u128(), job.truncation.0)
+                == (request.session, request.truncation)
+                && job.is_source
+            {
+                return job;
+            }
+            states.changed().await;
+        }
+    }
+}

@@ -1,0 +1,78 @@
+//! The balancer: from the tablets, the load reports and who is down to the next few changes.
+//!
+//! ```text
+//! rebuild ─► drain ─► reach the factor ─► cut at the ring ─► go home ─► relieve nodes ─► split, merge ─► even out shards
+//! ```
+//!
+//! It remembers nothing, so a new leader continues where the last one stopped. `docs/internals/balancer.md` has the rules.
+
+pub(crate) mod counts;
+pub(crate) mod homes;
+mod load;
+mod planner;
+mod replicas;
+mod resize;
+pub(crate) mod rules;
+mod spread;
+pub(crate) mod view;
+
+#[cfg(test)]
+pub(crate) mod model;
+#[cfg(test)]
+mod tests;
+
+use self::homes::is_home;
+use self::planner::Planner;
+use self::view::TableView;
+use crate::plan::Plan;
+
+pub use load::BalancerInput;
+
+/// The changes to begin now; none in a settled cluster. Transitions in flight count as done, and as streams.
+#[must_use]
+pub fn plan(input: &BalancerInput<'_>) -> Plan {
+    let keyspaces = view::keyspace_views(input.state);
+    let tables = view::table_views(input.state, &keyspaces, &load::table_sizes(input));
+    let mut planner = Planner::new(*input, &tables);
+    let is_enabled = !planner.topology.is_balancing_disabled;
+    let follows_ring = |table: &TableView<'_>| is_enabled || table.keyspace.keyspace.uses_vnodes();
+
+    // A tablet at home has all its replicas, on nodes that stay.
+    let tablets = tables.iter().flat_map(TableView::tablets);
+    let away =
+        Vec::from_iter(tablets.filter(|view| {
+            view.tablet.transition.is_none() && !is_home(view.replicas(), view.home())
+        }));
+    for rule in [replicas::rebuild, replicas::drain, replicas::reach_factor] {
+        for &view in &away {
+            if planner.can_begin() && planner.is_free(view) {
+                rule(&mut planner, view);
+            }
+        }
+    }
+
+    for table in tables.iter().filter(|table| follows_ring(table)) {
+        resize::cut_at_ring(&mut planner, table);
+    }
+    let means = spread::means(&planner);
+    for &view in away.iter().filter(|view| follows_ring(view.table)) {
+        // An ALTER KEYSPACE ends when its keyspace has no transitions, and should not wait for these.
+        let keyspace = view.table.keyspace;
+        let may_move = !keyspace.is_changing || keyspace.keyspace.uses_vnodes();
+        if may_move && planner.can_begin() && planner.is_free(view) {
+            spread::go_home(&mut planner, &means, view);
+        }
+    }
+    if is_enabled {
+        if !planner.is_settling {
+            spread::relieve(&mut planner, &means, &tables);
+        }
+        for table in &tables {
+            resize::split(&mut planner, table);
+            resize::merge(&mut planner, table);
+        }
+        // Last, or it would part the neighbours that were brought together for a merge.
+        spread::even_out_shards(&mut planner, &tables);
+    }
+    planner.finish()
+}

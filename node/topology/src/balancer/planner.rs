@@ -1,0 +1,358 @@
+//! A plan in the making: its limits, the tablets that it has dealt with, and what must wait.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use cql_types::{HostId, ShardId, TableId, Token};
+use node_cluster::{TabletReplica, Topology};
+
+use super::homes::{has_replica, is_home};
+use super::load::{BalancerInput, Usage};
+use super::view::{TableView, TabletView};
+use crate::plan::{Action, Plan, ReplicaChange, TabletChange};
+
+/// In the whole cluster.
+const TRANSITIONS_MAX: usize = 256;
+
+/// In one plan, like the next one: it must fit into a command.
+const ACTIONS_MAX: usize = 256;
+
+/// The tokens of all splits and merges.
+const TOKENS_MAX: usize = 2_000;
+
+/// Why a transition cannot begin, other than that streams are busy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Obstacle {
+    Down,
+    DiskFull,
+    NoSuccessor,
+}
+
+pub(super) struct Planner<'a> {
+    pub(super) input: BalancerInput<'a>,
+    pub(super) topology: &'a Topology,
+    pub(super) usage: Usage,
+    /// Whether tablets of tables that are not small are on their way home or to their replication, so that loads will change.
+    pub(super) is_settling: bool,
+    /// The tablets of all tables.
+    pub(super) tablet_count: usize,
+    pub(super) undrainable: BTreeMap<HostId, String>,
+    actions: Vec<Action>,
+    claimed: BTreeSet<(TableId, Token)>,
+    transitions: usize,
+    tokens: usize,
+    /// The replicas on each shard, of the tables for which a shard was chosen.
+    spread: BTreeMap<TableId, BTreeMap<TabletReplica, usize>>,
+    /// How many tablets wait, and for which nodes.
+    waiting: BTreeMap<Obstacle, (usize, BTreeSet<HostId>)>,
+}
+
+impl<'a> Planner<'a> {
+    pub(super) fn new(input: BalancerInput<'a>, tables: &[TableView<'_>]) -> Self {
+        let mut planner = Self {
+            input,
+            topology: &input.state.topology,
+            usage: Usage::new(&input),
+            is_settling: false,
+            tablet_count: tables.iter().map(|table| table.map.tablets().len()).sum(),
+            undrainable: BTreeMap::new(),
+            actions: Vec::new(),
+            claimed: BTreeSet::new(),
+            transitions: 0,
+            tokens: 0,
+            spread: BTreeMap::new(),
+            waiting: BTreeMap::new(),
+        };
+        for view in tables.iter().flat_map(TableView::tablets) {
+            if view.bytes > 0 {
+                for replica in view.replicas() {
+                    planner.usage.add(*replica, view.bytes);
+                }
+            }
+            if view.tablet.transition.is_some() {
+                planner.count_transition(view);
+            }
+        }
+        planner
+    }
+
+    fn count_transition(&mut self, view: TabletView<'_>) {
+        let streams = view.tablet.stream_plan(self.topology);
+        let on = |hosts: &[HostId]| {
+            let replica = |host: &HostId| view.tablet.all_replicas().find(|one| one.host == *host);
+            Vec::from_iter(hosts.iter().filter_map(replica).copied())
+        };
+        self.transitions += 1;
+        self.usage
+            .take_slots(&on(&streams.sources), &on(&streams.receivers), view.bytes);
+        if let Some(pending) = view.tablet.pending_replica() {
+            self.usage.reserve_space(pending.host, view.bytes);
+            let home = view.home();
+            self.is_settling |= !view.table.is_small
+                && home.contains(&pending.host)
+                && !is_home(view.replicas(), home);
+        }
+    }
+
+    /// Whether a tablet is neither in transition nor dealt with.
+    pub(super) fn is_free(&self, view: TabletView<'_>) -> bool {
+        view.tablet.transition.is_none()
+            && !self.claimed.contains(&(view.table.table.id, view.last()))
+    }
+
+    /// Keeps later rules off a tablet.
+    pub(super) fn claim(&mut self, view: TabletView<'_>) {
+        self.claimed.insert((view.table.table.id, view.last()));
+    }
+
+    pub(super) fn can_act(&self) -> bool {
+        self.actions.len() < ACTIONS_MAX
+    }
+
+    pub(super) fn can_begin(&self) -> bool {
+        self.can_act() && self.transitions < TRANSITIONS_MAX
+    }
+
+    /// How many tokens a split or merge may have.
+    pub(super) fn tokens_left(&self) -> usize {
+        if self.can_act() {
+            TOKENS_MAX - self.tokens
+        } else {
+            0
+        }
+    }
+
+    pub(super) fn name(&self, host: HostId) -> String {
+        self.topology.format_addresses([host]).unwrap_or_default()
+    }
+
+    /// Notes that a tablet waits for some nodes, if there are any.
+    pub(super) fn wait(&mut self, obstacle: Obstacle, hosts: &[HostId]) {
+        if !hosts.is_empty() {
+            let (tablets, all) = self.waiting.entry(obstacle).or_default();
+            *tablets += 1;
+            all.extend(hosts);
+        }
+    }
+
+    /// What keeps a node from receiving a tablet.
+    pub(super) fn obstacle(&self, host: HostId, bytes: u64) -> Option<Obstacle> {
+        if self.input.down.contains(&host) {
+            Some(Obstacle::Down)
+        } else {
+            (!self.usage.can_store(host, bytes)).then_some(Obstacle::DiskFull)
+        }
+    }
+
+    /// Notes that a tablet waits because none of these nodes can receive it.
+    pub(super) fn wait_for_receivers(&mut self, hosts: &[HostId]) {
+        let (down, full): (Vec<_>, Vec<_>) = hosts
+            .iter()
+            .partition(|host| self.input.down.contains(host));
+        self.wait(Obstacle::Down, &down);
+        self.wait(Obstacle::DiskFull, &full);
+    }
+
+    /// The least loaded shard of a node. A small table counts its own tablets first, since its bytes say nothing.
+    fn arrival(&mut self, table: &TableView<'_>, host: HostId) -> TabletReplica {
+        let usage = &self.usage;
+        let spread = self.spread.entry(table.table.id).or_insert_with(|| {
+            let mut spread = BTreeMap::new();
+            for replica in table.tablets().flat_map(TabletView::replicas) {
+                let shard = usage.shard_of(*replica);
+                *spread
+                    .entry(TabletReplica { shard, ..*replica })
+                    .or_default() += 1;
+            }
+            spread
+        });
+        let shards = (0..)
+            .map(ShardId)
+            .zip(usage.node(host).into_iter().flat_map(|node| &node.shards));
+        let least = shards.min_by_key(|(shard, load)| {
+            let tablets = spread
+                .get(&TabletReplica {
+                    host,
+                    shard: *shard,
+                })
+                .copied()
+                .unwrap_or(0);
+            (
+                if table.is_small { 0 } else { load.bytes },
+                tablets,
+                load.bytes,
+                load.slots_in,
+            )
+        });
+        TabletReplica {
+            host,
+            shard: least.map_or(ShardId(0), |(shard, _)| shard),
+        }
+    }
+
+    /// Begins a transition that takes the replica of `from` away and gives one to `to`, which has no [`Planner::obstacle`].
+    /// Returns whether it did; not if a replica is down or streams are busy.
+    pub(super) fn begin(
+        &mut self,
+        view: TabletView<'_>,
+        from: Option<HostId>,
+        to: Option<HostId>,
+        reason: impl FnOnce(&Self) -> String,
+    ) -> bool {
+        let old = view.replicas();
+        let live = Vec::from_iter(
+            old.iter()
+                .copied()
+                .filter(|one| !self.topology.is_excluded(one.host)),
+        );
+        let down = Vec::from_iter(
+            live.iter()
+                .map(|one| one.host)
+                .filter(|host| self.input.down.contains(host)),
+        );
+        if !down.is_empty() {
+            self.wait(Obstacle::Down, &down);
+            return false;
+        }
+        self.is_settling |= !view.table.is_small;
+        // As in `Tablet::stream_plan`.
+        let (leaving, staying): (Vec<_>, Vec<_>) =
+            live.into_iter().partition(|one| Some(one.host) == from);
+        let sources = if leaving.is_empty() && to.is_some() {
+            &staying
+        } else {
+            &leaving
+        };
+        if !self.can_begin() || !self.usage.can_send(sources, view.bytes) {
+            return false;
+        }
+        let arriving = to.map(|host| self.arrival(view.table, host));
+        let receivers = if arriving.is_some() || sources.is_empty() {
+            arriving.as_slice()
+        } else {
+            &staying
+        };
+        if !self.usage.can_receive(receivers, view.bytes) {
+            return false;
+        }
+        self.usage.take_slots(sources, receivers, view.bytes);
+        if let Some(host) = to {
+            self.usage.reserve_space(host, view.bytes);
+        }
+        // A successor takes the position of the replica that leaves.
+        let kept = old.iter().filter_map(|one| {
+            if Some(one.host) == from {
+                arriving
+            } else {
+                Some(*one)
+            }
+        });
+        let new = kept.chain(arriving.filter(|_| from.is_none())).collect();
+        self.transitions += 1;
+        let reason = reason(self);
+        self.change(view, new, TabletChange::Transition, &reason);
+        true
+    }
+
+    /// Changes the shards of a tablet at once.
+    pub(super) fn reassign(&mut self, view: TabletView<'_>, to: Vec<TabletReplica>, reason: &str) {
+        self.change(view, to, TabletChange::Reassign, reason);
+    }
+
+    /// Gives a tablet that has lost all replicas new, empty ones at its home.
+    pub(super) fn recreate(&mut self, view: TabletView<'_>) {
+        let to = Vec::from_iter(
+            view.home()
+                .iter()
+                .map(|host| self.arrival(view.table, *host)),
+        );
+        debug_assert!(to.iter().all(|one| !has_replica(view.replicas(), one.host)));
+        let lost = self
+            .topology
+            .format_addresses(view.replicas().iter().map(|one| one.host));
+        self.reassign(
+            view,
+            to,
+            &format!("all replicas are lost ({})", lost.unwrap_or_default()),
+        );
+    }
+
+    fn change(
+        &mut self,
+        view: TabletView<'_>,
+        to: Vec<TabletReplica>,
+        kind: fn(ReplicaChange) -> TabletChange,
+        reason: &str,
+    ) {
+        let (table, from) = (view.table.table.id, view.replicas());
+        for replica in from {
+            self.usage.remove(*replica, view.bytes);
+        }
+        for replica in &to {
+            self.usage.add(*replica, view.bytes);
+        }
+        if let Some(spread) = self.spread.get_mut(&table) {
+            for (replicas, change) in [(from, -1), (&to[..], 1)] {
+                for replica in replicas {
+                    let shard = self.usage.shard_of(*replica);
+                    let count = spread
+                        .entry(TabletReplica { shard, ..*replica })
+                        .or_default();
+                    *count = count.saturating_add_signed(change);
+                }
+            }
+        }
+        self.claim(view);
+        self.actions.push(Action {
+            table,
+            change: kind(ReplicaChange {
+                last_token: view.last(),
+                from: from.to_vec(),
+                to,
+            }),
+            reason: reason.into(),
+        });
+    }
+
+    /// Splits or merges claimed tablets at some tokens, if there are any; at most [`Planner::tokens_left`].
+    pub(super) fn resize(
+        &mut self,
+        table: &TableView<'_>,
+        kind: fn(Vec<Token>) -> TabletChange,
+        tokens: Vec<Token>,
+        reason: &str,
+    ) {
+        if !tokens.is_empty() {
+            self.tokens += tokens.len();
+            self.actions.push(Action {
+                table: table.table.id,
+                change: kind(tokens),
+                reason: reason.into(),
+            });
+        }
+    }
+
+    pub(super) fn finish(self) -> Plan {
+        let waiting = self
+            .waiting
+            .into_iter()
+            .map(|(obstacle, (tablets, hosts))| {
+                let subject = if tablets == 1 {
+                    "1 tablet waits".to_owned()
+                } else {
+                    format!("{tablets} tablets wait")
+                };
+                let object = match obstacle {
+                    Obstacle::Down => "nodes that are down",
+                    Obstacle::DiskFull => "disk space",
+                    Obstacle::NoSuccessor => "a node to take the place of excluded ones",
+                };
+                let nodes = self.topology.format_addresses(hosts).unwrap_or_default();
+                format!("{subject} for {object} ({nodes})")
+            });
+        Plan {
+            actions: self.actions,
+            waiting: waiting.collect(),
+            undrainable: self.undrainable.into_iter().collect(),
+        }
+    }
+}

@@ -1,0 +1,182 @@
+//! Splitting tablets at the ring, by options and by size, and merging them again. None of it moves data.
+
+use cql_schema::TabletOptions;
+use cql_types::{Token, length_usize};
+
+use super::counts::{CLUSTER_TABLETS_MAX, RING_CUTS_MAX, even_cuts};
+use super::homes::{cuts_within, has_replica};
+use super::load::range_bytes;
+use super::planner::Planner;
+use super::view::{TableView, TabletView};
+use crate::plan::TabletChange;
+
+/// The most parts into which its size splits a tablet at once.
+const PARTS_MAX: u64 = 64;
+
+/// Splits the tablets within which the home changes. They move only afterwards.
+pub(super) fn cut_at_ring(planner: &mut Planner<'_>, table: &TableView<'_>) {
+    let (cuts, uses_vnodes) = (table.keyspace.cuts(), table.keyspace.keyspace.uses_vnodes());
+    if cuts.is_empty() || (cuts.len() > RING_CUTS_MAX && !uses_vnodes) {
+        return;
+    }
+    let mut tokens = Vec::new();
+    for view in table.tablets() {
+        let within = cuts_within(cuts, view.first, view.last());
+        let fits = uses_vnodes || planner.tablet_count + within.len() <= CLUSTER_TABLETS_MAX;
+        if !within.is_empty() && fits && planner.is_free(view) {
+            planner.claim(view);
+            planner.tablet_count += within.len();
+            planner.is_settling |= !table.is_small;
+            tokens.extend(within.iter().take(planner.tokens_left() - tokens.len()));
+        }
+    }
+    planner.resize(
+        table,
+        TabletChange::Split,
+        tokens,
+        "the ring has a token within the tablet",
+    );
+}
+
+/// Splits a table to its minimum count, and tablets above twice the target size.
+pub(super) fn split(planner: &mut Planner<'_>, table: &TableView<'_>) {
+    let (counts, target) = (
+        table.keyspace.counts,
+        planner.input.target_tablet_bytes.max(1),
+    );
+    // `initial` concerns new tables only, and the default matters once there is load to spread.
+    let count = if table.is_small || counts.initial.is_some() {
+        counts.granted(table.table, target)
+    } else {
+        counts.minimum(table.table, target)
+    };
+    if count > 1 {
+        let mut tokens = Vec::new();
+        for view in table.tablets() {
+            let mut cuts = even_cuts(count, view.first, view.last()).peekable();
+            if cuts.peek().is_some() && planner.is_free(view) {
+                planner.claim(view);
+                tokens.extend(cuts.take(planner.tokens_left() - tokens.len()));
+            }
+        }
+        if !tokens.is_empty() {
+            // Sizes are looked at once the count is known.
+            let reason = format!("the table is to have at least {count} tablets");
+            return planner.resize(table, TabletChange::Split, tokens, &reason);
+        }
+    }
+    let size_max = target.saturating_mul(2);
+    let room = (TabletOptions::COUNT_MAX as usize).saturating_sub(table.map.tablets().len());
+    let room = room.min(planner.tokens_left());
+    let mut tokens = Vec::new();
+    for view in table.tablets().filter(|view| view.bytes > size_max) {
+        let parts = view
+            .bytes
+            .div_ceil(size_max)
+            .min(PARTS_MAX)
+            .next_power_of_two();
+        if tokens.len() + length_usize(parts - 1) <= room && planner.is_free(view) {
+            planner.claim(view);
+            let step = (view.last().unsigned() - view.first.unsigned()) / parts + 1;
+            tokens.extend(
+                (1..parts)
+                    .map(|part| Token::from_unsigned(view.first.unsigned() + part * step - 1)),
+            );
+        }
+    }
+    planner.resize(
+        table,
+        TabletChange::Split,
+        tokens,
+        "the tablet is above twice the target size",
+    );
+}
+
+/// Merges neighbours that are under half the target size on average, unless the ring or the minimum count divides them.
+pub(super) fn merge(planner: &mut Planner<'_>, table: &TableView<'_>) {
+    let (counts, target) = (
+        table.keyspace.counts,
+        planner.input.target_tablet_bytes.max(1),
+    );
+    let (count, minimum) = (
+        table.map.tablets().len(),
+        counts.minimum(table.table, target),
+    );
+    let room = count
+        .saturating_sub(minimum as usize)
+        .min(planner.tokens_left());
+    if room == 0 {
+        return;
+    }
+    // Whether `right` may join the tablets from `first` to `left`, if their shards agree.
+    let may_join =
+        |planner: &Planner<'_>, first: Token, left: TabletView<'_>, right: TabletView<'_>| {
+            let (these, those) = (left.replicas(), right.replicas());
+            even_cuts(minimum, left.last(), right.first).next().is_none()
+            && cuts_within(table.keyspace.kept_cuts(), first, right.last()).is_empty()
+            && range_bytes(table.bytes, first, right.last()) < target
+            && these.len() == those.len()
+            && these.iter().all(|one| has_replica(those, one.host))
+            // A new leader has no reports yet, and would take every table for empty.
+            && these.iter().any(|one| planner.input.loads.contains_key(&one.host))
+            && planner.is_free(left)
+            && planner.is_free(right)
+        };
+    let pairs = || table.tablets().zip(table.tablets().skip(1));
+    let (mut joined, mut run) = (Vec::new(), None);
+    for (left, right) in pairs() {
+        let first = run.take().unwrap_or(left.first);
+        if joined.len() < room
+            && may_join(planner, first, left, right)
+            && left
+                .replicas()
+                .iter()
+                .all(|one| right.replicas().contains(one))
+        {
+            joined.push((left, right));
+            run = Some(first);
+        }
+    }
+    if !joined.is_empty() {
+        let tokens = joined.iter().map(|(left, _)| left.last()).collect();
+        for (left, right) in joined {
+            planner.claim(left);
+            planner.claim(right);
+        }
+        return planner.resize(
+            table,
+            TabletChange::Merge,
+            tokens,
+            "the tablets are under half the target size",
+        );
+    }
+    // Neighbours on different shards would pile up with every join and leave. An operator may have put them there, so they
+    // are brought together only when the table has twice the tablets that it needs.
+    let by_size = length_usize((table.bytes / target).min(count as u64));
+    let needed = minimum.max(counts.default) as usize + table.keyspace.cuts().len() + by_size;
+    let mut surplus = count.saturating_sub(2 * needed);
+    for (left, right) in pairs() {
+        if surplus == 0 || !planner.can_act() {
+            break;
+        }
+        if may_join(planner, left.first, left, right) {
+            let width = |view: TabletView<'_>| view.last().unsigned() - view.first.unsigned();
+            let (moved, kept) = if width(left) < width(right) {
+                (left, right)
+            } else {
+                (right, left)
+            };
+            let shards = moved
+                .replicas()
+                .iter()
+                .filter_map(|one| kept.replicas().iter().find(|other| other.host == one.host));
+            planner.claim(kept);
+            planner.reassign(
+                moved,
+                shards.copied().collect(),
+                "it is to be merged with its neighbour",
+            );
+            surplus -= 1;
+        }
+    }
+}

@@ -1,0 +1,184 @@
+//! Keyspaces, tables and tablets, with what the balancer derives for each of them once.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use cql_schema::{Keyspace, KeyspaceKind, Replication, Table};
+use cql_types::{HostId, TableId, Token};
+use node_cluster::{ClusterState, Ring, Tablet, TabletMap, TabletReplica};
+
+use super::counts::Counts;
+use super::homes::{Homes, ring_cuts};
+use super::load::range_bytes;
+use super::rules::{Rules, goal_of};
+
+/// A table with fewer bytes on each node is small: moving it would even out nothing.
+const SMALL_TABLE_BYTES: u64 = 64 << 20;
+
+pub(super) struct KeyspaceView<'a> {
+    pub(super) keyspace: &'a Keyspace,
+    pub(super) rules: Rules<'a>,
+    pub(super) homes: Rc<Homes>,
+    pub(super) counts: Counts,
+    /// Whether an `ALTER KEYSPACE` waits for its transitions to end.
+    pub(super) is_changing: bool,
+    /// For a vnode keyspace: the tokens of the ring, and those of all nodes that have not left.
+    vnodes: Option<Rc<(Vec<Token>, Vec<Token>)>>,
+}
+
+impl KeyspaceView<'_> {
+    /// The tokens at which its tablets should end.
+    pub(super) fn cuts(&self) -> &[Token] {
+        self.vnodes
+            .as_ref()
+            .map_or(self.homes.cuts(), |tokens| &tokens.0)
+    }
+
+    /// The tokens across which they are not merged.
+    pub(super) fn kept_cuts(&self) -> &[Token] {
+        self.vnodes
+            .as_ref()
+            .map_or(self.homes.cuts(), |tokens| &tokens.1)
+    }
+}
+
+pub(super) struct TableView<'a> {
+    pub(super) keyspace: &'a KeyspaceView<'a>,
+    pub(super) table: &'a Table,
+    pub(super) map: &'a TabletMap,
+    pub(super) bytes: u64,
+    pub(super) is_small: bool,
+}
+
+impl TableView<'_> {
+    pub(super) fn tablets(&self) -> impl Iterator<Item = TabletView<'_>> {
+        self.map.ranges().map(move |(first, tablet)| TabletView {
+            table: self,
+            tablet,
+            first,
+            bytes: range_bytes(self.bytes, first, tablet.last_token),
+        })
+    }
+
+    /// Whether its tablets go home whatever the load.
+    pub(super) fn stays_home(&self) -> bool {
+        self.is_small || self.keyspace.keyspace.uses_vnodes()
+    }
+}
+
+#[derive(Clone, Copy)]
+pub(super) struct TabletView<'a> {
+    pub(super) table: &'a TableView<'a>,
+    pub(super) tablet: &'a Tablet,
+    pub(super) first: Token,
+    pub(super) bytes: u64,
+}
+
+impl<'a> TabletView<'a> {
+    pub(super) fn last(self) -> Token {
+        self.tablet.last_token
+    }
+
+    pub(super) fn rules(self) -> &'a Rules<'a> {
+        &self.table.keyspace.rules
+    }
+
+    pub(super) fn home(self) -> &'a [HostId] {
+        self.table
+            .keyspace
+            .homes
+            .largest_part(self.first, self.last())
+            .1
+    }
+
+    /// Its replicas once its transition, if any, has ended.
+    pub(super) fn replicas(self) -> &'a [TabletReplica] {
+        match &self.tablet.transition {
+            Some(transition) if !transition.is_rolling_back() => &transition.new_replicas,
+            Some(_) | None => &self.tablet.replicas,
+        }
+    }
+}
+
+/// The keyspaces of users that have tables.
+pub(crate) fn user_keyspaces(state: &ClusterState) -> impl Iterator<Item = &Keyspace> {
+    let keyspaces = state.schema.keyspaces().map(|keyspace| &**keyspace);
+    keyspaces.filter(|keyspace| keyspace.kind == KeyspaceKind::User && !keyspace.tables.is_empty())
+}
+
+/// The tables of a keyspace with their tablets.
+pub(crate) fn tablet_maps<'a>(
+    state: &'a ClusterState,
+    keyspace: &'a Keyspace,
+) -> impl Iterator<Item = (&'a Table, &'a TabletMap)> {
+    keyspace
+        .tables
+        .values()
+        .filter_map(|table| Some((&**table, state.tablets.get(table.id)?)))
+}
+
+pub(super) fn keyspace_views(state: &ClusterState) -> Vec<KeyspaceView<'_>> {
+    let topology = &*state.topology;
+    let ring = Ring::new(topology);
+    let mut known: Vec<(Replication, Rc<Homes>)> = Vec::new();
+    let mut vnodes = None;
+    let views = user_keyspaces(state).map(|keyspace| {
+        let rules = Rules::new(topology, keyspace, goal_of(topology, keyspace));
+        let found = known
+            .iter()
+            .find(|(replication, _)| *replication == rules.replication);
+        let homes = found.map(|(_, homes)| Rc::clone(homes)).unwrap_or_else(|| {
+            let homes = Rc::new(Homes::new(&ring, &rules.replication));
+            known.push((rules.replication.clone(), Rc::clone(&homes)));
+            homes
+        });
+        let all_tokens = || {
+            let tokens = topology
+                .present()
+                .flat_map(|(_, node)| node.tokens.iter().copied());
+            Rc::new((
+                ring_cuts(&ring),
+                Vec::from_iter(BTreeSet::from_iter(tokens)),
+            ))
+        };
+        KeyspaceView {
+            keyspace,
+            counts: Counts::new(keyspace, &rules, homes.cuts().len()),
+            is_changing: topology.replication_changes.contains_key(&*keyspace.name),
+            vnodes: keyspace
+                .uses_vnodes()
+                .then(|| Rc::clone(vnodes.get_or_insert_with(all_tokens))),
+            rules,
+            homes,
+        }
+    });
+    views.collect()
+}
+
+pub(super) fn table_views<'a>(
+    state: &'a ClusterState,
+    keyspaces: &'a [KeyspaceView<'a>],
+    sizes: &BTreeMap<TableId, u64>,
+) -> Vec<TableView<'a>> {
+    let mut views = Vec::new();
+    for keyspace in keyspaces {
+        let nodes: usize = keyspace
+            .rules
+            .domains
+            .iter()
+            .map(|domain| domain.nodes.len())
+            .sum();
+        let small = SMALL_TABLE_BYTES * nodes.max(1) as u64 / keyspace.rules.reachable() as u64;
+        views.extend(tablet_maps(state, keyspace.keyspace).map(|(table, map)| {
+            let bytes = sizes.get(&table.id).copied().unwrap_or(0);
+            TableView {
+                keyspace,
+                table,
+                map,
+                bytes,
+                is_small: bytes < small,
+            }
+        }));
+    }
+    views
+}

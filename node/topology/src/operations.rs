@@ -1,0 +1,211 @@
+//! What an operator asks of the cluster: the checks of a request, and when it is done.
+//!
+//! ```text
+//! decommission  normal, its tablets migrate away ─► decommissioning, it hands over hints ─► out of the Raft group ─► left
+//! removenode    excluded ─► out of the Raft group ─► left, its replicas are rebuilt ─► done
+//! replace       excluded ─► the new node joins ─► left and normal, its replicas are rebuilt ─► done
+//! ```
+
+use std::collections::BTreeSet;
+
+use cql_types::{HostId, Uuid};
+use node_cluster::{ClusterNode, ClusterState, Topology};
+use system_tables::types::{NodeRequest, NodeState};
+
+use crate::plan::Plan;
+use crate::removal::{RemovalError, check_removal, replication_reached};
+use crate::step::TopologyStep;
+
+/// A request of an operator.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NodeOperation {
+    /// The node that is asked leaves.
+    Decommission {
+        /// Also if tablets then have fewer replicas than their factor.
+        force: bool,
+    },
+    /// A dead node is removed.
+    Remove {
+        /// That node.
+        host: HostId,
+        /// Other dead nodes, which are excluded too, and must be removed or replaced afterwards.
+        ignore: BTreeSet<HostId>,
+        /// Also if tablets then have fewer replicas than their factor, or lose data.
+        force: bool,
+        /// The nodes that are down for the node that is asked.
+        down: BTreeSet<HostId>,
+    },
+    /// Takes back a decommission whose node still has tablets.
+    Cancel(Uuid),
+    /// Starts or stops the balancer.
+    SetBalancing(bool),
+}
+
+/// Why a request is refused.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum OperationError {
+    /// The host id or address is not that of a member.
+    #[error("there is no node {0} in this cluster; `nodetool status` lists the nodes")]
+    UnknownNode(String),
+    /// It must be dead.
+    #[error("node {0} is up; decommission it, or stop it first")]
+    Alive(String),
+    /// It has not finished joining.
+    #[error("node {0} is still joining; it is removed by itself if it stays down")]
+    Joining(String),
+    /// It has another request.
+    #[error("node {0} has a pending {1} request; wait until that is done")]
+    Busy(String, &'static str),
+    /// No node would be left that stores data.
+    #[error("no other node of the cluster can own tablets; add one first")]
+    LastNode,
+    /// Tablets would suffer.
+    #[error(transparent)]
+    Removal(#[from] RemovalError),
+    /// The request is done, or cannot be taken back.
+    #[error(
+        "request {0} cannot be cancelled: only a decommission can, until its node has no tablets left"
+    )]
+    NotCancellable(Uuid),
+}
+
+/// What is left to do for a request that passes its checks.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Accepted {
+    /// It must be recorded.
+    New,
+    /// The same request is pending under this id.
+    Pending(Uuid),
+}
+
+fn name(topology: &Topology, host: HostId) -> String {
+    topology.format_addresses([host]).unwrap_or_default()
+}
+
+fn pending(node: &ClusterNode, request: NodeRequest) -> Option<Accepted> {
+    node.request_id
+        .filter(|_| node.request == Some(request))
+        .map(Accepted::Pending)
+}
+
+/// Checks a request that the node of `state` was given.
+///
+/// # Errors
+/// Why it is refused.
+pub fn check_operation(
+    state: &ClusterState,
+    operation: &NodeOperation,
+) -> Result<Accepted, OperationError> {
+    let topology = &*state.topology;
+    let find = |host: HostId| {
+        topology
+            .nodes
+            .get(&host)
+            .ok_or_else(|| OperationError::UnknownNode(host.to_string()))
+    };
+    let (leaving, force, are_dead) = match operation {
+        NodeOperation::SetBalancing(_) => return Ok(Accepted::New),
+        NodeOperation::Cancel(id) => {
+            let is_draining = |node: &ClusterNode| {
+                node.state == NodeState::Normal
+                    && pending(node, NodeRequest::Leave) == Some(Accepted::Pending(*id))
+            };
+            return topology
+                .nodes
+                .values()
+                .any(is_draining)
+                .then_some(Accepted::New)
+                .ok_or(OperationError::NotCancellable(*id));
+        }
+        NodeOperation::Decommission { force } => {
+            let (host, node) = (state.local.host_id, find(state.local.host_id)?);
+            if let Some(request) = node.request {
+                return pending(node, NodeRequest::Leave)
+                    .ok_or_else(|| OperationError::Busy(name(topology, host), request.stored()));
+            }
+            (BTreeSet::from([host]), *force, false)
+        }
+        NodeOperation::Remove {
+            host,
+            ignore,
+            force,
+            down,
+        } => {
+            if let Some(same) = pending(find(*host)?, NodeRequest::Remove) {
+                return Ok(same);
+            }
+            let mut nodes = topology.present();
+            if let Some((other, _)) = nodes.find(|(_, node)| node.replaces == Some(*host)) {
+                return Err(OperationError::Busy(
+                    name(topology, other),
+                    NodeRequest::Replace.stored(),
+                ));
+            }
+            let dead = ignore | &BTreeSet::from([*host]);
+            dead.iter()
+                .try_for_each(|host| check_dead(topology, *host, down))?;
+            (dead, *force, true)
+        }
+    };
+    let mut others = topology
+        .present()
+        .filter(|(host, _)| !leaving.contains(host));
+    if !others.any(|(_, node)| node.accepts_tablets()) {
+        return Err(OperationError::LastNode);
+    }
+    if !force {
+        check_removal(state, &leaving, are_dead)?;
+    }
+    Ok(Accepted::New)
+}
+
+/// Checks that a node may be excluded.
+pub(crate) fn check_dead(
+    topology: &Topology,
+    host: HostId,
+    down: &BTreeSet<HostId>,
+) -> Result<(), OperationError> {
+    match topology.nodes.get(&host).map(|node| node.state) {
+        None | Some(NodeState::Left) => Err(OperationError::UnknownNode(host.to_string())),
+        Some(_) if !topology.is_member(host) => Err(OperationError::Joining(name(topology, host))),
+        Some(_) if !down.contains(&host) && !topology.is_excluded(host) => {
+            Err(OperationError::Alive(name(topology, host)))
+        }
+        Some(_) => Ok(()),
+    }
+}
+
+/// The step that a node's request has reached by the moves of tablets, if any. It looks at all tablets.
+#[must_use]
+pub fn node_request_step(state: &ClusterState, host: HostId) -> Option<TopologyStep> {
+    let node = state.topology.nodes.get(&host)?;
+    let (emptied, step) = match (node.state, node.request?) {
+        (NodeState::Normal, NodeRequest::Leave) => (host, TopologyStep::Drained(host)),
+        (NodeState::Left, NodeRequest::Remove) => (host, TopologyStep::CompleteRequest(host)),
+        (NodeState::Normal, NodeRequest::Replace) => {
+            (node.replaces?, TopologyStep::CompleteRequest(host))
+        }
+        _ => return None,
+    };
+    (state.tablets_naming(emptied) == 0).then_some(step)
+}
+
+/// The steps of all requests that the moves of tablets have completed, or that `plan` finds impossible.
+#[must_use]
+pub fn request_steps(state: &ClusterState, plan: &Plan) -> Vec<TopologyStep> {
+    let topology = &state.topology;
+    let nodes = topology
+        .nodes
+        .keys()
+        .filter_map(|host| node_request_step(state, *host));
+    let failed = plan
+        .undrainable
+        .iter()
+        .map(|(host, reason)| TopologyStep::FailDrain(*host, reason.clone()));
+    let changes = topology.replication_changes.iter();
+    let reached =
+        changes.filter(|(keyspace, change)| replication_reached(state, keyspace, &change.goal));
+    let reached =
+        reached.map(|(keyspace, _)| TopologyStep::CompleteReplicationChange(keyspace.clone()));
+    nodes.chain(failed).chain(reached).collect()
+}
