@@ -14,6 +14,7 @@ use futures_util::future::BoxFuture;
 use node_env::{Published, Sampling};
 use serde::Serialize;
 
+use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
 use crate::status::{Mode, NodeStatus};
 
 /// The administration interface of a node.
@@ -36,7 +37,7 @@ pub trait AdminApi: Send + Sync + 'static {
     /// [`AdminError::Starting`] until there is a cluster.
     fn identity(&self) -> Result<Identity, AdminError>;
 
-    /// All nodes that it knows, itself first.
+    /// All nodes that have not left, itself first.
     ///
     /// # Errors
     /// [`AdminError::Starting`] until there is a cluster.
@@ -97,14 +98,39 @@ pub trait AdminApi: Send + Sync + 'static {
     /// An unknown table, a node that starts, or a compaction that failed.
     fn compact(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>>;
 
-    /// Gives a tablet to another shard, and waits until that serves it.
+    /// Gives a tablet to another shard or node, and waits until that serves it.
     ///
+    /// With `force` it may go to another data center, or to the rack of another replica.
     /// A committed move completes if the future is dropped.
     ///
     /// # Errors
     /// [`AdminError::Rejected`]: the tablet is not where it is said to be, or cannot go where it should.
     /// [`AdminError::Timeout`]: it is committed and in progress.
-    fn move_tablet(&self, wanted: TabletMove) -> BoxFuture<'static, Result<(), AdminError>>;
+    fn move_tablet(
+        &self,
+        wanted: TabletMove,
+        force: bool,
+    ) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// Begins an operation, or finds it pending, and waits until it has ended.
+    ///
+    /// A recorded request and a drain go on if the future is dropped.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`]: it is refused, and nothing has changed. [`AdminError::Failed`] says why it has not succeeded.
+    fn operate(&self, operation: Operation) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// The running and the latest finished tasks of a module, oldest first.
+    fn tasks(&self, module: TaskModule) -> Vec<Task>;
+
+    /// What changes of the cluster have left to do.
+    fn topology(&self) -> BoxFuture<'static, TopologyStatus>;
+
+    /// What it is receiving from other nodes.
+    fn streams(&self) -> Vec<Stream>;
+
+    /// How much it has streamed.
+    fn stream_totals(&self) -> StreamTotals;
 
     /// The node that leads the Raft log; nil while there is none.
     fn leader(&self) -> HostId;
@@ -137,7 +163,7 @@ pub enum RaftAdminOp {
     Snapshot,
 }
 
-/// A tablet that is to go to another shard.
+/// A tablet that is to go to another shard or node.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TabletMove {
     /// The keyspace of its table.
@@ -219,8 +245,6 @@ pub struct Identity {
     pub native: (IpAddr, u16),
     /// Where Prometheus reads metrics; `None` if they are switched off.
     pub metrics: Option<(IpAddr, u16)>,
-    /// Its tokens, as in `system.local`.
-    pub tokens: Vec<i64>,
 }
 
 /// A node of the cluster, as this one sees it.
@@ -236,8 +260,10 @@ pub struct Endpoint {
     pub rack: String,
     /// Whether it answers.
     pub liveness: Liveness,
-    /// Whether it has yet to take part.
-    pub is_joining: bool,
+    /// Whether it is on its way in or out.
+    pub membership: Membership,
+    /// Its tokens on the ring, ascending.
+    pub tokens: Vec<Token>,
     /// The address that drivers know.
     pub rpc_address: IpAddr,
     /// Bytes of its engine's files; `None` while it is not heard.
@@ -253,6 +279,19 @@ pub struct Tablet {
     pub last_token: Token,
     /// The nodes that keep it.
     pub hosts: Vec<HostId>,
+}
+
+/// Whether a node is on its way into the cluster or out of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Membership {
+    /// It has yet to take part, or to get the replicas of the node that it replaces.
+    Joining,
+    /// Neither.
+    Normal,
+    /// It is being decommissioned.
+    Leaving,
+    /// It is dead, and can never come back.
+    Excluded,
 }
 
 /// Whether a node answers.
@@ -295,6 +334,8 @@ pub enum Placement {
     Everywhere,
     /// In tablets, each on some nodes.
     Tablets,
+    /// On the nodes that the ring names.
+    Vnodes,
 }
 
 /// An option as the node runs with it.

@@ -46,6 +46,11 @@ impl ApiError {
         Self::new(StatusCode::METHOD_NOT_ALLOWED, message)
     }
 
+    /// 408: the time that the caller wanted to wait is over.
+    pub(crate) fn wait_timeout(message: impl Into<String>) -> Self {
+        Self::new(StatusCode::REQUEST_TIMEOUT, message)
+    }
+
     /// 413: the body is too large.
     pub(crate) fn too_large(bytes_max: usize) -> Self {
         Self::new(

@@ -9,8 +9,8 @@
 //! [`NodeStatus`] feeds the status page, its JSON and the metrics, so they never disagree. Both routers are plain
 //! values that can be called in memory. They hold nothing but permits: every answer is built from scratch.
 //!
-//! Everything has a bound: connections, requests at a time, the size of heads and bodies, the time for an answer. A
-//! request with an `Origin` header changes nothing, so a web page cannot use its reader's browser to administrate a
+//! Everything has a bound: connections, requests at a time, the size of heads and bodies, the time for an answer (but for
+//! changes of the cluster, which take as long as their data). A request with an `Origin` header changes nothing, so a web page cannot use its reader's browser to administrate a
 //! node. On a node with an authenticator, a [`Guard`] authorizes and audits every endpoint that is not declared unprotected.
 //!
 //! Invariant: futures here are `Send`, because axum wants it, but run on the control thread; they never wait for user data
@@ -23,6 +23,7 @@ pub mod fuzz;
 mod guard;
 mod metrics;
 pub mod nodetool;
+mod operations;
 mod probes;
 mod rest;
 mod serve;
@@ -30,11 +31,14 @@ mod status;
 
 pub use admin::{
     AdminApi, AdminError, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel,
-    LogLevels, Loggers, OptionKind, OptionRow, Placement, RaftAdminOp, Tablet, TabletMove, Target,
-    UnknownLogger,
+    LogLevels, Loggers, Membership, OptionKind, OptionRow, Placement, RaftAdminOp, Tablet,
+    TabletMove, Target, UnknownLogger,
 };
 pub use guard::{AuditEntry, AuthError, Credentials, Guard, TOKEN_DIGITS};
 pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text};
+pub use operations::{
+    Operation, Progress, Stream, StreamTotals, Task, TaskModule, TaskState, TopologyStatus,
+};
 pub use rest::{Limits, Services, endpoints_markdown, router};
 pub use serve::serve;
 pub use status::{Health, LevelStatus, Mode, NodeStatus, ShardStatus};

@@ -2,6 +2,8 @@
 
 mod client;
 mod login;
+mod operations;
+mod progress;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -15,6 +17,7 @@ use crate::rest::ring::TokenRange;
 use client::{Client, Message, escaped};
 
 pub use login::ReadFile;
+pub use progress::Console;
 
 const TRACE_PROBABILITY: &str = "/storage_service/trace_probability";
 
@@ -28,7 +31,7 @@ pub fn command() -> Command {
     };
     Command::new("nodetool")
         .bin_name("messina nodetool")
-        .about("Inspects a running node and its cluster through the REST API")
+        .about("Inspects and administers a running node and its cluster through the REST API")
         .subcommand_required(true)
         // As with other tools of this name, `-h` is the host.
         .disable_help_flag(true)
@@ -95,18 +98,20 @@ pub fn command() -> Command {
                     .help("Partition key; separate the columns of a composite key with colons"),
             ),
         ])
+        .subcommands(operations::commands())
 }
 
-/// Carries out a command line, `nodetool` first; gives the text to print.
+/// Carries out a command line, `nodetool` first; gives the text to print. Long operations show their progress on `console`.
 ///
 /// # Errors
 /// For standard error: the arguments are wrong, or the node does not answer or refuses.
 ///
 /// # Cancel safety
-/// A setting may have changed.
+/// A setting may have changed, and an operation goes on.
 pub async fn run(
     arguments: impl IntoIterator<Item = OsString>,
     read_file: ReadFile<'_>,
+    console: Console<'_>,
 ) -> Result<String, String> {
     let matches = match command().try_get_matches_from(login::with_long_flags(arguments)) {
         Ok(matches) => matches,
@@ -168,7 +173,7 @@ pub async fn run(
             ))
             .await?
         }
-        other => unreachable!("unknown command `{other}`"),
+        other => operations::run(&node, other, given, console).await?,
     };
     Ok(lines.join("\n"))
 }
@@ -195,7 +200,7 @@ fn status(nodes: &[EndpointState], shares: &[Pair<f64>]) -> Vec<String> {
     let mut lines = Vec::new();
     for data_center in BTreeSet::from_iter(nodes.iter().map(|node| node.state_value("DC"))) {
         lines.push(format!(
-            "Datacenter: {data_center}\nStatus=Up/Down\n|/ State=Normal/Joining"
+            "Datacenter: {data_center}\nStatus=Up/Down\n|/ State=Normal/Leaving/Joining/eXcluded"
         ));
         lines.push(row(["--", "Address", "Load", "Owns", "Host ID", "Rack"]));
         for node in nodes
@@ -204,10 +209,11 @@ fn status(nodes: &[EndpointState], shares: &[Pair<f64>]) -> Vec<String> {
         {
             let state = [
                 if node.is_alive { "U" } else { "D" },
-                if node.state_value("STATUS") == "NORMAL" {
-                    "N"
-                } else {
-                    "J"
+                match node.state_value("STATUS") {
+                    "NORMAL" => "N",
+                    "LEAVING" => "L",
+                    "removing" => "X",
+                    _ => "J",
                 },
             ];
             let load = node

@@ -29,6 +29,8 @@ mod services;
 mod status_page;
 mod storage_service;
 mod system;
+pub(crate) mod tasks;
+mod topology;
 mod traces;
 
 pub use markdown::endpoints_markdown;

@@ -59,8 +59,14 @@ pub struct ShardStatus {
 pub enum Mode {
     /// It boots: reads its logs, or waits for the Raft log.
     Starting,
+    /// It serves, while the replicas of the node that it replaces are rebuilt.
+    Joining,
     /// It serves.
     Normal,
+    /// It is being decommissioned, and serves until it has no tablets.
+    Leaving,
+    /// It has left the cluster, and is about to stop.
+    Decommissioned,
     /// It is shutting down and finishes what it began.
     Draining,
     /// It has finished, everything is durable, and it serves no more.
@@ -73,7 +79,10 @@ impl Mode {
     pub fn as_str(self) -> &'static str {
         match self {
             Self::Starting => "STARTING",
+            Self::Joining => "JOINING",
             Self::Normal => "NORMAL",
+            Self::Leaving => "LEAVING",
+            Self::Decommissioned => "DECOMMISSIONED",
             Self::Draining => "DRAINING",
             Self::Drained => "DRAINED",
         }
@@ -84,7 +93,10 @@ impl Mode {
     pub fn number(self) -> u64 {
         match self {
             Self::Starting => 1,
+            Self::Joining => 2,
             Self::Normal => 3,
+            Self::Leaving => 4,
+            Self::Decommissioned => 5,
             Self::Draining => 6,
             Self::Drained => 7,
         }
@@ -95,13 +107,13 @@ impl Mode {
     pub fn metrics(self, is_ready: bool) -> Vec<Metric> {
         let group0: u64 = match self {
             Self::Starting => 0,
-            Self::Normal => 1,
-            Self::Draining | Self::Drained => 2,
+            Self::Joining | Self::Normal | Self::Leaving => 1,
+            Self::Decommissioned | Self::Draining | Self::Drained => 2,
         };
         metrics! {
             /// 1 if the node is ready for clients (`/ready` returns 200).
             Gauge "messina_ready" = is_ready,
-            /// Operation mode: 1 starting, 3 normal, 6 draining, 7 drained.
+            /// Operation mode: 1 starting, 2 joining, 3 normal, 4 leaving, 5 decommissioned, 6 draining, 7 drained.
             Gauge "scylla_node_operation_mode" = self.number(),
             /// State of Raft group 0: 0 starting, 1 normal, 2 stopped.
             Gauge "scylla_raft_group0_status" = group0,
@@ -157,12 +169,14 @@ impl NodeStatus {
     pub fn health(&self) -> Health {
         match self.mode {
             Mode::Starting => Health::Starting,
-            Mode::Draining | Mode::Drained => Health::Stopping,
-            Mode::Normal if self.is_impaired => Health::Unhealthy,
+            Mode::Decommissioned | Mode::Draining | Mode::Drained => Health::Stopping,
+            Mode::Joining | Mode::Normal | Mode::Leaving if self.is_impaired => Health::Unhealthy,
+            // A liveness probe must not restart it while it hands over its hints, or rebuilds replicas.
+            Mode::Joining | Mode::Leaving if !self.ready => Health::Degraded,
             // It has not heard of enough other nodes since its start, and does not count them as down yet.
             Mode::Normal if !self.ready => Health::Starting,
-            Mode::Normal if self.problems.is_empty() => Health::Ok,
-            Mode::Normal => Health::Degraded,
+            Mode::Joining | Mode::Normal | Mode::Leaving if self.problems.is_empty() => Health::Ok,
+            Mode::Joining | Mode::Normal | Mode::Leaving => Health::Degraded,
         }
     }
 

@@ -31,6 +31,10 @@ enum Unit {
     Mebibytes,
     /// A number of MiB; the option takes a size with its unit.
     NumberOfMebibytes,
+    /// A rate with its unit; the option counts MiB per second.
+    Rate,
+    /// A number of megabits per second; the option counts MiB per second.
+    Megabits,
 }
 
 macro_rules! aliases {
@@ -65,6 +69,8 @@ aliases! {
     "batch_size_warn_threshold" Kibibytes => batch_size_warn_threshold_in_kb, "batch_size_warn_threshold: 128KiB";
     "batch_size_fail_threshold" Kibibytes => batch_size_fail_threshold_in_kb, "batch_size_fail_threshold: 1MiB";
     "native_transport_max_frame_size_in_mb" NumberOfMebibytes => native_transport_max_frame_size, "native_transport_max_frame_size_in_mb: 16";
+    "stream_throughput_outbound" Rate => stream_io_throughput_mb_per_sec, "stream_throughput_outbound: 24MiB/s";
+    "stream_throughput_outbound_megabits_per_sec" Megabits => stream_io_throughput_mb_per_sec, "stream_throughput_outbound_megabits_per_sec: 200";
 }
 
 /// The row of another name.
@@ -86,8 +92,23 @@ impl Alias {
             Unit::Kibibytes => multiples(&text()?, "KiB", 1 << 10).map(Some),
             Unit::Mebibytes => multiples(&text()?, "MiB", 1 << 20).map(Some),
             Unit::NumberOfMebibytes => Ok(Some(format!("{}MB", text()?))),
+            Unit::Rate => {
+                let text = text()?;
+                let size = text.trim().strip_suffix("/s");
+                let Bytes(bytes) =
+                    Bytes::from_text(size.ok_or("expected a rate such as 24MiB/s")?)?;
+                Ok(Some(whole_mebibytes(bytes)))
+            }
+            Unit::Megabits => Ok(Some(whole_mebibytes(
+                u64::from(u32::from_text(&text()?)?) * 125_000,
+            ))),
         }
     }
+}
+
+/// Rounds up, because a rate of 0 means unthrottled.
+fn whole_mebibytes(bytes: u64) -> String {
+    bytes.div_ceil(1 << 20).to_string()
 }
 
 /// Nanoseconds of the units that Cassandra knows.

@@ -44,7 +44,7 @@ pub fn command() -> Command {
         .after_help(
             "Precedence, highest first: flag, environment variable (MESSINA_API_PORT for --api-port), \
              CASSANDRA_* variable of Cassandra's Docker image, options file, default. No option is \
-             required.\n\nRun `messina nodetool --help` for the commands that inspect a running node and \
+             required.\n\nRun `messina nodetool --help` for the commands that administer a running node and \
              its cluster.",
         )
         .arg(file)
@@ -86,6 +86,8 @@ fn flag(spec: &'static OptionSpec) -> Arg {
     match spec.name {
         "smp" => arg = arg.short_alias('c'),
         "memory" => arg = arg.short_alias('m'),
+        // A list that begins with a negative token is no number.
+        "initial_token" => arg = arg.allow_hyphen_values(true),
         _ => {}
     }
     if spec.name.contains('_') {

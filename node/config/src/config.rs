@@ -1,6 +1,7 @@
 //! A configuration that a node can run with.
 
 mod addresses;
+mod joining;
 mod stored;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -282,6 +283,7 @@ impl Config {
         for (fine, name, hint) in self.security_rules() {
             check(fine, name, &|| hint.to_owned());
         }
+        problems.extend(self.join_conflicts());
         problems
     }
 
@@ -362,6 +364,7 @@ impl Config {
             ));
         }
         warnings.extend(self.loopback_warnings());
+        warnings.extend(self.join_warnings());
         let new: Vec<String> = warnings
             .into_iter()
             .filter(|warning| !self.warnings.contains(warning))

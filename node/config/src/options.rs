@@ -205,9 +205,6 @@ options! {
         endpoint_snitch: Snitch = Snitch::Simple, AtStart;
         /// Partitioner that maps partition keys to tokens.
         partitioner: Partitioner = Partitioner::Murmur3, AtStart;
-        /// Accepted for compatibility with Cassandra and ScyllaDB configuration files.
-        /// It has no effect on data distribution, which uses tablets.
-        num_tokens: u32 = 256, AtStart, in 1..=1536;
         /// Nodes to contact on first start to discover the cluster, as `host` or `host:port`.
         /// The options file also accepts Cassandra's `seed_provider`.
         seeds: Seeds = Seeds::default(), AtStart;
@@ -216,6 +213,29 @@ options! {
         /// Allows changing this node's live options with `UPDATE system.config SET value = '...' WHERE name = '...'`.
         /// Requires a superuser; without authentication, any client can do it.
         enable_cql_config_updates: bool = true, Yes;
+    }
+    "Joining a cluster" {
+        /// Number of tokens that a new node gets on the ring, which guides the placement of tablets.
+        /// 0 requires `join_ring: false`; a member keeps the tokens that it has.
+        num_tokens: u32 = 16, AtStart, in 0..=1536;
+        /// Comma-separated tokens for a new node, instead of `num_tokens` chosen ones.
+        /// A member keeps the tokens that it has.
+        initial_token: Option<String> = None, AtStart;
+        /// Whether a new node owns data; with `false` it gets no tokens and only coordinates requests.
+        /// Such a node cannot form a new cluster, and gets tokens when it restarts with `true`. A member keeps its tokens.
+        join_ring: bool = true, AtStart;
+        /// Accepted for compatibility: a new node always receives its share of the data, and `false` triggers a warning.
+        auto_bootstrap: bool = true, AtStart;
+        /// Host ID of a dead node whose tokens and replicas this new node takes over.
+        /// A member ignores it.
+        replace_node_first_boot: Option<String> = None, AtStart;
+        /// As `replace_node_first_boot`, but names the dead node by its IP address.
+        replace_address_first_boot: Option<String> = None, AtStart;
+        /// The same as `replace_address_first_boot`.
+        replace_address: Option<String> = None, AtStart;
+        /// Host IDs or IP addresses of other dead nodes that a replacement must not wait for.
+        /// They can never come back, and must be removed or replaced afterwards.
+        ignore_dead_nodes_for_replace: Names = Names::default(), AtStart;
     }
     "Addresses and ports" {
         /// Address to listen on for internode connections.
@@ -415,6 +435,13 @@ options! {
         /// Number of most significant token bits that are ignored when mapping a token to a shard; advertised to drivers.
         /// Cannot be changed once the node has data.
         murmur3_partitioner_ignore_msb_bits: u8 = 12, AtStart, in 0..=63;
+        /// Maximum throughput of this node's tablet streams, in MiB per second; 0 means unthrottled.
+        stream_io_throughput_mb_per_sec: u32 = 0, Yes, in 0..=1_048_576;
+        /// Tablet size that splits and merges aim at, before compression.
+        /// The value of the Raft leader counts, so set it on all nodes.
+        target_tablet_size_in_bytes: u64 = 5 << 30, Yes, in 1_024..=(1 << 50);
+        /// Interval at which this node reports its disk usage and table sizes to the balancer.
+        tablet_load_stats_refresh_interval_in_seconds: u32 = 60, Yes, in 1..=86_400;
     }
     "Testing" {
         /// Error injection points to enable before startup begins; for testing only.

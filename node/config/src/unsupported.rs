@@ -79,24 +79,8 @@ const REJECTED: &[(&str, &str)] = &[
         "nodes authenticate with the certificates of server_encryption_options; use AllowAllInternodeAuthenticator",
     ),
     (
-        "replace_address",
-        "nodes cannot be replaced or recovered yet; remove this option",
-    ),
-    (
-        "replace_address_first_boot",
-        "nodes cannot be replaced or recovered yet; remove this option",
-    ),
-    (
-        "replace_node_first_boot",
-        "nodes cannot be replaced or recovered yet; remove this option",
-    ),
-    (
-        "ignore_dead_nodes_for_replace",
-        "nodes cannot be replaced or recovered yet; remove this option",
-    ),
-    (
         "recovery_leader",
-        "nodes cannot be replaced or recovered yet; remove this option",
+        "a cluster cannot recover from the loss of its Raft quorum yet; remove this option",
     ),
     (
         "maintenance_mode",
@@ -106,10 +90,6 @@ const REJECTED: &[(&str, &str)] = &[
         "start_native_transport",
         "the native transport cannot be disabled; remove this option, and set rpc_address: 127.0.0.1 to block remote clients",
     ),
-    (
-        "join_ring",
-        "a node cannot run without joining its cluster and owning data; remove this option",
-    ),
     ("seed_provider_parameters", "use --seeds instead"),
 ];
 
@@ -117,12 +97,10 @@ const REJECTED: &[(&str, &str)] = &[
 const ON_BY_DEFAULT: &[&str] = &[
     "allow_filtering_enabled",
     "alter_table_enabled",
-    "auto_bootstrap",
     "drop_keyspace_enabled",
     "drop_truncate_table_enabled",
     "group_by_enabled",
     "intersect_filtering_query_enabled",
-    "join_ring",
     "native_transport_allow_older_protocols",
     "read_before_write_list_operations_enabled",
     "secondary_indexes_enabled",

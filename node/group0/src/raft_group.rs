@@ -291,10 +291,14 @@ impl RaftGroup {
             Some(best.member)
         });
         if let Some(successor) = successor {
-            // This member is the leader, so it is not rejected.
-            drop(self.driver.transfer_leadership(self.id, successor));
+            self.transfer_leadership_to(successor);
         }
         successor.is_some()
+    }
+
+    /// Only the leader calls it, so it is not rejected.
+    pub(crate) fn transfer_leadership_to(&mut self, successor: MemberId) {
+        drop(self.driver.transfer_leadership(self.id, successor));
     }
 
     /// Declares the tables at `applied` a snapshot; `None` if they were installed and the driver is not there yet.

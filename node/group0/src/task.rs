@@ -36,6 +36,9 @@ use crate::versions::Versions;
 /// The delay after the node has failed to update its row in the topology. Features wait for that.
 const UPDATE_NODE_RETRY: Duration = Duration::from_secs(60);
 
+/// The longest that dead ranges wait while tablets are in transition.
+const DISCARD_DELAY: Duration = Duration::from_secs(30);
+
 /// About the most bytes of messages in one event: what they bring is one frame.
 const MESSAGES_BYTES: usize = 4 << 20;
 
@@ -135,6 +138,8 @@ pub struct Group0Task {
     space: Option<PendingEvent>,
     capacity: Option<PendingEvent>,
     discarding: Option<PendingEvent>,
+    /// When dead ranges are discarded although tablets still move.
+    discard_at: Option<Deadline>,
     drain: Drain,
     reports: Reports,
     progress: Reader<LocalProgress>,
@@ -180,6 +185,7 @@ impl Group0Task {
             space: None,
             capacity: None,
             discarding: None,
+            discard_at: None,
             ticker,
             is_connected: true,
             is_running: false,
@@ -312,7 +318,7 @@ impl Group0Task {
     ///
     /// Before the node `serves` it takes no requests and discards no space: old logs may still name one.
     async fn poll(&mut self, serves: bool) -> bool {
-        if serves && self.discarding.is_none() {
+        if serves && self.discarding.is_none() && self.is_discard_due() {
             self.discarding = self.runner.discard_next();
         }
         if self.startup_task == StartupTask::Done
@@ -361,6 +367,20 @@ impl Group0Task {
         };
         self.drive(event).await;
         true
+    }
+
+    /// A discard may make the engine rewrite much of its data, so the ranges of many departures go together.
+    fn is_discard_due(&mut self) -> bool {
+        if self.runner.dead.is_empty() {
+            self.discard_at = None;
+            return false;
+        }
+        let at = self
+            .discard_at
+            .get_or_insert_with(|| Deadline::after(DISCARD_DELAY));
+        at.has_passed()
+            || self.runner.discarded > 0
+            || !self.runner.published.load().tablets.has_transitions()
     }
 
     fn injected_down_ticks(&self) -> Option<u64> {

@@ -152,9 +152,7 @@ impl TopologyCoordinator {
         // If it is rejected, the next tick finds it again.
         match step {
             Some(Step::Members(steps)) => cx.raft.change_members(steps),
-            Some(Step::TransferLeadership) => {
-                cx.raft.transfer_leadership();
-            }
+            Some(Step::TransferLeadership(successor)) => cx.raft.transfer_leadership_to(successor),
             Some(Step::Topology(_)) | None => {}
         }
     }

@@ -34,6 +34,9 @@ pub struct Heartbeat {
     pub disk_bytes: Option<u64>,
     /// The version of its schema, in two halves.
     pub schema_version: Option<(u64, u64)>,
+    /// It has freed the disk space of all tablets that it has lost up to this version of the topology.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub clean_version: Option<i64>,
 }
 
 #[cfg(test)]
@@ -50,6 +53,7 @@ mod tests {
             generation: None,
             disk_bytes: Some(1),
             schema_version: Some((2, 3)),
+            clean_version: None,
         };
         assert_eq!(
             body::to_bytes(&heartbeat).escape_ascii().to_string(),

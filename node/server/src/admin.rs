@@ -1,25 +1,39 @@
-//! The node's administration interface: status, flush, compaction and tablets for REST and metrics.
+//! The node's administration interface: status, flush, compaction, tablets and node operations for REST and metrics.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use cql_schema::{KeyspaceKind, Replication, Table};
 use cql_types::{HostId, PartitionKey, Partitioner, Token, Uuid, WriteTime, parse_scalar};
 use node_api::{
-    AdminApi, AdminError, KeyspaceOwner, Liveness, Mode, NodeStatus, OptionKind, OptionRow,
-    Placement, RaftAdminOp, TabletMove, Target,
+    AdminApi, AdminError, KeyspaceOwner, Liveness, Membership, Mode, NodeStatus, Operation,
+    OptionKind, OptionRow, Placement, RaftAdminOp, Stream, StreamTotals, TabletMove, Target, Task,
+    TaskModule, TopologyStatus,
 };
 use node_cluster::ClusterState;
 use node_config::Source;
-use node_env::{Published, Sampling};
+use node_env::{Deadline, Published, Sampling};
+use node_group0::NodeOperation;
+use node_topology::missing_replicas;
+use tokio::sync::Mutex;
 
 use crate::boot::{NodeShared, PROGRAM, Phase, VERSIONS};
 use crate::health::HealthMonitor;
+use crate::lifecycle::{Drainer, membership, own_membership};
 use crate::metrics::{LocalStatus, node_status};
-use crate::tablets::{from_group0_error, move_tablet};
+use crate::operations;
+use crate::tablets::{from_group0_error, move_tablet_with};
+use crate::tasks::{TaskLog, names, table_name};
 
 /// A boxed future that may be dropped.
 type BoxedFuture<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;
+
+/// How long the balancer's reasons to wait are shown before it is asked again: a plan may take a second, and anybody may ask.
+const PLAN_LIFETIME: Duration = Duration::from_secs(3);
+
+/// Those reasons, and until when they are shown.
+type PlanWaits = Mutex<Option<(Deadline, Vec<String>)>>;
 
 /// The state behind the operator's view of a node.
 pub(crate) struct NodeAdmin {
@@ -27,16 +41,25 @@ pub(crate) struct NodeAdmin {
     /// The store of the system tables, as control saw it last.
     pub(crate) local_status: Published<LocalStatus>,
     pub(crate) health: HealthMonitor,
+    pub(crate) task_log: TaskLog,
+    pub(crate) drainer: Drainer,
+    pub(crate) plan_waits: Arc<PlanWaits>,
 }
 
 impl AdminApi for NodeAdmin {
     fn mode(&self) -> Mode {
-        if self.node.env.fail_stop.is_ended() {
+        if *self.node.group0.reports().has_left.load() {
+            Mode::Decommissioned
+        } else if self.node.env.fail_stop.is_ended() || self.drainer.is_drained() {
             Mode::Drained
         } else if *self.node.phase.load() == Phase::Stopping {
             Mode::Draining
         } else {
-            Mode::Normal
+            match own_membership(&self.node.published.load()) {
+                Membership::Joining => Mode::Joining,
+                Membership::Normal => Mode::Normal,
+                Membership::Leaving | Membership::Excluded => Mode::Leaving,
+            }
         }
     }
 
@@ -49,7 +72,8 @@ impl AdminApi for NodeAdmin {
     }
 
     fn native_transport(&self) -> bool {
-        self.mode() == Mode::Normal
+        matches!(self.mode(), Mode::Joining | Mode::Normal | Mode::Leaving)
+            && !self.node.closes_clients.is_cancelled()
     }
 
     fn disk_bytes(&self) -> u64 {
@@ -71,7 +95,6 @@ impl AdminApi for NodeAdmin {
             address: local.listen_address,
             native: (local.rpc_address, local.native_port),
             metrics: config.prometheus(),
-            tokens: local.ring_tokens().collect(),
         })
     }
 
@@ -91,7 +114,8 @@ impl AdminApi for NodeAdmin {
                 host_id: host.0.to_string(),
                 data_center: node.data_center.clone(),
                 rack: node.rack.clone(),
-                is_joining: !state.topology.is_normal(host),
+                membership: membership(node),
+                tokens: node.tokens.clone(),
                 rpc_address: node.addresses?.clients,
                 disk_bytes: self.node.disk_bytes_of(host),
                 schema_version: version
@@ -103,12 +127,14 @@ impl AdminApi for NodeAdmin {
                 },
             })
         });
+        let own = state.topology.nodes.get(&local.host_id);
         let local = node_api::Endpoint {
             address: local.listen_address,
             host_id: local.host_id.0.to_string(),
             data_center: local.data_center.clone(),
             rack: local.rack.clone(),
-            is_joining: false,
+            membership: own_membership(&state),
+            tokens: own.map(|own| own.tokens.clone()).unwrap_or_default(),
             rpc_address: local.rpc_address,
             disk_bytes: Some(self.disk_bytes()),
             schema_version: Some(state.schema.version().to_string()),
@@ -129,6 +155,7 @@ impl AdminApi for NodeAdmin {
                     KeyspaceKind::System | KeyspaceKind::Virtual => KeyspaceOwner::System,
                 },
                 placement: match (&keyspace.replication, keyspace.kind) {
+                    (_, KeyspaceKind::User) if keyspace.uses_vnodes() => Placement::Vnodes,
                     (Replication::Everywhere, KeyspaceKind::User) => Placement::Tablets,
                     (Replication::Everywhere, _) => Placement::Everywhere,
                     (Replication::Local, _) => Placement::Local,
@@ -218,17 +245,11 @@ impl AdminApi for NodeAdmin {
     }
 
     fn flush(&self, target: Target) -> BoxedFuture<Result<(), AdminError>> {
-        let shards = self.node.requests.clone();
+        let node = self.node.clone();
         let checked = self.check_target(&target);
         Box::pin(async move {
             checked?;
-            // A memtable holds all tables of its shard, so a flush of one is a flush of all.
-            for shard in &shards {
-                shard.flush().await.map_err(|error| AdminError::Failed {
-                    why: error.to_string(),
-                })?;
-            }
-            Ok(())
+            operations::flush(&node).await
         })
     }
 
@@ -243,9 +264,91 @@ impl AdminApi for NodeAdmin {
         })
     }
 
-    fn move_tablet(&self, request: TabletMove) -> BoxedFuture<Result<(), AdminError>> {
+    fn move_tablet(&self, request: TabletMove, force: bool) -> BoxedFuture<Result<(), AdminError>> {
         let node = self.node.clone();
-        Box::pin(async move { move_tablet(&node, &request).await })
+        Box::pin(async move { move_tablet_with(&node, &request, force).await })
+    }
+
+    fn operate(&self, operation: Operation) -> BoxedFuture<Result<(), AdminError>> {
+        let (node, drainer) = (self.node.clone(), self.drainer.clone());
+        Box::pin(async move {
+            let is_stopping = *node.phase.load() == Phase::Stopping;
+            match operation {
+                Operation::Drain => drainer.drain().await,
+                // The others count it as down, so it could hand over nothing, and may be told nothing.
+                _ if is_stopping => Err(AdminError::Stopping),
+                Operation::Decommission { force } => operations::decommission(&node, force).await,
+                Operation::RemoveNode {
+                    host,
+                    ignore,
+                    force,
+                } => operations::remove_node(&node, host, &ignore, force).await,
+                Operation::Rebuild => operations::rebuild(&node).await,
+                Operation::Cleanup { is_global } => operations::cleanup(&node, is_global).await,
+                Operation::SetBalancing(is_enabled) => {
+                    operations::set_balancing(&node, is_enabled).await
+                }
+                Operation::Quiesce => operations::quiesce(&node).await,
+                Operation::Abort(id) => operations::request(&node, NodeOperation::Cancel(id)).await,
+            }
+        })
+    }
+
+    fn tasks(&self, module: TaskModule) -> Vec<Task> {
+        self.task_log.list(module)
+    }
+
+    fn topology(&self) -> BoxedFuture<TopologyStatus> {
+        let (node, plan_waits) = (self.node.clone(), Arc::clone(&self.plan_waits));
+        Box::pin(async move {
+            let mut plan_waits = plan_waits.lock().await;
+            if plan_waits
+                .as_ref()
+                .is_none_or(|(until, _)| until.has_passed())
+            {
+                *plan_waits = node
+                    .plan()
+                    .await
+                    .map(|plan| (Deadline::after(PLAN_LIFETIME), plan.waiting));
+            }
+            let (state, obstacles) = (
+                node.published.load(),
+                node.group0.reports().obstacles.load(),
+            );
+            let waiting = plan_waits.iter().flat_map(|(_, lines)| lines);
+            TopologyStatus {
+                balancing_enabled: !state.topology.is_balancing_disabled,
+                tablets_in_transition: state.tablets.transitions().count() as u64,
+                tablets_missing_replicas: missing_replicas(&state) as u64,
+                ranges_to_clean: operations::ranges_to_clean(&state, &node.storage),
+                waiting: obstacles.iter().chain(waiting).cloned().collect(),
+            }
+        })
+    }
+
+    fn streams(&self) -> Vec<Stream> {
+        let state = self.node.published.load();
+        let streams = self.node.streams.active().into_iter().map(|stream| {
+            let (keyspace, table) = table_name(&state, stream.table);
+            Stream {
+                keyspace,
+                table,
+                first_token: stream.first.0.to_string(),
+                last_token: stream.last.0.to_string(),
+                peer: names(&state, [stream.source]),
+                bytes: stream.bytes,
+                seconds: stream.elapsed.as_secs_f64(),
+                fraction: stream.fraction,
+            }
+        });
+        streams.collect()
+    }
+
+    fn stream_totals(&self) -> StreamTotals {
+        StreamTotals {
+            received_bytes: self.node.streams.received_bytes(),
+            sent_bytes: self.node.streams.sent_bytes(),
+        }
     }
 
     fn hint_time(&self) -> BoxedFuture<WriteTime> {

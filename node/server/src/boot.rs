@@ -25,6 +25,7 @@ mod membership;
 mod open;
 mod options;
 mod peers;
+mod rollbacks;
 mod shards;
 mod stored_names;
 mod superuser;
@@ -119,7 +120,7 @@ pub(crate) async fn boot_with(
     } else {
         let discovery = control.discovery_client();
         let found = discovery.discover(&options.config, &env, &mut opened).await;
-        found.context("discover the cluster")?
+        identity::check_seed(found.context("discover the cluster")?, &local.join)?
     };
     let peer_schemas = liveness.schemas.clone();
     let (phase, down) = (liveness.phase.clone(), liveness.down.clone());

@@ -91,6 +91,7 @@ impl NodeShared {
         }
         let options = node_options(new);
         self.coordinator.publish(options.coordinator);
+        self.balancing.publish(options.balancing);
         self.group0.timeouts().publish(options.group0.timeouts);
         self.clients.policy.publish(options.query.policy);
         self.clients.limits.publish(options.query.limits);

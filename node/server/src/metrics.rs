@@ -18,6 +18,8 @@ use system_tables::catalog;
 
 use crate::boot::{ClockSkews, NodeShared, clock_problems};
 use crate::health::ClusterHealth;
+use crate::lifecycle::replacement_notice;
+use crate::operations::pending_requests;
 use process::process_metrics;
 
 pub(crate) use process::resident_bytes;
@@ -114,8 +116,11 @@ pub(crate) async fn node_status(
     // The problems so far keep the node from writing.
     let is_impaired = !problems.is_empty() || cluster.is_impaired() || is_outvoted;
     // With a full disk it still reads, and coordinates writes to other replicas.
-    let ready = mode == Mode::Normal && !needs_restart && !cluster.is_isolated() && !is_outvoted;
+    let serves =
+        matches!(mode, Mode::Normal | Mode::Leaving) && !node.closes_clients.is_cancelled();
+    let ready = serves && !needs_restart && !cluster.is_isolated() && !is_outvoted;
     problems.extend(cluster.problems());
+    problems.extend(replacement_notice(&state));
     let clocks = clock_metrics(node, &mut problems);
     let now = metrics! {
         /// Seconds since the process started.
@@ -133,6 +138,8 @@ pub(crate) async fn node_status(
         mode.metrics(ready),
         cluster.metrics(),
         state_metrics(&state),
+        topology_metrics(&state),
+        node.streams.metrics(),
         local.metrics.clone(),
         node.storage.metrics(),
         node.coordinator_counters.counts(),
@@ -236,6 +243,19 @@ fn state_metrics(state: &ClusterState) -> Vec<Metric> {
         Counter "messina_schema_version_changes_total" = state.version,
         /// Schema version changes.
         Counter "scylla_database_schema_changed" = state.version,
+    }
+}
+
+fn topology_metrics(state: &ClusterState) -> Vec<Metric> {
+    let tablets = state.user_tablets().flat_map(|(_, map)| map.tablets());
+    let stored = tablets.filter(|tablet| tablet.storage_on(state.local.host_id).is_some());
+    metrics! {
+        /// Tablet replicas of user tables on this node, including those that are arriving.
+        Gauge "messina_tablets" = stored.count(),
+        /// Tablets of the cluster that are changing their replicas.
+        Gauge "messina_tablets_in_transition" = state.tablets.transitions().count(),
+        /// Topology requests of the cluster that are not done, such as a decommission or a change of replication.
+        Gauge "messina_topology_requests_pending" = pending_requests(state),
     }
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use cql_types::length_usize;
+use node_cluster::JoinOptions;
 use node_config::{CommitlogSync, Config};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeResponses};
 use node_env::Injections;
@@ -11,7 +12,7 @@ use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
 use node_query::{KeyLimits, QueryLimits, QueryOptions, ShardAwareness};
 use node_storage::{LogId, LogOptions, StorageOptions, SyncMode};
 
-use crate::boot::{BootError, Identity, NodeOptions};
+use crate::boot::{BalancerOptions, BootError, Identity, NodeOptions};
 use crate::policy::policy;
 
 /// A large answer takes more than the part of reads, so there are few.
@@ -36,7 +37,16 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             rpc_address: config.broadcast_rpc_address(),
             native_port: options.native_transport_port,
             ignore_msb: options.murmur3_partitioner_ignore_msb_bits,
-            join: Default::default(),
+            join: JoinOptions {
+                num_tokens: if options.join_ring {
+                    options.num_tokens
+                } else {
+                    0
+                },
+                initial_token: config.initial_token().map(str::to_owned),
+                replace: config.replaced_node().map(|(_, name)| name),
+                ignore_nodes: config.ignored_dead_nodes(),
+            },
         },
         storage: storage_options(config),
         group0: Group0Options {
@@ -70,7 +80,13 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
             },
         },
         large_responses: large_responses(config),
-        balancing: Default::default(),
+        balancing: BalancerOptions {
+            stream_bytes_per_second: u64::from(options.stream_io_throughput_mb_per_sec) << 20,
+            target_tablet_bytes: options.target_tablet_size_in_bytes,
+            load_interval: Duration::from_secs(
+                options.tablet_load_stats_refresh_interval_in_seconds.into(),
+            ),
+        },
         query: QueryOptions {
             policy: policy(options),
             snitch: options.endpoint_snitch.to_string(),

@@ -82,6 +82,10 @@ fn nodetool() -> ExitCode {
         runtime.block_on(node_api::nodetool::run(
             std::env::args_os().skip(1),
             &read_credentials,
+            node_api::nodetool::Console {
+                write: &|text| drop(io::stderr().write_all(text.as_bytes())),
+                is_terminal: io::IsTerminal::is_terminal(&io::stderr()),
+            },
         ))
     }) {
         Ok(text) => {

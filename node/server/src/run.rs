@@ -5,6 +5,7 @@
 //! ```
 
 use std::net::{IpAddr, SocketAddr, TcpListener};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,6 +29,7 @@ use crate::certificates::watch;
 use crate::config_reload::{ReadConfig, follow_log_level};
 use crate::health::HealthMonitor;
 use crate::hosts::resolve_hosts;
+use crate::lifecycle::{self, Drainer, announce_ready, announce_stop};
 use crate::listener::ClientListener;
 use crate::log::NodeLogLevels;
 use crate::metrics::LocalStatus;
@@ -35,6 +37,7 @@ use crate::options::{check_injections, damaged_logs, enable_injections, node_opt
 use crate::rest_guard::RestGuard;
 use crate::shard_thread::{CONNECTION_BEGINS, ShardThread};
 use crate::sockets::{ShardAssignment, accept, bind, listen};
+use crate::tasks::TaskLog;
 use crate::{signals, systemd};
 
 /// How often the node's clock looks at the time of day.
@@ -48,9 +51,6 @@ const SYSTEM_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long the flush worker and the engine of a stopping node may take to come to the end of what they are doing.
 const STORAGE_CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// How long a stopping node waits for another one to lead the Raft log.
-const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a stopping node waits for its own tasks.
 const TASK_TIMEOUT: Duration = Duration::from_secs(1);
@@ -77,11 +77,13 @@ struct Serving {
     tasks: Rc<TaskGroup>,
     /// The thread of REST and metrics.
     admin_thread: LoopHandle,
-    /// Cancelled when no new connection may begin.
+    /// Cancelled when no new HTTP connection may begin.
     closing: CancellationToken,
+    /// Cancelled when CQL connections must end: by a stop, a drain or a decommission.
+    stops_cql: CancellationToken,
 }
 
-/// Runs a node until it is told to stop.
+/// Runs a node until it is told to stop, or has left its cluster.
 ///
 /// # Errors
 /// It could not start.
@@ -100,11 +102,16 @@ pub(crate) async fn run(
         () = signals.stop.cancelled() => return Ok(()),
         serving = starting => serving?,
     };
-    systemd::notify_ready();
+    let node = serving.node.clone();
+    let mut membership = pin!(async move {
+        announce_ready(node.clone()).await;
+        lifecycle::left(node).await;
+    });
     loop {
         tokio::select! {
             biased;
             () = signals.stop.cancelled() => break,
+            () = &mut membership => break,
             () = signals.reload.notified() => serving.node.reload_options(&serving.read_config),
         }
     }
@@ -164,10 +171,11 @@ async fn start(
     let on_locked = || guard.iter().for_each(|guard| guard.token.ensure());
     let (control, inits) = boot_with(env, options, factory, transport, on_locked).await?;
     let clients = Arc::new(ClientListener::new(&control.shared, tls));
+    let stops_cql = control.shared.closes_clients.child_token();
     // All at once: each waits for the disk to make its log.
     let starting: Vec<_> = inits
         .into_iter()
-        .map(|init| ShardThread::start(init, Arc::clone(&clients), audit.take()))
+        .map(|init| ShardThread::start(init, Arc::clone(&clients), audit.take(), stops_cql.clone()))
         .collect();
     let mut shards = Vec::with_capacity(starting.len());
     for shard in starting {
@@ -184,8 +192,8 @@ async fn start(
     if let Some(renewal) = renewal {
         spawn_until_stopped(&tasks, "client certificate reload", renewal)?;
     }
-    accept_clients(listener, shard_aware, &clients, &shards, &tasks, &closing)?;
-    let admin_api = admin_api(&node, &local, &tasks)?;
+    accept_clients(listener, shard_aware, &clients, &shards, &tasks, &stops_cql)?;
+    let admin_api = admin_api(&node, &local, &shards, &stops_cql, &tasks)?;
     let logging = follow_log_level(&node.config, log_levels);
     spawn_until_stopped(&tasks, "log level", logging)?;
     spawn_until_stopped(&tasks, "clock", follow_wall(node.env.clone()))?;
@@ -203,6 +211,7 @@ async fn start(
         tasks,
         admin_thread,
         closing,
+        stops_cql,
     })
 }
 
@@ -237,6 +246,8 @@ fn accept_clients(
 fn admin_api(
     node: &NodeShared,
     local: &ShardStore,
+    shards: &[ShardThread],
+    stops_cql: &CancellationToken,
     tasks: &TaskGroup,
 ) -> Result<Arc<dyn AdminApi>, BootError> {
     let local_status = Published::new(LocalStatus::from(local));
@@ -244,10 +255,18 @@ fn admin_api(
     spawn_until_stopped(tasks, "system table status", reporting)?;
     let health = HealthMonitor::new(node.clone());
     spawn_until_stopped(tasks, "cluster health", health.clone().watch())?;
+    let task_log = TaskLog::new(node.clone());
+    spawn_until_stopped(tasks, "task log", task_log.clone().watch())?;
+    let closed = shards.iter().map(|shard| shard.clients_closed.clone());
+    let (drainer, draining) = Drainer::new(node.clone(), stops_cql.clone(), closed.collect());
+    spawn_until_stopped(tasks, "drain", draining)?;
     Ok(Arc::new(NodeAdmin {
         node: node.clone(),
         local_status,
         health,
+        task_log,
+        drainer,
+        plan_waits: Arc::default(),
     }))
 }
 
@@ -349,28 +368,14 @@ impl Serving {
     /// The start, backwards: clients, shards, local store, storage. Each step has an end; a disk that hangs has none, and
     /// then the deadline of [`signals`] counts.
     async fn stop(self) {
-        self.node.phase.publish(Phase::Stopping);
-        // Alone it leads nobody; of several, another one takes over, or is elected later.
-        if self
-            .node
-            .published
-            .load()
-            .topology
-            .present()
-            .nth(1)
-            .is_some()
-        {
-            let stepping = self.node.group0.step_down(STEP_DOWN_TIMEOUT);
-            if let Err(error) = stepping.await {
-                tracing::info!(%error, "failed to transfer Raft leadership; the other nodes will elect a leader");
-            }
-        }
+        announce_stop(&self.node).await;
         // It may delay the stop; there is nothing to fail.
         let _ = self.node.env.injections.pass(STOP_BEGINS).await;
         self.closing.cancel();
         for shard in &self.shards {
             shard.stop();
         }
+        self.stops_cql.cancel();
         for shard in &self.shards {
             shard.stopped().await;
         }

@@ -38,30 +38,45 @@ const TASK_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) struct ShardThread {
     /// Takes new connections.
     pub(crate) connections: mpsc::Sender<Accepted>,
+    /// Cancelled when it has closed all connections, and takes no more.
+    pub(crate) clients_closed: CancellationToken,
     stop: CancellationToken,
     thread: LoopHandle,
 }
 
+/// How a shard is told to end its work: first that for clients, then the rest.
+struct Stops {
+    stops_cql: CancellationToken,
+    clients_closed: CancellationToken,
+    stop: CancellationToken,
+}
+
 impl ShardThread {
-    /// Starts it; the future waits until it serves.
+    /// Starts it; the future waits until it serves, which it does for clients until `stops_cql` is cancelled.
     pub(crate) fn start(
         init: ShardInit,
         clients: Arc<ClientListener>,
         audit: Option<AuditQueue>,
+        stops_cql: CancellationToken,
     ) -> impl Future<Output = Result<Self, BootError>> + use<> {
         let (connections, incoming) = mpsc::channel(ACCEPT_QUEUE);
         let (ready, started) = oneshot::channel();
-        let stop = CancellationToken::new();
-        let stopped = stop.clone();
+        let (stop, clients_closed) = (CancellationToken::new(), CancellationToken::new());
+        let stops = Stops {
+            stops_cql,
+            clients_closed: clients_closed.clone(),
+            stop: stop.clone(),
+        };
         let name = format!("shard {}", init.number());
         let spawn = Arc::clone(&init.env().spawn);
         let start =
-            move || Box::pin(run(init, clients, audit, incoming, stopped, ready)) as Pin<Box<_>>;
+            move || Box::pin(run(init, clients, audit, incoming, stops, ready)) as Pin<Box<_>>;
         let thread = spawn.shard(&name, Box::new(start));
         async {
             match started.await {
                 Ok(Ok(())) => Ok(Self {
                     connections,
+                    clients_closed,
                     stop,
                     thread,
                 }),
@@ -74,7 +89,7 @@ impl ShardThread {
         }
     }
 
-    /// Asks it to stop; returns at once.
+    /// Asks it to stop once its connections are closed; returns at once.
     pub(crate) fn stop(&self) {
         self.stop.cancel();
     }
@@ -93,7 +108,7 @@ async fn run(
     clients: Arc<ClientListener>,
     audit: Option<AuditQueue>,
     incoming: mpsc::Receiver<Accepted>,
-    stop: CancellationToken,
+    stops: Stops,
     ready: oneshot::Sender<Result<(), BootError>>,
 ) {
     let name = format!("shard {}", init.number());
@@ -128,11 +143,17 @@ async fn run(
         &service,
         &connections,
         &injections,
-        &stop,
+        &stops.stops_cql,
     )
     .await;
     connections.close(Deadline::after(DRAIN_TIMEOUT)).await;
     service.executor.coordinator().flush_hints().await;
+    stops.clients_closed.cancel();
+    // Otherwise the start of the node has failed, and nobody will ask.
+    if stops.stops_cql.is_cancelled() && !stops.stop.is_cancelled() {
+        stops.stop.cancelled().await;
+        service.executor.coordinator().flush_hints().await;
+    }
     close(replica.store(), &name, FLUSH_TIMEOUT).await;
     tasks.close(Deadline::after(TASK_TIMEOUT)).await;
 }

@@ -1,8 +1,18 @@
 //! Readiness notification for a systemd service of `Type=notify`. Without `NOTIFY_SOCKET` nothing is sent.
 
+use std::time::Duration;
+
 use sd_notify::NotifyState;
 
-/// The node accepts CQL connections.
+/// The start takes at least so much longer, for this reason.
+pub(crate) fn extend_timeout(status: &str, time: Duration) {
+    notify(NotifyState::Status(status));
+    notify(NotifyState::ExtendTimeoutUsec(
+        u32::try_from(time.as_micros()).unwrap_or(u32::MAX),
+    ));
+}
+
+/// The node accepts CQL connections, and has the replicas of any node that it replaces.
 pub(crate) fn notify_ready() {
     notify(NotifyState::Ready);
 }

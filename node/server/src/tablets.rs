@@ -1,26 +1,39 @@
-//! A tablet goes to another shard because an operator says so.
+//! A tablet goes to another shard or node because an operator says so.
 //!
 //! ```text
 //! the shard that has it could let it go ─► the move is committed ─► the other shard serves it
+//! between nodes: the transition is committed ─► it ends, or is rolled back
 //! ```
 //!
 //! A caller that moves many tablets waits for flushes, before a move, so that clients need not wait for them during it.
 
+use cql_types::Uuid;
 use node_api::{AdminError, TabletMove};
 use node_cluster::TabletReplica;
 use node_env::Deadline;
 use node_group0::Group0Error;
 
 use crate::boot::NodeShared;
+use crate::tasks::transition_outcome;
 
-/// Gives a tablet to another shard, and waits until that serves it.
+/// Gives a tablet to another shard or node, and waits until that serves it.
 ///
 /// # Errors
 /// [`AdminError::Rejected`]: nothing has changed, and nothing will. [`AdminError::Timeout`]: the tablet is on its way.
+/// [`AdminError::Failed`]: a move between nodes was rolled back.
 ///
 /// # Cancel safety
 /// The tablet may move all the same.
 pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), AdminError> {
+    move_tablet_with(node, wanted, false).await
+}
+
+/// As [`move_tablet`]; with `force` also to another data center, or to the rack of another replica.
+pub(crate) async fn move_tablet_with(
+    node: &NodeShared,
+    wanted: &TabletMove,
+    force: bool,
+) -> Result<(), AdminError> {
     let state = node.published.load();
     let table = state.schema.table(&wanted.keyspace, &wanted.table);
     let table = table.map(|table| table.id);
@@ -28,7 +41,7 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), A
         keyspace: wanted.keyspace.clone(),
         table: wanted.table.clone(),
     })?;
-    let is_local = wanted.from.0 == state.local.host_id;
+    let is_local = wanted.from.0 == state.local.host_id && wanted.to.0 == wanted.from.0;
     drop(state);
     let replica = |(host, shard)| TabletReplica { host, shard };
     let (from, to) = (replica(wanted.from), replica(wanted.to));
@@ -49,10 +62,15 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), A
         token: wanted.token,
         from,
         to,
-        force: false,
+        force,
     };
     let committed = node.group0.move_tablet(change, &wanted.to_string()).await;
-    committed.map_err(from_group0_error)?;
+    if let Some(transition) = committed.map_err(from_group0_error)?.pending {
+        let outcome = await_transition(node, &change, transition).await;
+        return outcome.map_err(|why| AdminError::Failed {
+            why: format!("the tablet has not moved: {why}"),
+        });
+    }
     let Some(shard) = node.requests.get(to.shard.index()) else {
         unreachable!("a tablet moved to shard {}, which does not exist", to.shard)
     };
@@ -66,6 +84,27 @@ pub async fn move_tablet(node: &NodeShared, wanted: &TabletMove) -> Result<(), A
             to.shard
         ),
     })
+}
+
+/// Waits for the end of the transition that a move has begun.
+async fn await_transition(
+    node: &NodeShared,
+    change: &node_group0::TabletMove,
+    id: Uuid,
+) -> Result<(), String> {
+    let (mut states, mut last) = (node.published.subscribe(), None);
+    loop {
+        let tablet = states
+            .load()
+            .tablets
+            .get(change.table)
+            .and_then(|map| map.tablet(change.token));
+        match tablet.and_then(|tablet| tablet.transition.as_deref()) {
+            Some(transition) if transition.id == id => last = Some(transition.clone()),
+            _ => return transition_outcome(last.as_ref(), &[change.to], tablet),
+        }
+        states.changed().await;
+    }
 }
 
 /// Waits for a shard, but no longer than a change of the cluster may take; false if that is too short.
@@ -84,12 +123,11 @@ async fn wait_for_shard(
 pub(crate) fn from_group0_error(error: Group0Error) -> AdminError {
     let why = error.to_string();
     match error {
-        Group0Error::InvalidMove(_) | Group0Error::InvalidOperation(_) => {
+        Group0Error::InvalidMove(_) | Group0Error::InvalidOperation(_) | Group0Error::Schema(_) => {
             AdminError::Rejected { why }
         }
         Group0Error::Stopping => AdminError::Stopping,
-        Group0Error::Schema(_)
-        | Group0Error::Unauthorized(_)
+        Group0Error::Unauthorized(_)
         | Group0Error::TooLarge { .. }
         | Group0Error::Rejected(_)
         | Group0Error::QueueTimeout { .. }

@@ -16,6 +16,7 @@
 mod clients;
 mod cluster_status;
 mod config;
+mod load;
 mod page_cache;
 mod protocol_servers;
 mod raft_state;
@@ -51,10 +52,12 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (&system::clients::TABLE, clients::add_rows),
     (&system::cluster_status::TABLE, cluster_status::add_rows),
     (&system::config::TABLE, config::add_rows),
+    (&system::load_per_node::TABLE, load::add_nodes),
     (&system::protocol_servers::TABLE, protocol_servers::add_rows),
     (&system::raft_state::TABLE, raft_state::add_rows),
     (&system::runtime_info::TABLE, runtime_info::add_rows),
     (&system::size_estimates::TABLE, size_estimates::add_rows),
+    (&system::tablet_sizes::TABLE, load::add_tablets),
     (&system::token_ring::TABLE, token_ring::add_rows),
     (&system::versions::TABLE, versions::add_rows),
     (&system_auth::roles::TABLE, roles::add_roles),

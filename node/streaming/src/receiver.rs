@@ -1,16 +1,17 @@
 //! Pulls the tablets that a shard must receive, and reports their sessions as done or failed.
 
+use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use cql_types::{HostId, ShardId, Token, WriteTime, length_usize};
+use cql_types::{HostId, ShardId, Token, Uuid, WriteTime, length_usize};
 use node_cluster::{ClusterState, LocalProgress, NodeLoad};
 use node_env::spawn::{OffloadError, offload};
 use node_env::{Deadline, Env, InjectionPoint, Published, injected_bug};
 use node_paxos::state_row;
-use node_rpc::{Peer, Peers, body, verb};
+use node_rpc::{CallError, Peer, Peers, body, verb};
 use node_storage::{ExportCursor, ImportBatch, Storage, StorageError};
 use tokio::time::sleep;
 
@@ -41,8 +42,11 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 /// How often a stream that waits for compactions looks again.
 const BACKLOG_INTERVAL: Duration = Duration::from_millis(20);
 
-/// A stream whose source keeps failing is logged after so many retries, and as often.
-const RETRIES_PER_WARNING: u32 = 120;
+/// After so many failed requests in a row, a stream makes way for others that wait, and begins again later.
+const RETRIES_BEFORE_YIELDING: u32 = 6;
+
+/// A stream fails when its source has refused so many requests in a row.
+const REFUSALS_MAX: u32 = 60;
 
 /// The bytes that the data disk has left; `None` if that is not known. It may block.
 pub type FreeSpace = Arc<dyn Fn() -> Option<u64> + Send + Sync>;
@@ -62,6 +66,10 @@ enum ReceiveError {
     Injected(#[from] node_env::Injected),
     #[error("the session is closed")]
     SessionClosed,
+    #[error("the source does not respond")]
+    SourceSilent,
+    #[error("{0}")]
+    Refused(CallError),
 }
 
 /// Receives the tablets of one shard.
@@ -86,9 +94,13 @@ pub struct StreamReceiver {
     pub free_space: FreeSpace,
 }
 
+/// The sessions whose streams have made way for others.
+type Postponed = RefCell<BTreeSet<Uuid>>;
+
 /// One tablet on its way in.
 struct Stream<'s> {
     receiver: &'s StreamReceiver,
+    postponed: &'s Postponed,
     job: Arc<StreamJob>,
     active: ActiveStream,
     batch: Option<ImportBatch>,
@@ -102,24 +114,26 @@ impl StreamReceiver {
     pub fn run(self) -> impl Future<Output = ()> {
         self.env.injections.register(&[BEFORE_FETCH, BEFORE_IMPORT]);
         async move {
+            let postponed = Postponed::default();
             tokio::join!(
-                self.receive_in_turn(),
-                self.receive_in_turn(),
+                self.receive_in_turn(&postponed),
+                self.receive_in_turn(&postponed),
                 self.forget_closed_sessions()
             );
         }
     }
 
-    async fn receive_in_turn(&self) {
+    async fn receive_in_turn(&self, postponed: &Postponed) {
         let mut states = self.states.subscribe();
         loop {
-            let Some((job, active)) = self.next_job(states.load()) else {
+            let Some((job, active)) = self.next_job(states.load(), postponed) else {
                 states.changed().await;
                 continue;
             };
             let job = Arc::new(job);
             let stream = Stream {
                 receiver: self,
+                postponed,
                 job: Arc::clone(&job),
                 active,
                 batch: None,
@@ -133,29 +147,47 @@ impl StreamReceiver {
         }
     }
 
-    fn next_job(&self, state: &ClusterState) -> Option<(StreamJob, ActiveStream)> {
+    /// The jobs of this shard that are neither done nor being received.
+    fn waiting_jobs(&self, state: &ClusterState) -> Vec<StreamJob> {
         let progress = self.progress.load();
-        let is_open = |job: &StreamJob| {
-            !progress.streamed.contains(&job.session) && !progress.failed.contains_key(&job.session)
+        let is_waiting = |StreamJob { session, .. }: &StreamJob| {
+            !progress.streamed.contains(session)
+                && !progress.failed.contains_key(session)
+                && !self.streams.is_active(*session)
         };
         StreamJob::all(state, self.shard)
-            .filter(is_open)
-            .find_map(|job| {
-                let StreamJob {
-                    table, first, last, ..
-                } = job;
-                let status = StreamStatus {
-                    table,
-                    first,
-                    last,
-                    source: *job.sources.first()?,
-                    bytes: 0,
-                    elapsed: Duration::ZERO,
-                    fraction: 0.0,
-                };
-                let active = self.streams.begin(job.session, status)?;
-                Some((job, active))
-            })
+            .filter(is_waiting)
+            .collect()
+    }
+
+    fn next_job(
+        &self,
+        state: &ClusterState,
+        postponed: &Postponed,
+    ) -> Option<(StreamJob, ActiveStream)> {
+        let (jobs, mut postponed) = (self.waiting_jobs(state), postponed.borrow_mut());
+        postponed.retain(|session| jobs.iter().any(|job| job.session == *session));
+        if postponed.len() == jobs.len() {
+            // All have had their turn.
+            postponed.clear();
+        }
+        let job = jobs
+            .into_iter()
+            .find(|job| !postponed.contains(&job.session))?;
+        let StreamJob {
+            table, first, last, ..
+        } = job;
+        let status = StreamStatus {
+            table,
+            first,
+            last,
+            source: *job.sources.first()?,
+            bytes: 0,
+            elapsed: Duration::ZERO,
+            fraction: 0.0,
+        };
+        let active = self.streams.begin(job.session, status);
+        Some((job, active))
     }
 
     fn report(&self, job: &StreamJob, received: Result<(), ReceiveError>) {
@@ -166,6 +198,7 @@ impl StreamReceiver {
                     progress.streamed.insert(job.session);
                 });
             }
+            Err(ReceiveError::SourceSilent) => {}
             Err(ReceiveError::SessionClosed) => {
                 tracing::info!(session = %job.session, "dropping streamed data: its session is closed");
             }
@@ -281,7 +314,7 @@ impl Stream<'_> {
                 cursor: cursor.into(),
                 bytes: u32::try_from(bytes).unwrap_or(u32::MAX),
             };
-            let chunk = self.fetch(source, &request).await;
+            let chunk = self.fetch(source, &request).await?;
             let received = chunk.len() as u64;
             next = self.add(chunk, request).await?;
             let done = if is_paxos_state {
@@ -309,10 +342,10 @@ impl Stream<'_> {
         Ok(())
     }
 
-    /// Asks until the source responds; the leader decides when to give up.
-    async fn fetch(&self, source: HostId, request: &ChunkRequest) -> Bytes {
+    /// Asks until the source responds.
+    async fn fetch(&self, source: HostId, request: &ChunkRequest) -> Result<Bytes, ReceiveError> {
         let (receiver, request) = (self.receiver, body::to_bytes(request));
-        let mut retries = 0_u32;
+        let (mut retries, mut refusals) = (0, 0);
         loop {
             let state = receiver.states.load();
             let addresses = state
@@ -325,8 +358,8 @@ impl Stream<'_> {
                 host_id: Some(source),
             });
             drop(state);
-            let error = match (receiver.env.injections.pass(BEFORE_FETCH).await, peer) {
-                (Ok(()), Some(peer)) => match receiver
+            if let (Ok(()), Some(peer)) = (receiver.env.injections.pass(BEFORE_FETCH).await, peer) {
+                match receiver
                     .peers
                     .call(
                         peer,
@@ -336,16 +369,25 @@ impl Stream<'_> {
                     )
                     .await
                 {
-                    Ok(chunk) => return chunk,
-                    Err(error) => error.to_string(),
-                },
-                (Ok(()), None) => "its address is unknown".to_owned(),
-                (Err(injected), _) => injected.to_string(),
-            };
+                    Ok(chunk) => return Ok(chunk),
+                    Err(error @ CallError::Remote(_)) if refusals == REFUSALS_MAX => {
+                        return Err(ReceiveError::Refused(error));
+                    }
+                    Err(error) => {
+                        tracing::debug!(%source, table = %self.job.table, %error, "failed to fetch a chunk; retrying");
+                        refusals += u32::from(matches!(error, CallError::Remote(_)));
+                    }
+                }
+            }
             receiver.streams.counters().retries.add(1);
             retries += 1;
-            if retries.is_multiple_of(RETRIES_PER_WARNING) {
-                tracing::warn!(%source, table = %self.job.table, error, "failed to fetch a chunk of a tablet; retrying");
+            if retries - refusals >= RETRIES_BEFORE_YIELDING {
+                // Those with this source would fare no better.
+                let others = receiver.waiting_jobs(&receiver.states.load());
+                if others.iter().any(|job| !job.sources.contains(&source)) {
+                    self.postponed.borrow_mut().insert(self.job.session);
+                    return Err(ReceiveError::SourceSilent);
+                }
             }
             sleep(RETRY_INTERVAL).await;
         }

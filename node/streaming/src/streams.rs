@@ -111,17 +111,19 @@ impl Streams {
         &self.0.counters
     }
 
-    /// `None` if the session is being received already.
-    pub(crate) fn begin(&self, session: Uuid, status: StreamStatus) -> Option<ActiveStream> {
-        let mut active = self.0.active.lock();
-        if active.contains_key(&session) {
-            return None;
-        }
-        active.insert(session, (self.0.clock.monotonic(), status));
-        Some(ActiveStream {
+    pub(crate) fn is_active(&self, session: Uuid) -> bool {
+        self.0.active.lock().contains_key(&session)
+    }
+
+    pub(crate) fn begin(&self, session: Uuid, status: StreamStatus) -> ActiveStream {
+        self.0
+            .active
+            .lock()
+            .insert(session, (self.0.clock.monotonic(), status));
+        ActiveStream {
             streams: self.clone(),
             session,
-        })
+        }
     }
 
     /// How long to wait after so many bytes, for all streams together to keep to a rate. 0 is no limit.

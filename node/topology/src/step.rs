@@ -44,8 +44,8 @@ pub enum Step {
     Topology(TopologyStep),
     /// Change the Raft configuration.
     Members(Vec<MemberStep>),
-    /// Let another voter lead: the leader is about to leave.
-    TransferLeadership,
+    /// Let this voter lead: the leader is about to leave.
+    TransferLeadership(MemberId),
 }
 
 /// A change of the topology. Its text is the description in the group 0 history.
@@ -185,7 +185,7 @@ fn departure(
             .filter(|member| view.caught_up.contains(member))
             .max_by_key(|member| view.members.voters.contains(member))?;
         return Some(if view.members.voters.contains(&successor) {
-            Step::TransferLeadership
+            Step::TransferLeadership(successor)
         } else {
             Step::Members(vec![MemberStep::AddVoter(successor)])
         });

@@ -16,7 +16,7 @@ use tokio::time::timeout;
 
 use crate::guard::Credentials;
 
-/// The node answers all these questions from its memory.
+/// The node answers all other questions than [`Client::wait`] from its memory.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
 const RESPONSE_BYTES_MAX: usize = 256 << 20;
@@ -37,27 +37,46 @@ pub(super) struct Message {
 impl Client<'_> {
     /// The answer at a path, or what to tell the operator.
     pub(super) async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, String> {
-        let body = self.request(Method::GET, path).await?;
-        Ok(Json::from_bytes(&body)
+        Self::parse(&self.request(Method::GET, path).await?)
+    }
+
+    pub(super) fn parse<T: DeserializeOwned>(body: &[u8]) -> Result<T, String> {
+        Ok(Json::from_bytes(body)
             .map_err(|error| format!("unexpected response; is this a Messina REST port? {error}"))?
             .0)
     }
 
     /// The same for any method and answer.
     pub(super) async fn request(&self, method: Method, path: &str) -> Result<Bytes, String> {
+        let response = timeout(TIMEOUT, self.wait(method, path)).await;
+        response.map_err(|elapsed| self.no_node(&elapsed))?
+    }
+
+    fn no_node(&self, why: &dyn Error) -> String {
         let Self { host, port, .. } = self;
-        let no_node = |why: &dyn Error| {
-            format!(
-                "no response from {host}:{port}: {why}; set the REST address with --host and --port"
-            )
-        };
-        let response = timeout(TIMEOUT, self.exchange(method, path))
-            .await
-            .map_err(|elapsed| no_node(&elapsed))?;
-        let (status, body) = response.map_err(|error| no_node(&*error))?;
+        format!(
+            "no response from {host}:{port}: {why}; set the REST address with --host and --port"
+        )
+    }
+
+    /// The same without a timeout, for an operation that takes as long as its data.
+    pub(super) async fn wait(&self, method: Method, path: &str) -> Result<Bytes, String> {
+        let connected = timeout(TIMEOUT, TcpStream::connect((self.host, self.port))).await;
+        let stream = connected
+            .map_err(|elapsed| self.no_node(&elapsed))?
+            .map_err(|error| self.no_node(&error))?;
+        let is_change = method != Method::GET;
+        let (status, body) = self.exchange(stream, method, path).await.map_err(|error| {
+            if is_change {
+                let Self { host, port, .. } = self;
+                format!("lost the connection to {host}:{port}: {error}; the operation may go on, so repeat the command")
+            } else {
+                self.no_node(&*error)
+            }
+        })?;
         if !status.is_success() {
             let Json(Message { message }) =
-                Json::from_bytes(&body).map_err(|error| no_node(&error))?;
+                Json::from_bytes(&body).map_err(|error| self.no_node(&error))?;
             if status == StatusCode::UNAUTHORIZED && self.credentials.is_none() {
                 return Err(format!(
                     "{message}\nuse -u with -pw or -pwf, or --token-file"
@@ -70,10 +89,10 @@ impl Client<'_> {
 
     async fn exchange(
         &self,
+        stream: TcpStream,
         method: Method,
         path: &str,
     ) -> Result<(StatusCode, Bytes), Box<dyn Error>> {
-        let stream = TcpStream::connect((self.host, self.port)).await?;
         let mut request = Request::builder()
             .method(method)
             .uri(path)

@@ -57,6 +57,8 @@ pub(crate) enum Handler {
     Async(fn(&Services, &Arguments) -> BoxFuture<'static, HandlerResult>),
     /// Waits for an operation that may take minutes.
     LongRunning(fn(&Services, &Arguments) -> BoxFuture<'static, HandlerResult>),
+    /// Waits for the cluster to move data, without a timeout.
+    Waiting(fn(&Services, &Arguments) -> BoxFuture<'static, HandlerResult>),
     /// Returns immediately, and needs the request body.
     WithBody(fn(&Services, &Arguments, &Bytes) -> HandlerResult),
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::arguments::Arguments;
 use super::endpoint::{Endpoint as Route, Handler, HandlerResult, Parameter, json};
 use super::services::Services;
-use crate::admin::{Endpoint, Liveness};
+use crate::admin::{Endpoint, Liveness, Membership};
 use crate::error::ApiError;
 
 const HOST: Parameter = Parameter::optional("host", "address of a node; default: this node");
@@ -119,8 +119,14 @@ struct ApplicationState {
 
 impl EndpointState {
     fn of(node: Endpoint) -> Self {
+        let status = match node.membership {
+            Membership::Joining => "BOOT",
+            Membership::Normal => "NORMAL",
+            Membership::Leaving => "LEAVING",
+            Membership::Excluded => "removing",
+        };
         let values = [
-            Some(if node.is_joining { "BOOT" } else { "NORMAL" }.to_owned()),
+            Some(status.to_owned()),
             node.disk_bytes.map(|bytes| bytes.to_string()),
             node.schema_version,
             Some(node.data_center),

@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
     access, config, docs, gossip, health, hints, injection, raft, ring, status_page,
-    storage_service, system, traces,
+    storage_service, system, tasks, topology, traces,
 };
 
 /// The listing itself.
@@ -24,6 +24,8 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         docs::ENDPOINTS,
         ENDPOINTS,
         storage_service::ENDPOINTS,
+        topology::ENDPOINTS,
+        tasks::ENDPOINTS,
         ring::ENDPOINTS,
         gossip::ENDPOINTS,
         hints::ENDPOINTS,

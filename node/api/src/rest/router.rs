@@ -26,7 +26,7 @@ pub struct Limits {
     pub request_timeout: Duration,
     /// Timeout of a long operation such as a flush, which then continues in the background.
     pub operation_timeout: Duration,
-    /// Maximum number of concurrent ordinary requests.
+    /// Maximum number of concurrent ordinary requests, and of waits for changes of the cluster.
     pub concurrent: usize,
     /// Maximum number of concurrent long operations.
     pub concurrent_operations: usize,
@@ -52,6 +52,9 @@ struct RouterState {
     limits: Limits,
     permits: Semaphore,
     operation_permits: Semaphore,
+    /// Waits have no end, so those that anybody may begin must not keep out an operator's.
+    protected_wait_permits: Semaphore,
+    open_wait_permits: Semaphore,
 }
 
 /// The REST interface of a node, to be served or called in memory.
@@ -62,6 +65,8 @@ pub fn router(services: Services, limits: Limits) -> Router {
         limits,
         permits: Semaphore::new(limits.concurrent),
         operation_permits: Semaphore::new(limits.concurrent_operations),
+        protected_wait_permits: Semaphore::new(limits.concurrent),
+        open_wait_permits: Semaphore::new(limits.concurrent),
     });
     let mut router = Router::new();
     for endpoint in listing::all() {
@@ -120,22 +125,32 @@ impl RouterState {
     ) -> HandlerResult {
         let limits = &self.limits;
         let (timeout, permits, concurrent) = match endpoint.handler {
-            Handler::Sync(_) | Handler::Async(_) | Handler::WithBody(_) => {
-                (limits.request_timeout, &self.permits, limits.concurrent)
-            }
+            Handler::Sync(_) | Handler::Async(_) | Handler::WithBody(_) => (
+                Some(limits.request_timeout),
+                &self.permits,
+                limits.concurrent,
+            ),
             Handler::LongRunning(_) => (
-                limits.operation_timeout,
+                Some(limits.operation_timeout),
                 &self.operation_permits,
                 limits.concurrent_operations,
             ),
+            Handler::Waiting(_) if endpoint.is_protected => {
+                (None, &self.protected_wait_permits, limits.concurrent)
+            }
+            Handler::Waiting(_) => (None, &self.open_wait_permits, limits.concurrent),
         };
         let Ok(_permit) = permits.try_acquire() else {
             return Err(ApiError::busy(concurrent));
         };
-        let result = Deadline::after(timeout)
-            .run(self.run(endpoint, parts, body))
-            .await
-            .unwrap_or_else(|_| Err(ApiError::timeout(timeout)));
+        let running = self.run(endpoint, parts, body);
+        let result = match timeout {
+            Some(timeout) => Deadline::after(timeout)
+                .run(running)
+                .await
+                .unwrap_or_else(|_| Err(ApiError::timeout(timeout))),
+            None => running.await,
+        };
         if let Err(error) = &result {
             tracing::debug!(
                 method = endpoint.method.as_str(),
@@ -159,7 +174,7 @@ impl RouterState {
         let arguments = Arguments::of(endpoint, &mut parts).await?;
         match endpoint.handler {
             Handler::Sync(run) => run(&self.services, &arguments),
-            Handler::Async(run) | Handler::LongRunning(run) => {
+            Handler::Async(run) | Handler::LongRunning(run) | Handler::Waiting(run) => {
                 run(&self.services, &arguments).await
             }
             Handler::WithBody(run) => run(&self.services, &arguments, &self.read(body).await?),

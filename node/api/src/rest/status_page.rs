@@ -15,7 +15,7 @@ use node_env::metrics::{Histogram, Reading, Value};
 use super::arguments::Arguments;
 use super::endpoint::{Endpoint, Handler, HandlerResult, json};
 use super::services::Services;
-use crate::admin::{self, AdminError, Identity, Keyspace, KeyspaceOwner, Liveness};
+use crate::admin::{self, AdminError, Identity, Keyspace, KeyspaceOwner, Liveness, Membership};
 use crate::aliases::current_name;
 use crate::status::{NodeStatus, has_scylla_name};
 
@@ -139,8 +139,12 @@ impl Page {
         );
         for node in nodes {
             let (class, status) = match node.liveness {
+                Liveness::Down if node.membership == Membership::Excluded => {
+                    (" class=\"bad\"", "EXCLUDED")
+                }
                 Liveness::Down => (" class=\"bad\"", "DOWN"),
-                Liveness::Up if node.is_joining => ("", "JOINING"),
+                Liveness::Up if node.membership == Membership::Joining => ("", "JOINING"),
+                Liveness::Up if node.membership == Membership::Leaving => ("", "LEAVING"),
                 Liveness::Up => ("", "UP"),
             };
             let [data_center, rack, id] =

@@ -1,5 +1,7 @@
 //! `/storage_service`: who the node is, what it holds, flush, compaction, and where tablets are.
 
+use std::collections::BTreeMap;
+
 use axum::response::Response;
 use cql_suggest::did_you_mean;
 use cql_types::{HostId, ShardId, Token};
@@ -15,7 +17,8 @@ use crate::admin::{AdminError, Identity, Keyspace, KeyspaceOwner, Placement, Tab
 use crate::error::ApiError;
 use crate::status::Mode;
 
-const TABLES: Parameter = Parameter::optional("cf", "comma-separated tables; default: all");
+pub(super) const TABLES: Parameter =
+    Parameter::optional("cf", "comma-separated tables; default: all");
 
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
@@ -56,16 +59,21 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/storage_service/tokens",
         "this node's tokens, as strings",
-        Handler::Sync(|services, _| identity(services, |node| tokens(&node))),
+        Handler::Sync(tokens),
     ).unprotected(),
     Endpoint::get(
         "/storage_service/tokens/{endpoint}",
-        "the tokens of the node at that address, which must be this node's",
-        Handler::Sync(tokens_of),
+        "the tokens of the node at that address",
+        Handler::Sync(tokens),
+    ).unprotected(),
+    Endpoint::get(
+        "/storage_service/tokens_endpoint",
+        "every token of the ring, with the address of its node",
+        Handler::Sync(tokens_endpoint),
     ).unprotected(),
     Endpoint::get(
         "/storage_service/operation_mode",
-        "`STARTING`, `NORMAL`, `DRAINING` or `DRAINED`",
+        "`STARTING`, `JOINING`, `NORMAL`, `LEAVING`, `DECOMMISSIONED`, `DRAINING` or `DRAINED`",
         Handler::Sync(|services, _| json(services.mode().as_str())),
     ).unprotected().at_startup(),
     Endpoint::get(
@@ -131,9 +139,9 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     .with(&[TABLES]),
     Endpoint::post(
         "/storage_service/tablets/move",
-        "moves a tablet to another shard of the same node; returns when that shard serves it",
-        Handler::LongRunning(|services, arguments| match tablet_move(services, arguments) {
-            Ok(wanted) => services.admin().move_tablet(wanted).map(finished).boxed(),
+        "moves a tablet to another shard or node; returns when the move has ended, and fails if it was rolled back",
+        Handler::Waiting(|services, arguments| match tablet_move(services, arguments) {
+            Ok((wanted, force)) => services.admin().move_tablet(wanted, force).map(finished).boxed(),
             Err(error) => ready(Err(error)).boxed(),
         }),
     )
@@ -147,7 +155,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         Parameter::required("dst_shard", "the destination shard"),
         Parameter::optional(
             "force",
-            "`true` or `false`; no effect, because a move within a node cannot change data center or rack",
+            "`true` to allow another data center, or the rack of another replica",
         ),
     ]),
 ];
@@ -165,20 +173,32 @@ fn host_ids(services: &Services, _: &Arguments) -> HandlerResult {
     json(pairs.collect::<Vec<_>>())
 }
 
-fn tokens(node: &Identity) -> Vec<String> {
-    node.tokens.iter().map(i64::to_string).collect()
+/// The tokens of the node at that address, or else of this one.
+fn tokens(services: &Services, arguments: &Arguments) -> HandlerResult {
+    let address = arguments.optional("endpoint");
+    let mut nodes = services.admin().endpoints()?.into_iter();
+    let node = nodes.find(|node| address.is_none_or(|address| node.address.to_string() == address));
+    let node = node.ok_or_else(|| {
+        ApiError::bad(format!(
+            "no node has the address `{}`",
+            address.unwrap_or_default()
+        ))
+    })?;
+    json(Vec::from_iter(
+        node.tokens.iter().map(|token| token.0.to_string()),
+    ))
 }
 
-fn tokens_of(services: &Services, arguments: &Arguments) -> HandlerResult {
-    let address = arguments.required("endpoint")?;
-    let node = services.admin().identity()?;
-    if node.address.to_string() != address {
-        return Err(ApiError::bad(format!(
-            "only the tokens of this node ({}) are available, not those of `{address}`",
-            node.address
-        )));
-    }
-    json(tokens(&node))
+fn tokens_endpoint(services: &Services, _: &Arguments) -> HandlerResult {
+    let nodes = services.admin().endpoints()?;
+    let owners = nodes
+        .iter()
+        .flat_map(|node| node.tokens.iter().map(|token| (*token, node.address)));
+    let ring = BTreeMap::from_iter(owners).into_iter();
+    json(Vec::from_iter(ring.map(|(token, address)| Pair {
+        key: token.0.to_string(),
+        value: address.to_string(),
+    })))
 }
 
 fn load_map(services: &Services, _: &Arguments) -> HandlerResult {
@@ -248,9 +268,9 @@ pub(super) fn finished(result: Result<(), AdminError>) -> Result<Response, ApiEr
     done()
 }
 
-/// The tablet of a table that exists.
-fn tablet_move(services: &Services, arguments: &Arguments) -> Result<TabletMove, ApiError> {
-    arguments.parsed("force", false)?;
+/// The tablet of a table that exists, and whether its move is forced.
+fn tablet_move(services: &Services, arguments: &Arguments) -> Result<(TabletMove, bool), ApiError> {
+    let force = arguments.parsed("force", false)?;
     let keyspace = keyspace(services, arguments.required("ks")?)?;
     let place = |host, shard| -> Result<_, ApiError> {
         Ok((
@@ -258,17 +278,18 @@ fn tablet_move(services: &Services, arguments: &Arguments) -> Result<TabletMove,
             ShardId(arguments.required_as(shard)?),
         ))
     };
-    Ok(TabletMove {
+    let wanted = TabletMove {
         table: table(&keyspace, arguments.required("table")?)?,
         token: Token(arguments.required_as("token")?),
         from: place("src_host", "src_shard")?,
         to: place("dst_host", "dst_shard")?,
         keyspace: keyspace.name,
-    })
+    };
+    Ok((wanted, force))
 }
 
 /// The keyspace in the path and the tables in `cf`, all of which exist.
-fn target(services: &Services, arguments: &Arguments) -> Result<Target, ApiError> {
+pub(super) fn target(services: &Services, arguments: &Arguments) -> Result<Target, ApiError> {
     let keyspace = keyspace(services, arguments.required("keyspace")?)?;
     let Some(wanted) = arguments.optional("cf") else {
         return Ok(Target::Keyspace(keyspace.name));

@@ -5,13 +5,14 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use cql_types::{HostId, Token, WriteTime};
+use cql_types::{HostId, Token, Uuid, WriteTime};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, pending, ready};
 use node_api::{
     AdminApi, AdminError, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel,
-    LogLevels, Loggers, Mode, NodeStatus, OptionKind, OptionRow, Placement, RaftAdminOp, Services,
-    ShardStatus, Tablet, TabletMove, Target, UnknownLogger,
+    LogLevels, Loggers, Membership, Mode, NodeStatus, Operation, OptionKind, OptionRow, Placement,
+    Progress, RaftAdminOp, Services, ShardStatus, Stream, StreamTotals, Tablet, TabletMove, Target,
+    Task, TaskModule, TaskState, TopologyStatus, UnknownLogger,
 };
 use node_env::injection::InjectionPoint;
 use node_env::metrics::Histogram;
@@ -28,6 +29,8 @@ pub(crate) enum Behavior {
     Hangs,
     /// Its work fails.
     Fails,
+    /// It answers, and is being decommissioned.
+    Leaves,
 }
 
 /// A node made of constants.
@@ -51,7 +54,7 @@ impl FakeNode {
     fn known<T>(&self, value: T) -> Result<T, AdminError> {
         match self.behavior {
             Behavior::Boots => Err(AdminError::Starting),
-            Behavior::Serves | Behavior::Hangs | Behavior::Fails => Ok(value),
+            Behavior::Serves | Behavior::Hangs | Behavior::Fails | Behavior::Leaves => Ok(value),
         }
     }
 
@@ -59,7 +62,7 @@ impl FakeNode {
         self.operations.lock().unwrap().push(operations);
         let why = "no space left on the device; free some".to_owned();
         match self.behavior {
-            Behavior::Serves => ready(Ok(())).boxed(),
+            Behavior::Serves | Behavior::Leaves => ready(Ok(())).boxed(),
             Behavior::Boots => ready(Err(AdminError::Starting)).boxed(),
             Behavior::Hangs => pending().boxed(),
             Behavior::Fails => ready(Err(AdminError::Failed { why })).boxed(),
@@ -72,6 +75,7 @@ impl AdminApi for FakeNode {
         match self.behavior {
             Behavior::Boots => Mode::Starting,
             Behavior::Serves | Behavior::Hangs | Behavior::Fails => Mode::Normal,
+            Behavior::Leaves => Mode::Leaving,
         }
     }
 
@@ -100,7 +104,6 @@ impl AdminApi for FakeNode {
             address,
             native: (address, 9_042),
             metrics: Some((address, 9_180)),
-            tokens: vec![i64::MIN, 0, i64::MAX],
         })
     }
 
@@ -111,7 +114,15 @@ impl AdminApi for FakeNode {
             data_center: "datacenter1".to_owned(),
             rack: format!("rack{last}"),
             liveness,
-            is_joining: false,
+            membership: match (self.behavior, liveness) {
+                (Behavior::Leaves, Liveness::Up) => Membership::Leaving,
+                (Behavior::Leaves, Liveness::Down) => Membership::Excluded,
+                _ => Membership::Normal,
+            },
+            tokens: match liveness {
+                Liveness::Up => vec![Token(i64::MIN), Token(0), Token(i64::MAX)],
+                Liveness::Down => vec![Token(7)],
+            },
             rpc_address: IpAddr::V4(Ipv4Addr::new(10, 0, 0, last)),
             disk_bytes: (liveness == Liveness::Up).then(|| self.disk_bytes()),
             schema_version: self
@@ -229,7 +240,7 @@ impl AdminApi for FakeNode {
         match self.behavior {
             Behavior::Hangs => pending().boxed(),
             Behavior::Fails => ready(broken_status()).boxed(),
-            Behavior::Serves | Behavior::Boots => {
+            Behavior::Serves | Behavior::Boots | Behavior::Leaves => {
                 let mode = self.mode();
                 ready(NodeStatus {
                     mode,
@@ -249,8 +260,95 @@ impl AdminApi for FakeNode {
         self.work(format!("compact {target}"))
     }
 
-    fn move_tablet(&self, wanted: TabletMove) -> BoxFuture<'static, Result<(), AdminError>> {
-        self.work(wanted.to_string())
+    fn move_tablet(
+        &self,
+        wanted: TabletMove,
+        force: bool,
+    ) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.work(format!("{wanted}{}", if force { ", forced" } else { "" }))
+    }
+
+    fn operate(&self, operation: Operation) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.work(format!("{operation:?}"))
+    }
+
+    fn tasks(&self, module: TaskModule) -> Vec<Task> {
+        let task = |id, kind: &str, description: &str| Task {
+            id: Uuid::from_u128(id),
+            kind: kind.to_owned(),
+            description: description.to_owned(),
+            started: Some(1_700_000_000_000),
+            ..Task::default()
+        };
+        let of_tablet = |task| Task {
+            keyspace: "shop".to_owned(),
+            table: "orders".to_owned(),
+            entity: "0".to_owned(),
+            ..task
+        };
+        let ended = Some(1_700_000_060_000);
+        match module {
+            _ if self.behavior != Behavior::Leaves => Vec::new(),
+            TaskModule::NodeOps => vec![
+                Task {
+                    state: TaskState::Done,
+                    ended,
+                    ..task(1, "bootstrap", "127.0.0.2 joins")
+                },
+                Task {
+                    state: TaskState::Failed("it was cancelled".to_owned()),
+                    ended,
+                    ..task(2, "decommission", "127.0.0.1 leaves")
+                },
+                Task {
+                    is_abortable: true,
+                    entity: "11111111-2222-4333-8444-555555555555".to_owned(),
+                    progress: Some(Progress {
+                        units: "tablets",
+                        completed: 3,
+                        total: 8,
+                    }),
+                    ..task(3, "decommission", "127.0.0.1 leaves")
+                },
+            ],
+            TaskModule::Tablets => vec![of_tablet(task(4, "migration", "its node leaves"))],
+            TaskModule::Streaming => vec![Task {
+                parent: Some(Uuid::from_u128(4)),
+                ..of_tablet(task(5, "stream", "from 127.0.0.2"))
+            }],
+        }
+    }
+
+    fn topology(&self) -> BoxFuture<'static, TopologyStatus> {
+        ready(TopologyStatus {
+            balancing_enabled: true,
+            tablets_in_transition: 1,
+            tablets_missing_replicas: 5,
+            ranges_to_clean: 2,
+            waiting: vec!["node 127.0.0.2 is down".to_owned()],
+        })
+        .boxed()
+    }
+
+    fn streams(&self) -> Vec<Stream> {
+        let stream = Stream {
+            keyspace: "shop".to_owned(),
+            table: "orders".to_owned(),
+            first_token: "-9".to_owned(),
+            last_token: "0".to_owned(),
+            peer: "127.0.0.2".to_owned(),
+            bytes: 3 << 20,
+            seconds: 2.0,
+            fraction: 0.25,
+        };
+        Vec::from_iter((self.behavior == Behavior::Leaves).then_some(stream))
+    }
+
+    fn stream_totals(&self) -> StreamTotals {
+        StreamTotals {
+            received_bytes: 7 << 20,
+            sent_bytes: 1 << 30,
+        }
     }
 
     fn sampling(&self) -> &Published<Sampling> {

@@ -17,7 +17,7 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt as _;
 
 use crate::fake::{Behavior, FakeNode, services};
-use crate::scripts::{request, send};
+use crate::scripts::{SILENT, request, send};
 
 const TOKEN: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";
 
@@ -244,7 +244,7 @@ fn nodetool_sends_a_password_or_the_token() {
                     format!("nodetool -p {port} {flags} settraceprobability 1"),
                     format!("nodetool settraceprobability 1 {flags} -p {port}"),
                 ] {
-                    let said = nodetool::run(line.split(' ').map(Into::into), &read).await;
+                    let said = nodetool::run(line.split(' ').map(Into::into), &read, SILENT).await;
                     assert_eq!(said.is_ok(), error.is_empty(), "{line}: {said:?}");
                     assert!(said.err().unwrap_or_default().contains(error), "{line}");
                 }

@@ -24,6 +24,12 @@ use tower::ServiceExt;
 
 use crate::fake::{Behavior, FakeNode, services};
 
+/// Whether progress is shown depends on how long a request takes.
+pub(crate) const SILENT: nodetool::Console<'static> = nodetool::Console {
+    write: &|_| {},
+    is_terminal: false,
+};
+
 /// Sends a request and gives the answer as text: status, then body.
 pub(crate) async fn send(router: &Router, request: Request<Body>) -> String {
     let response = router.clone().oneshot(request).await.unwrap();
@@ -56,6 +62,7 @@ impl Session {
             "boots" => Behavior::Boots,
             "hangs" => Behavior::Hangs,
             "fails" => Behavior::Fails,
+            "leaves" => Behavior::Leaves,
             other => panic!("no mood `{other}`"),
         };
         *self = Self::new(behavior);
@@ -64,9 +71,17 @@ impl Session {
     async fn nodetool(&self, line: &str) -> String {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let line = format!("{line} --port {}", listener.local_addr().unwrap().port());
-        tokio::select! {
+        let mut answer = tokio::select! {
             () = serve("api", listener, self.router.clone(), CancellationToken::new()) => unreachable!(),
-            said = nodetool::run(line.split(' ').map(Into::into), &|path| std::fs::read_to_string(path)) => said.unwrap_or_else(|error| format!("fails: {error}")),
+            said = nodetool::run(line.split(' ').map(Into::into), &|path| std::fs::read_to_string(path), SILENT) => said.unwrap_or_else(|error| format!("fails: {error}")),
+        };
+        self.add_work(&mut answer);
+        answer
+    }
+
+    fn add_work(&self, answer: &mut String) {
+        for work in self.node.operations.lock().unwrap().drain(..) {
+            write!(answer, "\n~ {work}").unwrap();
         }
     }
 
@@ -75,9 +90,7 @@ impl Session {
         let (method, path) = (words.next().unwrap(), words.next().unwrap());
         let body = words.next().unwrap_or_default().to_owned();
         let mut answer = send(&self.router, request(method, path, body)).await;
-        for work in self.node.operations.lock().unwrap().drain(..) {
-            write!(answer, "\n~ {work}").unwrap();
-        }
+        self.add_work(&mut answer);
         answer
     }
 }
@@ -120,6 +133,20 @@ fn answers_are_as_written() {
     for path in scripts() {
         goldenscript::run(&mut Session::new(Behavior::Serves), path).unwrap();
     }
+}
+
+#[test]
+fn a_decommission_has_no_timeout() {
+    run(async {
+        let router = Session::new(Behavior::Hangs).router;
+        let waiting = send(
+            &router,
+            request("POST", "/storage_service/decommission", Body::empty()),
+        );
+        let outcome =
+            tokio::time::timeout(100 * Limits::default().operation_timeout, waiting).await;
+        assert!(outcome.is_err(), "{outcome:?}");
+    });
 }
 
 #[derive(Deserialize)]

@@ -179,9 +179,7 @@ fn files_and_flags_of_scylladb_start_a_node() {
 
 #[rstest]
 #[case("start_native_transport: false", &[], "native transport cannot be disabled")]
-#[case("join_ring: no", &[], "cannot run without joining")]
-#[case("", &["--join-ring", "0"], "cannot run without joining")]
-#[case("replace_address: 0.0.0.0", &[], "cannot be replaced")]
+#[case("", &["--start-native-transport", "0"], "native transport cannot be disabled")]
 fn a_wish_to_stay_out_is_not_ignored(
     #[case] file: &str,
     #[case] flags: &[&str],

@@ -182,8 +182,9 @@ impl HintManager {
         }
         let bytes: usize = rows.iter().map(|row| row.mutation.len()).sum();
         let found = rows.len() as u64;
+        let oldest = began.iter().copied().min().unwrap_or(WriteTime::MIN);
         let hints = self.unexpired_hints(rows, began);
-        let sent = self.send_to_replicas(queue.target, hints).await?;
+        let sent = self.send_to_replicas(queue.target, hints, oldest).await?;
         self.counters.hints_sent.add(sent);
         self.counters.hints_discarded.add(found - sent);
         let removal = messina_hints::delete_range(&queue.key(), ..=last, self.clock.write_time());
@@ -211,6 +212,7 @@ impl HintManager {
         &self,
         target: HostId,
         hints: Vec<(WriteTime, Mutation)>,
+        began: WriteTime,
     ) -> Result<u64, WriteError> {
         let (state, hold) = (self.local.state(), self.local.replica().hold_version());
         let (count, mut by_host) = (hints.len() as u64, BTreeMap::<HostId, Vec<_>>::new());
@@ -219,7 +221,22 @@ impl HintManager {
                 by_host.entry(host).or_default().push(hint.clone());
             }
         }
+        // Another node that is down must not hold up this queue.
+        let down = by_host.extract_if(.., |host, _| *host != target && !self.remote.is_up(*host));
+        let receipts = Vec::from_iter(down.filter_map(|(host, mut hints)| {
+            hints.retain(|(truncation, hint)| *truncation >= state.last_truncation([hint.table]));
+            self.submit(
+                &state,
+                host,
+                hints.into_iter().map(|(_, hint)| hint).collect(),
+                began,
+            )
+        }));
         drop(state);
+        for receipt in receipts {
+            // One that cannot be stored is counted as dropped.
+            self.await_any_stored(vec![receipt]).await;
+        }
         let mut discarded = 0;
         for (host, hints) in by_host {
             let sent = self.send_deliverable(host, &hints, hold.version()).await?;

@@ -15,7 +15,8 @@ use std::sync::Arc;
 
 use cql_types::{HostId, Space, TableId, Uuid, WriteTime};
 use node_cluster::{
-    ClusterState, MIGRATION_FEATURE, Reloaded, SCHEMA_VERSION_KEY, SystemTableCache, Tablet, reload,
+    ClusterState, MIGRATION_FEATURE, Reloaded, SCHEMA_VERSION_KEY, SystemTableCache, Tablet,
+    TabletMap, reload,
 };
 use node_local::LocalFrame;
 use system_tables::{
@@ -83,7 +84,14 @@ pub(crate) fn apply(
         local_time,
     );
     for SpaceChange { table, live, .. } in &command.spaces {
-        let live = if is_local {
+        let live = if before
+            .tablets
+            .get(*table)
+            .is_some_and(TabletMap::has_transitions)
+        {
+            // It gets its spaces from its tablets. A whole one would be narrowed at the same write time, and tie with that.
+            None
+        } else if is_local {
             *live
         } else {
             has_replica(frame.system_cache(), *table, before.local.host_id)?
@@ -94,13 +102,11 @@ pub(crate) fn apply(
     if changes_schema(&command.rows) {
         frame.write(version_rows(command.new_state_id, local_time))?;
     }
-    // A node alone has nobody to show.
-    if command
-        .rows
-        .mutations()
-        .iter()
-        .any(|row| row.table == system::topology::TABLE.schema().id)
-        || before.topology.present().nth(1).is_some()
+    // A node alone has nobody to show, and the many stages of transitions change no node.
+    let topology = system::topology::TABLE.schema().id;
+    let mut mutations = command.rows.mutations().iter();
+    if mutations.any(|row| row.table == topology && !row.update.rows.is_empty())
+        || before.topology.present().nth(1).is_some() && !before.tablets.has_transitions()
     {
         frame.write(peer_rows(frame.system_cache(), &before.local, local_time)?)?;
     }
@@ -212,8 +218,8 @@ impl SpaceUpdate {
             if !map.tablets().iter().any(stores) {
                 self.replace(frame, table, None)?;
             } else if !has_spaces || missed_truncation(&state.system_cache, table)?.is_some() {
-                let live = self.fresh.take();
-                self.replace(frame, table, Some(live))?;
+                let live = (!map.has_transitions()).then(|| self.fresh.take());
+                self.replace(frame, table, live)?;
             }
         }
         self.follow(frame, state, state.user_tablets().map(|(table, _)| table))

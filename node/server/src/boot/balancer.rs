@@ -9,6 +9,7 @@ use node_env::spawn::offload;
 use node_topology::{BalancerInput, Plan, TopologyStep, plan, request_steps};
 use tokio::time::sleep;
 
+use super::rollbacks::Rollbacks;
 use super::shards::NodeShared;
 
 /// How often a node looks whether it leads, and after how long a change of the schema alone is planned for.
@@ -95,6 +96,7 @@ pub(super) async fn run(node: NodeShared) {
     );
     // The inputs of the last plan that found nothing to do.
     let mut settled = None;
+    let mut rollbacks = Rollbacks::default();
     loop {
         let state = Arc::clone(states.load());
         let inputs = (
@@ -112,7 +114,7 @@ pub(super) async fn run(node: NodeShared) {
             || !topology.replication_changes.is_empty();
         drop(state);
         if is_leader && has_work && settled.as_ref() != Some(&inputs) {
-            settled = balance_once(&node).await.then_some(inputs);
+            settled = balance_once(&node, &mut rollbacks).await.then_some(inputs);
         }
         let is_idle = settled.is_some() || !has_work;
         let changed = async {
@@ -134,17 +136,19 @@ pub(super) async fn run(node: NodeShared) {
 }
 
 /// Returns whether there was nothing to do.
-async fn balance_once(node: &NodeShared) -> bool {
+async fn balance_once(node: &NodeShared, rollbacks: &mut Rollbacks) -> bool {
+    let failed = rollbacks.observe(&node.published.load());
     let began = Stopwatch::start();
-    let Some((plan, steps)) = node.plan_with_steps().await else {
+    let Some((mut plan, steps)) = node.plan_with_steps().await else {
         return true;
     };
     let (is_settled, pause) = (
         plan.actions.is_empty() && steps.is_empty(),
         began.elapsed() * (TIME_SHARE - 1),
     );
+    plan.actions.retain(|action| !rollbacks.delays(action));
     let committed = async {
-        for step in steps {
+        for step in failed.into_iter().chain(steps) {
             node.group0.take_step(step).await?;
         }
         if plan.actions.is_empty() {

@@ -81,7 +81,7 @@ impl Liveness {
 /// The other nodes whose clocks have a vote: not those that are still joining, and may never come back.
 fn members(state: &ClusterState) -> impl Iterator<Item = HostId> {
     let hosts = others(state).map(|(host, _)| host);
-    hosts.filter(|host| state.topology.is_normal(*host))
+    hosts.filter(|host| state.topology.is_member(*host))
 }
 
 /// The clock's last step of a start: a member that returns is checked as one that joins, before it serves.

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 
 use cql_protocol::Version;
-use node_cluster::{LocalNode, StoredIdentity, SystemTableCache};
+use cql_types::HostId;
+use node_cluster::{JoinOptions, LocalNode, StoredIdentity, SystemTableCache};
 use node_env::Env;
 use node_group0::Versions;
+use node_topology::parse_tokens;
 
 use super::error::{BootContext, BootError};
 use super::options::{Identity, NodeOptions};
@@ -99,6 +101,8 @@ pub(super) fn identify(
     let persisted = StoredIdentity::read(system_cache).context("read the node's identity")?;
     if let Some(persisted) = &persisted {
         identity.check(persisted)?;
+    } else if let Some(tokens) = &identity.join.initial_token {
+        parse_tokens(tokens).context("use initial_token")?;
     }
     let host_id = match persisted {
         Some(persisted) => persisted.host_id,
@@ -117,4 +121,49 @@ pub(super) fn identify(
         shards: options.storage.shards,
         ignore_msb: identity.ignore_msb,
     }))
+}
+
+/// Passes on the member that discovery has found for a new node; refuses to found a cluster with options that presume one.
+pub(super) fn check_seed(
+    seed: Option<HostId>,
+    join: &JoinOptions,
+) -> Result<Option<HostId>, BootError> {
+    let why = match (seed, &join.replace) {
+        (None, Some(node)) => format!(
+            "this node is to replace {node}, but no seed belongs to a cluster; set seeds to live nodes of that cluster"
+        ),
+        (None, None) if join.num_tokens == 0 && join.initial_token.is_none() => {
+            "this node has join_ring: false, and no seed belongs to a cluster; start a node that owns data first, and set seeds to it".to_owned()
+        }
+        _ => return Ok(seed),
+    };
+    Err(BootError {
+        action: "form a new cluster",
+        why,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_node_that_owns_data_and_replaces_none_founds_a_cluster() {
+        let ordinary = JoinOptions::default();
+        assert_eq!(check_seed(None, &ordinary).unwrap(), None);
+        let replacing = JoinOptions {
+            replace: Some("10.0.0.2".to_owned()),
+            ..ordinary.clone()
+        };
+        for join in [
+            replacing,
+            JoinOptions {
+                num_tokens: 0,
+                ..ordinary
+            },
+        ] {
+            check_seed(None, &join).unwrap_err();
+            check_seed(Some(HostId::default()), &join).unwrap();
+        }
+    }
 }

@@ -1,6 +1,6 @@
 //! Sends heartbeats, and publishes which nodes are down. [`node_liveness`] decides that.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
@@ -20,6 +20,7 @@ use tokio::time::timeout;
 
 use super::clock_readings::{ClockSkews, Hellos};
 use super::discovery::AddressBook;
+use crate::operations::ranges_to_clean;
 
 /// The heartbeats that this node has received.
 #[derive(Default)]
@@ -28,6 +29,8 @@ pub(super) struct Heartbeats {
     /// A node is back, or reports another phase, generation or schema version.
     has_changed: Notify,
     pub(super) hellos: Hellos,
+    /// This node's own [`Heartbeat::clean_version`], and when it is checked again.
+    cleanup: Cell<(Option<i64>, Duration)>,
 }
 
 impl Heartbeats {
@@ -102,7 +105,23 @@ impl Liveness {
             generation: self.endpoint.membership().lineage().current(),
             disk_bytes: Some(self.storage.engine().stats().disk_bytes),
             schema_version: Some(state.schema.version().as_u64_pair()),
+            clean_version: self.clean_version(state),
         })
+    }
+
+    /// The newest version of the topology in which this node had nothing to clean up.
+    fn clean_version(&self, state: &ClusterState) -> Option<i64> {
+        let (version, now) = (Some(state.topology.version), self.clock.monotonic());
+        let (clean, next_check) = self.heartbeats.cleanup.get();
+        // The check looks at all spaces, and each change of the schema sends a heartbeat.
+        if clean != version && now >= next_check {
+            let is_clean = ranges_to_clean(state, &self.storage) == 0;
+            self.heartbeats.cleanup.set((
+                if is_clean { version } else { clean },
+                now + HEARTBEAT_INTERVAL,
+            ));
+        }
+        self.heartbeats.cleanup.get().0
     }
 
     /// Publishes which nodes are down, and notifies clients of changes; never ends.

@@ -104,7 +104,7 @@ impl MembershipGuard {
             });
         }
         // A call that comes while the node starts is judged when it knows its cluster.
-        if !state.topology.is_normal(state.local.host_id) {
+        if !state.topology.is_member(state.local.host_id) {
             return None;
         }
         let call = membership.take_misdirected_call()?;
@@ -118,7 +118,7 @@ impl MembershipGuard {
         let mut members = topology
             .nodes
             .keys()
-            .filter(|host| topology.is_normal(**host));
+            .filter(|host| topology.is_member(**host));
         let group = self.endpoint.membership().group();
         let founded = group.as_ref().and_then(timeuuid_micros);
         let is_newer = !self.is_member || founded > timeuuid_micros(&call.group);

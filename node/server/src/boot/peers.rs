@@ -212,7 +212,7 @@ impl ControlRpc {
             .with(&verb::DISCOVER, move |request| {
                 note_discovery_hello(&request.from);
                 let state = known.published.load();
-                let is_member = state.topology.is_normal(local.host_id);
+                let is_member = state.topology.is_member(local.host_id);
                 let from = request.from.address;
                 let response =
                     responder

@@ -61,6 +61,9 @@ impl Alarms {
             let lasts = faults.contains_key(fault);
             if alarm.is_raised && !lasts {
                 events.push(Event::Cleared(match fault {
+                    Fault::NodeDown(host) if !health.members.contains_key(host) => {
+                        format!("The node with host id {host} has left the cluster")
+                    }
                     Fault::NodeDown(host) => {
                         format!("Node {} is up again (host id {host})", health.name(*host))
                     }

@@ -38,6 +38,7 @@ pub(super) struct Member {
     pub(super) name: String,
     pub(super) presence: Presence,
     pub(super) is_in_local_data_center: bool,
+    pub(super) is_excluded: bool,
 }
 
 /// The cluster at one moment.
@@ -72,6 +73,7 @@ impl ClusterHealth {
                 name: address.unwrap_or_else(|| host.to_string()),
                 presence,
                 is_in_local_data_center: member.data_center == state.local.data_center,
+                is_excluded: member.is_excluded,
             };
             (host, member)
         });
@@ -190,7 +192,24 @@ impl ClusterHealth {
         if !self.is_impaired() {
             faults.remove(&Fault::NoLeader);
         }
-        faults.into_values().collect()
+        let with_remedy = |(fault, text): (Fault, String)| match fault {
+            Fault::NodeDown(host) => {
+                let is_excluded = self
+                    .members
+                    .get(&host)
+                    .is_some_and(|member| member.is_excluded);
+                let first = if is_excluded {
+                    "it can never come back, so"
+                } else {
+                    "restart it; if it is lost,"
+                };
+                format!(
+                    "{text}: {first} replace it with `--replace-node-first-boot`, or run `messina nodetool removenode`"
+                )
+            }
+            Fault::NoQuorum | Fault::NoLeader | Fault::Stalled => text,
+        };
+        faults.into_iter().map(with_remedy).collect()
     }
 
     pub(crate) fn metrics(&self) -> Vec<Metric> {
@@ -238,6 +257,7 @@ pub(super) mod tests {
                     _ => Presence::Unknown,
                 },
                 is_in_local_data_center: !word.contains('r'),
+                is_excluded: false,
             };
             (*host, member)
         });

@@ -7,13 +7,13 @@ use std::ops::RangeInclusive;
 
 use cql_schema::KeyspaceKind;
 use cql_types::{Space, TableId, Token};
-use node_cluster::ClusterState;
-use node_storage::Sample;
+use node_cluster::{ClusterState, Completeness};
+use node_storage::{Estimate, Sample, SpaceRange, Storage, StorageError};
 use system_tables::system::size_estimates::{Key, Row, TABLE, insert};
 
 use super::view::{NodeView, Rows, RowsResult};
 
-/// Bytes that are read for all tables together, and for each of them at least.
+/// Bytes that are read for all tables together, and for each of their spaces at least.
 const READ_MAX: u64 = 32 << 20;
 const TABLE_READ_MIN: u64 = 16 << 10;
 
@@ -34,24 +34,18 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
             continue;
         }
         for table in keyspace.tables.values() {
-            for (space, tablets) in held_tablets(state, table.id) {
-                let held = Vec::from_iter(tablets.iter().copied().map(tokens));
-                let sample = match space {
-                    Some(space) => storage.sample(space, table_max)?.within(&held),
-                    None => Sample::default(),
+            let samples = samples(state, storage, table.id, table_max)?;
+            for (start, last) in held_tablets(state, table.id) {
+                let estimate = estimate(&samples, &tokens((start, last)));
+                let row = Row {
+                    table_name: table.name.to_string(),
+                    range_start: start.0.to_string(),
+                    range_end: last.0.to_string(),
+                    mean_partition_size: estimate.partition_bytes.cast_signed(),
+                    // An estimate may be beyond what the column holds.
+                    partitions_count: i64::try_from(estimate.partitions).unwrap_or(i64::MAX),
                 };
-                for ((start, last), tokens) in tablets.into_iter().zip(held) {
-                    let estimate = sample.estimate(*tokens.start(), last);
-                    let row = Row {
-                        table_name: table.name.to_string(),
-                        range_start: start.0.to_string(),
-                        range_end: last.0.to_string(),
-                        mean_partition_size: estimate.partition_bytes.cast_signed(),
-                        // An estimate may be beyond what the column holds.
-                        partitions_count: i64::try_from(estimate.partitions).unwrap_or(i64::MAX),
-                    };
-                    rows.add(insert(&key, &row, view.now))?;
-                }
+                rows.add(insert(&key, &row, view.now))?;
             }
         }
     }
@@ -65,26 +59,87 @@ fn tokens((start, last): Bounds) -> RangeInclusive<Token> {
     start.next().unwrap_or(start)..=last
 }
 
-/// The tablets of a table that this node is a replica of, by the space that stores them.
-fn held_tablets(state: &ClusterState, table: TableId) -> BTreeMap<Option<Space>, Vec<Bounds>> {
-    let mut held = BTreeMap::<_, Vec<_>>::new();
-    let mut start = Token::MIN;
-    for tablet in state
+/// The tablets of a table that this node has all data of.
+fn held_tablets(state: &ClusterState, table: TableId) -> Vec<Bounds> {
+    let tablets = state
         .tablets
         .get(table)
         .into_iter()
-        .flat_map(|map| map.tablets())
-    {
-        let last = tablet.last_token;
-        if tablet
-            .shard_on(state.local.host_id, state.local.shards)
-            .is_some()
-        {
-            held.entry(state.space(table, last))
-                .or_default()
-                .push((start, last));
-        }
-        start = last;
+        .flat_map(|map| map.tablets());
+    let mut before = Token::MIN;
+    let held = tablets.filter_map(|tablet| {
+        let start = std::mem::replace(&mut before, tablet.last_token);
+        let (_, completeness) = tablet.storage_on(state.local.host_id)?;
+        (completeness == Completeness::Complete).then_some((start, tablet.last_token))
+    });
+    held.collect()
+}
+
+/// The tokens that two ranges share.
+fn overlap(
+    one: &RangeInclusive<Token>,
+    other: &RangeInclusive<Token>,
+) -> Option<RangeInclusive<Token>> {
+    let shared = *one.start().max(other.start())..=*one.end().min(other.end());
+    (!shared.is_empty()).then_some(shared)
+}
+
+/// The ranges that this node holds of one space, ascending, and a sample that stands for them.
+type SpaceSample = (Vec<RangeInclusive<Token>>, Sample);
+
+/// A sample of each space of a table. A space may cover tokens that the node does not hold, and a tablet several spaces.
+fn samples(
+    state: &ClusterState,
+    storage: &Storage,
+    table: TableId,
+    bytes_max: u64,
+) -> Result<Vec<SpaceSample>, StorageError> {
+    let tablets = Vec::from_iter(held_tablets(state, table).into_iter().map(tokens));
+    let assignments = state
+        .space_assignments(table)
+        .into_iter()
+        .flat_map(|all| all.iter());
+    let mut spaces = BTreeMap::<Space, Vec<_>>::new();
+    for assigned in assignments.filter(|assigned| !assigned.is_pending) {
+        let held = tablets
+            .iter()
+            .filter_map(|tablet| overlap(tablet, &(assigned.first..=assigned.last)));
+        spaces.entry(assigned.space).or_default().extend(held);
     }
-    held
+    let space_max = (bytes_max / spaces.len().max(1) as u64).max(TABLE_READ_MIN);
+    let mut samples = Vec::new();
+    for (space, held) in spaces {
+        if let (Some(first), Some(last)) = (held.first(), held.last()) {
+            let range = SpaceRange {
+                space,
+                first: *first.start(),
+                last: *last.end(),
+            };
+            let sample = storage.sample_range(range, space_max)?.within(&held);
+            samples.push((held, sample));
+        }
+    }
+    Ok(samples)
+}
+
+fn estimate(samples: &[SpaceSample], tablet: &RangeInclusive<Token>) -> Estimate {
+    let (mut partitions, mut bytes) = (0_u128, 0_u128);
+    for (held, sample) in samples {
+        let from = held.partition_point(|range| range.end() < tablet.start());
+        for range in held
+            .iter()
+            .skip(from)
+            .map_while(|range| overlap(range, tablet))
+        {
+            let part = sample.estimate(*range.start(), *range.end());
+            partitions += u128::from(part.partitions);
+            bytes = bytes
+                .saturating_add(u128::from(part.partitions) * u128::from(part.partition_bytes));
+        }
+    }
+    Estimate {
+        partitions: u64::try_from(partitions).unwrap_or(u64::MAX),
+        partition_bytes: u64::try_from(bytes.checked_div(partitions).unwrap_or(0))
+            .unwrap_or(u64::MAX),
+    }
 }

@@ -403,10 +403,11 @@ impl<'c> MergeScan<'c> {
                     Some(key.slice(..length))
                 }
             };
+            // A later range may be in a space with a lower number.
             let copied = self
                 .copied
                 .front()
-                .filter(|copied| copied.prefix.as_bytes() < &end[..]);
+                .filter(|copied| (&start[..]..&end[..]).contains(&copied.prefix.as_bytes()));
             let take_copied = match (copied, &stored) {
                 (None, None) => {
                     self.ranges.pop_front();

@@ -1,0 +1,396 @@
+//! The commands that change the cluster, and those that show how far that is.
+
+use std::convert::Infallible;
+use std::time::Duration;
+
+use axum::http::Method;
+use clap::{Arg, ArgAction, ArgMatches, Command};
+use tokio::time::Instant;
+
+use super::client::{Client, escaped};
+use super::progress::{Console, Meter, Sample};
+use super::{size, text};
+use crate::operations::{Stream, TaskModule, TopologyStatus};
+use crate::rest::tasks::TaskStatus;
+
+/// Between two looks at a running operation.
+const PROGRESS_PERIOD: Duration = Duration::from_secs(1);
+
+pub(super) fn commands() -> [Command; 7] {
+    let flag = |name: &'static str, help| {
+        Arg::new(name)
+            .long(name)
+            .action(ArgAction::SetTrue)
+            .help(help)
+    };
+    let of_task = |name, about| {
+        Command::new(name)
+            .about(about)
+            .arg(Arg::new("task_id").required(true))
+    };
+    [
+        Command::new("decommission")
+            .about("Move this node's tablets to the others, and make it leave the cluster")
+            .arg(flag("force", "Also if keyspaces then have fewer replicas than their factor").short('f')),
+        Command::new("removenode").about("Remove a dead node, and rebuild its replicas on the others").args([
+            Arg::new("host_id").required(true).help("As `status` prints it"),
+            Arg::new("nodes")
+                .long("ignore-dead-nodes")
+                .help("Comma-separated host IDs or addresses of other dead nodes; remove or replace them afterwards"),
+            flag("force", "Also if keyspaces then have fewer replicas than their factor, or lose data").short('f'),
+        ]),
+        Command::new("rebuild")
+            .about("Wait until every tablet has the replicas that its keyspace asks for")
+            .arg(Arg::new("source_dc").help("Accepted for compatibility; all replicas are read")),
+        Command::new("cleanup").about("Wait until the disk space of tablets that have moved away is free").args([
+            Arg::new("keyspace").help("Accepted for compatibility; all keyspaces are cleaned"),
+            Arg::new("tables").num_args(0..),
+            flag("global", "Wait for all nodes").conflicts_with("keyspace"),
+        ]),
+        Command::new("drain").about("Stop serving clients and flush; the node must be restarted to serve again"),
+        Command::new("netstats").about("Print this node's streams, and what moving tablets wait for"),
+        Command::new("tasks")
+            .about("List, inspect, wait for or abort topology requests, tablet transitions and streams")
+            .subcommands([
+                Command::new("modules").about("Print the modules that have tasks"),
+                Command::new("list")
+                    .about("Print the running tasks of all modules, or all tasks of one")
+                    .arg(Arg::new("module").help("node_ops, tablets or streaming")),
+                of_task("status", "Print the state, progress and reason of a task"),
+                of_task("wait", "Wait until a task has ended; exit with 1 if it has failed")
+                    .arg(Arg::new("timeout").long("timeout").help("Seconds to wait; default: unlimited")),
+                of_task("abort", "Cancel a decommission whose node still has tablets"),
+            ]),
+    ]
+}
+
+/// What the progress of a command is read from.
+enum Watched<'a> {
+    /// The running topology request of this type for this host id.
+    Request(&'a str, &'a str),
+    Task(&'a str),
+    MissingReplicas,
+    Cleanup,
+}
+
+/// Carries out one of [`commands`].
+pub(super) async fn run(
+    node: &Client<'_>,
+    name: &str,
+    given: &ArgMatches,
+    console: Console<'_>,
+) -> Result<Vec<String>, String> {
+    let post = async |path: String, watched: Watched<'_>| {
+        let path = format!("/storage_service/{path}");
+        with_progress(node, node.wait(Method::POST, &path), &watched, console).await
+    };
+    let done = match name {
+        "decommission" => {
+            let host: String = node.get("/storage_service/hostid/local").await?;
+            post(
+                format!("decommission?force={}", given.get_flag("force")),
+                Watched::Request("decommission", &host),
+            )
+            .await?;
+            "The node has left the cluster, and stops."
+        }
+        "removenode" => {
+            let host = text(given, "host_id");
+            let (ignored, force) = (escaped(text(given, "nodes")), given.get_flag("force"));
+            let path = format!(
+                "remove_node?host_id={}&ignore_nodes={ignored}&force={force}",
+                escaped(host)
+            );
+            post(path, Watched::Request("remove node", host)).await?;
+            "The node is removed."
+        }
+        "rebuild" => {
+            post("rebuild".to_owned(), Watched::MissingReplicas).await?;
+            "All tablets have their replicas."
+        }
+        "cleanup" => {
+            let tables = Vec::from_iter(
+                given
+                    .get_many::<String>("tables")
+                    .into_iter()
+                    .flatten()
+                    .map(|table| escaped(table)),
+            );
+            let path = match text(given, "keyspace") {
+                "" => format!("cleanup_all?global={}", given.get_flag("global")),
+                keyspace => format!(
+                    "keyspace_cleanup/{}?cf={}",
+                    escaped(keyspace),
+                    tables.join(",")
+                ),
+            };
+            post(path, Watched::Cleanup).await?;
+            "The data of tablets that have moved away is deleted."
+        }
+        "drain" => {
+            node.wait(Method::POST, "/storage_service/drain").await?;
+            "The node is drained, and can be stopped."
+        }
+        "netstats" => return netstats(node).await,
+        "tasks" => return tasks(node, given, console).await,
+        other => unreachable!("unknown command `{other}`"),
+    };
+    Ok(vec![done.to_owned()])
+}
+
+/// Shows progress until `work` ends.
+async fn with_progress<T>(
+    node: &Client<'_>,
+    work: impl Future<Output = T>,
+    watched: &Watched<'_>,
+    console: Console<'_>,
+) -> T {
+    let mut meter = Meter::new(console);
+    let result = tokio::select! {
+        biased;
+        result = work => result,
+        never = follow(node, watched, &mut meter) => match never {},
+    };
+    meter.clear();
+    result
+}
+
+async fn follow(node: &Client<'_>, watched: &Watched<'_>, meter: &mut Meter<'_>) -> Infallible {
+    let start = Instant::now();
+    let mut is_introduced = !matches!(watched, Watched::Request(..));
+    loop {
+        tokio::time::sleep(PROGRESS_PERIOD).await;
+        // If the node is gone, the request itself fails and says so.
+        let Ok(Some((sample, task))) = sample(node, watched).await else {
+            continue;
+        };
+        if !std::mem::replace(&mut is_introduced, true) {
+            meter.note(&format!("Task {task} goes on if this command is interrupted; repeat the command to attach to it."));
+        }
+        meter.show(sample, start.elapsed());
+    }
+}
+
+/// How far an operation is, and the id of its task; `None` if it has none yet, or none any more.
+async fn sample(
+    node: &Client<'_>,
+    watched: &Watched<'_>,
+) -> Result<Option<(Sample, String)>, String> {
+    let topology: TopologyStatus = node.get("/messina/topology").await?;
+    let of_task = |task: TaskStatus| {
+        let left = task.progress_total.saturating_sub(task.progress_completed);
+        (task.progress_units, left, task.progress_total, task.id)
+    };
+    let counted = |units: &str, left| (units.to_owned(), left, 0, String::new());
+    let (units, left, total, id) = match watched {
+        Watched::Request(kind, host) => {
+            let mut tasks = list(node, TaskModule::NodeOps.as_str()).await?.into_iter();
+            let found = tasks.find(|task| {
+                task.is_running()
+                    && task.task_type == *kind
+                    && task.entity.eq_ignore_ascii_case(host)
+            });
+            let Some(task) = found else {
+                return Ok(None);
+            };
+            of_task(task)
+        }
+        Watched::Task(id) => of_task(node.get(&format!("/task_manager/task_status/{id}")).await?),
+        Watched::MissingReplicas => counted("tablets", topology.tablets_missing_replicas),
+        Watched::Cleanup if topology.tablets_in_transition > 0 => {
+            counted("moving tablets", topology.tablets_in_transition)
+        }
+        Watched::Cleanup => counted("token ranges", topology.ranges_to_clean),
+    };
+    let (received, sent) = streamed_bytes(node).await?;
+    let sample = Sample {
+        units,
+        left,
+        total,
+        streamed_bytes: received + sent,
+        waiting: topology.waiting,
+    };
+    Ok(Some((sample, id)))
+}
+
+async fn streamed_bytes(node: &Client<'_>) -> Result<(u64, u64), String> {
+    let received = node.get("/stream_manager/metrics/incoming").await?;
+    Ok((
+        received,
+        node.get("/stream_manager/metrics/outgoing").await?,
+    ))
+}
+
+async fn netstats(node: &Client<'_>) -> Result<Vec<String>, String> {
+    let mode: String = node.get("/storage_service/operation_mode").await?;
+    let streams: Vec<Stream> = node.get("/stream_manager").await?;
+    let topology: TopologyStatus = node.get("/messina/topology").await?;
+    let (received, sent) = streamed_bytes(node).await?;
+    let mut lines = vec![format!("Mode: {mode}")];
+    if streams.is_empty() {
+        lines.push("Not receiving any streams.".to_owned());
+    }
+    lines.extend(streams.iter().map(|stream| {
+        let Stream { keyspace, table, first_token, last_token, peer, seconds, .. } = stream;
+        format!(
+            "Receiving {keyspace}.{table} [{first_token}, {last_token}] from {peer}: {:.0}%, {} in {seconds:.0} s",
+            stream.fraction * 100.0,
+            size(stream.bytes)
+        )
+    }));
+    lines.extend([
+        format!(
+            "Since the start: received {}, sent {}",
+            size(received),
+            size(sent)
+        ),
+        format!(
+            "Balancer: {}",
+            if topology.balancing_enabled {
+                "enabled"
+            } else {
+                "disabled"
+            }
+        ),
+        format!("Tablets in transition: {}", topology.tablets_in_transition),
+        format!(
+            "Tablets missing replicas: {}",
+            topology.tablets_missing_replicas
+        ),
+    ]);
+    lines.extend(
+        topology
+            .waiting
+            .iter()
+            .map(|line| format!("Waiting: {line}")),
+    );
+    Ok(lines)
+}
+
+async fn list(node: &Client<'_>, module: &str) -> Result<Vec<TaskStatus>, String> {
+    node.get(&format!("/task_manager/list_module_tasks/{module}"))
+        .await
+}
+
+async fn tasks(
+    node: &Client<'_>,
+    given: &ArgMatches,
+    console: Console<'_>,
+) -> Result<Vec<String>, String> {
+    let (name, given) = given.subcommand().unwrap_or(("list", given));
+    let [module, id, timeout] =
+        ["module", "task_id", "timeout"].map(|name| escaped(text(given, name)));
+    match name {
+        "modules" => node.get("/task_manager/list_modules").await,
+        "list" if module.is_empty() => {
+            let mut running = Vec::new();
+            for module in TaskModule::ALL {
+                running.extend(
+                    list(node, module.as_str())
+                        .await?
+                        .into_iter()
+                        .filter(TaskStatus::is_running),
+                );
+            }
+            Ok(task_table(&running))
+        }
+        "list" => Ok(task_table(&list(node, &module).await?)),
+        "status" => {
+            let task: TaskStatus = node.get(&format!("/task_manager/task_status/{id}")).await?;
+            let mut lines = task_fields(&task);
+            if task.is_running() {
+                let topology: TopologyStatus = node.get("/messina/topology").await?;
+                lines.extend(
+                    topology
+                        .waiting
+                        .iter()
+                        .map(|line| format!("waiting: {line}")),
+                );
+            }
+            Ok(lines)
+        }
+        "wait" => {
+            let path = format!("/task_manager/wait_task/{id}?timeout={timeout}");
+            let body = with_progress(
+                node,
+                node.wait(Method::GET, &path),
+                &Watched::Task(&id),
+                console,
+            )
+            .await?;
+            let task: TaskStatus = Client::parse(&body)?;
+            if task.error.is_empty() {
+                Ok(task_fields(&task))
+            } else {
+                Err(task_fields(&task).join("\n"))
+            }
+        }
+        "abort" => {
+            node.wait(Method::POST, &format!("/task_manager/abort_task/{id}"))
+                .await?;
+            Ok(vec!["The task is aborted.".to_owned()])
+        }
+        other => unreachable!("unknown command `tasks {other}`"),
+    }
+}
+
+fn format_progress(task: &TaskStatus) -> String {
+    match task.progress_units.as_str() {
+        "" => String::new(),
+        units => format!(
+            "{}/{} {units}",
+            task.progress_completed, task.progress_total
+        ),
+    }
+}
+
+fn task_table(tasks: &[TaskStatus]) -> Vec<String> {
+    if tasks.is_empty() {
+        return vec!["No tasks.".to_owned()];
+    }
+    let row = |[id, kind, state, started, progress, description]: [&str; 6]| {
+        format!("{id:36}  {kind:18}  {state:7}  {started:20}  {progress:17}  {description}")
+    };
+    let rows = tasks.iter().map(|task| {
+        row([
+            &task.id,
+            &task.task_type,
+            &task.state,
+            &task.start_time,
+            &format_progress(task),
+            &task.description,
+        ])
+    });
+    [row([
+        "Task ID",
+        "Type",
+        "State",
+        "Started",
+        "Progress",
+        "Description",
+    ])]
+    .into_iter()
+    .chain(rows)
+    .collect()
+}
+
+fn task_fields(task: &TaskStatus) -> Vec<String> {
+    let fields = [
+        ("id", &task.id),
+        ("type", &task.task_type),
+        ("state", &task.state),
+        ("description", &task.description),
+        ("is_abortable", &task.is_abortable.to_string()),
+        ("start_time", &task.start_time),
+        ("end_time", &task.end_time),
+        ("keyspace", &task.keyspace),
+        ("table", &task.table),
+        ("entity", &task.entity),
+        ("progress", &format_progress(task)),
+        ("error", &task.error),
+    ];
+    let known = fields.into_iter().filter(|(_, value)| !value.is_empty());
+    known
+        .map(|(name, value)| format!("{name}: {value}"))
+        .collect()
+}

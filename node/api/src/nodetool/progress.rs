@@ -1,0 +1,196 @@
+//! Shows how far a long operation is: a bar on a terminal, and plain lines elsewhere.
+
+use std::time::Duration;
+
+use super::size;
+
+/// Characters of the bar.
+const BAR_WIDTH: u64 = 16;
+
+/// A line that wraps could not be redrawn, so wrapping is off while the bar is written.
+const REDRAW: (&str, &str) = ("\r\x1b[K\x1b[?7l", "\x1b[?7h");
+
+/// Between two plain lines.
+const LINE_PERIOD: Duration = Duration::from_secs(5);
+
+/// Where progress goes; standard error, as a rule.
+#[derive(Clone, Copy)]
+pub struct Console<'a> {
+    /// Writes a text as it is, at once.
+    pub write: &'a dyn Fn(&str),
+    /// Whether a line can be redrawn.
+    pub is_terminal: bool,
+}
+
+/// One look at an operation.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Sample {
+    /// What is counted; empty if nothing is.
+    pub(super) units: String,
+    pub(super) left: u64,
+    /// Of how many, if the node knows.
+    pub(super) total: u64,
+    /// What the node that is asked has sent and received.
+    pub(super) streamed_bytes: u64,
+    pub(super) waiting: Vec<String>,
+}
+
+/// Turns samples into a rate and a time left, and shows them.
+pub(super) struct Meter<'a> {
+    console: Console<'a>,
+    /// The first sample in the present units, and its time.
+    first: Option<(Duration, Sample)>,
+    total: u64,
+    waiting: Vec<String>,
+    next_line: Duration,
+}
+
+impl<'a> Meter<'a> {
+    pub(super) fn new(console: Console<'a>) -> Self {
+        Self {
+            console,
+            first: None,
+            total: 0,
+            waiting: Vec::new(),
+            next_line: Duration::ZERO,
+        }
+    }
+
+    /// Writes a line that stays.
+    pub(super) fn note(&self, text: &str) {
+        self.clear();
+        (self.console.write)(&format!("{text}\n"));
+    }
+
+    /// Takes the bar away.
+    pub(super) fn clear(&self) {
+        if self.console.is_terminal && self.first.is_some() {
+            (self.console.write)("\r\x1b[K");
+        }
+    }
+
+    /// Shows a sample that was taken at `now`, on any clock that never goes back.
+    pub(super) fn show(&mut self, sample: Sample, now: Duration) {
+        for line in sample
+            .waiting
+            .iter()
+            .filter(|line| !self.waiting.contains(line))
+        {
+            self.note(&format!("waiting: {line}"));
+        }
+        if self
+            .first
+            .as_ref()
+            .is_none_or(|(_, first)| first.units != sample.units)
+        {
+            (self.first, self.total) = (Some((now, sample.clone())), 0);
+        }
+        self.total = self.total.max(sample.total).max(sample.left);
+        let text = self.describe(&sample, now);
+        if self.console.is_terminal {
+            let done = ((self.total - sample.left) * BAR_WIDTH).checked_div(self.total);
+            let done = done.or(sample.units.is_empty().then_some(0));
+            let bar = String::from_iter((0..BAR_WIDTH).map(|at| {
+                if at < done.unwrap_or(BAR_WIDTH) {
+                    '#'
+                } else {
+                    '-'
+                }
+            }));
+            (self.console.write)(&format!("{}[{bar}] {text}{}", REDRAW.0, REDRAW.1));
+        } else if now >= self.next_line {
+            self.next_line = now + LINE_PERIOD;
+            self.note(&text);
+        }
+        self.waiting = sample.waiting;
+    }
+
+    fn describe(&self, sample: &Sample, now: Duration) -> String {
+        if sample.units.is_empty() {
+            return "running".to_owned();
+        }
+        if sample.left == 0 {
+            return "finishing".to_owned();
+        }
+        let mut parts = vec![format!(
+            "{} of {} {} left",
+            sample.left, self.total, sample.units
+        )];
+        if let Some((since, first)) = self.first.as_ref().filter(|(since, _)| *since < now) {
+            let elapsed = now.saturating_sub(*since);
+            let done = first.left.saturating_sub(sample.left);
+            let bytes = u128::from(sample.streamed_bytes.saturating_sub(first.streamed_bytes));
+            if done > 0 {
+                parts.push(format!("{:.2}/s", done as f64 / elapsed.as_secs_f64()));
+            }
+            if let Ok(rate @ 1..) = u64::try_from(bytes * 1_000 / elapsed.as_millis().max(1)) {
+                parts.push(format!("{}/s", size(rate)));
+            }
+            if done > 0 {
+                parts.push(format!(
+                    "ETA {}",
+                    format_duration(elapsed.mul_f64(sample.left as f64 / done as f64))
+                ));
+            }
+        }
+        parts.join(", ")
+    }
+}
+
+fn format_duration(duration: Duration) -> String {
+    match duration.as_secs() {
+        seconds @ ..60 => format!("{seconds}s"),
+        seconds @ ..3_600 => format!("{}m{:02}s", seconds / 60, seconds % 60),
+        seconds => format!("{}h{:02}m", seconds / 3_600, seconds / 60 % 60),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    /// What is written for samples of seconds, tablets left and what they wait for.
+    fn shown(is_terminal: bool, samples: &[(u64, u64, Option<&str>)]) -> String {
+        let written = RefCell::new(String::new());
+        let write = |text: &str| written.borrow_mut().push_str(text);
+        let mut meter = Meter::new(Console {
+            write: &write,
+            is_terminal,
+        });
+        for &(seconds, left, waiting) in samples {
+            let sample = Sample {
+                units: "tablets".to_owned(),
+                left,
+                total: 0,
+                streamed_bytes: seconds << 20,
+                waiting: waiting.into_iter().map(str::to_owned).collect(),
+            };
+            meter.show(sample, Duration::from_secs(seconds));
+        }
+        written.take()
+    }
+
+    #[test]
+    fn a_log_gets_a_line_now_and_then_and_each_obstacle_once() {
+        let down = Some("n2 is down");
+        assert_eq!(
+            shown(
+                false,
+                &[(0, 100, None), (1, 99, down), (10, 90, down), (20, 0, None)]
+            ),
+            "100 of 100 tablets left\nwaiting: n2 is down\n90 of 100 tablets left, 1.00/s, 1.00 MiB/s, ETA 1m30s\nfinishing\n"
+        );
+    }
+
+    #[test]
+    fn a_terminal_gets_a_bar() {
+        let text = shown(true, &[(0, 8, None), (2, 4, None)]);
+        assert!(
+            text.contains("[########--------] 4 of 8 tablets left, 2.00/s, 1.00 MiB/s, ETA 2s"),
+            "{text:?}"
+        );
+        assert!(!text.contains('\n'));
+    }
+}

@@ -1,0 +1,160 @@
+//! Operations that change the cluster, and the tasks that show how far they are.
+
+use cql_types::{HostId, Uuid};
+use serde::{Deserialize, Serialize};
+
+/// What an operator asks of the cluster or of this node, and may wait hours for.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Operation {
+    /// This node hands over its tablets and leaves.
+    Decommission {
+        /// Also if tablets then have fewer replicas than their factor.
+        force: bool,
+    },
+    /// A dead node is removed, and its replicas are rebuilt.
+    RemoveNode {
+        /// That node.
+        host: HostId,
+        /// Host ids or addresses of other dead nodes.
+        ignore: Vec<String>,
+        /// Also if tablets then have fewer replicas than their factor, or lose data.
+        force: bool,
+    },
+    /// Waits until every tablet has the replicas that its keyspace asks for.
+    Rebuild,
+    /// Waits until the disk space of tablets that have moved away is free.
+    Cleanup {
+        /// On all nodes.
+        is_global: bool,
+    },
+    /// This node stops serving clients, and flushes.
+    Drain,
+    /// Starts the balancer, or stops it and waits for the running transitions.
+    SetBalancing(bool),
+    /// Waits until no request or transition is pending, and the balancer has nothing to begin.
+    Quiesce,
+    /// Takes back the request of an abortable task.
+    Abort(Uuid),
+}
+
+/// A family of tasks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum TaskModule {
+    /// Topology requests.
+    NodeOps,
+    /// Tablet transitions.
+    Tablets,
+    /// The data that this node receives for them.
+    Streaming,
+}
+
+impl TaskModule {
+    pub(crate) const ALL: [Self; 3] = [Self::NodeOps, Self::Tablets, Self::Streaming];
+
+    /// The name that tools know.
+    #[must_use]
+    pub const fn as_str(self) -> &'static str {
+        match self {
+            Self::NodeOps => "node_ops",
+            Self::Tablets => "tablets",
+            Self::Streaming => "streaming",
+        }
+    }
+}
+
+/// Work that is pending, or has ended lately.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Task {
+    /// Unique over all modules.
+    pub id: Uuid,
+    /// The task that it is a part of.
+    pub parent: Option<Uuid>,
+    /// Such as `decommission` or `migration`.
+    pub kind: String,
+    /// Whether and how it has ended.
+    pub state: TaskState,
+    /// Whether [`Operation::Abort`] would take it back.
+    pub is_abortable: bool,
+    /// When it began, in milliseconds since the epoch.
+    pub started: Option<i64>,
+    /// When it ended.
+    pub ended: Option<i64>,
+    /// The keyspace that it concerns, or empty.
+    pub keyspace: String,
+    /// The table that it concerns, or empty.
+    pub table: String,
+    /// The host id of its node, or the last token of its tablet.
+    pub entity: String,
+    /// What it does and why, for the operator.
+    pub description: String,
+    /// How far it is, if that can be counted.
+    pub progress: Option<Progress>,
+}
+
+/// Whether and how a task has ended.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub enum TaskState {
+    /// It has not.
+    #[default]
+    Running,
+    /// It has succeeded.
+    Done,
+    /// It has failed or was aborted, for this reason.
+    Failed(String),
+}
+
+/// How far a task is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Progress {
+    /// What is counted.
+    pub units: &'static str,
+    /// How many are done.
+    pub completed: u64,
+    /// Of how many.
+    pub total: u64,
+}
+
+/// The work that changes of the cluster have left to do, as one node sees it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TopologyStatus {
+    /// Whether the balancer evens out the load.
+    pub balancing_enabled: bool,
+    /// Tablets that are changing their replicas.
+    pub tablets_in_transition: u64,
+    /// Tablets that lack the replicas that their keyspace asks for.
+    pub tablets_missing_replicas: u64,
+    /// Token ranges whose disk space this node has yet to free.
+    pub ranges_to_clean: u64,
+    /// What blocks that work.
+    pub waiting: Vec<String>,
+}
+
+/// How much a node has streamed.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StreamTotals {
+    /// Bytes received since its start.
+    pub received_bytes: u64,
+    /// Bytes sent since its start.
+    pub sent_bytes: u64,
+}
+
+/// A token range that this node is receiving.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Stream {
+    /// The keyspace of its table.
+    pub keyspace: String,
+    /// Its table.
+    pub table: String,
+    /// Its first token.
+    pub first_token: String,
+    /// Its last token.
+    pub last_token: String,
+    /// The address of the node that sends it.
+    pub peer: String,
+    /// Bytes received so far.
+    pub bytes: u64,
+    /// Seconds since it began.
+    pub seconds: f64,
+    /// How much of the range has arrived, from 0 to 1.
+    pub fraction: f64,
+}

@@ -1,0 +1,153 @@
+//! `/storage_service`, `/stream_manager`: nodes leave and are removed, and data moves.
+
+use cql_types::HostId;
+use futures_util::FutureExt as _;
+use futures_util::future::{BoxFuture, ready};
+
+use super::arguments::Arguments;
+use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, json};
+use super::services::Services;
+use super::storage_service::{TABLES, finished, target};
+use crate::admin::Membership;
+use crate::error::ApiError;
+use crate::operations::Operation;
+
+pub(super) const ENDPOINTS: &[Endpoint] = &[
+    Endpoint::post(
+        "/storage_service/decommission",
+        "moves this node's tablets to the others; returns when it has left the cluster, and then the node stops",
+        Handler::Waiting(|services, arguments| {
+            operate(services, arguments.parsed("force", false).map(|force| Operation::Decommission { force }))
+        }),
+    )
+    .with(&[Parameter::optional("force", "`true` to go below a replication factor")]),
+    Endpoint::post(
+        "/storage_service/remove_node",
+        "removes a dead node for good; returns when its replicas are rebuilt",
+        Handler::Waiting(|services, arguments| operate(services, removal(arguments))),
+    )
+    .with(&[
+        Parameter::required("host_id", "host ID of the dead node"),
+        Parameter::optional(
+            "ignore_nodes",
+            "comma-separated host IDs or addresses of other dead nodes, which must be removed or replaced afterwards",
+        ),
+        Parameter::optional("force", "`true` to go below a replication factor, or to lose data"),
+    ]),
+    Endpoint::post(
+        "/storage_service/rebuild",
+        "waits until every tablet has the replicas that its keyspace asks for; the cluster adds them by itself",
+        Handler::Waiting(|services, arguments| operate(services, arguments.parsed("force", false).map(|_| Operation::Rebuild))),
+    )
+    .with(&[
+        Parameter::optional("source_dc", "ignored; a new replica is built from all existing ones"),
+        Parameter::optional("force", "ignored"),
+    ]),
+    Endpoint::post(
+        "/storage_service/cleanup_all",
+        "waits until no tablet is moving, and the disk space of those that have moved away is free",
+        Handler::Waiting(|services, arguments| {
+            operate(services, arguments.parsed("global", false).map(|is_global| Operation::Cleanup { is_global }))
+        }),
+    )
+    .with(&[Parameter::optional("global", "`true` to wait for all nodes; default: this node")]),
+    Endpoint::post(
+        "/storage_service/keyspace_cleanup/{keyspace}",
+        "as `cleanup_all` on this node, which covers all keyspaces; returns 0",
+        Handler::Waiting(|services, arguments| {
+            let operation = target(services, arguments).map(|_| Operation::Cleanup { is_global: false });
+            operate(services, operation).map(|done| done.and_then(|_| json(0))).boxed()
+        }),
+    )
+    .with(&[TABLES]),
+    Endpoint::post(
+        "/storage_service/drain",
+        "closes CQL connections and flushes; the other nodes count this one as down until it is restarted",
+        Handler::Waiting(|services, _| operate(services, Ok(Operation::Drain))),
+    ),
+    Endpoint::post(
+        "/storage_service/tablets/balancing",
+        "enables or disables the balancer of the cluster; disabling returns when the running transitions have ended",
+        Handler::Waiting(|services, arguments| operate(services, arguments.required_as("enabled").map(Operation::SetBalancing))),
+    )
+    .with(&[Parameter::required("enabled", "`true` or `false`")]),
+    Endpoint::post(
+        "/storage_service/quiesce_topology",
+        "waits until no topology request or tablet transition is pending, and the balancer has nothing to begin",
+        Handler::Waiting(|services, _| operate(services, Ok(Operation::Quiesce))),
+    ),
+    Endpoint::get(
+        "/storage_service/nodes/joining",
+        "addresses of the nodes that are joining, or rebuilding the replicas of a node that they replace",
+        Handler::Sync(|services, _| nodes(services, Membership::Joining)),
+    )
+    .unprotected(),
+    Endpoint::get(
+        "/storage_service/nodes/leaving",
+        "addresses of the nodes that are being decommissioned",
+        Handler::Sync(|services, _| nodes(services, Membership::Leaving)),
+    )
+    .unprotected(),
+    Endpoint::get(
+        "/storage_service/nodes/excluded",
+        "addresses of the dead nodes that can never come back, and are not yet removed or replaced",
+        Handler::Sync(|services, _| nodes(services, Membership::Excluded)),
+    )
+    .unprotected(),
+    Endpoint::get(
+        "/messina/topology",
+        "whether the balancer is enabled, how many tablets are in transition or lack replicas, and what they wait for",
+        Handler::Async(|services, _| services.admin().topology().map(json).boxed()),
+    )
+    .unprotected(),
+    Endpoint::get(
+        "/stream_manager",
+        "the token ranges that this node is receiving, with their progress",
+        Handler::Sync(|services, _| json(services.admin().streams())),
+    )
+    .unprotected(),
+    Endpoint::get(
+        "/stream_manager/metrics/incoming",
+        "bytes that this node has received in streams since it started",
+        Handler::Sync(|services, _| json(services.admin().stream_totals().received_bytes)),
+    )
+    .unprotected(),
+    Endpoint::get(
+        "/stream_manager/metrics/outgoing",
+        "bytes that this node has sent in streams since it started",
+        Handler::Sync(|services, _| json(services.admin().stream_totals().sent_bytes)),
+    )
+    .unprotected(),
+];
+
+pub(super) fn operate(
+    services: &Services,
+    operation: Result<Operation, ApiError>,
+) -> BoxFuture<'static, HandlerResult> {
+    match operation {
+        Ok(operation) => services.admin().operate(operation).map(finished).boxed(),
+        Err(error) => ready(Err(error)).boxed(),
+    }
+}
+
+fn removal(arguments: &Arguments) -> Result<Operation, ApiError> {
+    let ignored = arguments
+        .optional("ignore_nodes")
+        .unwrap_or_default()
+        .split(',');
+    Ok(Operation::RemoveNode {
+        host: HostId(arguments.required_as("host_id")?),
+        ignore: ignored
+            .map(str::trim)
+            .filter(|name| !name.is_empty())
+            .map(str::to_owned)
+            .collect(),
+        force: arguments.parsed("force", false)?,
+    })
+}
+
+fn nodes(services: &Services, membership: Membership) -> HandlerResult {
+    let nodes = services.admin().endpoints()?.into_iter();
+    let wanted = nodes.filter(|node| node.membership == membership);
+    json(Vec::from_iter(wanted.map(|node| node.address.to_string())))
+}

@@ -1,0 +1,134 @@
+//! The place in the cluster that a new node asks for.
+
+use std::net::{IpAddr, SocketAddr};
+
+use super::Config;
+use crate::problem::Problem;
+
+const BY_HOST_ID: &str = "replace_node_first_boot";
+
+/// An empty text is as good as none: templates leave such options blank.
+fn given(value: Option<&String>) -> Option<&str> {
+    value
+        .map(|text| text.trim())
+        .filter(|text| !text.is_empty())
+}
+
+fn is_host_id(text: &str) -> bool {
+    text.split('-').map(str::len).eq([8, 4, 4, 4, 12])
+        && text.chars().all(|c| c == '-' || c.is_ascii_hexdigit())
+}
+
+/// Cassandra allows a port, which is the same on all nodes here.
+fn address(text: &str) -> Option<IpAddr> {
+    text.parse()
+        .ok()
+        .or_else(|| Some(text.parse::<SocketAddr>().ok()?.ip()))
+}
+
+/// A host id or address, as the cluster is asked for it.
+fn node_name(text: &str) -> String {
+    address(text).map_or_else(|| text.to_owned(), |address| address.to_string())
+}
+
+impl Config {
+    /// The option that tells a new node to replace a dead one, and the host id or address of that.
+    #[must_use]
+    pub fn replaced_node(&self) -> Option<(&'static str, String)> {
+        self.replace_options()
+            .next()
+            .map(|(option, text)| (option, node_name(text)))
+    }
+
+    /// The host ids or addresses of the other dead nodes of a replacement.
+    #[must_use]
+    pub fn ignored_dead_nodes(&self) -> Vec<String> {
+        let names = self.options.ignore_dead_nodes_for_replace.0.iter();
+        names
+            .filter(|_| self.replaced_node().is_some())
+            .map(|text| node_name(text))
+            .collect()
+    }
+
+    /// The tokens that a new node asks for, as they were written.
+    #[must_use]
+    pub fn initial_token(&self) -> Option<&str> {
+        given(self.options.initial_token.as_ref())
+    }
+
+    fn replace_options(&self) -> impl Iterator<Item = (&'static str, &str)> {
+        let options = &self.options;
+        let all = [
+            (BY_HOST_ID, &options.replace_node_first_boot),
+            (
+                "replace_address_first_boot",
+                &options.replace_address_first_boot,
+            ),
+            ("replace_address", &options.replace_address),
+        ];
+        all.into_iter()
+            .filter_map(|(option, value)| Some((option, given(value.as_ref())?)))
+    }
+
+    pub(super) fn join_conflicts(&self) -> Vec<Problem> {
+        let options = &self.options;
+        let mut problems = Vec::new();
+        if options.num_tokens == 0 && options.join_ring {
+            problems.push(self.problem(
+                "num_tokens",
+                "must be at least 1, unless join_ring is false",
+            ));
+        }
+        if self.initial_token().is_some() && !options.join_ring {
+            problems.push(self.problem(
+                "initial_token",
+                "a node with join_ring: false has no tokens; remove one of the two",
+            ));
+        }
+        let first = self.replaced_node().map(|(option, _)| option);
+        for (option, text) in self.replace_options() {
+            let hint = match first {
+                Some(first) if first != option => format!("conflicts with {first}; set only one of them"),
+                _ if option == BY_HOST_ID && !is_host_id(text) => {
+                    "expected a host ID, as `messina nodetool status` prints it; for an address, set replace_address_first_boot".to_owned()
+                }
+                _ if option != BY_HOST_ID && address(text).is_none() => format!("expected an IP address; for a host ID, set {BY_HOST_ID}"),
+                _ if !options.join_ring => "a node with join_ring: false cannot take over replicas; remove one of the two".to_owned(),
+                _ => continue,
+            };
+            problems.push(self.problem(option, hint));
+        }
+        let mut ignored = options.ignore_dead_nodes_for_replace.0.iter();
+        if let Some(text) = ignored.find(|text| !is_host_id(text) && address(text).is_none()) {
+            problems.push(self.problem(
+                "ignore_dead_nodes_for_replace",
+                format!("`{text}` is neither a host ID nor an IP address"),
+            ));
+        }
+        problems
+    }
+
+    pub(super) fn join_warnings(&self) -> impl Iterator<Item = String> {
+        let options = &self.options;
+        let replaces = self.replaced_node().is_some();
+        let warnings = [
+            (
+                !options.auto_bootstrap,
+                "auto_bootstrap: false has no effect: a new node serves at once and receives its share of the data in the \
+                 background; to delay that, first POST /storage_service/tablets/balancing?enabled=false",
+            ),
+            (
+                !replaces && !options.ignore_dead_nodes_for_replace.0.is_empty(),
+                "ignore_dead_nodes_for_replace has no effect without replace_node_first_boot",
+            ),
+            (
+                replaces && self.initial_token().is_some(),
+                "initial_token has no effect: a replacing node takes the tokens of the dead one",
+            ),
+        ];
+        warnings
+            .into_iter()
+            .filter(|(applies, _)| *applies)
+            .map(|(_, text)| text.to_owned())
+    }
+}

@@ -1,0 +1,234 @@
+//! What an operator asks of the cluster: the request is recorded in group 0, and the caller waits for its end.
+//!
+//! The cluster adds missing replicas and deletes moved data by itself, so `rebuild` and `cleanup` only wait.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use cql_types::{HostId, Uuid};
+use node_api::AdminError;
+use node_cluster::{ClusterState, MIGRATION_FEATURE};
+use node_env::Deadline;
+use node_group0::NodeOperation;
+use node_storage::Storage;
+use node_topology::{OperationError, missing_replicas};
+use system_tables::system::messina_spaces;
+use system_tables::types::{NodeState, SpaceState};
+
+use crate::boot::NodeShared;
+use crate::tablets::from_group0_error;
+
+/// Between two looks at what an operator waits for; some look at all tablets.
+const POLL_PERIOD: Duration = Duration::from_millis(200);
+
+/// A cleanup that has freed nothing for so long compacts everything, which also reports why the engine cannot.
+const CLEANUP_STALL: Duration = Duration::from_secs(60);
+
+pub(crate) async fn decommission(node: &NodeShared, force: bool) -> Result<(), AdminError> {
+    // In its last step the node is out of the Raft group, and can propose nothing.
+    let last_step = {
+        let state = node.published.load();
+        let own = state.topology.nodes.get(&state.local.host_id);
+        own.filter(|own| own.state == NodeState::Decommissioning)
+            .and_then(|own| own.request_id)
+    };
+    match last_step {
+        Some(request) => await_request(node, request).await,
+        None => request(node, NodeOperation::Decommission { force }).await,
+    }
+}
+
+pub(crate) async fn remove_node(
+    node: &NodeShared,
+    host: HostId,
+    ignore: &[String],
+    force: bool,
+) -> Result<(), AdminError> {
+    let find = |name: &String| {
+        let found = node.published.load().topology.find_node(name);
+        found.ok_or_else(|| AdminError::Rejected {
+            why: OperationError::UnknownNode(name.clone()).to_string(),
+        })
+    };
+    let ignore = ignore.iter().map(find).collect::<Result<_, _>>()?;
+    let down = BTreeSet::clone(&node.down.load());
+    request(
+        node,
+        NodeOperation::Remove {
+            host,
+            ignore,
+            force,
+            down,
+        },
+    )
+    .await
+}
+
+/// Records a request, and waits for its end.
+pub(crate) async fn request(node: &NodeShared, operation: NodeOperation) -> Result<(), AdminError> {
+    let outcome = node.group0.operate(operation).await;
+    match outcome.map_err(from_group0_error)?.pending {
+        Some(request) => await_request(node, request).await,
+        None => Ok(()),
+    }
+}
+
+async fn await_request(node: &NodeShared, request: Uuid) -> Result<(), AdminError> {
+    let outcome = node.group0.await_request(request).await;
+    outcome.map_err(|why| AdminError::Failed { why })
+}
+
+pub(crate) async fn set_balancing(node: &NodeShared, is_enabled: bool) -> Result<(), AdminError> {
+    request(node, NodeOperation::SetBalancing(is_enabled)).await?;
+    if !is_enabled {
+        // Not those that begin later: a decommission goes on without the balancer.
+        let running = transition_ids(&node.published.load());
+        wait_until(node, |state| transition_ids(state).is_disjoint(&running)).await;
+    }
+    Ok(())
+}
+
+fn transition_ids(state: &ClusterState) -> BTreeSet<Uuid> {
+    state
+        .tablets
+        .transitions()
+        .map(|(.., transition)| transition.id)
+        .collect()
+}
+
+pub(crate) async fn rebuild(node: &NodeShared) -> Result<(), AdminError> {
+    read_barrier(node).await?;
+    wait_until(node, |state| missing_replicas(state) == 0).await;
+    Ok(())
+}
+
+pub(crate) async fn quiesce(node: &NodeShared) -> Result<(), AdminError> {
+    let is_idle =
+        |state: &ClusterState| !state.tablets.has_transitions() && pending_requests(state) == 0;
+    read_barrier(node).await?;
+    loop {
+        wait_until(node, is_idle).await;
+        let version = node.published.load().topology.version;
+        if node
+            .plan()
+            .await
+            .is_some_and(|plan| plan.actions.is_empty())
+        {
+            read_barrier(node).await?;
+            let state = node.published.load();
+            if state.topology.version == version && is_idle(&state) {
+                return Ok(());
+            }
+        }
+        tokio::time::sleep(POLL_PERIOD).await;
+    }
+}
+
+/// How many topology requests are not done.
+pub(crate) fn pending_requests(state: &ClusterState) -> usize {
+    let topology = &state.topology;
+    let of_nodes = topology
+        .nodes
+        .values()
+        .filter(|node| node.request.is_some());
+    of_nodes.count() + topology.requests.len() + topology.replication_changes.len()
+}
+
+pub(crate) async fn cleanup(node: &NodeShared, is_global: bool) -> Result<(), AdminError> {
+    read_barrier(node).await?;
+    wait_until(node, |state| !state.tablets.has_transitions()).await;
+    let version = node.published.load().topology.version;
+    flush(node).await?;
+    let progress = || {
+        (
+            ranges_to_clean(&node.published.load(), &node.storage),
+            node.storage.engine().stats().disk_bytes,
+        )
+    };
+    let (mut last, mut stall) = (progress(), Deadline::after(CLEANUP_STALL));
+    while last.0 > 0 {
+        if stall.has_passed() {
+            let compacted = node.storage.compact().await;
+            compacted.map_err(|error| AdminError::Failed {
+                why: error.to_string(),
+            })?;
+            stall = Deadline::after(CLEANUP_STALL);
+        }
+        tokio::time::sleep(POLL_PERIOD).await;
+        let now = progress();
+        if now.0 < last.0 || now.1 < last.1 {
+            stall = Deadline::after(CLEANUP_STALL);
+        }
+        last = now;
+    }
+    // Without the feature no tablet has moved, and some node may not report.
+    if is_global && node.published.load().feature_enabled(MIGRATION_FEATURE) {
+        while !are_others_clean(node, version)? {
+            tokio::time::sleep(POLL_PERIOD).await;
+        }
+    }
+    Ok(())
+}
+
+/// Whether all other members have freed what they lost up to a version of the topology.
+fn are_others_clean(node: &NodeShared, version: i64) -> Result<bool, AdminError> {
+    let (state, down, reports) = (node.published.load(), node.down.load(), node.reports.load());
+    let topology = &state.topology;
+    let is_clean = |host: &HostId| {
+        reports
+            .get(host)
+            .is_some_and(|report| report.clean_version >= Some(version))
+    };
+    let others = topology
+        .nodes
+        .keys()
+        .copied()
+        .filter(|host| *host != state.local.host_id);
+    let mut unclean = others.filter(|host| {
+        topology.is_member(*host) && !topology.is_excluded(*host) && !is_clean(host)
+    });
+    match topology.format_addresses(unclean.clone().filter(|host| down.contains(host))) {
+        Some(down) => Err(AdminError::Failed {
+            why: format!(
+                "this node is clean, but these are down, and clean up by themselves when they are back: {down}"
+            ),
+        }),
+        None => Ok(unclean.next().is_none()),
+    }
+}
+
+/// How many dead token ranges still take disk space: first group 0 hands them to the engine, then that compacts them away.
+pub(crate) fn ranges_to_clean(state: &ClusterState, storage: &Storage) -> u64 {
+    // The state was loaded from the same rows.
+    let tables = messina_spaces::scan(&*state.system_cache).unwrap_or_default();
+    let rows = tables.iter().flat_map(|table| &table.rows);
+    rows.filter(|row| row.state == SpaceState::Dead).count() as u64
+        + storage.engine().stats().pending_discards
+}
+
+/// A memtable holds all tables of its shard, so a flush of one is a flush of all.
+pub(crate) async fn flush(node: &NodeShared) -> Result<(), AdminError> {
+    for shard in &node.requests {
+        shard.flush().await.map_err(|error| AdminError::Failed {
+            why: error.to_string(),
+        })?;
+    }
+    Ok(())
+}
+
+/// Fails in time without a quorum, where a wait would never end.
+async fn read_barrier(node: &NodeShared) -> Result<(), AdminError> {
+    let timeout = node.group0.timeouts().load().change;
+    node.group0
+        .read_barrier(timeout)
+        .await
+        .map_err(from_group0_error)
+}
+
+/// Waits for a state of the cluster.
+pub(crate) async fn wait_until(node: &NodeShared, is_reached: impl Fn(&ClusterState) -> bool) {
+    let mut states = node.published.subscribe();
+    while !is_reached(states.load()) {
+        tokio::join!(states.changed(), tokio::time::sleep(POLL_PERIOD));
+    }
+}

@@ -1,0 +1,391 @@
+//! Topology requests, tablet transitions and streams as the tasks that an operator lists.
+//!
+//! The cluster forgets a transition when it ends, and never knows how much a request had to do. So each node notes both from
+//! the states that it sees, until it restarts.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use cql_schema::Replication;
+use cql_types::{HostId, TableId, Token, Uuid};
+use node_api::{Progress, Task, TaskModule, TaskState};
+use node_cluster::{ClusterState, StreamPlan, Tablet, TabletReplica, TopologyRequest, Transition};
+use parking_lot::Mutex;
+use system_tables::types::{NodeRequest, NodeState, TabletStage};
+
+use crate::boot::NodeShared;
+
+/// How many ended transitions are remembered.
+const ENDED_MAX: usize = 1_000;
+
+/// A transition, as it was last seen.
+#[derive(Clone)]
+struct SeenTransition {
+    table: TableId,
+    last_token: Token,
+    transition: Transition,
+    /// Why it began; a rollback replaces the reason in the transition.
+    reason: Arc<str>,
+    leaving: Option<TabletReplica>,
+    pending: Option<TabletReplica>,
+    streams: StreamPlan,
+    state: TaskState,
+    ended: Option<i64>,
+}
+
+#[derive(Default)]
+struct Seen {
+    running: BTreeMap<Uuid, SeenTransition>,
+    ended: VecDeque<SeenTransition>,
+    /// The most tablets that each pending request has had left.
+    totals: BTreeMap<Uuid, u64>,
+}
+
+/// The tasks of a node. Clones share them.
+#[derive(Clone)]
+pub(crate) struct TaskLog {
+    node: NodeShared,
+    seen: Arc<Mutex<Seen>>,
+}
+
+/// How a transition to `new_replicas` has ended, given the last stage that was seen of it and the tablet afterwards.
+pub(crate) fn transition_outcome(
+    last: Option<&Transition>,
+    new_replicas: &[TabletReplica],
+    tablet: Option<&Tablet>,
+) -> Result<(), String> {
+    let hosts = |replicas: &[TabletReplica]| {
+        BTreeSet::from_iter(replicas.iter().map(|replica| replica.host))
+    };
+    match (last, tablet) {
+        (Some(last), _) if last.is_rolling_back() => Err(last.reason.to_string()),
+        (Some(last), _)
+            if matches!(
+                last.stage,
+                TabletStage::UseNew | TabletStage::Cleanup | TabletStage::EndMigration
+            ) =>
+        {
+            Ok(())
+        }
+        (_, None) => Err("the table was dropped".to_owned()),
+        // Its last stages passed between two looks.
+        (_, Some(tablet)) if hosts(new_replicas).is_subset(&hosts(&tablet.replicas)) => Ok(()),
+        (_, Some(_)) => Err("rolled back; the log of the Raft leader has the reason".to_owned()),
+    }
+}
+
+impl TaskLog {
+    pub(crate) fn new(node: NodeShared) -> Self {
+        Self {
+            node,
+            seen: Arc::default(),
+        }
+    }
+
+    /// Follows the states of the cluster; never ends.
+    pub(crate) async fn watch(self) {
+        let mut states = self.node.published.subscribe();
+        loop {
+            self.observe(states.load());
+            states.changed().await;
+        }
+    }
+
+    fn observe(&self, state: &ClusterState) {
+        let mut seen = self.seen.lock();
+        let mut before = std::mem::take(&mut seen.running);
+        for (table, _, tablet, transition) in state.tablets.transitions() {
+            let mut one = before
+                .remove(&transition.id)
+                .unwrap_or_else(|| SeenTransition {
+                    table,
+                    last_token: tablet.last_token,
+                    transition: transition.clone(),
+                    reason: Arc::clone(&transition.reason),
+                    leaving: tablet.leaving_replica(),
+                    pending: tablet.pending_replica(),
+                    streams: tablet.stream_plan(&state.topology),
+                    state: TaskState::Running,
+                    ended: None,
+                });
+            if one.transition.stage != transition.stage {
+                one.transition = transition.clone();
+            }
+            seen.running.insert(transition.id, one);
+        }
+        for mut one in before.into_values() {
+            let tablet = state
+                .tablets
+                .get(one.table)
+                .and_then(|map| map.tablet(one.last_token));
+            one.state = ended(transition_outcome(
+                Some(&one.transition),
+                &one.transition.new_replicas,
+                tablet,
+            ));
+            one.ended = Some(self.node.env.clock.request_time().millis());
+            if seen.ended.len() == ENDED_MAX {
+                seen.ended.pop_front();
+            }
+            seen.ended.push_back(one);
+        }
+        let of_nodes = state
+            .topology
+            .nodes
+            .values()
+            .filter(|node| node.request.is_some())
+            .filter_map(|node| node.request_id);
+        let changes = state
+            .topology
+            .replication_changes
+            .values()
+            .map(|change| change.request);
+        let pending = BTreeSet::from_iter(of_nodes.chain(changes));
+        seen.totals.retain(|id, _| pending.contains(id));
+        for id in pending {
+            let left = || tablets_left(state, &state.request(id)?);
+            seen.totals.entry(id).or_insert_with(|| left().unwrap_or(0));
+        }
+    }
+
+    /// The tasks of a module, oldest first.
+    pub(crate) fn list(&self, module: TaskModule) -> Vec<Task> {
+        let state = self.node.published.load();
+        let transitions = || {
+            let seen = self.seen.lock();
+            Vec::from_iter(seen.ended.iter().chain(seen.running.values()).cloned())
+        };
+        let mut tasks = match module {
+            TaskModule::NodeOps => Vec::from_iter(
+                state
+                    .requests()
+                    .into_iter()
+                    .map(|request| self.request_task(&state, request)),
+            ),
+            TaskModule::Tablets => transitions().iter().map(|one| one.task(&state)).collect(),
+            TaskModule::Streaming => transitions()
+                .iter()
+                .filter_map(|one| self.stream_task(&state, one))
+                .collect(),
+        };
+        tasks.sort_by_key(|task| task.started);
+        tasks
+    }
+
+    fn request_task(&self, state: &ClusterState, mut request: TopologyRequest) -> Task {
+        if *self.node.group0.reports().has_left.load()
+            && request.target == Some(state.local.host_id)
+        {
+            request.outcome.get_or_insert(Ok(()));
+        }
+        let is_pending = request.outcome.is_none();
+        let host = request.target.or(request.initiator);
+        let (subject, keyspace) = (
+            names(state, host),
+            request.keyspace.clone().unwrap_or_default(),
+        );
+        let (kind, description) = match request.kind.as_str() {
+            "join" => ("bootstrap", format!("{subject} joins")),
+            "leave" => ("decommission", format!("{subject} leaves")),
+            "remove" => ("remove node", format!("{subject} is removed")),
+            "replace" => (
+                "replace",
+                format!("{} replaces {subject}", names(state, request.initiator)),
+            ),
+            other if !keyspace.is_empty() => {
+                (other, format!("the replication of {keyspace} changes"))
+            }
+            other => (other, format!("requested by {subject}")),
+        };
+        let left = is_pending.then(|| tablets_left(state, &request)).flatten();
+        let progress = left.map(|left| {
+            let mut seen = self.seen.lock();
+            let total = seen.totals.entry(request.id).or_default();
+            *total = left.max(*total);
+            Progress {
+                units: "tablets",
+                completed: *total - left,
+                total: *total,
+            }
+        });
+        let target = request
+            .target
+            .and_then(|host| state.topology.nodes.get(&host));
+        let is_draining = target.is_some_and(|node| {
+            (node.state, node.request, node.request_id)
+                == (
+                    NodeState::Normal,
+                    Some(NodeRequest::Leave),
+                    Some(request.id),
+                )
+        });
+        Task {
+            id: request.id,
+            kind: kind.to_owned(),
+            is_abortable: is_pending && is_draining,
+            state: request.outcome.map_or(TaskState::Running, ended),
+            started: request.started.map(|time| time.0),
+            ended: request.ended.map(|time| time.0),
+            keyspace,
+            entity: host.map(|host| host.0.to_string()).unwrap_or_default(),
+            description,
+            progress,
+            ..Task::default()
+        }
+    }
+
+    /// What this node receives for a transition, from all its sources.
+    fn stream_task(&self, state: &ClusterState, one: &SeenTransition) -> Option<Task> {
+        let (local, id) = (state.local.host_id, one.transition.id);
+        if !one.streams.receivers.contains(&local) {
+            return None;
+        }
+        let task = one.task(state);
+        let reported = self.node.group0.reports().progress.load();
+        let stage = one.transition.stage;
+        let outcome = match reported.failed.get(&id) {
+            Some(why) => TaskState::Failed(why.clone()),
+            None if task.state != TaskState::Running => task.state.clone(),
+            None if one.transition.is_rolling_back() => {
+                TaskState::Failed(one.transition.reason.to_string())
+            }
+            None if reported.streamed.contains(&id) => TaskState::Done,
+            None if stage == TabletStage::AllowWriteBothReadOld
+                || one.transition.session().is_some() =>
+            {
+                TaskState::Running
+            }
+            None => TaskState::Done,
+        };
+        let progress = (outcome == TaskState::Running).then(|| {
+            let tablet_of = |token| Some(state.tablets.get(one.table)?.tablet(token)?.last_token);
+            let active = self.node.streams.active().into_iter();
+            let active = active.filter(|stream| {
+                stream.table == one.table && tablet_of(stream.last) == Some(one.last_token)
+            });
+            let slowest = active
+                .map(|stream| stream.fraction)
+                .reduce(f64::min)
+                .unwrap_or(0.0);
+            #[expect(clippy::cast_possible_truncation, reason = "it is between 0 and 100")]
+            Progress {
+                units: "percent",
+                completed: (slowest * 100.0) as u64,
+                total: 100,
+            }
+        });
+        Some(Task {
+            id: Uuid::from_u128(id.as_u128() ^ local.0.as_u128()),
+            parent: Some(id),
+            kind: "stream".to_owned(),
+            state: outcome,
+            description: format!(
+                "{}.{} from {}",
+                task.keyspace,
+                task.table,
+                names(state, one.streams.sources.iter().copied())
+            ),
+            progress,
+            ..task
+        })
+    }
+}
+
+impl SeenTransition {
+    fn task(&self, state: &ClusterState) -> Task {
+        let (keyspace, table) = table_name(state, self.table);
+        let place = |word, replica: Option<TabletReplica>| {
+            replica
+                .map(|replica| format!(" {word} {}", names(state, [replica.host])))
+                .unwrap_or_default()
+        };
+        let (from, to) = (place("from", self.leaving), place("to", self.pending));
+        let stage = match self.state {
+            TaskState::Running if self.transition.is_rolling_back() => {
+                format!(" ({})", self.transition.reason)
+            }
+            TaskState::Running => format!(" (stage {})", self.transition.stage.stored()),
+            TaskState::Done | TaskState::Failed(_) => String::new(),
+        };
+        Task {
+            id: self.transition.id,
+            kind: self.transition.kind.stored().to_owned(),
+            state: self.state.clone(),
+            started: Some(self.transition.started.millis()),
+            ended: self.ended,
+            description: format!("{keyspace}.{table}{from}{to}: {}{stage}", self.reason),
+            keyspace,
+            table,
+            entity: self.last_token.0.to_string(),
+            ..Task::default()
+        }
+    }
+}
+
+fn ended(outcome: Result<(), String>) -> TaskState {
+    outcome.map_or_else(TaskState::Failed, |()| TaskState::Done)
+}
+
+/// The addresses of nodes.
+pub(crate) fn names(state: &ClusterState, hosts: impl IntoIterator<Item = HostId>) -> String {
+    state.topology.format_addresses(hosts).unwrap_or_default()
+}
+
+/// Keyspace and name of a table; its id if it was dropped.
+pub(crate) fn table_name(state: &ClusterState, id: TableId) -> (String, String) {
+    match state.schema.table_by_id(id) {
+        Some(table) => (table.keyspace.to_string(), table.name.to_string()),
+        None => (String::new(), id.0.to_string()),
+    }
+}
+
+/// How many tablets a pending request has yet to change, if it changes any.
+fn tablets_left(state: &ClusterState, request: &TopologyRequest) -> Option<u64> {
+    if let Some(host) = request.target {
+        return Some(state.tablets_naming(host) as u64);
+    }
+    let name = request.keyspace.as_deref()?;
+    let goal = &state.topology.replication_changes.get(name)?.goal;
+    let maps = state
+        .schema
+        .keyspace(name)?
+        .tables
+        .values()
+        .filter_map(|table| state.tablets.get(table.id));
+    let tablets = maps.flat_map(|map| map.tablets());
+    Some(
+        tablets
+            .filter(|tablet| !has_factors(state, tablet, goal))
+            .count() as u64,
+    )
+}
+
+/// Whether a tablet has as many replicas as a replication asks for, or as there are nodes for.
+fn has_factors(state: &ClusterState, tablet: &Tablet, goal: &Replication) -> bool {
+    let nodes = &state.topology.nodes;
+    let wanted = |factor: u32, data_center: Option<&str>| {
+        let able = nodes.values().filter(|node| {
+            node.accepts_tablets() && data_center.is_none_or(|name| node.data_center == name)
+        });
+        able.take(factor as usize).count()
+    };
+    let count = tablet.replicas.len();
+    match goal {
+        Replication::Local => true,
+        Replication::Everywhere => count == wanted(u32::MAX, None),
+        Replication::Simple { rf } => count == wanted(*rf, None),
+        Replication::NetworkTopology { per_dc } => {
+            let mut listed = 0;
+            let has_each = per_dc.iter().all(|(name, factor)| {
+                let hosts = tablet
+                    .replicas
+                    .iter()
+                    .filter_map(|replica| nodes.get(&replica.host));
+                let here = hosts.filter(|node| *node.data_center == **name).count();
+                listed += here;
+                here == wanted(*factor, Some(name))
+            });
+            has_each && listed == count
+        }
+    }
+}
