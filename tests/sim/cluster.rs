@@ -9,6 +9,7 @@ mod concurrent_ddl;
 mod connectivity;
 mod consistency_levels;
 mod counters;
+mod elastic;
 mod explicit_table_ids;
 mod health;
 mod hints;

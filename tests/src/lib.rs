@@ -19,3 +19,4 @@ pub mod literal;
 pub mod machine;
 pub mod node;
 pub mod render;
+pub mod tablets;

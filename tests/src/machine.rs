@@ -18,7 +18,7 @@ use std::time::Duration;
 use backend::Factory;
 use backend_memory::{MemoryDisk, MemoryFactory};
 use cql_protocol::Version;
-use cql_types::{ShardId, Token};
+use cql_types::{HostId, ShardId, Token};
 use messina::boot::{
     BootError, Control, Identity, NodeOptions, NodeShared, Shard, Transport, boot,
 };
@@ -27,11 +27,15 @@ use node_config::{Authenticator, Authorizer, Config, Host, Secret, Seed, Seeds};
 use node_coordinator::{CoordinatorOptions, HintOptions, LargeResponses};
 use node_env::files::{Crash, Fault, SyncFault};
 use node_env::spawn::SimSpawnOptions;
-use node_env::{Deadline, InjectedBugs, Injections, Pause, SeededRng, SimMachine, TaskGroup};
+use node_env::{
+    Clock as _, Deadline, InjectedBugs, Injections, Pause, SeededRng, SimMachine, TaskGroup,
+};
 use node_group0::{ChangeTimeouts, Group0Options, LogRetention};
 use node_query::{QueryLimits, QueryOptions};
 use node_rpc::simulation::SimNetwork;
-use node_storage::{LogOptions, PART_BYTES, SYNC_LOG_FRAMES, ShardStore, StorageOptions};
+use node_storage::{
+    LogOptions, PART_BYTES, SYNC_LOG_FRAMES, ShardStore, StorageError, StorageOptions,
+};
 use tokio::io::DuplexStream;
 
 use crate::client::{ClientError, Connection, SUPERUSER};
@@ -208,6 +212,29 @@ impl Machine {
         machine
     }
 
+    /// Its node joins the running cluster of these nodes, whose clocks show this time.
+    #[must_use]
+    pub fn joining(mut self, seeds: impl IntoIterator<Item = IpAddr>, wall_micros: i64) -> Self {
+        let seeds = seeds.into_iter().map(|address| Seed {
+            host: Host::Address(address),
+            port: None,
+        });
+        self.options.config.options.seeds = Seeds(seeds.collect());
+        let clock = &self.sim.clock;
+        clock.jump_wall_micros(wall_micros - clock.wall_micros());
+        self
+    }
+
+    /// Its node asks for so many tokens.
+    pub fn set_num_tokens(&mut self, count: u32) {
+        self.options.identity.join.num_tokens = count;
+    }
+
+    /// Its node takes the place of a dead one.
+    pub fn set_replaced(&mut self, dead: HostId) {
+        self.options.identity.join.replace = Some(dead.to_string());
+    }
+
     /// Its nodes ask for passwords, and check permissions.
     #[must_use]
     pub fn with_logins(mut self) -> Self {
@@ -330,6 +357,9 @@ impl Node {
     #[must_use]
     pub fn pipe(&self, shard: usize, bytes: usize) -> DuplexStream {
         let (ours, theirs) = tokio::io::duplex(bytes);
+        if self.shared.closes_clients.is_cancelled() {
+            return ours;
+        }
         let service = Rc::clone(&self.shards[shard % self.shards.len()].service);
         let stop = self.connections.stop_token();
         let port = self.last_port.get().wrapping_add(1);
@@ -360,6 +390,23 @@ impl Node {
             to: (host, ShardId(to)),
         };
         messina::move_tablet(&self.shared, &wanted).await
+    }
+
+    /// Flushes all shards, and purges the tombstones that are due. The future does not borrow the node, which may die meanwhile.
+    pub fn purge(&self) -> impl Future<Output = Result<(), StorageError>> + use<> {
+        let stores = Vec::from_iter(
+            self.shards
+                .iter()
+                .map(|shard| shard.replica.store().clone()),
+        );
+        let storage = self.shared.storage.clone();
+        async move {
+            for store in stores {
+                store.flush().await?;
+            }
+            storage.compact().await?;
+            storage.purge_tombstones().await
+        }
     }
 
     /// Stops the node as SIGTERM does.

@@ -16,23 +16,23 @@ INSERT INTO $KS_three.t (id, v) VALUES (1, 1);
 @consistency ANY INSERT INTO $KS_three.t (id, v) VALUES (2, 2);
 -- ok
 @consistency QUORUM INSERT INTO $KS_three.t (id, v) VALUES (3, 3);
--- error UNAVAILABLE (QUORUM, 2 required, 1 alive): Cannot achieve consistency level for cl QUORUM. Requires 2, alive 1. The table has 1 of the 3 replicas that its keyspace requires: it was created on a single node and is not re-replicated. Recreate it once there are enough nodes [errors#unavailable]
+-- error UNAVAILABLE (QUORUM, 2 required, 1 alive): Cannot achieve consistency level for cl QUORUM. Requires 2, alive 1. The table has 1 of the 3 replicas that its keyspace requires: the others are added once there are enough nodes [errors#unavailable]
 @consistency LOCAL_QUORUM INSERT INTO $KS_three.t (id, v) VALUES (3, 3);
--- error UNAVAILABLE (LOCAL_QUORUM, 2 required, 1 alive): Cannot achieve consistency level for cl LOCAL_QUORUM. Requires 2, alive 1. The table has 1 of the 3 replicas that its keyspace requires: it was created on a single node and is not re-replicated. Recreate it once there are enough nodes [errors#unavailable]
+-- error UNAVAILABLE (LOCAL_QUORUM, 2 required, 1 alive): Cannot achieve consistency level for cl LOCAL_QUORUM. Requires 2, alive 1. The table has 1 of the 3 replicas that its keyspace requires: the others are added once there are enough nodes [errors#unavailable]
 @consistency ALL INSERT INTO $KS_three.t (id, v) VALUES (3, 3);
--- error UNAVAILABLE (ALL, 3 required, 1 alive): Cannot achieve consistency level for cl ALL. Requires 3, alive 1. The table has 1 of the 3 replicas that its keyspace requires: it was created on a single node and is not re-replicated. Recreate it once there are enough nodes [errors#unavailable]
+-- error UNAVAILABLE (ALL, 3 required, 1 alive): Cannot achieve consistency level for cl ALL. Requires 3, alive 1. The table has 1 of the 3 replicas that its keyspace requires: the others are added once there are enough nodes [errors#unavailable]
 @consistency TWO SELECT * FROM $KS_three.t WHERE id = 1;
--- error UNAVAILABLE (TWO, 2 required, 1 alive): Cannot achieve consistency level for cl TWO. Requires 2, alive 1. The table has 1 of the 3 replicas that its keyspace requires: it was created on a single node and is not re-replicated. Recreate it once there are enough nodes [errors#unavailable]
+-- error UNAVAILABLE (TWO, 2 required, 1 alive): Cannot achieve consistency level for cl TWO. Requires 2, alive 1. The table has 1 of the 3 replicas that its keyspace requires: the others are added once there are enough nodes [errors#unavailable]
 @consistency THREE SELECT * FROM $KS_three.t WHERE id = 1;
--- error UNAVAILABLE (THREE, 3 required, 1 alive): Cannot achieve consistency level for cl THREE. Requires 3, alive 1. The table has 1 of the 3 replicas that its keyspace requires: it was created on a single node and is not re-replicated. Recreate it once there are enough nodes [errors#unavailable]
+-- error UNAVAILABLE (THREE, 3 required, 1 alive): Cannot achieve consistency level for cl THREE. Requires 3, alive 1. The table has 1 of the 3 replicas that its keyspace requires: the others are added once there are enough nodes [errors#unavailable]
 @consistency QUORUM SELECT * FROM $KS_three.t WHERE id = 1;
--- error UNAVAILABLE (QUORUM, 2 required, 1 alive): Cannot achieve consistency level for cl QUORUM. Requires 2, alive 1. The table has 1 of the 3 replicas that its keyspace requires: it was created on a single node and is not re-replicated. Recreate it once there are enough nodes [errors#unavailable]
+-- error UNAVAILABLE (QUORUM, 2 required, 1 alive): Cannot achieve consistency level for cl QUORUM. Requires 2, alive 1. The table has 1 of the 3 replicas that its keyspace requires: the others are added once there are enough nodes [errors#unavailable]
 @consistency ALL SELECT * FROM $KS_three.t;
--- error UNAVAILABLE (ALL, 3 required, 1 alive): Cannot achieve consistency level for cl ALL. Requires 3, alive 1. The table has 1 of the 3 replicas that its keyspace requires: it was created on a single node and is not re-replicated. Recreate it once there are enough nodes [errors#unavailable]
+-- error UNAVAILABLE (ALL, 3 required, 1 alive): Cannot achieve consistency level for cl ALL. Requires 3, alive 1. The table has 1 of the 3 replicas that its keyspace requires: the others are added once there are enough nodes [errors#unavailable]
 @consistency ANY SELECT * FROM $KS_three.t WHERE id = 1;
 -- error INVALID: ANY ConsistencyLevel is only supported for writes [errors#invalid]
 @consistency QUORUM BEGIN BATCH INSERT INTO $KS_three.t (id, v) VALUES (3, 3); APPLY BATCH;
--- error UNAVAILABLE (QUORUM, 2 required, 1 alive): Cannot achieve consistency level for cl QUORUM. Requires 2, alive 1. The table has 1 of the 3 replicas that its keyspace requires: it was created on a single node and is not re-replicated. Recreate it once there are enough nodes [errors#unavailable]
+-- error UNAVAILABLE (QUORUM, 2 required, 1 alive): Cannot achieve consistency level for cl QUORUM. Requires 2, alive 1. The table has 1 of the 3 replicas that its keyspace requires: the others are added once there are enough nodes [errors#unavailable]
 @consistency SERIAL INSERT INTO $KS_three.t (id, v) VALUES (3, 3);
 -- error INVALID: You must use conditional updates for serializable writes [errors#invalid]
 SELECT id FROM $KS_three.t WHERE id IN (1, 2, 3);

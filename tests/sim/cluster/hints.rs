@@ -156,7 +156,10 @@ fn a_hint_that_cannot_be_read_blocks_no_other() {
         let damaged = messina_hints::insert(&key, &row, WriteTime(1)).into_mutations();
         let coordinator = sender.node.shards[0].service.executor.coordinator();
         let writing = coordinator.write(&coordinator.state(), damaged.unwrap(), One.into(), false);
-        coordinator.written(writing.unwrap(), Consistency::One.into()).await.unwrap();
+        coordinator
+            .written(writing.unwrap(), One.into())
+            .await
+            .unwrap();
         members[2].inject("rpc_receive_write", Action::Fail);
         sender.insert(Quorum, "k.t", 1).await.unwrap();
         sleep(HEAL_TIMEOUT).await;

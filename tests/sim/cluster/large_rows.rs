@@ -188,8 +188,12 @@ fn a_value_that_a_node_does_not_take_blocks_no_hint_and_is_read_through_it() {
         })
         .await;
         // These keep nothing of the tables.
-        let late = Member::start(4, Machine::in_network(&network, 4, 1)).await;
-        let mut small = Machine::in_network(&network, 5, 1);
+        let [late, mut small] = [4, 5].map(|number| {
+            let mut machine = Machine::in_network(&network, number, 1);
+            machine.set_num_tokens(0);
+            machine
+        });
+        let late = Member::start(4, late).await;
         small.options.large_responses = LargeResponses::new(1, 1 << 20);
         let small = Member::start(5, small).await;
 

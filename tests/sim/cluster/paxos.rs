@@ -11,7 +11,7 @@ use futures_util::future::join_all;
 use messina_tests::client::{ClientError, Connection, QueryResponse};
 use node_env::SeededRng;
 use node_env::injection::Action;
-use node_replica::Origin;
+use node_replica::Fence;
 use node_storage::{LogCounters, SyncMode};
 use rstest::rstest;
 use tokio::time::{Instant, sleep};
@@ -118,25 +118,36 @@ fn a_write_takes_two_rounds_and_a_commit_and_a_quiet_read_one_round() {
             "read",
         ]
         .map(|verb| format!("rpc_receive_{verb}"));
-        for point in &points {
-            members[1].inject(point, Action::Custom);
+        let others = &members[1..];
+        for (member, point) in others
+            .iter()
+            .flat_map(|member| points.iter().map(move |point| (member, point)))
+        {
+            member.inject(point, Action::Custom);
         }
-        let injections = &members[1].node.shared.env.injections;
+        // A round asks the nearest majority, and a commit all.
         let received = || {
-            points
-                .each_ref()
-                .map(|point| injections.state(point).unwrap().hits)
+            points.each_ref().map(|point| {
+                let hits =
+                    |member: &Member| member.node.shared.env.injections.state(point).unwrap().hits;
+                others.iter().map(hits).sum::<u64>()
+            })
         };
         assert!(cas(&members[0], All, INSERT).await.unwrap());
-        assert_eq!(received(), [0, 1, 1, 1, 0]);
-        // The second write prunes.
-        sleep(SECOND).await;
         assert_eq!(received(), [0, 1, 1, 2, 0]);
+        // One more write prunes what the other acceptor has.
+        sleep(SECOND).await;
+        assert_eq!(received(), [0, 1, 1, 3, 0]);
 
         let frames = logged(&members, |log| log.frames.get());
         assert_eq!(members[0].request(Serial, SELECT).await.unwrap(), [7]);
         sleep(SECOND).await;
-        assert_eq!(received(), [1, 1, 1, 2, 0]);
+        let [reads, rest @ ..] = received();
+        assert!(
+            (1..=2).contains(&reads) && rest == [1, 1, 3, 0],
+            "{:?}",
+            received()
+        );
         assert_eq!(logged(&members, |log| log.frames.get()), frames);
     });
 }
@@ -290,12 +301,15 @@ fn a_value_is_pruned_once_all_replicas_have_its_commit() {
         for (statement, is_kept) in [(INSERT, true), (UPDATE, false)] {
             assert!(cas(&members[0], Quorum, statement).await.unwrap());
             sleep(SECOND).await;
+            let mut keeping = 0;
             for member in &members {
-                assert_eq!(
-                    member.stored("t").await.unwrap().0.accepted.is_some(),
-                    is_kept
-                );
+                keeping += u8::from(member.stored("t").await.unwrap().0.accepted.is_some());
             }
+            assert_eq!(
+                keeping,
+                if is_kept { 2 } else { 0 },
+                "a majority has accepted it"
+            );
             members[2].end_injections();
         }
     });
@@ -371,9 +385,13 @@ fn a_proposal_of_an_unknown_format_is_an_error_and_is_kept(#[values(1, 3)] nodes
             let key = PartitionKey::from_components(&[&1_i32.to_be_bytes()]).unwrap();
             let mutation = Mutation::new(state.schema.table("k", "t").unwrap(), key, update);
             let owner = state.owner(mutation.table, mutation.token).unwrap();
+            let fence = Fence {
+                version: state.topology.version,
+                truncation: None,
+            };
             node.shards[owner.index()]
                 .replica
-                .write(vec![mutation], Origin::local(None))
+                .write(vec![mutation], fence.into())
                 .await
                 .unwrap();
         }

@@ -7,7 +7,7 @@ use cql_types::Consistency::{All, One, Quorum};
 use tokio::time::sleep;
 
 use super::{HEAL_TIMEOUT, Member, cluster_of, isolate};
-use crate::machine::{Machine, run};
+use crate::machine::run;
 
 /// Creates a table; gives its warnings, the number of its tablets, and that of its nodes.
 async fn create(member: &Member, keyspace: &str, table: &str) -> (String, usize, usize) {
@@ -62,51 +62,33 @@ fn new_tables_avoid_a_node_that_is_long_down_if_they_can() {
 
         network.heal();
         sleep(HEAL_TIMEOUT).await;
-        assert_eq!(
-            create(&members[3], "k", "after").await,
-            (String::new(), 64, 4)
-        );
+        let (warning, _, nodes) = create(&members[3], "k", "after").await;
+        assert_eq!((&*warning, nodes), ("", 4));
     });
 }
 
 #[test]
-fn a_table_of_a_single_node_says_that_it_keeps_one_replica() {
+fn a_table_of_a_single_node_says_that_it_lacks_replicas() {
     run(1, async {
-        let (network, mut members) = cluster_of(1, 1, &[]).await;
+        let (_network, members) = cluster_of(1, 1, &[]).await;
+        let only = &members[0];
         let three = "ALTER KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 3}";
-        let warning = members[0].warnings(three).await;
+        let warning = only.warnings(three).await;
         assert!(
-            warning.contains("until the table is recreated"),
+            warning.contains("get the missing replicas when nodes join"),
             "{warning}"
         );
-        let (warning, ..) = create(&members[0], "k", "t").await;
+        let (warning, ..) = create(only, "k", "t").await;
         assert!(
             warning.contains("has 1 replica, and keyspace k asks for 3"),
             "{warning}"
         );
-        for number in 2..=3 {
-            members.push(Member::start(number, Machine::in_network(&network, number, 1)).await);
+        let read = only.request(Quorum, "SELECT p FROM k.t").await.map(drop);
+        for response in [read, only.insert(Quorum, "k.t", 1).await] {
+            let rejection = response.unwrap_err().to_string();
+            assert!(rejection.contains("has 1 of the 3 replicas"), "{rejection}");
         }
-        for member in &members {
-            let read = member.request(Quorum, "SELECT p FROM k.t").await.map(drop);
-            for response in [read, member.insert(Quorum, "k.t", 1).await] {
-                let rejection = response.unwrap_err().to_string();
-                assert!(rejection.contains("has 1 of the 3 replicas"), "{rejection}");
-            }
-        }
-        let warning = members[0]
-            .warnings(&keyspace("wide", 4, "{'enabled': true}"))
-            .await;
-        assert!(
-            warning.contains("tables cannot be created in it"),
-            "{warning}"
-        );
-        let alter = "ALTER KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 1}";
-        let warning = members[0].warnings(alter).await;
-        assert!(warning.contains("datacenter1 keeps 3"), "{warning}");
-        members[0].request(One, "DROP TABLE k.t").await.unwrap();
-        assert_eq!(create(&members[0], "k", "t").await, (String::new(), 64, 3));
-        members[1].insert(Quorum, "k.t", 1).await.unwrap();
+        only.insert(One, "k.t", 1).await.unwrap();
     });
 }
 
@@ -140,12 +122,11 @@ fn a_keyspace_says_how_many_tablets_its_tables_have() {
                 first.insert(All, &format!("{name}.t"), 1).await.unwrap();
                 assert_eq!(first.keys(&format!("{name}.t")).await, [1]);
             }
-            for statement in [
-                &keyspace("plain", factor, "{'enabled': false}"),
-                "ALTER KEYSPACE plain WITH tablets = {'enabled': false}",
-            ] {
-                assert!(first.warnings(statement).await.contains("has no effect"));
-            }
+            let vnodes = keyspace("plain", factor, "{'enabled': false}");
+            assert_eq!(first.warnings(&vnodes).await, "");
+            let alter = "ALTER KEYSPACE k1 WITH tablets = {'enabled': false}";
+            let refusal = first.request(One, alter).await.unwrap_err().to_string();
+            assert!(refusal.contains("cannot be switched"), "{refusal}");
             assert_eq!(create(first, "plain", "t").await.0, "");
         });
     }

@@ -1,4 +1,4 @@
-//! An operator moves tablets in a cluster: between the shards of a node, and nowhere else.
+//! An operator moves tablets in a cluster: between the shards of a node, and not to a node that has a replica.
 
 use cql_types::{Consistency, HostId, ShardId};
 use node_api::{AdminError, TabletMove};
@@ -33,14 +33,14 @@ async fn move_first(at: &Member, from: &Member, to: &Member) -> Result<(), Admin
 }
 
 #[test]
-fn a_move_that_involves_another_node_is_rejected() {
+fn a_move_to_a_replica_or_within_another_node_is_rejected() {
     run(1, async {
         let (_network, members) = cluster(1, &["CREATE TABLE k.t (p int PRIMARY KEY)"]).await;
         let before = tablets(&members[0]);
         for (from, to, said) in [
-            (2, 0, "between nodes"),
-            (0, 2, "between nodes"),
-            (1, 2, "between nodes"),
+            (2, 0, "already has a replica"),
+            (0, 2, "already has a replica"),
+            (1, 2, "already has a replica"),
             (2, 2, "send the request to"),
         ] {
             let moved = move_first(&members[0], &members[from], &members[to]).await;

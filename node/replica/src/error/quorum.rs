@@ -25,8 +25,8 @@ pub struct Unavailable {
 fn under_replication(missing_replicas: Option<(u32, u32)>) -> String {
     missing_replicas.map_or_else(String::new, |(replicas, factor)| {
         format!(
-            ". The table has {replicas} of the {factor} replicas that its keyspace requires: it was created on a single \
-             node and is not re-replicated. Recreate it once there are enough nodes"
+            ". The table has {replicas} of the {factor} replicas that its keyspace requires: the others are added once \
+             there are enough nodes"
         )
     })
 }

@@ -2,7 +2,7 @@
 
 use std::cell::RefCell;
 
-use cql_types::Consistency::{All, One, Quorum};
+use cql_types::Consistency::{All, Quorum};
 use node_env::{Rng as _, SeededRng};
 
 use crate::scenario::Workload;
@@ -26,7 +26,7 @@ impl Workload for Batches {
             .map(|key| format!("INSERT INTO k.t (p, number) VALUES ({key}, {number});"));
         let batch = format!("BEGIN BATCH {} APPLY BATCH", String::from_iter(inserts));
         let response = world
-            .request(node, [One, Quorum][rng.index(2)], &batch)
+            .request(node, [world.durable_level(), Quorum][rng.index(2)], &batch)
             .await;
         self.0.borrow_mut()[number] = response.is_ok();
     }

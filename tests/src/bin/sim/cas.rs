@@ -212,7 +212,6 @@ impl Workload for CasRegisters {
     }
 
     async fn check(&self, world: &World) {
-        update::end_transitions(world).await;
         for (key, register) in self.registers.iter().enumerate() {
             assert!(self.read(world, 0, key).await, "reads did not resume");
             let outcome = self.write(world, 1, key, &mut SeededRng::new(0)).await;

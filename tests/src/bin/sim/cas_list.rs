@@ -170,7 +170,6 @@ impl Workload for CasLists {
     }
 
     async fn check(&self, world: &World) {
-        update::end_transitions(world).await;
         for (key, list) in self.lists.iter().enumerate() {
             assert!(
                 self.append(world, 0, key, Quorum).await,

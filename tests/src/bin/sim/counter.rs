@@ -6,7 +6,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 
 use cql_protocol::ErrorCode;
-use cql_types::Consistency::{self, All, One, Quorum};
+use cql_types::Consistency::{self, All, Quorum};
 use messina_tests::client::ClientError;
 use node_env::{Rng as _, SeededRng};
 use node_storage::SyncMode;
@@ -122,7 +122,10 @@ impl Workload for Counters {
         burst(world, node, rng, async |node, rng| {
             match rng.below(6) {
                 0 => self.read(world, node, self.key(kind), Quorum).await,
-                1 | 2 => self.increment(world, node, kind, One).await,
+                1 | 2 => {
+                    self.increment(world, node, kind, world.durable_level())
+                        .await
+                }
                 _ => self.increment(world, node, kind, Quorum).await,
             };
         })
@@ -130,7 +133,6 @@ impl Workload for Counters {
     }
 
     async fn check(&self, world: &World) {
-        update::end_transitions(world).await;
         for kind in 0..KINDS {
             assert!(
                 self.increment(world, kind, kind, Quorum).await,

@@ -59,7 +59,7 @@ impl Ddl {
 
     async fn observe(&self, world: &World, node: usize, table: usize) -> Option<()> {
         let began = self.now();
-        let group0 = world.hosts[node].shared()?.group0;
+        let group0 = world.host(node).shared()?.group0;
         group0.read_barrier(Duration::from_secs(2)).await.ok()?;
         let select = format!(
             "SELECT gc_grace_seconds FROM system_schema.tables WHERE keyspace_name = 'k' AND table_name = 't{table}'"
@@ -120,7 +120,7 @@ impl Workload for Ddl {
 
     async fn check(&self, world: &World) {
         for (table, history) in self.tables.iter().enumerate() {
-            for node in 0..world.hosts.len() {
+            for node in 0..world.hosts().len() {
                 // It may wait behind a change that nobody takes, of a node whose clock is wrong.
                 until(
                     "a read barrier succeeds",

@@ -34,23 +34,26 @@ pub(crate) async fn inject(kind: &str, world: &World, allows_day_jumps: bool, rn
     } else {
         kind
     };
-    let count = world.hosts.len();
-    let leads = |host: &Host| {
-        host.shared()
-            .is_some_and(|node| node.group0.leader() == node.published.load().local.host_id)
-    };
-    let leader = world.hosts.iter().position(leads).filter(|_| rng.one_in(3));
-    let (victim, form, heals) = (
-        leader.unwrap_or_else(|| rng.index(count)),
-        rng.below(4),
-        rng.one_in(3),
-    );
-    tracing::info!(kind, victim, form, heals, "injecting fault");
+    let leader = world.leader().filter(|_| rng.one_in(3));
+    let victim = leader.unwrap_or_else(|| rng.index(world.hosts().len()));
+    inject_at(victim, kind, world, allows_day_jumps, rng).await;
+}
+
+/// As [`inject`], of one of the kinds in [`ALL`], at this node.
+pub(crate) async fn inject_at(
+    victim: usize,
+    kind: &str,
+    world: &World,
+    allows_day_jumps: bool,
+    rng: &mut SeededRng,
+) {
+    let (count, form, heals) = (world.hosts().len(), rng.below(4), rng.one_in(3));
+    tracing::info!(kind, victim = %world.host(victim).address, form, heals, "injecting fault");
     if heals {
         world.network.heal();
     }
 
-    let host = &world.hosts[victim];
+    let host = &world.host(victim);
     // Nodes are counted from the victim.
     let change = |way: SimLink, is_hit: &dyn Fn(usize, usize) -> bool| {
         world.set_links(|from, to| {
@@ -90,11 +93,11 @@ pub(crate) async fn inject(kind: &str, world: &World, allows_day_jumps: bool, rn
         ("delay", 2) => change(slow(1_200), &|from, _| from == 0),
         ("delay", _) => world
             .network
-            .reset(host.address, world.hosts[(victim + 1) % count].address),
+            .reset(host.address, world.host(victim + 1).address),
         ("clock", 0) if allows_day_jumps => {
             // One clock is outvoted. Only those of a majority get their time into the group 0 tables.
             let wrong = if rng.one_in(3) { 1 } else { count / 2 + 1 };
-            for host in world.hosts.iter().cycle().skip(victim).take(wrong) {
+            for host in world.hosts().iter().cycle().skip(victim).take(wrong) {
                 host.clock.jump_wall_micros(24 * HOUR_MICROS);
                 host.shared().inspect(|node| node.env.clock.trust_wall());
             }

@@ -1,16 +1,17 @@
-//! What was written at ONE comes to all replicas without a read, unless its coordinator dies before it has stored the hints.
+//! What was written at ONE comes to all replicas without a read, unless its coordinator dies before it has stored the hints, or for good.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 use std::ops::Range;
+use std::rc::Rc;
 use std::time::Duration;
 
-use cql_types::Consistency::One;
+use messina_tests::tablets::replicas;
 use node_env::SeededRng;
 use tokio::time::Instant;
 
 use crate::scenario::Workload;
-use crate::world::{World, ints};
+use crate::world::{Host, World, ints};
 
 /// The time of a write, and of a pause or a disk that hangs before and behind it.
 const STORED: Duration = Duration::from_secs(12);
@@ -19,7 +20,7 @@ const STORED: Duration = Duration::from_secs(12);
 pub(crate) struct Hints {
     last: Cell<i32>,
     /// Keys, their coordinators, and the time in which these had to live.
-    acknowledged: RefCell<Vec<(i32, usize, Range<Instant>)>>,
+    acknowledged: RefCell<Vec<(i32, Rc<Host>, Range<Instant>)>>,
 }
 
 impl Workload for Hints {
@@ -27,14 +28,19 @@ impl Workload for Hints {
 
     async fn act(&self, world: &World, node: usize, _: &mut SeededRng) {
         let (key, began) = (self.last.replace(self.last.get() + 1), Instant::now());
+        let coordinator = world.host(node);
         if world
-            .request(node, One, &format!("INSERT INTO k.t (p) VALUES ({key})"))
+            .request(
+                node,
+                world.durable_level(),
+                &format!("INSERT INTO k.t (p) VALUES ({key})"),
+            )
             .await
             .is_ok()
         {
             self.acknowledged
                 .borrow_mut()
-                .push((key, node, began..Instant::now() + STORED));
+                .push((key, coordinator, began..Instant::now() + STORED));
         }
     }
 
@@ -45,16 +51,23 @@ impl Workload for Hints {
             .into_iter()
             .map(ints)
             .collect();
-        for (key, node, time) in self.acknowledged.take() {
-            let has_died = world.hosts[node]
-                .deaths
-                .borrow()
-                .iter()
-                .any(|death| time.contains(death));
-            let found = each.iter().filter(|keys| keys.contains(&key)).count();
+        let (hosts, state) = (world.hosts(), world.state());
+        for (key, coordinator, time) in self.acknowledged.take() {
+            let has_died = coordinator.is_lost.get()
+                || coordinator
+                    .deaths
+                    .borrow()
+                    .iter()
+                    .any(|death| time.contains(death));
+            let replicas = replicas(&state, key);
+            let has_key = |(host, keys): &(&Rc<Host>, &BTreeSet<i32>)| {
+                replicas.contains(&host.id.get().unwrap()) && keys.contains(&key)
+            };
+            let found = hosts.iter().zip(&each).filter(has_key).count();
             assert!(
-                found == each.len() || has_died && found > 0,
-                "key {key} was found on {found} nodes"
+                found == replicas.len() || has_died && found > 0,
+                "key {key} was found on {found} of {} replicas",
+                replicas.len()
             );
         }
     }

@@ -18,11 +18,13 @@
 mod batch;
 mod cas;
 mod cas_list;
+mod churn;
 mod counter;
 mod ddl;
 mod faults;
 mod hints;
 mod list;
+mod purge;
 mod register;
 mod roles;
 mod scenario;
@@ -39,6 +41,7 @@ use tracing_subscriber::filter::Targets;
 use tracing_subscriber::prelude::*;
 
 use scenario::{ScenarioConfig, run_scenario};
+use world::Counts;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -48,8 +51,23 @@ const WORKLOADS: [&str; 12] = [
     "cas-list", "counter",
 ];
 
+/// Workloads while nodes come and go, and tablets move. [`CHURN`] stands for all of them.
+const CHURN_WORKLOADS: [&str; 9] = [
+    "churn-register",
+    "churn-list",
+    "churn-batch",
+    "churn-hints",
+    "churn-truncate",
+    "churn-purge",
+    "churn-cas",
+    "churn-cas-list",
+    "churn-counter",
+];
+
+const CHURN: &str = "churn";
+
 /// Rules, and the workload that misses each. Two more need a finer hand: `node/group0/src/tests/fire.rs`.
-const RULES: [(InjectedBug, &str); 21] = [
+const RULES: [(InjectedBug, &str); 20] = [
     (InjectedBug::ForgetMembers, "ddl"),
     (InjectedBug::ForgetCommitIndex, "voters"),
     (InjectedBug::RespondBeforeCommit, "ddl"),
@@ -68,14 +86,39 @@ const RULES: [(InjectedBug, &str); 21] = [
     (InjectedBug::KeepStalePermissions, "roles"),
     (InjectedBug::SkipPaxosSync, "cas-list"),
     (InjectedBug::SkipPaxosRecoveryOnRead, "cas"),
-    (InjectedBug::OneReplicaSetVotes, "cas"),
     (InjectedBug::UnlockBeforeAppend, "counter"),
     (InjectedBug::ReuseCounterWriterId, "counter"),
 ];
 
-/// Gives how many statements went well, or what went wrong and how to see it again.
-fn run(workload: &str, config: &ScenarioConfig) -> Result<u64, String> {
-    let scenario_result = match workload {
+/// The rules of transitions. Each also has a scenario of its own, which is cheaper: `tests/sim/cluster/elastic/injected_bugs.rs`.
+const CHURN_RULES: [(InjectedBug, &str); 8] = [
+    (InjectedBug::ExportWithoutFlush, "churn-purge"),
+    (InjectedBug::OneReplicaSetVotes, "churn-cas"),
+    (InjectedBug::SkipTabletBarrier, "churn-purge"),
+    (InjectedBug::SkipPaxosStream, "churn-cas-list"),
+    (InjectedBug::RebuildFromOneSource, "churn-list"),
+    (InjectedBug::DropWithoutStreaming, "churn-counter"),
+    (InjectedBug::PurgePendingSpace, "churn-purge"),
+    (InjectedBug::SkipReadFence, "churn-purge"),
+];
+
+/// Seeds that are tried to find a bug, unless more or fewer are asked for.
+const RULE_SEEDS: u64 = 1_000;
+
+/// The scenario of a seed. One with churn begins with two to five nodes.
+fn config_of(workload: &str, seed: u64) -> ScenarioConfig {
+    let mut config = ScenarioConfig::new(seed);
+    if workload.starts_with(CHURN) {
+        (config.has_churn, config.nodes) =
+            (true, [3, 4, 2, 3, 5][usize::try_from(seed % 5).unwrap()]);
+    }
+    config
+}
+
+/// Gives what has happened, or what went wrong and how to see it again.
+fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
+    let scenario_result = match workload.trim_start_matches("churn-") {
+        "purge" => run_scenario::<purge::Purges>(config),
         "ddl" => run_scenario::<ddl::Ddl>(config),
         "register" => run_scenario::<register::Registers>(config),
         "list" => run_scenario::<list::Lists>(config),
@@ -99,29 +142,35 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<u64, String> {
     scenario_result.map_err(|why| format!("{why}\n  cargo run -p messina-tests --bin sim -- --workload {workload} --nodes {nodes} --seed {seed} --faults {}", faults.join(",")))
 }
 
+fn add(counts: &mut Counts, more: Counts) {
+    for (what, count) in more {
+        *counts.entry(what).or_default() += count;
+    }
+}
+
 /// The first seed that misses a rule.
-fn first_failing_seed(rule: InjectedBug, workload: &str) -> Option<u64> {
-    let seed = (0..1_000).find(|seed| {
+fn first_failing_seed(rule: InjectedBug, workload: &str, seeds: u64) -> Option<u64> {
+    let seed = (0..seeds).find(|seed| {
         run(
             workload,
             &ScenarioConfig {
                 bugs: InjectedBugs::only(rule),
-                ..ScenarioConfig::new(*seed)
+                ..config_of(workload, *seed)
             },
         )
         .is_err()
     })?;
-    run(workload, &ScenarioConfig::new(seed))
+    run(workload, &config_of(workload, seed))
         .is_ok()
         .then_some(seed)
 }
 
 fn main() -> ExitCode {
     let arguments = Command::new("sim").about("Deterministic simulation of clusters under injected faults").args([
-        arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
+        arg!(--nodes <NUMBER> "Number of nodes [default: 3 for even seeds, 5 for odd ones; 2 to 5 with churn]; the `voters` workload adds one").value_parser(value_parser!(u8).range(1..255)),
         arg!(--seed <NUMBER> "First seed to run").value_parser(value_parser!(u64)).default_value("0"),
-        arg!(--seeds <NUMBER> "Number of seeds to run per workload").value_parser(value_parser!(u64)).default_value("1"),
-        arg!(--workload <NAMES> "Comma-separated workloads; all except `idle` need at least three nodes").value_delimiter(',').value_parser([&WORKLOADS[..], &["idle"]].concat()).default_values(WORKLOADS),
+        arg!(--seeds <NUMBER> "Number of seeds to run per workload [default: 1; up to 1000 with --rules]").value_parser(value_parser!(u64)),
+        arg!(--workload <NAMES> "Comma-separated workloads; `churn` is all `churn-*`, which need two nodes; all others except `idle` need three").value_delimiter(',').value_parser([&WORKLOADS[..], &CHURN_WORKLOADS, &[CHURN, "idle"]].concat()).default_values([&WORKLOADS[..], &[CHURN]].concat()),
         arg!(--faults <NAMES> "Comma-separated kinds of faults to inject").value_delimiter(',').value_parser([&faults::ALL[..], &["all", "none"]].concat()).default_value("all"),
         arg!(--rules "Inject each known bug of the selected workloads in turn, and report how many seeds it takes to detect it"),
     ]).get_matches();
@@ -133,11 +182,23 @@ fn main() -> ExitCode {
         .init();
 
     let mut violations = 0;
-    let workloads = Vec::from_iter(arguments.get_many::<String>("workload").unwrap());
+    let names = arguments.get_many::<String>("workload").unwrap();
+    let expand = |name| {
+        if name == CHURN {
+            CHURN_WORKLOADS.to_vec()
+        } else {
+            vec![name]
+        }
+    };
+    let workloads = Vec::from_iter(names.map(String::as_str).flat_map(expand));
+    let seeds = arguments.get_one::<u64>("seeds").copied();
     if arguments.get_flag("rules") {
-        let is_wanted = |name: &str| workloads.iter().any(|workload| *workload == name);
-        for (rule, workload) in RULES.into_iter().filter(|(_, name)| is_wanted(name)) {
-            let found = first_failing_seed(rule, workload);
+        for (rule, workload) in RULES
+            .into_iter()
+            .chain(CHURN_RULES)
+            .filter(|(_, name)| workloads.contains(name))
+        {
+            let found = first_failing_seed(rule, workload, seeds.unwrap_or(RULE_SEEDS));
             violations += u64::from(found.is_none());
             println!(
                 "| `{rule:?}` | {workload} | {} |",
@@ -145,23 +206,25 @@ fn main() -> ExitCode {
             );
         }
     } else {
-        let [first, count]: [u64; 2] =
-            ["seed", "seeds"].map(|name| *arguments.get_one(name).unwrap());
+        let (first, count) = (
+            *arguments.get_one::<u64>("seed").unwrap(),
+            seeds.unwrap_or(1),
+        );
         for workload in workloads {
-            let mut responses = 0;
+            let mut counts = Counts::new();
             for seed in first..first + count {
-                let mut config = ScenarioConfig::new(seed);
+                let mut config = config_of(workload, seed);
                 config.nodes = *arguments.get_one("nodes").unwrap_or(&config.nodes);
                 config.faults = arguments.get_many("faults").unwrap().cloned().collect();
                 match run(workload, &config) {
-                    Ok(more) => responses += more,
+                    Ok(more) => add(&mut counts, more),
                     Err(why) => {
                         violations += 1;
                         println!("{why}");
                     }
                 }
             }
-            println!("{workload}: {count} seeds, {responses} statements succeeded");
+            println!("{workload}: {count} seeds, {counts:?}");
         }
     }
     println!("{violations} violations");
@@ -173,6 +236,7 @@ mod tests {
     use rstest::rstest;
 
     use super::*;
+    use crate::world::STATEMENTS;
 
     /// With seven workloads, some 240 scenarios.
     const SEEDS: u64 = 34;
@@ -182,7 +246,8 @@ mod tests {
         #[values("ddl", "register", "list", "batch", "hints", "truncate", "roles")] workload: &str,
     ) {
         let responses = (0..SEEDS).map(|seed| {
-            run(workload, &ScenarioConfig::new(seed)).unwrap_or_else(|why| panic!("{why}"))
+            run(workload, &config_of(workload, seed)).unwrap_or_else(|why| panic!("{why}"))
+                [STATEMENTS]
         });
         assert!(
             responses.sum::<u64>() > 15 * SEEDS,
@@ -194,12 +259,32 @@ mod tests {
     fn updates_keep_their_guarantees(#[values("cas", "cas-list", "counter")] workload: &str) {
         const SEEDS: u64 = 12;
         let responses = (0..SEEDS).map(|seed| {
-            run(workload, &ScenarioConfig::new(seed)).unwrap_or_else(|why| panic!("{why}"))
+            run(workload, &config_of(workload, seed)).unwrap_or_else(|why| panic!("{why}"))
+                [STATEMENTS]
         });
         assert!(
             responses.sum::<u64>() > 100 * SEEDS,
             "too few statements succeeded"
         );
+    }
+
+    #[test]
+    fn workloads_keep_their_guarantees_while_nodes_come_and_go() {
+        let mut counts = Counts::new();
+        for (seed, workload) in (0..).zip(CHURN_WORKLOADS) {
+            let more = run(workload, &config_of(workload, seed));
+            add(&mut counts, more.unwrap_or_else(|why| panic!("{why}")));
+        }
+        for what in [
+            "joins",
+            "decommissions",
+            "factor changes",
+            "replicas moved",
+            "splits",
+            STATEMENTS,
+        ] {
+            assert!(counts.contains_key(what), "no {what} in {counts:?}");
+        }
     }
 
     #[test]
@@ -228,13 +313,16 @@ mod tests {
     #[case("join", 161)]
     #[case("join", 1063)]
     fn regression_seeds(#[case] workload: &str, #[case] seed: u64) {
-        run(workload, &ScenarioConfig::new(seed)).unwrap();
+        run(workload, &config_of(workload, seed)).unwrap();
     }
 
     #[test]
     fn every_injected_bug_is_detected() {
         for (rule, workload) in RULES {
-            assert!(first_failing_seed(rule, workload).is_some(), "{rule:?}");
+            assert!(
+                first_failing_seed(rule, workload, RULE_SEEDS).is_some(),
+                "{rule:?}"
+            );
         }
     }
 

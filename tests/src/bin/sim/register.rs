@@ -68,7 +68,7 @@ impl Workload for Registers {
     }
 
     async fn check(&self, world: &World) {
-        for node in 0..world.hosts.len() {
+        for node in 0..world.hosts().len() {
             for key in 0..self.0.len() {
                 assert!(
                     self.read(world, node, key).await,

@@ -83,7 +83,7 @@ impl Permissions {
         change: Option<bool>,
     ) -> Option<()> {
         let (host, history, open) = (
-            &world.hosts[node],
+            &world.host(node),
             &self.histories[switch],
             self.sessions.borrow_mut().remove(&node),
         );
@@ -169,7 +169,7 @@ impl Workload for Permissions {
 
     async fn check(&self, world: &World) {
         for (switch, history) in self.histories.iter().enumerate() {
-            for node in 0..world.hosts.len() {
+            for node in 0..world.hosts().len() {
                 until(
                     "a permission check completes",
                     Duration::from_secs(1),

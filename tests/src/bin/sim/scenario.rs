@@ -9,14 +9,17 @@ use cql_types::Consistency;
 use futures_util::future::join_all;
 use messina_tests::machine::Machine;
 use node_env::{InjectedBugs, Rng as _, SeededRng, TaskGroup};
-use node_storage::SyncMode;
 use todc_utils::{Action, History, Specification, WGLChecker};
 use tokio::time::{Instant, sleep};
 
+use crate::churn::{self, Operator};
 use crate::faults;
-use crate::world::{Variant, World, random_duration, until};
+use crate::world::{Counts, Variant, World, random_duration, until};
 
 const CLIENTS: usize = 4;
+
+/// Tablets are cut at tokens, and each one takes time.
+const NUM_TOKENS: u32 = 2;
 
 /// What a scenario is made of.
 pub(crate) struct ScenarioConfig {
@@ -24,6 +27,8 @@ pub(crate) struct ScenarioConfig {
     pub(crate) nodes: u8,
     pub(crate) faults: Vec<String>,
     pub(crate) bugs: InjectedBugs,
+    /// Whether nodes come and go, and tablets move.
+    pub(crate) has_churn: bool,
 }
 
 impl ScenarioConfig {
@@ -33,6 +38,7 @@ impl ScenarioConfig {
             nodes: if seed.is_multiple_of(2) { 3 } else { 5 },
             faults: vec!["all".to_owned()],
             bugs: InjectedBugs::NONE,
+            has_churn: false,
         }
     }
 }
@@ -57,11 +63,7 @@ pub(crate) trait Workload: Default {
 
     /// The setup for a seed.
     fn variant(_: u64) -> Variant {
-        Variant {
-            replication_factor: 3,
-            sync: SyncMode::Batch,
-            has_transitions: false,
-        }
+        Variant::DEFAULT
     }
 
     /// Before the faults.
@@ -97,8 +99,8 @@ thread_local! {
     static PANIC: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
-/// Gives how many statements went well, or the first thing that went wrong.
-pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<u64, String> {
+/// Gives what has happened, or the first thing that went wrong.
+pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<Counts, String> {
     static HOOK: Once = Once::new();
     HOOK.call_once(|| {
         let usual = std::panic::take_hook();
@@ -114,6 +116,10 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<u64, 
             let machines = TaskGroup::new("machines");
             let set_up = |mut machine: Machine| {
                 machine.bugs = config.bugs;
+                machine.set_num_tokens(NUM_TOKENS);
+                if config.has_churn {
+                    churn::set_up(&mut machine, config.seed);
+                }
                 if W::LONG_RAFT_LOG && !config.seed.is_multiple_of(5) {
                     machine.options.group0.log_retention.trailing_entries = 100;
                 }
@@ -123,19 +129,21 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<u64, 
                     machine
                 }
             };
-            let world = World::start(
-                config.seed,
-                config.nodes + W::SPARE_NODES,
-                W::variant(config.seed),
-                set_up,
-                &machines,
-            );
+            let mut variant = W::variant(config.seed);
+            if config.has_churn {
+                variant = churn::variant(variant, config.nodes, config.seed);
+            }
+            let nodes = config.nodes + W::SPARE_NODES;
+            let world = World::start(config.seed, nodes, variant, set_up, &machines);
+            let operator = config
+                .has_churn
+                .then(|| Operator::new(&world, &machines, &set_up));
             tokio::select! {
                 biased;
                 _ = machines.panicked() => {}
-                () = drive::<W>(&world, config) => {}
+                () = drive::<W>(&world, operator.as_ref(), config) => {}
             }
-            world.responses.get()
+            world.counts.take()
         })
     }));
     PANIC
@@ -143,7 +151,11 @@ pub(crate) fn run_scenario<W: Workload>(config: &ScenarioConfig) -> Result<u64, 
         .map_or_else(|| Ok(scenario_result.unwrap()), Err)
 }
 
-async fn drive<W: Workload>(world: &World, config: &ScenarioConfig) {
+async fn drive<W: Workload>(
+    world: &World,
+    operator: Option<&Operator<'_>>,
+    config: &ScenarioConfig,
+) {
     let (rng, began) = (SeededRng::new(config.seed), Instant::now());
     let (workload, is_over) = (W::default(), Cell::new(false));
     let inject_faults = async |name, count, pause_ms, is_early| {
@@ -171,8 +183,13 @@ async fn drive<W: Workload>(world: &World, config: &ScenarioConfig) {
     .await;
     tracing::info!(after = ?began.elapsed(), variant = ?world.variant, "all nodes are serving");
     let keyspace = format!(
-        "CREATE KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {}}}",
-        world.variant.replication_factor
+        "CREATE KEYSPACE k WITH replication = {{'class': 'NetworkTopologyStrategy', 'replication_factor': {}}}{}",
+        world.variant.replication_factor,
+        if config.has_churn {
+            churn::keyspace_options(config.seed)
+        } else {
+            ""
+        }
     );
     world.request(0, Consistency::One, &keyspace).await.unwrap();
     if let Some(columns) = W::COLUMNS {
@@ -190,18 +207,24 @@ async fn drive<W: Workload>(world: &World, config: &ScenarioConfig) {
     let clients = (0..CLIENTS).map(async |number| {
         let mut rng = rng.fork(&format!("client {number}"));
         while !is_over.get() {
-            let node = rng.index(world.hosts.len());
-            if world.hosts[node].shared().is_some() {
+            let node = rng.index(world.hosts().len());
+            if world.host(node).shared().is_some() {
                 workload.act(world, node, &mut rng).await;
             }
             sleep(random_duration(&mut rng, W::THINK_TIME_MS)).await;
         }
     });
     let transient_fault = async {
-        inject_faults("faults", W::FAULTS, 1_500, false).await;
+        match operator {
+            Some(operator) => operator.run(&workload, &config.faults, &rng).await,
+            None => inject_faults("faults", W::FAULTS, 1_500, false).await,
+        }
         is_over.set(true);
     };
     tokio::join!(join_all(clients), transient_fault);
+    if let Some(operator) = operator {
+        operator.finish(&mut rng.fork("finish")).await;
+    }
     world.settle().await;
     workload.check(world).await;
 }

@@ -65,7 +65,7 @@ impl Workload for Truncations {
             if world
                 .request(
                     node,
-                    One,
+                    world.durable_level(),
                     &format!("INSERT INTO k.t (p, c) VALUES ({}, {key})", key % 3),
                 )
                 .await
@@ -84,7 +84,7 @@ impl Workload for Truncations {
             "lost acknowledged writes: {:?}",
             &kept - &left
         );
-        for node in 0..world.hosts.len() {
+        for node in 0..world.hosts().len() {
             world.request(node, One, "TRUNCATE k.t").await.unwrap();
         }
     }

@@ -1,21 +1,17 @@
 //! What the workloads of conditional writes and counters share: variants by seed, outcomes, and faults of their own.
 
 use std::cell::Cell;
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use cql_protocol::{ErrorCode, ErrorKind, WriteType};
-use cql_types::{Consistency, HostId, PartitionKey, ShardId};
+use cql_types::{Consistency, PartitionKey, ShardId};
 use futures_util::future::join_all;
 use messina_tests::client::ClientError;
 use node_api::TabletMove;
-use node_cluster::{ClusterState, Tablet, TabletReplica, Transition};
 use node_env::injection::{Action, Parameters, Times};
-use node_env::rng::shuffle;
 use node_env::{Rng as _, SeededRng};
 use node_rpc::verb::{self, Verb};
 use node_storage::SyncMode;
-use system_tables::types::TabletStage;
 use tokio::time::{sleep, timeout};
 
 use crate::faults::{self, die_at};
@@ -33,7 +29,7 @@ const VERBS: [&Verb; 8] = [
     &verb::WRITE,
 ];
 
-/// One replica or three, either commit log mode, with or without pending replicas.
+/// One replica or three, and either commit log mode.
 pub(crate) fn variant(seed: u64) -> Variant {
     let mut rng = SeededRng::new(seed).fork("variant");
     Variant {
@@ -43,14 +39,14 @@ pub(crate) fn variant(seed: u64) -> Variant {
         } else {
             SyncMode::Batch
         },
-        has_transitions: rng.one_in(2),
+        ..Variant::DEFAULT
     }
 }
 
 /// Whether a SERIAL read decides every earlier write with an unknown outcome. Nothing stops a request that is still on its way
 /// to the only replica.
 pub(crate) fn reads_settle_writes(world: &World) -> bool {
-    world.variant.replication_factor > 1
+    world.least_factor.get() > 1
 }
 
 pub(crate) fn commit_level(rng: &mut SeededRng) -> Consistency {
@@ -123,10 +119,13 @@ pub(crate) async fn burst(
     let mut requests = vec![(node, SeededRng::new(rng.next_u64()))];
     if rng.one_in(3) {
         for _ in 0..=rng.below(3) {
-            requests.push((rng.index(world.hosts.len()), SeededRng::new(rng.next_u64())));
+            requests.push((
+                rng.index(world.hosts().len()),
+                SeededRng::new(rng.next_u64()),
+            ));
         }
     }
-    requests.retain(|(node, _)| world.hosts[*node].shared().is_some());
+    requests.retain(|(node, _)| world.host(*node).shared().is_some());
     join_all(requests.into_iter().map(async |(node, mut rng)| {
         sleep(Duration::from_millis(rng.below(4))).await;
         request(node, &mut rng).await;
@@ -139,15 +138,10 @@ pub(crate) async fn inject_fault(kind: &str, world: &World, rng: &mut SeededRng)
     if kind != "all" || rng.one_in(2) {
         return faults::inject(kind, world, false, rng).await;
     }
-    let (victim, form) = (rng.index(world.hosts.len()), rng.below(12));
-    let (host, verb) = (&world.hosts[victim], VERBS[rng.index(VERBS.len())]);
+    let (victim, form) = (rng.index(world.hosts().len()), rng.below(12));
+    let (host, verb) = (&world.host(victim), VERBS[rng.index(VERBS.len())]);
     tracing::info!(victim, form, verb.name, "injecting update fault");
     match form {
-        0..3 if world.variant.has_transitions => {
-            world.network.heal();
-            let is_pending = !rng.one_in(3);
-            set_transitions(host, is_pending.then_some(rng)).await;
-        }
         0 | 3 => die_at(host, verb, rng).await,
         1 | 4 | 5 => {
             // Others may get what this node has not synced.
@@ -155,21 +149,21 @@ pub(crate) async fn inject_fault(kind: &str, world: &World, rng: &mut SeededRng)
             sleep(random_duration(rng, 900)).await;
             host.kill();
         }
-        6 if rng.one_in(2) => world.hosts.iter().for_each(Host::kill),
+        6 if rng.one_in(2) => world.hosts().iter().for_each(|host| host.kill()),
         6 | 7 => move_tablets(host, rng).await,
         _ => disturb_verb(world, verb, rng).await,
     }
 }
 
 /// For a while, most nodes lose or delay the messages of one verb.
-async fn disturb_verb(world: &World, verb: &Verb, rng: &mut SeededRng) {
+pub(crate) async fn disturb_verb(world: &World, verb: &Verb, rng: &mut SeededRng) {
     let point = if rng.one_in(2) {
         verb.send_point
     } else {
         verb.receive_point
     };
     let mut guards = Vec::new();
-    for node in world.hosts.iter().filter_map(Host::shared) {
+    for node in world.serving() {
         let action = match rng.below(4) {
             0 => continue,
             1 => Action::Delay(random_duration(rng, 50)),
@@ -185,16 +179,8 @@ async fn disturb_verb(world: &World, verb: &Verb, rng: &mut SeededRng) {
     sleep(random_duration(rng, 2_500)).await;
 }
 
-fn tablets(state: &ClusterState) -> Vec<Tablet> {
-    let map = state
-        .schema
-        .table("k", "t")
-        .and_then(|table| state.tablets.get(table.id));
-    map.map_or_else(Vec::new, |map| map.tablets().to_vec())
-}
-
 /// Gives the tablets of the first few partitions to the next shard.
-async fn move_tablets(host: &Host, rng: &mut SeededRng) {
+pub(crate) async fn move_tablets(host: &Host, rng: &mut SeededRng) {
     let Some(node) = host.shared() else { return };
     let state = node.published.load();
     let Some(table) = state.schema.table("k", "t") else {
@@ -221,58 +207,5 @@ async fn move_tablets(host: &Host, rng: &mut SeededRng) {
         let moved = timeout(Duration::from_secs(1), messina::move_tablet(&node, &wanted)).await;
         tracing::info!(?moved, key, "moved tablet");
         sleep(random_duration(rng, 200)).await;
-    }
-}
-
-/// With `rng`, gives every tablet new replicas that are written but not read; without, takes them back.
-async fn set_transitions(host: &Host, mut rng: Option<&mut SeededRng>) {
-    let Some(node) = host.shared() else { return };
-    let state = node.published.load();
-    let (Some(table), tablets) = (state.schema.table("k", "t"), tablets(&state)) else {
-        return;
-    };
-    let hosts = BTreeSet::from_iter(
-        tablets
-            .iter()
-            .flat_map(|tablet| &tablet.replicas)
-            .map(|replica| replica.host),
-    );
-    let transitions = tablets.iter().map(|tablet| {
-        (
-            tablet.last_token,
-            rng.as_mut().map(|rng| transition(tablet, &hosts, rng)),
-        )
-    });
-    let setting = node.group0.set_transitions(table.id, transitions.collect());
-    let set = timeout(Duration::from_secs(3), setting).await;
-    tracing::info!(?set, "set transitions");
-}
-
-/// Replaces one replica or two with other nodes among `hosts`, if there are any.
-fn transition(tablet: &Tablet, hosts: &BTreeSet<HostId>, rng: &mut SeededRng) -> Transition {
-    let mut new_replicas = tablet.replicas.clone();
-    let mut others = Vec::from_iter(
-        hosts
-            .iter()
-            .filter(|host| new_replicas.iter().all(|replica| replica.host != **host)),
-    );
-    shuffle(rng, &mut others);
-    shuffle(rng, &mut new_replicas);
-    for (replica, host) in new_replicas.iter_mut().zip(others).take(1 + rng.index(2)) {
-        *replica = TabletReplica {
-            host: *host,
-            shard: ShardId(0),
-        };
-    }
-    Transition {
-        stage: TabletStage::WriteBothReadOld,
-        new_replicas,
-    }
-}
-
-/// Takes all pending replicas back, in a cluster without faults.
-pub(crate) async fn end_transitions(world: &World) {
-    if world.variant.has_transitions {
-        set_transitions(&world.hosts[0], None).await;
     }
 }

@@ -64,7 +64,7 @@ impl Workload for Voters {
 
 /// The voters that a node has applied, the outgoing ones included; none if it does not serve.
 fn voters_at(world: &World, node: usize) -> BTreeSet<Uuid> {
-    let Some(shared) = world.hosts[node].shared() else {
+    let Some(shared) = world.host(node).shared() else {
         return BTreeSet::new();
     };
     let groups = raft_snapshot_config::scan(&*shared.published.load().system_cache).unwrap();
@@ -75,10 +75,10 @@ fn voters_at(world: &World, node: usize) -> BTreeSet<Uuid> {
 
 /// Isolates a voter until another node has its vote, lets it crash while it catches up, and splits the network in halves.
 async fn replace_voter(world: &World, rng: &mut SeededRng) {
-    let count = world.hosts.len();
+    let count = world.hosts().len();
     let victim = rng.index(count);
     let witness = (victim + 1) % count;
-    let host = &world.hosts[victim];
+    let host = &world.host(victim);
     let id = host
         .shared()
         .map(|node| node.published.load().local.host_id.0);
@@ -98,7 +98,7 @@ async fn replace_voter(world: &World, rng: &mut SeededRng) {
     }
     sleep(random_duration(rng, 500)).await;
     // Or it would get the entries one by one, from what the links have held back.
-    for other in &world.hosts {
+    for other in world.hosts() {
         world.network.reset(host.address, other.address);
     }
     world.network.heal();

@@ -1,17 +1,18 @@
 //! The machines of a scenario, which start their nodes again whenever those die, and what must hold of every state.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cql_protocol::{OutgoingParameters, Version};
-use cql_types::{Consistency, Uuid, timeuuid_micros};
+use cql_types::{Consistency, HostId, Uuid, timeuuid_micros};
 use messina::boot::NodeShared;
 use messina_tests::client::{ClientError, Connection, SUPERUSER};
 use messina_tests::machine::{Client, Machine, Node};
+use messina_tests::tablets::{check_tablets, tablets};
 use node_cluster::ClusterState;
 use node_env::files::Crash;
 use node_env::{Clock as _, Deadline, Pause, Rng as _, SeededRng, SimClock, SimFiles, TaskGroup};
@@ -19,10 +20,16 @@ use node_rpc::simulation::{SimLink, SimNetwork};
 use node_storage::SyncMode;
 use system_tables::system::group0_history;
 use tokio::sync::Notify;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Whatever takes longer hangs: three rounds of the batch log, and a little.
-const TIMEOUT: Duration = Duration::from_secs(200);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(200);
+
+/// Why a start may fail and be tried again: a node that founds or joins waits for no longer than a change may take, and the
+/// others must have noticed the death of a node that it replaces.
+const RETRIED: [&str; 2] = ["] timed out", "is up; decommission it"];
+
+const HAS_LEFT: &str = "it has left the cluster";
 
 /// A machine, as faults and clients reach it.
 pub(crate) struct Host {
@@ -33,6 +40,12 @@ pub(crate) struct Host {
     pub(crate) pause: Pause,
     /// When it was killed, or its disk began to fail.
     pub(crate) deaths: RefCell<Vec<Instant>>,
+    /// Known once it has served.
+    pub(crate) id: Cell<Option<HostId>>,
+    /// Whether it was asked to leave.
+    pub(crate) is_leaving: Cell<bool>,
+    /// Whether it has died for good.
+    pub(crate) is_lost: Cell<bool>,
     /// Until its next run, the node may end by itself.
     expects_crash: Cell<bool>,
     killed: Notify,
@@ -46,15 +59,38 @@ pub(crate) struct Host {
 pub(crate) struct Variant {
     pub(crate) replication_factor: u8,
     pub(crate) sync: SyncMode,
-    /// Whether faults give tablets pending replicas.
-    pub(crate) has_transitions: bool,
+    /// Whether machines may die for good, with the writes that only they have.
+    pub(crate) loses_nodes: bool,
 }
+
+impl Variant {
+    pub(crate) const DEFAULT: Self = Self {
+        replication_factor: 3,
+        sync: SyncMode::Batch,
+        loses_nodes: false,
+    };
+}
+
+/// How often things have happened in scenarios.
+pub(crate) type Counts = BTreeMap<&'static str, u64>;
+
+/// Of the statements that have succeeded.
+pub(crate) const STATEMENTS: &str = "statements";
 
 pub(crate) struct World {
     pub(crate) variant: Variant,
     pub(crate) network: SimNetwork,
-    pub(crate) hosts: Vec<Host>,
-    pub(crate) responses: Cell<u64>,
+    pub(crate) counts: RefCell<Counts>,
+    /// The lowest replication factor that the keyspace has had or was to get.
+    pub(crate) least_factor: Cell<u8>,
+    /// The machines that have not left or died for good.
+    hosts: RefCell<Vec<Rc<Host>>>,
+    /// The newest state that any node has published.
+    newest: RefCell<Option<Arc<ClusterState>>>,
+    /// Notified when that changes.
+    pub(crate) has_advanced: Notify,
+    /// The transitions that were counted, by id and direction.
+    transitions: RefCell<BTreeSet<(Uuid, bool)>>,
     /// Of the group 0 tables, by the id of their state.
     digests: RefCell<BTreeMap<Uuid, u128>>,
     /// The term of each committed entry of the Raft log, by its index.
@@ -112,6 +148,15 @@ impl Host {
         self.deaths.borrow_mut().push(Instant::now());
     }
 
+    /// Flushes and purges, if it serves and is quick about it.
+    pub(crate) async fn purge(&self) {
+        let purging = self.node.borrow().as_ref().map(Node::purge);
+        if let Some(purging) = purging {
+            let purged = timeout(Duration::from_secs(1), purging).await;
+            tracing::info!(node = %self.address, ?purged, "purged");
+        }
+    }
+
     /// Also while it starts.
     pub(crate) fn kill(&self) {
         self.expect_crash();
@@ -130,41 +175,122 @@ impl World {
     ) -> Rc<Self> {
         let rng = SeededRng::new(seed);
         let network = SimNetwork::new(rng.fork("network"));
-        let machines = (1..=nodes).map(|number| Machine::in_network(&network, number, seed));
-        let machines = Vec::from_iter(machines.map(set_up));
-        let hosts = machines.iter().map(|machine| Host {
+        let world = Rc::new(Self {
+            variant,
+            network,
+            counts: RefCell::default(),
+            least_factor: Cell::new(variant.replication_factor),
+            hosts: RefCell::default(),
+            newest: RefCell::default(),
+            has_advanced: Notify::new(),
+            transitions: RefCell::default(),
+            digests: RefCell::default(),
+            committed: RefCell::default(),
+        });
+        for number in 1..=nodes {
+            let machine = set_up(Machine::in_network(&world.network, number, seed));
+            world.add(machine, rng.fork(&format!("machine {}", number - 1)), tasks);
+        }
+        world
+    }
+
+    /// Starts one more machine.
+    pub(crate) fn add(
+        self: &Rc<Self>,
+        machine: Machine,
+        rng: SeededRng,
+        tasks: &TaskGroup,
+    ) -> Rc<Host> {
+        let host = Rc::new(Host {
             address: machine.options.identity.listen_address,
             files: machine.sim.files.clone(),
             clock: Arc::clone(&machine.sim.clock),
             stall: machine.stall.clone(),
             pause: Pause::default(),
             deaths: RefCell::default(),
+            id: Cell::new(None),
+            is_leaving: Cell::new(false),
+            is_lost: Cell::new(false),
             expects_crash: Cell::new(false),
             killed: Notify::new(),
             node: RefCell::default(),
             versions: Cell::default(),
         });
-        let world = Rc::new(Self {
-            variant,
-            network,
-            hosts: hosts.collect(),
-            responses: Cell::new(0),
-            digests: RefCell::default(),
-            committed: RefCell::default(),
-        });
-        for (number, machine) in machines.into_iter().enumerate() {
-            let (world, rng) = (Rc::clone(&world), rng.fork(&format!("machine {number}")));
-            tasks
-                .spawn("machine", async move {
-                    world.keep_running(number, machine, rng).await
-                })
-                .unwrap();
-        }
-        world
+        self.hosts.borrow_mut().push(Rc::clone(&host));
+        let (world, running) = (Rc::clone(self), Rc::clone(&host));
+        let running = async move { world.keep_running(&running, machine, rng).await };
+        tasks.spawn("machine", running).unwrap();
+        host
     }
 
-    async fn keep_running(&self, number: usize, mut machine: Machine, mut rng: SeededRng) {
-        let host = &self.hosts[number];
+    /// A machine dies for good.
+    pub(crate) fn lose(&self, host: &Host) {
+        host.is_lost.set(true);
+        self.forget(host);
+        host.kill();
+    }
+
+    fn forget(&self, host: &Host) {
+        self.hosts
+            .borrow_mut()
+            .retain(|other| !std::ptr::eq(&**other, host));
+    }
+
+    /// Whether a machine has neither left nor died for good.
+    pub(crate) fn has(&self, host: &Host) -> bool {
+        self.hosts
+            .borrow()
+            .iter()
+            .any(|other| std::ptr::eq(&**other, host))
+    }
+
+    /// The machines of the moment; nodes are numbered by their place here.
+    pub(crate) fn hosts(&self) -> Vec<Rc<Host>> {
+        self.hosts.borrow().clone()
+    }
+
+    /// Numbers wrap around, because machines may have gone since one was chosen.
+    pub(crate) fn host(&self, node: usize) -> Rc<Host> {
+        let hosts = self.hosts.borrow();
+        Rc::clone(&hosts[node % hosts.len()])
+    }
+
+    pub(crate) fn serving(&self) -> Vec<NodeShared> {
+        self.hosts()
+            .iter()
+            .filter_map(|host| host.shared())
+            .collect()
+    }
+
+    /// A node that takes itself for the leader of group 0.
+    pub(crate) fn leader(&self) -> Option<usize> {
+        let leads = |host: &Rc<Host>| {
+            host.shared()
+                .is_some_and(|node| Some(node.group0.leader()) == host.id.get())
+        };
+        self.hosts().iter().position(leads)
+    }
+
+    /// The newest state that any node has published.
+    pub(crate) fn state(&self) -> Arc<ClusterState> {
+        self.newest.borrow().clone().unwrap()
+    }
+
+    pub(crate) fn count(&self, what: &'static str) {
+        *self.counts.borrow_mut().entry(what).or_default() += 1;
+    }
+
+    /// The lowest level at which an acknowledged write survives the scenario.
+    pub(crate) fn durable_level(&self) -> Consistency {
+        if self.variant.loses_nodes {
+            Consistency::Quorum
+        } else {
+            Consistency::One
+        }
+    }
+
+    async fn keep_running(&self, host: &Host, mut machine: Machine, mut rng: SeededRng) {
+        let address = host.address;
         machine.options.storage.log.sync = self.variant.sync;
         machine.options.group0.timeouts.change = Duration::from_secs(5);
         machine.options.group0.timeouts.truncate = Duration::from_secs(5);
@@ -173,7 +299,7 @@ impl World {
             machine.options.storage.part_bytes = node_storage::PART_BYTES;
         }
         let mut is_cut_short = false;
-        loop {
+        while self.has(host) {
             // Faults of the disk were meant for the run before.
             host.files.crash(Crash::Process);
             if is_cut_short {
@@ -186,13 +312,18 @@ impl World {
                 () = host.killed.notified() => {}
                 () = sleep(Duration::from_secs(2)), if is_cut_short => host.expect_crash(),
                 why = self.run_node(host, &mut machine, shards) => {
-                    // One that founds or joins waits for no longer than a change may take.
-                    let gave_up = host.shared().is_none() && why.contains("] timed out");
-                    assert!(host.expects_crash.get() || gave_up, "node {number} exited unexpectedly: {why}");
-                    host.expect_crash();
+                    tracing::info!(%address, why, "node exited");
+                    if why == HAS_LEFT {
+                        assert!(host.is_leaving.get(), "node {address} has left unasked");
+                        self.forget(host);
+                    } else {
+                        let gave_up = host.shared().is_none() && RETRIED.iter().any(|text| why.contains(text));
+                        assert!(host.expects_crash.get() || gave_up, "node {address} exited unexpectedly: {why}");
+                        host.expect_crash();
+                    }
                 }
             }
-            tracing::info!(number, "node crashed");
+            tracing::info!(%address, "node crashed");
             let seed = rng.next_u64();
             machine
                 .crash(
@@ -218,6 +349,9 @@ impl World {
             Err(error) => return error.to_string(),
         };
         let (mut states, env) = (node.shared.published.subscribe(), node.shared.env.clone());
+        let mut has_left = node.shared.group0.reports().has_left.subscribe();
+        host.id.set(Some(states.load().local.host_id));
+        tracing::info!(address = %host.address, id = ?host.id.get(), shards, "node is serving");
         host.node.replace(Some(node));
         assert!(
             env.clock.newest_time().0 < host.clock.wall_micros() + 60_000_000,
@@ -226,15 +360,59 @@ impl World {
         );
         loop {
             self.check(host, states.load());
+            self.observe(states.load());
+            if **has_left.load() {
+                return HAS_LEFT.to_owned();
+            }
             tokio::select! {
                 biased;
                 () = env.fail_stop.ended() => return env.fail_stop.reason().unwrap().to_owned(),
                 _ = states.changed() => {}
+                _ = has_left.changed() => {}
             }
         }
     }
 
+    /// Keeps the newest state, and counts what has happened to the tablets.
+    fn observe(&self, state: &Arc<ClusterState>) {
+        let known = self.newest.borrow().clone();
+        let age = |state: &ClusterState| timeuuid_micros(&state.newest_change());
+        if known.as_ref().is_some_and(|known| age(known) >= age(state)) {
+            return;
+        }
+        let (before, now) = (
+            known.map_or(0, |known| tablets(&known).len()),
+            tablets(state).len(),
+        );
+        if before > 0 && before != now {
+            self.count(if now > before { "splits" } else { "merges" });
+        }
+        for (_, _, tablet, transition) in state.tablets.transitions() {
+            let is_rolling_back = transition.is_rolling_back();
+            if self
+                .transitions
+                .borrow_mut()
+                .insert((transition.id, is_rolling_back))
+            {
+                self.count(match (tablet.pending_replica(), tablet.leaving_replica()) {
+                    _ if is_rolling_back => "rollbacks",
+                    (Some(_), Some(_)) => "replicas moved",
+                    (Some(_), None) => "replicas added",
+                    (None, _) => "replicas dropped",
+                });
+            }
+        }
+        tracing::debug!(version = state.topology.version, tablets = ?tablets(state), "new state");
+        self.newest.replace(Some(Arc::clone(state)));
+        self.has_advanced.notify_waiters();
+    }
+
     fn check(&self, host: &Host, state: &ClusterState) {
+        check_tablets(state);
+        // Each stage of a transition is a state, and the rest takes long.
+        if state.tablets.has_transitions() && !state.version.is_multiple_of(8) {
+            return;
+        }
         for (index, term) in node_group0::committed_terms(&state.system_cache).unwrap() {
             let known = *self.committed.borrow_mut().entry(index).or_insert(term);
             assert_eq!(
@@ -274,30 +452,32 @@ impl World {
         level: Consistency,
         statement: &str,
     ) -> Result<Cells, ClientError> {
-        let (host, shard) = (&self.hosts[node], statement.bytes().map(usize::from).sum());
+        let (host, shard) = (self.host(node), statement.bytes().map(usize::from).sum());
         let asking = async {
             let mut client = host.log_in(shard, SUPERUSER).await?;
             client
                 .query_with(statement, &OutgoingParameters::new(level))
                 .await
         };
-        tracing::info!(node, %level, "{statement:.100} ...");
+        let node = host.address;
+        tracing::info!(%node, %level, "{statement:.100} ...");
         let response = Deadline::after(TIMEOUT)
             .run(asking)
             .await
             .unwrap_or_else(|_| panic!("node {node} timed out on {statement:.100}"));
         let response =
             response.map(|response| response.cells().into_iter().flatten().flatten().collect());
-        tracing::info!(node, response = ?response.as_ref().map_err(ToString::to_string), "{statement:.100}");
-        self.responses
-            .set(self.responses.get() + u64::from(response.is_ok()));
+        tracing::info!(%node, response = ?response.as_ref().map_err(ToString::to_string), "{statement:.100}");
+        if response.is_ok() {
+            self.count(STATEMENTS);
+        }
         response
     }
 
     /// What each node answers at ONE: its own rows, where it is a replica.
     pub(crate) async fn request_each(&self, statement: &str) -> Vec<Cells> {
         let mut responses = Vec::new();
-        for node in 0..self.hosts.len() {
+        for node in 0..self.hosts().len() {
             responses.push(
                 self.request(node, Consistency::One, statement)
                     .await
@@ -308,7 +488,7 @@ impl World {
     }
 
     pub(crate) fn all_serve(&self) -> bool {
-        self.hosts.iter().all(|host| {
+        self.hosts().iter().all(|host| {
             !host.expects_crash.get()
                 && host
                     .shared()
@@ -318,8 +498,8 @@ impl World {
 
     /// Gives each way between two nodes what `way` says of their numbers, if anything.
     pub(crate) fn set_links(&self, way: impl Fn(usize, usize) -> Option<SimLink>) {
-        for (from, sender) in self.hosts.iter().enumerate() {
-            for (to, receiver) in self.hosts.iter().enumerate() {
+        for (from, sender) in self.hosts().iter().enumerate() {
+            for (to, receiver) in self.hosts().iter().enumerate() {
                 if let Some(way) = way(from, to) {
                     self.network.set_link(sender.address, receiver.address, way);
                 }
@@ -334,7 +514,7 @@ impl World {
         sleep(5 * second).await;
         until("all nodes are back up", second, async || self.all_serve()).await;
         sleep(3 * second).await;
-        for node in self.hosts.iter().filter_map(Host::shared) {
+        for node in self.serving() {
             node.group0.read_barrier(60 * second).await.unwrap();
             until("all topology requests are done", second, async || {
                 node.published.load().topology.requests.is_empty()
@@ -358,7 +538,7 @@ impl World {
                     let select = format!("SELECT schema_version FROM system.{table}");
                     versions.extend(self.request_each(&select).await.concat());
                 }
-                versions == vec![versions[0].clone(); self.hosts.len().pow(2)]
+                versions == vec![versions[0].clone(); self.hosts().len().pow(2)]
             },
         )
         .await;

@@ -1,0 +1,186 @@
+//! Each safety rule of a transition, in a scenario that ends well with it and badly without it.
+
+use cql_protocol::OutgoingParameters;
+use cql_types::Consistency::{All, Any, One, Quorum, Serial};
+use node_env::injection::Action;
+use node_env::{InjectedBug, InjectedBugs};
+use system_tables::types::TabletStage;
+use tokio::time::sleep;
+
+use super::{
+    Cluster, HOLD, KEYS, SECOND, TABLE, all_keys, begin_move, end_move, move_tablet, replication,
+};
+use crate::machine::run;
+
+const SELECT: &str = "SELECT v FROM k.t WHERE p = 0";
+const UPDATE: &str = "UPDATE k.t SET v = 7 WHERE p = 0";
+
+fn assert_needed(bug: InjectedBug, ends_well: impl AsyncFn(InjectedBugs) -> bool) {
+    assert!(
+        run(1, ends_well(InjectedBugs::NONE)),
+        "the scenario goes wrong anyway"
+    );
+    assert!(
+        !run(1, ends_well(InjectedBugs::only(bug))),
+        "{bug:?} does no harm"
+    );
+}
+
+async fn unbalanced(bugs: InjectedBugs, nodes: u8, factor: usize, table: &str) -> Cluster {
+    let cluster = Cluster::with_bugs(bugs, nodes, factor, table).await;
+    cluster.stop_balancer().await;
+    cluster
+}
+
+/// Three nodes at factor 3, and each key on two of them.
+async fn with_keys_on_quorums(bugs: InjectedBugs) -> Cluster {
+    let cluster = Cluster::with_bugs(bugs, 3, 3, TABLE).await;
+    for (key, number) in (0..KEYS).zip((1..=3).cycle()) {
+        let (coordinator, deaf) = (cluster.node(number), cluster.node(1 + number % 3));
+        deaf.inject("rpc_receive_write", Action::Fail);
+        cluster.stop_hints();
+        coordinator.insert(Quorum, "k.t", key).await.unwrap();
+        sleep(SECOND / 50).await;
+        deaf.node
+            .shared
+            .env
+            .injections
+            .disable("rpc_receive_write")
+            .unwrap();
+    }
+    cluster
+}
+
+#[test]
+fn a_source_is_flushed_before_it_is_exported() {
+    assert_needed(InjectedBug::ExportWithoutFlush, async |bugs| {
+        let cluster = unbalanced(bugs, 2, 1, TABLE).await;
+        let (old, others) = cluster.replicas(0);
+        old[0].run(One, UPDATE).await;
+        move_tablet(0, old[0], others[0]).await;
+        others[0].run(One, SELECT).await == [7]
+    });
+}
+
+#[test]
+fn a_stream_waits_for_the_writes_of_earlier_stages() {
+    assert_needed(InjectedBug::SkipTabletBarrier, async |bugs| {
+        let cluster = unbalanced(bugs, 2, 1, TABLE).await;
+        let (old, others) = cluster.replicas(0);
+        let (from, to) = (old[0], others[0]);
+        to.inject("rpc_send_write", Action::Delay(SECOND));
+        to.inject("stream_before_import", Action::Delay(2 * SECOND));
+        tokio::join!(to.run(One, UPDATE), async {
+            to.hit("rpc_send_write").await;
+            move_tablet(0, from, to).await;
+        });
+        to.run(One, SELECT).await == [7]
+    });
+}
+
+#[test]
+fn a_coordinator_that_has_fallen_behind_does_not_read_the_old_replica() {
+    assert_needed(InjectedBug::SkipReadFence, async |bugs| {
+        let cluster = unbalanced(bugs, 5, 1, TABLE).await;
+        cluster.fill(One).await;
+        let leader = cluster.leader().await;
+        let key = (0..KEYS)
+            .find(|key| cluster.replicas(*key).0[0].number != leader)
+            .unwrap();
+        let (old, mut others) = cluster.replicas(key);
+        others.retain(|member| member.number != leader);
+        let (from, to, behind) = (old[0], others[0], others[1]);
+        behind.inject("rpc_receive_group0", Action::Fail);
+        begin_move(key, from, to).await;
+        from.reach(key, Some(TabletStage::UseNew)).await;
+        from.inject("rpc_receive_group0", Action::Fail);
+        to.reach(key, Some(TabletStage::UseNew)).await;
+        to.run(One, &format!("DELETE FROM k.t WHERE p = {key}"))
+            .await;
+        let read = behind
+            .request(One, &format!("SELECT p FROM k.t WHERE p = {key}"))
+            .await;
+        read.unwrap_or_default().is_empty()
+    });
+}
+
+#[test]
+fn an_accepted_value_moves_with_its_tablet() {
+    assert_needed(InjectedBug::SkipPaxosStream, async |bugs| {
+        let cluster = unbalanced(bugs, 5, 2, TABLE).await;
+        let (old, others) = cluster.replicas(0);
+        cluster.stop_hints();
+        // No replica gets the commit.
+        others[2].inject("rpc_send_write", Action::Fail);
+        let mut client = others[2].node.connect(0).await.unwrap();
+        let update = format!("{UPDATE} IF v = null");
+        client
+            .query_with(&update, &OutgoingParameters::new(Any))
+            .await
+            .unwrap();
+        move_tablet(0, old[0], others[0]).await;
+        move_tablet(0, old[1], others[1]).await;
+        others[0].run(Serial, SELECT).await == [7]
+    });
+}
+
+#[test]
+fn the_old_replicas_vote_until_the_new_ones_have_their_rows() {
+    assert_needed(InjectedBug::OneReplicaSetVotes, async |bugs| {
+        let cluster = unbalanced(bugs, 2, 1, TABLE).await;
+        let (old, others) = cluster.replicas(0);
+        old[0].run(One, UPDATE).await;
+        others[0].inject("stream_before_fetch", HOLD);
+        begin_move(0, old[0], others[0]).await;
+        others[0].hit("stream_before_fetch").await;
+        others[0].run(Serial, SELECT).await == [7]
+    });
+}
+
+#[test]
+fn a_rebuild_merges_all_replicas() {
+    assert_needed(InjectedBug::RebuildFromOneSource, async |bugs| {
+        let mut cluster = with_keys_on_quorums(bugs).await;
+        let (dead, _) = cluster.lose(3).await;
+        let mut machine = cluster.machine(4);
+        machine.set_replaced(dead);
+        cluster.start(4, machine).await;
+        cluster.settle(3).await;
+        cluster.node(4).keys("k.t").await == all_keys()
+    });
+}
+
+#[test]
+fn a_replica_that_is_dropped_hands_its_rows_over() {
+    assert_needed(InjectedBug::DropWithoutStreaming, async |bugs| {
+        let cluster = with_keys_on_quorums(bugs).await;
+        cluster.stop_balancer().await;
+        cluster
+            .node(1)
+            .run(One, &format!("ALTER KEYSPACE k WITH {}", replication(1)))
+            .await;
+        cluster.settle(1).await;
+        cluster.node(1).keys("k.t").await == all_keys()
+    });
+}
+
+#[test]
+fn a_pending_replica_keeps_its_tombstones() {
+    assert_needed(InjectedBug::PurgePendingSpace, async |bugs| {
+        let cluster = unbalanced(bugs, 4, 3, &format!("{TABLE} WITH gc_grace_seconds = 0")).await;
+        let (old, others) = cluster.replicas(0);
+        let (from, to) = (old[0], others[0]);
+        from.run(All, UPDATE).await;
+        to.inject("stream_before_fetch", HOLD);
+        begin_move(0, from, to).await;
+        to.hit("stream_before_fetch").await;
+        // The only replica that misses the deletion is the one that leaves.
+        from.inject("rpc_receive_write", Action::Fail);
+        to.run(Quorum, "DELETE FROM k.t WHERE p = 0").await;
+        sleep(3 * SECOND).await;
+        to.node.purge().await.unwrap();
+        to.end_injections();
+        end_move(0, to).await;
+        to.run(One, SELECT).await.is_empty()
+    });
+}

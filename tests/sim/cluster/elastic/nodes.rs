@@ -1,0 +1,255 @@
+//! Nodes join, leave, and are removed or replaced; what is refused, and why.
+
+use cql_types::Consistency::{All, Any, One, Quorum};
+use messina_tests::tablets::tablets;
+use node_group0::NodeOperation;
+use rstest::rstest;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::super::isolate;
+use super::{Cluster, HOLD, KEYS, SECOND, TABLE, TIMEOUT, all_keys, replication, until};
+use crate::machine::{Machine, run};
+
+const DECOMMISSION: NodeOperation = NodeOperation::Decommission { force: false };
+
+#[track_caller]
+fn assert_refused<T: std::fmt::Debug>(outcome: Result<T, String>, reason: &str) {
+    let refusal = outcome.unwrap_err();
+    assert!(refusal.contains(reason), "{refusal}");
+}
+
+/// Why a node does not start, or ends soon after.
+async fn refusal(machine: &mut Machine) -> Result<(), String> {
+    let node = machine.boot(1).await.map_err(|error| error.to_string())?;
+    let fail_stop = &node.shared.env.fail_stop;
+    let _or_it_serves = timeout(10 * SECOND, fail_stop.ended()).await;
+    fail_stop
+        .reason()
+        .map_or(Ok(()), |reason| Err(reason.to_owned()))
+}
+
+#[test]
+fn one_node_grows_to_three_and_loses_the_first() {
+    run(1, async {
+        let mut cluster = Cluster::new(1, 3, TABLE).await;
+        cluster.fill(One).await;
+        cluster.join(2).await;
+        cluster.join(3).await;
+        cluster.settle(3).await;
+        cluster.lose(1).await;
+        for member in &cluster.members {
+            assert_eq!(member.keys("k.t").await, all_keys());
+            member.insert(Quorum, "k.t", 0).await.unwrap();
+        }
+    });
+}
+
+#[test]
+fn leaders_are_decommissioned_down_to_one_node() {
+    run(1, async {
+        let mut cluster = Cluster::new(3, 1, TABLE).await;
+        cluster.fill(One).await;
+        for _ in 0..2 {
+            let leader = cluster.leader().await;
+            cluster.node(leader).complete(DECOMMISSION).await.unwrap();
+            assert!(
+                *cluster
+                    .node(leader)
+                    .node
+                    .shared
+                    .group0
+                    .reports()
+                    .has_left
+                    .load()
+            );
+            cluster.kill(leader).await;
+            cluster.settle(1).await;
+            cluster.assert_all_have(&all_keys()).await;
+        }
+        let last = cluster.members[0].number;
+        let forced = NodeOperation::Decommission { force: true };
+        assert_refused(cluster.node(last).operate(forced).await, "no other node");
+        let machine = cluster.kill(last).await;
+        cluster.start(last, machine).await;
+        cluster
+            .node(last)
+            .run(One, "CREATE TABLE k.later (p int PRIMARY KEY)")
+            .await;
+        cluster.assert_all_have(&all_keys()).await;
+    });
+}
+
+#[rstest]
+fn a_node_is_replaced_when_all_are_replicas(#[values(1, 4)] number: u8) {
+    run(1, async {
+        let mut cluster = Cluster::new(3, 3, TABLE).await;
+        cluster.fill(All).await;
+        let (dead, mut old) = cluster.lose(1).await;
+        let mut machine = cluster.machine(number);
+        machine.set_replaced(dead);
+        let tokens = cluster.node(2).state().topology.nodes[&dead].tokens.clone();
+        cluster.start(number, machine).await;
+        cluster.settle(3).await;
+        let new = cluster.node(number);
+        assert_eq!(new.state().topology.nodes[&new.host()].tokens, tokens);
+        if number != 1 {
+            assert_refused(refusal(&mut old).await, "was removed");
+        }
+        cluster.lose(2).await;
+        assert_eq!(cluster.node(number).keys("k.t").await, all_keys());
+        cluster.node(number).insert(Quorum, "k.t", 0).await.unwrap();
+    });
+}
+
+#[test]
+fn what_would_lose_replicas_is_refused_unless_forced() {
+    run(1, async {
+        let mut cluster = Cluster::new(3, 3, TABLE).await;
+        cluster.fill(All).await;
+        let (first, third) = (cluster.node(1), cluster.node(3).host());
+        assert_refused(
+            first.operate(DECOMMISSION).await,
+            "has replication factor 3",
+        );
+        assert_refused(
+            first.operate(first.removal(third, true)).await,
+            "127.0.0.3 is up",
+        );
+        let mut replacement = cluster.machine(4);
+        replacement.set_replaced(third);
+        assert_refused(refusal(&mut replacement).await, "127.0.0.3 is up");
+
+        cluster
+            .node(1)
+            .run(One, &format!("ALTER KEYSPACE k WITH {}", replication(1)))
+            .await;
+        cluster.settle(1).await;
+        let key = all_keys()
+            .into_iter()
+            .find(|key| cluster.replicas(*key).0[0].number == 3)
+            .unwrap();
+        let mut kept = all_keys();
+        kept.retain(|key| cluster.replicas(*key).0[0].number != 3);
+        cluster.lose(3).await;
+        cluster.leader().await;
+        let first = cluster.node(1);
+        assert_refused(
+            first.operate(first.removal(third, false)).await,
+            "would lose its last replica",
+        );
+        first.complete(first.removal(third, true)).await.unwrap();
+        cluster.settle(1).await;
+        cluster.assert_all_have(&kept).await;
+        first.insert(One, "k.t", key).await.unwrap();
+    });
+}
+
+#[test]
+fn a_data_center_is_added_and_the_first_one_is_removed() {
+    run(1, async {
+        let mut cluster = Cluster::new(1, 1, TABLE).await;
+        cluster.fill(One).await;
+        for number in [2, 3] {
+            let mut machine = cluster.machine(number);
+            machine.options.identity.data_center = "far".to_owned();
+            cluster.start(number, machine).await;
+        }
+        let first = cluster.node(1);
+        for (near, replicas) in [(1, 3), (0, 2)] {
+            let factors =
+                format!("{{'class': 'NetworkTopologyStrategy', 'datacenter1': {near}, 'far': 2}}");
+            first
+                .run(
+                    One,
+                    &format!("ALTER KEYSPACE k WITH replication = {factors}"),
+                )
+                .await;
+            cluster.settle(replicas).await;
+            cluster.assert_all_have(&all_keys()).await;
+        }
+        first.complete(DECOMMISSION).await.unwrap();
+        cluster.kill(1).await;
+        cluster.settle(2).await;
+        cluster.assert_all_have(&all_keys()).await;
+    });
+}
+
+#[test]
+fn a_removed_node_that_is_alive_behind_a_partition_ends_when_it_is_heard_again() {
+    run(1, async {
+        let mut cluster = Cluster::new(4, 3, TABLE).await;
+        cluster.fill(All).await;
+        let hidden = cluster.members.pop().unwrap();
+        isolate(&cluster.network, hidden.number);
+        let first = cluster.node(1);
+        until("it is down", || {
+            first.node.shared.down.load().contains(&hidden.host())
+        })
+        .await;
+        first
+            .complete(first.removal(hidden.host(), false))
+            .await
+            .unwrap();
+        // It is kept as a hint, under a version that is fenced off.
+        hidden.insert(Any, "k.t", KEYS).await.unwrap();
+        cluster.network.heal();
+        let fail_stop = &hidden.node.shared.env.fail_stop;
+        timeout(TIMEOUT, fail_stop.ended()).await.unwrap();
+        assert!(fail_stop.reason().unwrap().contains("was removed"));
+        cluster.settle(3).await;
+        cluster.assert_all_have(&all_keys()).await;
+    });
+}
+
+#[test]
+fn a_decommission_can_be_cancelled_while_its_tablets_move() {
+    run(1, async {
+        let cluster = Cluster::new(2, 1, TABLE).await;
+        cluster.fill(One).await;
+        let (staying, leaving) = (cluster.node(1), cluster.node(2));
+        staying.inject("stream_before_fetch", HOLD);
+        let id = leaving.operate(DECOMMISSION).await.unwrap().unwrap();
+        staying.hit("stream_before_fetch").await;
+        staying.operate(NodeOperation::Cancel(id)).await.unwrap();
+        assert_refused(
+            leaving.node.shared.group0.await_request(id).await,
+            "cancelled",
+        );
+        staying.end_injections();
+        let is_back = || {
+            tablets(&leaving.state()).iter().any(|tablet| {
+                tablet.transition.is_none() && tablet.replicas[0].host == leaving.host()
+            })
+        };
+        sleep(SECOND).await;
+        until("the node has tablets again", is_back).await;
+        cluster.settle(1).await;
+        cluster.assert_all_have(&all_keys()).await;
+    });
+}
+
+#[test]
+fn node_operations_fail_in_time_without_a_quorum() {
+    run(1, async {
+        let mut cluster = Cluster::new(3, 1, TABLE).await;
+        let ((dead, machine), _) = (cluster.lose(2).await, cluster.lose(3).await);
+        let first = cluster.node(1);
+        let limit = first.node.shared.group0.timeouts().load().change + SECOND;
+        for operation in [DECOMMISSION, first.removal(dead, true)] {
+            let began = Instant::now();
+            assert_refused(first.operate(operation).await, "quorum");
+            assert!(began.elapsed() < limit);
+        }
+        let mut replacement = cluster.machine(4);
+        replacement.set_replaced(dead);
+        timeout(TIMEOUT, refusal(&mut replacement))
+            .await
+            .unwrap()
+            .unwrap_err();
+        cluster.start(2, machine).await;
+        cluster
+            .node(2)
+            .run(One, "CREATE TABLE k.later (p int PRIMARY KEY)")
+            .await;
+    });
+}
