@@ -13,6 +13,7 @@ from versus.latte import Latte
 from versus.options import Options, parse
 from versus.report import Report, number, single_table
 from versus.results import Comparison, Measurement, Sample
+from versus.scale_out import command as scale_out
 from versus.servers import Cassandra, Messina, Server
 from versus.workloads import WORKLOADS, Script
 
@@ -55,7 +56,10 @@ def measure_workload(latte: Latte, server: Server, name: str) -> Measurement:
 
 
 def main() -> int:
-    options = parse(sys.argv[1:], sorted(os.sched_getaffinity(0)))
+    cpus = sorted(os.sched_getaffinity(0))
+    if sys.argv[1:2] == ["scale-out"]:
+        return scale_out.main(sys.argv[2:], cpus)
+    options = parse(sys.argv[1:], cpus)
     require("taskset", "util-linux")
     cluster.check_ports(options)
     messina = Messina(cargo.executable(options.binary, "messina", "messina"))

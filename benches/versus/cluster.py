@@ -2,64 +2,123 @@
 
 import contextlib
 import socket
-import struct
 import tempfile
 import time
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Callable, Iterator, Sequence
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from harness.process import BenchmarkError, Child, spawn
 
-from versus import procfs
+from versus import cql, procfs
 from versus.options import Options
 from versus.servers import Server
 
-START_TIMEOUT_S = 600
-
-STARTUP, READY, QUERY, RESULT = 0x01, 0x02, 0x07, 0x08
-HEADER = struct.Struct(">BBhBI")
+WAIT_TIMEOUT_S = 600
+POLL_PERIOD_S = 0.1
+# Of one CPU, for each node. An idle JVM stays well below it.
+IDLE_UTILIZATION = 0.05
 
 
 @dataclass(frozen=True)
 class Cluster:
-    nodes: list[Child]
+    options: Options
     directory: Path
+    # CPUs that all nodes share, in place of one of `--server-cpus` each.
+    shared_cpus: Sequence[int]
+    stack: contextlib.ExitStack
+    # The nodes that should be running, by number.
+    nodes: dict[int, Child] = field(default_factory=dict)
+
+    def launch(self, server: Server, node: int) -> None:
+        address = self.options.address_of(node)
+        directory = self.directory / address
+        directory.mkdir()
+        cpus = ",".join(map(str, self.shared_cpus or [self.options.cpu_of(node)]))
+        command = ["taskset", "--cpu-list", cpus, *server.configure(self.options, node, directory)]
+        child = spawn(f"{server.name} at {address}", command, directory)
+        self.nodes[node] = self.stack.enter_context(child)
+
+    def add(self, server: Server, node: int) -> None:
+        self.launch(server, node)
+        self.wait_for_peers()
+
+    def kill(self, node: int) -> None:
+        process = self.nodes.pop(node).process
+        process.kill()
+        process.wait()
 
     def check_alive(self) -> None:
-        for node in self.nodes:
+        for node in self.nodes.values():
             node.check_alive()
 
     def usage(self) -> procfs.Usage:
         self.check_alive()
-        return procfs.usage([node.process.pid for node in self.nodes])
+        return procfs.usage([node.process.pid for node in self.nodes.values()])
+
+    def wait_until(self, node: int, what: str, is_reached: Callable[[int], bool]) -> None:
+        deadline = time.monotonic() + WAIT_TIMEOUT_S
+        while not is_reached(node):
+            self.check_alive()
+            if time.monotonic() > deadline:
+                raise self.nodes[node].error(f"did not {what} in {WAIT_TIMEOUT_S} s")
+            time.sleep(POLL_PERIOD_S)
+
+    def wait_for_peers(self) -> None:
+        """Returns once every node serves CQL and knows all the others."""
+        peers = len(self.nodes) - 1
+        # The newest first: polling its closed port costs no server any CPU time.
+        for node in reversed(self.nodes):
+            what = f"serve CQL with {peers} peers"
+            self.wait_until(node, what, lambda node: self._count_peers(node) == peers)
+
+    def wait_until_idle(self) -> None:
+        """Lets compaction end, so that its cost falls to the step that caused it."""
+
+        def is_idle(node: int) -> bool:
+            pids = [self.nodes[node].process.pid]
+            before = procfs.usage(pids).cpu_s
+            time.sleep(0.5)
+            return procfs.usage(pids).cpu_s - before < 0.5 * IDLE_UTILIZATION
+
+        for node in self.nodes:
+            self.wait_until(node, "become idle", is_idle)
+
+    def query(self, node: int, statement: str) -> bytes:
+        return cql.query(self.options.address_of(node), self.options.cql_port, statement)
+
+    def _count_peers(self, node: int) -> int | None:
+        """The rows of `system.peers`, or `None` while the node does not serve CQL."""
+        try:
+            return cql.bigint(self.query(node, "SELECT count(*) FROM system.peers"))
+        except BenchmarkError:
+            return None
 
 
 @contextlib.contextmanager
-def start(server: Server, options: Options) -> Iterator[Cluster]:
-    """Yields once every node serves CQL and knows all the others."""
+def empty(options: Options, shared_cpus: Sequence[int] = ()) -> Iterator[Cluster]:
     check_ports(options)
     with contextlib.ExitStack() as stack:
         root = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="messina-versus-")))
-        cluster = Cluster([], root)
-        for node, address in enumerate(options.addresses):
-            directory = root / address
-            directory.mkdir()
-            pin = ["taskset", "--cpu-list", str(options.cpu_of(node))]
-            command = [*pin, *server.configure(options, node, directory)]
-            cluster.nodes.append(
-                stack.enter_context(spawn(f"{server.name} at {address}", command, directory))
-            )
-            _wait_for_peers(cluster, options)
+        yield Cluster(options, root, shared_cpus, stack)
+
+
+@contextlib.contextmanager
+def start(server: Server, options: Options, shared_cpus: Sequence[int] = ()) -> Iterator[Cluster]:
+    """Yields once every node serves CQL and knows all the others."""
+    with empty(options, shared_cpus) as cluster:
+        for node in range(options.nodes):
+            cluster.add(server, node)
         yield cluster
 
 
-def check_ports(options: Options) -> None:
+def check_ports(options: Options, *more: tuple[str, int]) -> None:
     """Without this, the load could go to another server, and its figures into the report."""
     for address in options.addresses:
         for flag, port in (
             ("--cql-port", options.cql_port),
             ("--storage-port", options.storage_port),
+            *more,
         ):
             with socket.socket() as probe:
                 probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
@@ -70,34 +129,3 @@ def check_ports(options: Options) -> None:
                         f"cannot listen on {address}:{port}: {error.strerror};"
                         f" choose another --address or {flag}"
                     ) from None
-
-
-def _wait_for_peers(cluster: Cluster, options: Options) -> None:
-    deadline = time.monotonic() + START_TIMEOUT_S
-    peers = len(cluster.nodes) - 1
-    for node, address in zip(cluster.nodes, options.addresses, strict=False):
-        while _count_peers(address, options.cql_port) != peers:
-            cluster.check_alive()
-            if time.monotonic() > deadline:
-                raise node.error(f"did not serve CQL with {peers} peers in {START_TIMEOUT_S} s")
-            time.sleep(0.25)
-
-
-def _count_peers(address: str, port: int) -> int | None:
-    """The rows of `system.peers`, or `None` while the node does not serve CQL."""
-    query = b"SELECT count(*) FROM system.peers"
-    requests = [
-        (STARTUP, b"\0\x01\0\x0bCQL_VERSION\0\x053.0.0", READY),
-        (QUERY, struct.pack(">I", len(query)) + query + b"\0\x01\0", RESULT),  # ONE, no flags
-    ]
-    try:
-        with socket.create_connection((address, port), 10) as peer, peer.makefile("rb") as stream:
-            for opcode, body, expected in requests:
-                peer.sendall(HEADER.pack(4, 0, 0, opcode, len(body)) + body)
-                *_, received, length = HEADER.unpack(stream.read(HEADER.size))
-                response = stream.read(min(length, 1 << 16))
-                if received != expected:
-                    return None
-    except (OSError, struct.error):
-        return None
-    return int.from_bytes(response[-8:])  # The only cell, a bigint, ends the frame.

@@ -1,12 +1,13 @@
 """Runs latte against a cluster, and reads its reports."""
 
+import contextlib
 import json
 import re
 import time
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness.process import BenchmarkError, spawn
+from harness.process import BenchmarkError, Child, spawn
 
 from versus.cluster import Cluster
 from versus.options import Options
@@ -92,8 +93,11 @@ class Latte:
     # Each run continues where the last one ended; else all would draw the same keys.
     next_cycle: int = 0
 
-    def load(self, script: Script) -> None:
+    def create_schema(self, script: Script) -> None:
         self._execute("schema", script, [], GRACE_S)
+
+    def load(self, script: Script) -> None:
+        self.create_schema(script)
         # At ALL, so that no measurement pays for hints or read repair.
         flags = ["--quiet", f"--concurrency={self.options.in_flight}", "--consistency=ALL"]
         self._execute("load", script, flags, LOAD_TIMEOUT_S)
@@ -118,16 +122,33 @@ class Latte:
         self.next_cycle += report.operations + report.timeouts
         return to_sample(report, before, after)
 
-    def _execute(self, verb: str, script: Script, flags: list[str], timeout_s: int) -> None:
+    def check_rows(self, script: Script, reads: int, consistency: str) -> None:
+        """Fails unless each of so many calls of the script's `read` finds its row."""
+        path = self.cluster.directory / "report.json"
+        flags = ["--quiet", "--functions=read", "--concurrency=32", f"--consistency={consistency}"]
+        flags += ["--warmup=0", f"--duration={reads}", f"--output={path}"]
+        self._execute("run", script, flags, GRACE_S)
+        report = parse_report(path.read_text())
+        if report.rows != report.operations:
+            raise BenchmarkError(
+                f"{report.operations:,} reads at {consistency} found only {report.rows:,} rows"
+            )
+
+    def spawn(
+        self, verb: str, script: Script, flags: list[str]
+    ) -> contextlib.AbstractContextManager[Child]:
         options = self.options
-        parameters = {"replication_factor": options.nodes}
+        parameters = {"replication_factor": options.nodes, **script.parameters}
         parameters.update(script.quick_parameters if options.quick else {})
         command = ["taskset", "--cpu-list", str(options.client_cpu), str(self.binary), verb]
         command += [*flags, "--retries=0", f"--request-timeout={REQUEST_TIMEOUT_MS}ms"]
         command += [f"-P{name}={value}" for name, value in parameters.items()]
         command += [str(script.path), f"{options.addresses[0]}:{options.cql_port}"]
+        return spawn(f"latte {verb}", command, self.cluster.directory)
+
+    def _execute(self, verb: str, script: Script, flags: list[str], timeout_s: int) -> None:
         deadline = time.monotonic() + timeout_s
-        with spawn(f"latte {verb}", command, self.cluster.directory) as latte:
+        with self.spawn(verb, script, flags) as latte:
             while latte.process.poll() is None:
                 self.cluster.check_alive()
                 if time.monotonic() > deadline:

@@ -1,6 +1,7 @@
 """The command line."""
 
 import argparse
+import functools
 import os
 from collections.abc import Sequence
 from dataclasses import dataclass
@@ -17,7 +18,8 @@ DESCRIPTION = f"""\
 Runs latte workloads against Messina and Apache Cassandra in turn, on the same CPU, and prints
 the figures of both and their ratios. Each workload is repeated until it is steady: {warmup.RULE}.
 Needs two CPUs, JDK 17, Maven and cargo; installs Cassandra, latte and matplotlib into
-$XDG_CACHE_HOME/messina/versus. The data of the servers is kept below $TMPDIR and removed."""
+$XDG_CACHE_HOME/messina/versus. The data of the servers is kept below $TMPDIR and removed.
+For clusters that grow and shrink, see `benches/versus/run scale-out --help`."""
 
 # Seconds: default, and with `--quick`.
 DURATIONS = {"window": (4, 1), "max_warmup": (80, 2), "duration": (10, 2)}
@@ -46,7 +48,10 @@ class Options:
 
     @property
     def addresses(self) -> list[str]:
-        return [str(self.address + node) for node in range(self.nodes)]
+        return [self.address_of(node) for node in range(self.nodes)]
+
+    def address_of(self, node: int) -> str:
+        return str(self.address + node)
 
     def cpu_of(self, node: int) -> int:
         return self.server_cpus[node % len(self.server_cpus)]
@@ -78,27 +83,46 @@ def parse(arguments: Sequence[str], available_cpus: Sequence[int]) -> Options:
 
     if unknown := [name for name in options.workloads if name not in WORKLOADS]:
         parser.error(f"unknown workload {unknown[0]!r}; choose from {', '.join(WORKLOADS)}")
+    if len(options.server_cpus) not in (1, options.nodes):
+        parser.error("--server-cpus takes one CPU, or one for each node")
+    check_placement(parser, options, available_cpus)
+    return options
+
+
+def check_placement(
+    parser: argparse.ArgumentParser, options: Options, available_cpus: Sequence[int]
+) -> None:
     if not (options.address.is_loopback and (options.address + options.nodes).is_loopback):
         parser.error(f"--address {options.address}: the nodes need loopback addresses")
     if options.cql_port == options.storage_port:
         parser.error("--cql-port and --storage-port must differ")
-    if len(options.server_cpus) not in (1, options.nodes):
-        parser.error("--server-cpus takes one CPU, or one for each node")
     if not {*options.server_cpus, options.client_cpu} <= set(available_cpus):
         parser.error(f"only these CPUs are available: {', '.join(map(str, available_cpus))}")
     if options.client_cpu in options.server_cpus:
         parser.error("the client needs a CPU that no server uses")
-    return options
+
+
+def add_option(parser: argparse.ArgumentParser, name: str, text: str, **settings: Any) -> None:
+    default = " (%(default)s)" if "default" in settings else ""
+    parser.add_argument(name, help=text + default, **settings)
+
+
+def add_placement(parser: argparse.ArgumentParser, cpus: Sequence[int]) -> None:
+    """The options that say what runs where."""
+    option = functools.partial(add_option, parser)
+    option("--server-cpus", "one CPU, or one per node: 0,1,2", type=cpu_list, default=str(cpus[0]))
+    option("--client-cpu", "the CPU of latte", type=int, default=cpus[-1], metavar="CPU")
+    option("--address", "of the first node; others follow", type=IPv4Address, default="127.0.0.1")
+    option("--cql-port", "port for clients", type=port, default=9142, metavar="PORT")
+    option("--storage-port", "port between nodes", type=port, default=7100, metavar="PORT")
+    option("--binary", "a built messina, in place of a build with the profile dist", type=Path)
 
 
 def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(
         prog="benches/versus/run", description=DESCRIPTION, allow_abbrev=False
     )
-
-    def option(name: str, text: str, **settings: Any) -> None:
-        default = " (%(default)s)" if "default" in settings else ""
-        parser.add_argument(name, help=text + default, **settings)
+    option = functools.partial(add_option, parser)
 
     def seconds(name: str, text: str) -> None:
         default, quick = DURATIONS[name[2:].replace("-", "_")]
@@ -117,12 +141,7 @@ def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
     seconds("--window", "length of a warm-up window")
     seconds("--max-warmup", "longest warm-up of a workload")
     seconds("--duration", "length of the measurement")
-    option("--server-cpus", "one CPU, or one per node: 0,1,2", type=cpu_list, default=str(cpus[0]))
-    option("--client-cpu", "the CPU of latte", type=int, default=cpus[-1], metavar="CPU")
-    option("--address", "of the first node; others follow", type=IPv4Address, default="127.0.0.1")
-    option("--cql-port", "port for clients", type=port, default=9142, metavar="PORT")
-    option("--storage-port", "port between nodes", type=port, default=7100, metavar="PORT")
-    option("--binary", "a built messina, in place of a build with the profile dist", type=Path)
+    add_placement(parser, cpus)
     output = os.path.relpath(ROOT / "target/versus")
     option("--output", "directory for report, JSON and plot", type=Path, default=output)
     return parser

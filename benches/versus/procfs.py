@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import time
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -45,6 +46,15 @@ def usage(pids: Collection[int]) -> Usage:
         jit_cpu_s=sum(thread.cpu_s for thread in threads if thread.name.startswith(JIT_THREADS)),
         resident_bytes=sum(process.resident_bytes for process in processes),
     )
+
+
+def peak_resident_bytes(pid: int) -> int:
+    """The high-water mark, which unlike sampling misses no spike."""
+    return int(re.findall(r"VmHWM:\s*(\d+) kB", Path(f"/proc/{pid}/status").read_text())[0]) * 1024
+
+
+def reset_peak_resident(pid: int) -> None:
+    Path(f"/proc/{pid}/clear_refs").write_text("5")
 
 
 def utilization(cpus: Collection[int]) -> float:

@@ -3,7 +3,8 @@
 import json
 import re
 import shutil
-from dataclasses import dataclass
+from collections.abc import Mapping
+from dataclasses import dataclass, field
 from pathlib import Path
 from typing import ClassVar, Protocol
 
@@ -16,6 +17,7 @@ from versus.options import Options
 # Long, because a cold JVM on a shared CPU misses the defaults, and any failure ends the run.
 REQUEST_TIMEOUT_MS = 60_000
 SYNC_PERIOD_MS = 10_000
+SKIP_GOSSIP_WAIT = "-Dcassandra.skip_wait_for_gossip_to_settle=0"
 
 # The JDK's internal packages that Cassandra uses.
 JDK_PACKAGES = {
@@ -54,6 +56,8 @@ class Server(Protocol):
 class Messina:
     name: ClassVar[str] = "Messina"
     binary: Path
+    # Flags in place of the usual ones; `None` restores the default of the server.
+    overrides: Mapping[str, object] = field(default_factory=dict)
 
     def version(self) -> str:
         output = run("messina --version", [self.binary, "--version"], Path.cwd(), 60)
@@ -67,8 +71,8 @@ class Messina:
             "workdir": directory,
             "smp": 1,
             "memory": f"{options.memory}MB",
-            "listen-address": options.addresses[node],
-            "rpc-address": options.addresses[node],
+            "listen-address": options.address_of(node),
+            "rpc-address": options.address_of(node),
             "seeds": options.addresses[0],
             "native-transport-port": options.cql_port,
             "storage-port": options.storage_port,
@@ -81,8 +85,10 @@ class Messina:
             "write-request-timeout-in-ms": REQUEST_TIMEOUT_MS,
             "counter-write-request-timeout-in-ms": REQUEST_TIMEOUT_MS,
             "cas-contention-timeout-in-ms": options.cas_timeout,
+            **self.overrides,
         }
-        return [self.binary, *(f"--{name}={value}" for name, value in flags.items())]
+        given = [f"--{name}={value}" for name, value in flags.items() if value is not None]
+        return [self.binary, *given]
 
 
 @dataclass(frozen=True)
@@ -99,8 +105,15 @@ class Cassandra:
         return f"Cassandra {CASSANDRA_VERSION} (JDK {found[1]}, G1)"
 
     def configure(self, options: Options, node: int, directory: Path) -> Command:
+        command = self.jvm(options, directory, self.settings(options, node))
+        if node == 0:
+            command.append(SKIP_GOSSIP_WAIT)
+        return [*command, "-cp", self.jars / "*", "org.apache.cassandra.service.CassandraDaemon"]
+
+    def jvm(self, options: Options, directory: Path, settings: Mapping[str, object]) -> list[str]:
+        """Writes the configuration, and returns the command up to the class path."""
         # JSON is YAML.
-        (directory / "cassandra.yaml").write_text(json.dumps(self.settings(options, node)))
+        (directory / "cassandra.yaml").write_text(json.dumps(settings))
         (directory / "logback.xml").write_text(LOGBACK)
         command = ["java", f"-Xms{options.memory}m", f"-Xmx{options.memory}m"]
         # On one CPU the JVM would choose the serial collector; Cassandra 5.0 ships with G1.
@@ -120,10 +133,7 @@ class Cassandra:
             "jna.tmpdir": directory,
             "logback.configurationFile": directory / "logback.xml",
         }
-        if node == 0:
-            properties["cassandra.skip_wait_for_gossip_to_settle"] = 0
-        command += [f"-D{name}={value}" for name, value in properties.items()]
-        return [*command, "-cp", self.jars / "*", "org.apache.cassandra.service.CassandraDaemon"]
+        return command + [f"-D{name}={value}" for name, value in properties.items()]
 
     @staticmethod
     def settings(options: Options, node: int) -> dict[str, object]:
@@ -136,8 +146,8 @@ class Cassandra:
             "initial_token": str(2**64 * (2 * node + 1) // (2 * options.nodes) - 2**63),
             "auto_bootstrap": False,
             "auto_snapshot": False,
-            "listen_address": options.addresses[node],
-            "rpc_address": options.addresses[node],
+            "listen_address": options.address_of(node),
+            "rpc_address": options.address_of(node),
             "seed_provider": [
                 {
                     "class_name": "org.apache.cassandra.locator.SimpleSeedProvider",

@@ -17,6 +17,7 @@ class Script:
     file: str
     # Parameters that shrink the data set for `--quick`.
     quick_parameters: Mapping[str, int] = field(default_factory=dict)
+    parameters: Mapping[str, int] = field(default_factory=dict)
 
     @property
     def path(self) -> Path:

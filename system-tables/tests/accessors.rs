@@ -736,6 +736,7 @@ fn spaces_of_one_range() {
             space,
             last_token: i64::MAX,
             state,
+            transition: None,
         };
         store
             .apply(messina_spaces::insert(&table, &row, at(1)))

@@ -6,8 +6,12 @@
     reason = "a test may stop at the first surprise and talks to who started it"
 )]
 
+mod elastic;
+mod journal;
+mod migration;
 mod released;
 mod rest;
+mod ring;
 mod updates;
 mod upgrade;
 
@@ -329,6 +333,28 @@ async fn request(node: &Node, level: Consistency, statement: &str) -> Result<usi
     response
         .map(|rows| rows.cells().len())
         .map_err(|error| error.to_string())
+}
+
+async fn post(node: &Node, path: &str) {
+    let (status, body) = node.api("POST", path).await.unwrap();
+    assert_eq!(status, 200, "{path}: {body}");
+}
+
+async fn host_id(node: &Node) -> String {
+    let (_, id) = node
+        .api("GET", "/storage_service/hostid/local")
+        .await
+        .unwrap();
+    id.trim_matches('"').to_owned()
+}
+
+/// The rows of a query whose columns are all text.
+async fn texts(node: &Node, select: &str) -> Vec<Vec<String>> {
+    let rows = node.connect().await.query(select).await.unwrap().cells();
+    let text = |cell: Option<Vec<u8>>| String::from_utf8(cell.unwrap()).unwrap();
+    rows.into_iter()
+        .map(|row| row.into_iter().map(text).collect())
+        .collect()
 }
 
 async fn until_rows(node: &Node, select: &str, rows: usize) {

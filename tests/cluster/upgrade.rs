@@ -1,28 +1,26 @@
-//! A rolling upgrade under load, with DDL and truncated Raft logs between the steps.
+//! A rolling upgrade under load, with DDL and truncated Raft logs between the steps. Then the cluster grows.
 //!
 //! `MESSINA_UPGRADE_FROM` names the binary to start from; `tests/cluster/build-release` builds that of a release. Without it
 //! the nodes start as this build without its newest features, which cannot show a missing verb.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
 
 use cql_protocol::Consistency;
-use futures_util::future::join_all;
 use messina::boot::VERSIONS;
 use messina_tests::node::Node;
-use scylla::client::session_builder::SessionBuilder;
-use tokio::sync::watch;
-use tokio::time::timeout;
 
-use crate::{OPTIONS, STEP, WRITERS, keys, request, until_all_are_up, until_rows};
+use crate::elastic::{assert_spread_over, grow};
+use crate::journal::Journal;
+use crate::{OPTIONS, post, request, until_all_are_up, until_rows};
 
 const PROGRAM: &str = env!("CARGO_BIN_EXE_messina-node");
 const INJECTIONS: &str = "--error-injections-at-startup";
 
 async fn start_old_cluster() -> Vec<Node> {
     let suppress = format!(
-        "[{{name: suppress_features, value: {}}}]",
-        node_group0::COMMAND_FORMAT_2
+        "[{{name: suppress_features, value: {};{}}}]",
+        node_group0::COMMAND_FORMAT_2,
+        node_cluster::MIGRATION_FEATURE
     );
     let (program, more) = match std::env::var("MESSINA_UPGRADE_FROM") {
         Ok(program) => (program, Vec::new()),
@@ -31,11 +29,6 @@ async fn start_old_cluster() -> Vec<Node> {
     let nodes = Node::start_cluster(program, &[1, 2, 1], &[&OPTIONS[..], &more].concat()).await;
     until_all_are_up(&nodes).await;
     nodes
-}
-
-async fn post(node: &Node, path: &str) {
-    let (status, body) = node.api("POST", path).await.unwrap();
-    assert_eq!(status, 200, "{path}: {body}");
 }
 
 /// Writes every kind of replicated table that a schema has.
@@ -66,37 +59,12 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
             .await
             .unwrap();
     }
-    let session = SessionBuilder::new()
-        .known_nodes_addr(nodes.iter().map(Node::address))
-        .build()
-        .await
-        .unwrap();
-    let prepare = async |text| {
-        let mut statement = session.prepare(text).await.unwrap();
-        statement.set_consistency(scylla::statement::Consistency::Quorum);
-        statement.set_is_idempotent(true);
-        statement
-    };
-    let insert = prepare("INSERT INTO k.t (p) VALUES (?)").await;
-    let select = prepare("SELECT p FROM k.t WHERE p = ?").await;
-    let (journal, mut written) = watch::channel(BTreeSet::new());
-    let client = async |first| {
-        for key in (0..).map(|round| first + round * WRITERS) {
-            session.execute_unpaged(&insert, (key,)).await.unwrap();
-            journal.send_modify(|keys| keys.extend([key]));
-            let found = session.execute_unpaged(&select, (key,)).await.unwrap();
-            assert_eq!(found.into_rows_result().unwrap().rows_num(), 1);
-        }
-    };
-    let mut some_writes = async || {
-        let goal = written.borrow().len() + STEP / 4;
-        written.wait_for(|keys| keys.len() >= goal).await.unwrap();
-    };
+    let journal = Journal::begin(&nodes[0]).await;
     let mut tables = Vec::new();
     let upgrading = async {
         // The founder leads, and goes last: the others must get their snapshots from the old version.
         for upgraded in (0..nodes.len()).rev() {
-            some_writes().await;
+            journal.some_steps().await;
             assert!(nodes[upgraded].terminate().await.success());
             let others = Vec::from_iter((0..nodes.len()).filter(|other| *other != upgraded));
             tables.push(format!("without_{upgraded}"));
@@ -104,7 +72,7 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
             for other in others {
                 post(&nodes[other], "/raft/trigger_snapshot/0").await;
             }
-            some_writes().await;
+            journal.some_steps().await;
             nodes[upgraded].set_program(PROGRAM);
             nodes[upgraded].forget_option(INJECTIONS);
             nodes[upgraded].start_again(2).await;
@@ -119,17 +87,8 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
             }
         }
     };
-    tokio::select! {
-        _ = join_all((0..WRITERS).map(client)) => unreachable!(),
-        upgraded = timeout(Duration::from_secs(240), upgrading) => upgraded.unwrap(),
-    }
-
-    let written = journal.borrow().clone();
-    assert!(
-        keys(&nodes[0], Consistency::All)
-            .await
-            .is_superset(&written)
-    );
+    journal.during(upgrading).await;
+    journal.check(&nodes[0], Consistency::All).await;
     for feature in VERSIONS.features {
         let enabled = format!(
             "SELECT host_id FROM system.topology WHERE enabled_features CONTAINS '{feature}' ALLOW FILTERING"
@@ -152,6 +111,9 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
     }
     tables.push("afterwards".to_owned());
     define(&nodes[1], "afterwards").await;
+    journal.during(grow(&mut nodes, &[4], &[])).await;
+    assert_spread_over(&nodes).await;
+    journal.check(&nodes[3], Consistency::Quorum).await;
     for node in &nodes {
         for table in &tables {
             let select = format!("SELECT u FROM k.{table}");

@@ -23,6 +23,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
+use tokio::task::spawn_blocking;
 use tokio::time::{sleep, timeout};
 
 use crate::client::{Connection, SUPERUSER};
@@ -189,20 +190,39 @@ impl Node {
         let ip = |number| Ipv4Addr::new(127, a | 1, b, number);
         let (ports, mut nodes) = (Ports::free(), Vec::new());
         for (number, shards) in (1..).zip(shards) {
-            let mut node = Self::new("node.log".as_ref(), program.as_ref(), arguments);
-            (node.ip, node.ports) = (ip(number), ports);
-            for (flag, ip) in [
-                ("--listen-address", node.ip),
-                ("--rpc-address", node.ip),
-                ("--seeds", ip(1)),
-            ] {
-                node.arguments.extend([flag.to_owned(), ip.to_string()]);
-            }
+            let mut node = Self::member(program.as_ref(), arguments, ports, ip(number), ip(1));
             prepare(number, &node.workdir());
             node.start_again(*shards).await;
             nodes.push(node);
         }
         nodes
+    }
+
+    /// A node for this one's cluster that is not started yet. This one is its seed, and `number` the last byte of its address.
+    #[must_use]
+    pub fn new_peer(&self, number: u8, arguments: &[&str]) -> Self {
+        let [a, b, c, _] = self.ip.octets();
+        let ip = Ipv4Addr::new(a, b, c, number);
+        Self::member(&self.program, arguments, self.ports, ip, self.ip)
+    }
+
+    fn member(
+        program: &Path,
+        arguments: &[&str],
+        ports: Ports,
+        ip: Ipv4Addr,
+        seed: Ipv4Addr,
+    ) -> Self {
+        let mut node = Self::new("node.log".as_ref(), program, arguments);
+        (node.ip, node.ports) = (ip, ports);
+        for (flag, ip) in [
+            ("--listen-address", ip),
+            ("--rpc-address", ip),
+            ("--seeds", seed),
+        ] {
+            node.arguments.extend([flag.to_owned(), ip.to_string()]);
+        }
+        node
     }
 
     fn new(log: &Path, program: &Path, arguments: &[&str]) -> Self {
@@ -421,6 +441,33 @@ impl Node {
         path: &str,
     ) -> io::Result<(u16, String)> {
         http((self.ip, self.ports.api), authorization, method, path).await
+    }
+
+    /// Runs `messina nodetool` against this node, and gives its standard output.
+    ///
+    /// # Errors
+    /// It has failed; the text is its standard error.
+    ///
+    /// # Cancel safety
+    /// Cancelling leaves the command running until it ends, at the latest with the node.
+    pub async fn nodetool(&self, arguments: &[&str]) -> Result<String, String> {
+        let mut command = Command::new(&self.program);
+        command
+            .args(["nodetool", "--host", &self.ip.to_string()])
+            .args(["--port", &self.ports.api.to_string()])
+            .args(arguments);
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "a test of real processes has no offload pool"
+        )]
+        let output = spawn_blocking(move || command.output()).await;
+        let output = output.map_err(io::Error::other).flatten();
+        let output = output.map_err(|error| error.to_string())?;
+        if output.status.success() {
+            Ok(String::from_utf8_lossy(&output.stdout).into_owned())
+        } else {
+            Err(String::from_utf8_lossy(&output.stderr).into_owned())
+        }
     }
 
     /// The token for REST, which a node with an authenticator has.

@@ -3,6 +3,7 @@
 mod caching;
 mod compaction;
 mod compression;
+mod map;
 mod property;
 mod rate_limit;
 mod rule;
@@ -11,15 +12,11 @@ mod tablets;
 
 mod with;
 
-use std::collections::BTreeMap;
-
+pub use map::OptionMap;
 pub(crate) use property::Reader;
 pub use rate_limit::RateLimit;
 pub use speculative::speculation_delay;
 pub use tablets::TabletOptions;
-
-/// A map option such as `compaction`, keys and values as text.
-pub type OptionMap = BTreeMap<String, String>;
 
 /// The options of `CREATE TABLE ... WITH`.
 #[derive(Debug, Clone, PartialEq)]

@@ -55,6 +55,12 @@ pub trait AdminApi: Send + Sync + 'static {
     /// An unknown table, or one that each node has for itself.
     fn tablets(&self, keyspace: &str, table: &str) -> Result<Vec<Tablet>, AdminError>;
 
+    /// The ranges of the ring with their replicas in a vnode keyspace, ascending; the first one wraps around.
+    ///
+    /// # Errors
+    /// An unknown keyspace, or one without vnodes.
+    fn vnodes(&self, keyspace: &str) -> Result<Vec<Tablet>, AdminError>;
+
     /// The token of a partition key, given as text with colons between its columns.
     ///
     /// # Errors
@@ -122,6 +128,9 @@ pub trait AdminApi: Send + Sync + 'static {
 
     /// The running and the latest finished tasks of a module, oldest first.
     fn tasks(&self, module: TaskModule) -> Vec<Task>;
+
+    /// Expires the finished tasks of a module.
+    fn drain_tasks(&self, module: TaskModule);
 
     /// What changes of the cluster have left to do.
     fn topology(&self) -> BoxFuture<'static, TopologyStatus>;

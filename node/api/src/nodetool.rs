@@ -15,6 +15,7 @@ use clap::{Arg, ArgMatches, Command, value_parser};
 use crate::rest::gossip::{APPLICATION_STATES, EndpointState, Pair};
 use crate::rest::ring::TokenRange;
 use client::{Client, Message, escaped};
+use progress::size;
 
 pub use login::ReadFile;
 pub use progress::Console;
@@ -89,8 +90,8 @@ pub fn command() -> Command {
             ),
             of_table(
                 "describering",
-                "Print the token range and replicas of each tablet of a table",
-            ),
+                "Print the token range and replicas of each tablet of a table, or of each vnode of a keyspace",
+            ).mut_arg("table", |table| table.required(false)),
             of_table("getendpoints", "Print the replicas of a partition").arg(
                 Arg::new("key")
                     .required(true)
@@ -251,15 +252,6 @@ fn client_stats(levels: &BTreeMap<String, BTreeMap<String, u64>>) -> Vec<String>
         .into_iter()
         .chain(rows)
         .collect()
-}
-
-fn size(bytes: u64) -> String {
-    let unit = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")]
-        .into_iter()
-        .find(|(bits, _)| bytes >> bits > 0);
-    unit.map_or(format!("{bytes} bytes"), |(bits, name)| {
-        format!("{:.2} {name}", bytes as f64 / 2_f64.powi(bits))
-    })
 }
 
 async fn info(node: &Client<'_>) -> Result<Vec<String>, String> {

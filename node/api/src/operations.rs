@@ -79,6 +79,8 @@ pub struct Task {
     pub started: Option<i64>,
     /// When it ended.
     pub ended: Option<i64>,
+    /// Whether its TTL has passed, or its module was drained since it ended. Only a caller that already waits still gets it.
+    pub is_expired: bool,
     /// The keyspace that it concerns, or empty.
     pub keyspace: String,
     /// The table that it concerns, or empty.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use cql_types::{HostId, Uuid};
+use cql_types::{HostId, TableId, Uuid};
 use system_tables::Timestamp;
 use system_tables::system::topology_requests;
 
@@ -76,6 +76,28 @@ impl ClusterState {
         let mut requests = Vec::from_iter(rows.map(|(key, row)| TopologyRequest::of(key.id, row)));
         requests.sort_by_key(|request| request.started);
         requests
+    }
+
+    /// Whether a table is in a keyspace with vnodes.
+    #[must_use]
+    pub fn uses_vnodes(&self, table: TableId) -> bool {
+        let table = self.schema.table_by_id(table);
+        let keyspace = table.and_then(|table| self.schema.keyspace(&table.keyspace));
+        keyspace.is_some_and(|keyspace| keyspace.uses_vnodes())
+    }
+
+    /// Whether ranges of vnode keyspaces are moving, which keeps [`Topology::session`](crate::Topology::session) open.
+    #[must_use]
+    pub fn moves_vnodes(&self) -> bool {
+        self.tablets
+            .transitions()
+            .any(|(table, ..)| self.uses_vnodes(table))
+    }
+
+    /// Whether the session of the topology is open, and nothing needs it any more.
+    #[must_use]
+    pub fn has_idle_session(&self) -> bool {
+        self.topology.session.is_some() && self.topology.requests.is_empty() && !self.moves_vnodes()
     }
 
     /// How many tablets name a node among their old or new replicas. It looks at all.

@@ -17,7 +17,7 @@ pub struct Topology {
     pub fence_version: i64,
     /// The requests of the whole cluster that wait for its coordinators to drain, by their ids in `system.topology_requests`.
     pub requests: BTreeSet<Uuid>,
-    /// The session of these requests; work that is done for them carries it, and is rejected once they are over.
+    /// The session of these requests and of the streams of vnode keyspaces; their work is rejected once it is closed.
     pub session: Option<Uuid>,
     /// The features that all nodes support; the set never shrinks.
     pub features: BTreeSet<String>,

@@ -283,7 +283,8 @@ impl Config {
         for (fine, name, hint) in self.security_rules() {
             check(fine, name, &|| hint.to_owned());
         }
-        problems.extend(self.join_conflicts());
+        let conflicts = options.join_conflicts().into_iter();
+        problems.extend(conflicts.map(|(name, hint)| self.problem(name, hint)));
         problems
     }
 
@@ -364,7 +365,7 @@ impl Config {
             ));
         }
         warnings.extend(self.loopback_warnings());
-        warnings.extend(self.join_warnings());
+        warnings.extend(self.options.join_warnings());
         let new: Vec<String> = warnings
             .into_iter()
             .filter(|warning| !self.warnings.contains(warning))

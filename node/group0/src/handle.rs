@@ -52,6 +52,7 @@ impl Group0Handle {
     pub(crate) fn new(
         timeouts: ChangeTimeouts,
         states: Arc<Published<ClusterState>>,
+        reports: Reports,
     ) -> (Self, mpsc::Receiver<Request>) {
         let (queue, requests) = mpsc::channel(QUEUE_MAX);
         let timeouts = Published::new(timeouts);
@@ -62,7 +63,7 @@ impl Group0Handle {
             leader,
             writing_since: Published::new(None),
             drain: Drain::default(),
-            reports: Reports::new(),
+            reports,
             states,
         };
         (handle, requests)

@@ -20,19 +20,24 @@ pub struct Reports {
     pub obstacles: Published<Vec<String>>,
     /// Whether the decommission of this node is done. Its own state never says so: it is out of the Raft group by then.
     pub has_left: Published<bool>,
+    /// How many dead token ranges the engine has not been told of. It is never behind the published state.
+    pub ranges_to_discard: Published<usize>,
 }
 
-impl Reports {
-    pub(crate) fn new() -> Self {
+impl Default for Reports {
+    fn default() -> Self {
         Self {
             progress: Published::new(LocalProgress::default()),
             load: Published::new(NodeLoad::default()),
             loads: Published::new(BTreeMap::new()),
             obstacles: Published::new(Vec::new()),
             has_left: Published::new(false),
+            ranges_to_discard: Published::new(0),
         }
     }
+}
 
+impl Reports {
     pub(crate) fn add_load(&self, host: HostId, load: NodeLoad, topology: &Topology) {
         self.loads.publish_with(|old| {
             let mut loads = BTreeMap::clone(old);

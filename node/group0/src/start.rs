@@ -85,7 +85,8 @@ pub async fn start(
     };
     let (group0, effects) = start.begin(origin, versions, now)?;
     let too_slow = group0.timeout("add_entry");
-    let (handle, requests) = Group0Handle::new(options.timeouts, Arc::clone(&deps.published));
+    let (handle, requests) =
+        Group0Handle::new(options.timeouts, Arc::clone(&deps.published), deps.reports);
     let runner = EffectRunner {
         store: deps.store,
         spaces: deps.spaces,

@@ -103,6 +103,8 @@ pub struct Group0Deps {
     pub listener: SchemaListener,
     /// The transport to the other nodes.
     pub transport: PeerTransport,
+    /// What group 0 and the rest of the node tell each other.
+    pub reports: Reports,
 }
 
 /// Who waits for the response to the change in flight.
@@ -321,6 +323,7 @@ impl Group0Task {
         if serves && self.discarding.is_none() && self.is_discard_due() {
             self.discarding = self.runner.discard_next();
         }
+        self.report_discards(0);
         if self.startup_task == StartupTask::Done
             && self.update_node_at.take_if(|at| at.has_passed()).is_some()
         {
@@ -381,6 +384,14 @@ impl Group0Task {
         at.has_passed()
             || self.runner.discarded > 0
             || !self.runner.published.load().tablets.has_transitions()
+    }
+
+    /// `coming` ranges are still among the effects.
+    fn report_discards(&self, coming: usize) {
+        let count = self.runner.dead.len() + usize::from(self.discarding.is_some()) + coming;
+        if *self.reports.ranges_to_discard.load() != count {
+            self.reports.ranges_to_discard.publish(count);
+        }
     }
 
     fn injected_down_ticks(&self) -> Option<u64> {
@@ -510,6 +521,8 @@ impl Group0Task {
                     self.runner
                         .spaces
                         .configure(&state, &tables, self.runner.env.bugs);
+                    let is_discard = |effect: &&Effect| matches!(effect, Effect::Discard(_));
+                    self.report_discards(effects.iter().filter(is_discard).count());
                     self.runner.published.publish(state);
                 }
                 Effect::NotifyClients(changes) => (self.runner.listener)(&changes),

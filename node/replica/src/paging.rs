@@ -18,7 +18,7 @@ use system_tables::system::{batchlog_v2, messina_hints};
 use crate::error::{FetchError, ReadCause, ReadError};
 use crate::local_shards::LocalShards;
 use crate::read_memory::{PART_BYTES_MAX, ReadMemory, ReadPermit};
-use crate::read_routing::{ReadHosts, ReadTarget, RoutedPart, RoutedParts, Scope, route_read};
+use crate::read_routing::{ReadHosts, ReadTarget, RoutedParts, Scope, route_read};
 use crate::request::{Read, ReplicaRequest};
 
 /// Rows and partitions that storage looks at before the coordinator looks at the time. Their response is encoded in one poll.
@@ -173,12 +173,8 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         let mut rows_left = command.rows_left();
         let mut left = Some(limit);
         let mut page = ReadPage::default();
-        while let Some(RoutedPart {
-            part,
-            moves,
-            version,
-        }) = parts.pop_front()
-        {
+        while let Some(routed) = parts.pop_front() {
+            let (part, routing) = (routed.part, (routed.moves, routed.version));
             let Some(mut page_left) = left else {
                 page.more = page.behind_last_partition(limited.then_some(rows_left));
                 break;
@@ -200,9 +196,7 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                         .await?;
                 }
                 command.page = self.response_limit(page_left, &permit);
-                let response = self
-                    .read_part(&part.target, &command, (moves, version))
-                    .await?;
+                let response = self.read_part(&part.target, &command, routing).await?;
                 if let Err(FetchError::Moved) = response {
                     // What is left of this part may be elsewhere now. The parts behind it find out when it is their turn.
                     let RoutedParts(mut again) =

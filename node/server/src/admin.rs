@@ -11,7 +11,7 @@ use node_api::{
     OptionKind, OptionRow, Placement, RaftAdminOp, Stream, StreamTotals, TabletMove, Target, Task,
     TaskModule, TopologyStatus,
 };
-use node_cluster::ClusterState;
+use node_cluster::{ClusterState, Ring};
 use node_config::Source;
 use node_env::{Deadline, Published, Sampling};
 use node_group0::NodeOperation;
@@ -181,6 +181,23 @@ impl AdminApi for NodeAdmin {
         Ok(tablets.collect())
     }
 
+    fn vnodes(&self, name: &str) -> Result<Vec<node_api::Tablet>, AdminError> {
+        let state = self.node.published.load();
+        let keyspace = state.schema.keyspace(name);
+        let keyspace = keyspace.ok_or_else(|| AdminError::UnknownKeyspace(name.to_owned()))?;
+        if !keyspace.uses_vnodes() {
+            return Err(AdminError::Rejected {
+                why: format!("keyspace {name} has no vnodes; name one of its tables"),
+            });
+        }
+        let ring = Ring::of_members(&state.topology);
+        let ranges = ring.tokens().map(|(last_token, _)| node_api::Tablet {
+            last_token,
+            hosts: ring.replicas(&keyspace.replication, last_token),
+        });
+        Ok(ranges.collect())
+    }
+
     fn token(&self, keyspace: &str, table: &str, key: &str) -> Result<Token, AdminError> {
         let state = self.node.published.load();
         let table = find_table(&state, keyspace, table)?;
@@ -298,6 +315,10 @@ impl AdminApi for NodeAdmin {
         self.task_log.list(module)
     }
 
+    fn drain_tasks(&self, module: TaskModule) {
+        self.task_log.drain(module);
+    }
+
     fn topology(&self) -> BoxedFuture<TopologyStatus> {
         let (node, plan_waits) = (self.node.clone(), Arc::clone(&self.plan_waits));
         Box::pin(async move {
@@ -320,7 +341,7 @@ impl AdminApi for NodeAdmin {
                 balancing_enabled: !state.topology.is_balancing_disabled,
                 tablets_in_transition: state.tablets.transitions().count() as u64,
                 tablets_missing_replicas: missing_replicas(&state) as u64,
-                ranges_to_clean: operations::ranges_to_clean(&state, &node.storage),
+                ranges_to_clean: operations::ranges_to_clean(node.group0.reports(), &node.storage),
                 waiting: obstacles.iter().chain(waiting).cloned().collect(),
             }
         })

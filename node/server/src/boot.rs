@@ -27,6 +27,7 @@ mod options;
 mod peers;
 mod rollbacks;
 mod shards;
+mod shared;
 mod stored_names;
 mod superuser;
 
@@ -43,7 +44,6 @@ use node_storage::Replayed;
 use node_streaming::Streams;
 use tokio_util::sync::CancellationToken;
 
-pub use balancer::BalancerOptions;
 pub use clock_file::ClockFile;
 pub use clock_readings::ClockSkews;
 pub(crate) use clock_readings::clock_problems;
@@ -51,9 +51,10 @@ pub use error::BootError;
 pub(crate) use error::{BootContext, spawn_until_stopped};
 pub use identity::{PROGRAM, Program, VERSIONS};
 pub use liveness::{Heartbeat, Phase};
-pub use options::{Identity, NodeOptions};
+pub use options::{BalancerOptions, Identity, NodeOptions};
 pub use peers::Transport;
-pub use shards::{NodeShared, Shard, ShardInit};
+pub use shards::{Shard, ShardInit};
+pub use shared::NodeShared;
 
 use crate::virtual_tables::NodeVirtualTables;
 use membership::MembershipGuard;
@@ -122,14 +123,10 @@ pub(crate) async fn boot_with(
         let found = discovery.discover(&options.config, &env, &mut opened).await;
         identity::check_seed(found.context("discover the cluster")?, &local.join)?
     };
-    let peer_schemas = liveness.schemas.clone();
+    let (peer_schemas, clock_skews) = (liveness.schemas.clone(), liveness.clock_skews.clone());
     let (phase, down) = (liveness.phase.clone(), liveness.down.clone());
-    let reports = liveness.reports.clone();
-    let clock_skews = liveness.clock_skews.clone();
-    spawn_until_stopped(&tasks, "liveness", async move {
-        let (send, monitor) = (liveness.send_heartbeats(), liveness.monitor_heartbeats());
-        tokio::join!(send, monitor, liveness.compare_clocks());
-    })?;
+    let (reports, group0_reports) = (liveness.reports.clone(), liveness.group0_reports.clone());
+    spawn_until_stopped(&tasks, "liveness", liveness.run())?;
     let discovery = control.discovery_client();
     let tracking =
         discovery.track_address_changes(options.config.clone(), env.clone(), down.clone());
@@ -138,7 +135,7 @@ pub(crate) async fn boot_with(
     let raft = group0::start(
         &env,
         opened,
-        published,
+        (published, group0_reports),
         peer_transport,
         &versions,
         options.group0,
@@ -169,7 +166,6 @@ pub(crate) async fn boot_with(
         hint_backlog: HintBacklog::new(shards),
         coordinator_counters: Arc::default(),
         large_responses: options.large_responses,
-
         counters: senders.counters,
         config: Published::new(options.config),
         started,

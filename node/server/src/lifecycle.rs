@@ -73,7 +73,7 @@ pub(crate) async fn announce_ready(node: NodeShared) {
             systemd::extend_timeout("The replaced node is rebuilt", REPLACE_NOTICE_PERIOD);
         }
     }
-    if let Some((option, _)) = node.config.load().replaced_node() {
+    if let Some((option, _)) = node.config.load().options.replaced_node() {
         tracing::info!(
             option,
             "this node is a member of its cluster, so the option has no further effect; remove it"

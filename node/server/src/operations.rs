@@ -9,11 +9,10 @@ use cql_types::{HostId, Uuid};
 use node_api::AdminError;
 use node_cluster::{ClusterState, MIGRATION_FEATURE};
 use node_env::Deadline;
-use node_group0::NodeOperation;
+use node_group0::{NodeOperation, Reports};
 use node_storage::Storage;
 use node_topology::{OperationError, missing_replicas};
-use system_tables::system::messina_spaces;
-use system_tables::types::{NodeState, SpaceState};
+use system_tables::types::NodeState;
 
 use crate::boot::NodeShared;
 use crate::tablets::from_group0_error;
@@ -141,7 +140,7 @@ pub(crate) async fn cleanup(node: &NodeShared, is_global: bool) -> Result<(), Ad
     flush(node).await?;
     let progress = || {
         (
-            ranges_to_clean(&node.published.load(), &node.storage),
+            ranges_to_clean(node.group0.reports(), &node.storage),
             node.storage.engine().stats().disk_bytes,
         )
     };
@@ -198,12 +197,10 @@ fn are_others_clean(node: &NodeShared, version: i64) -> Result<bool, AdminError>
 }
 
 /// How many dead token ranges still take disk space: first group 0 hands them to the engine, then that compacts them away.
-pub(crate) fn ranges_to_clean(state: &ClusterState, storage: &Storage) -> u64 {
-    // The state was loaded from the same rows.
-    let tables = messina_spaces::scan(&*state.system_cache).unwrap_or_default();
-    let rows = tables.iter().flat_map(|table| &table.rows);
-    rows.filter(|row| row.state == SpaceState::Dead).count() as u64
-        + storage.engine().stats().pending_discards
+pub(crate) fn ranges_to_clean(reports: &Reports, storage: &Storage) -> u64 {
+    // In this order, a range that is being handed over counts twice and never not at all.
+    let to_discard = *reports.ranges_to_discard.load() as u64;
+    to_discard + storage.engine().stats().pending_discards
 }
 
 /// A memtable holds all tables of its shard, so a flush of one is a flush of all.

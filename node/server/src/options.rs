@@ -43,9 +43,9 @@ pub(crate) fn node_options(config: &Config) -> NodeOptions {
                 } else {
                     0
                 },
-                initial_token: config.initial_token().map(str::to_owned),
-                replace: config.replaced_node().map(|(_, name)| name),
-                ignore_nodes: config.ignored_dead_nodes(),
+                initial_token: config.options.initial_token().map(str::to_owned),
+                replace: config.options.replaced_node().map(|(_, name)| name),
+                ignore_nodes: config.options.ignored_dead_nodes(),
             },
         },
         storage: storage_options(config),

@@ -39,6 +39,8 @@ struct Seen {
     ended: VecDeque<SeenTransition>,
     /// The most tablets that each pending request has had left.
     totals: BTreeMap<Uuid, u64>,
+    /// The tasks of each module that had ended when it was last drained.
+    drained: BTreeMap<&'static str, BTreeSet<Uuid>>,
 }
 
 /// The tasks of a node. Clones share them.
@@ -169,7 +171,31 @@ impl TaskLog {
                 .collect(),
         };
         tasks.sort_by_key(|task| task.started);
+        let options = &self.node.config.load().options;
+        let ttl = match module {
+            TaskModule::NodeOps => options.user_task_ttl_in_seconds,
+            TaskModule::Tablets | TaskModule::Streaming => options.task_ttl_in_seconds,
+        };
+        let expiry = self.node.env.clock.request_time().millis() - i64::from(ttl) * 1_000;
+        let seen = self.seen.lock();
+        let drained = seen.drained.get(module.as_str());
+        for task in &mut tasks {
+            task.is_expired = task.ended.is_some_and(|ended| ended <= expiry)
+                || drained.is_some_and(|ids| ids.contains(&task.id));
+        }
         tasks
+    }
+
+    /// Expires the finished tasks of a module.
+    pub(crate) fn drain(&self, module: TaskModule) {
+        let tasks = self.list(module).into_iter();
+        let finished = tasks
+            .filter(|task| task.state != TaskState::Running)
+            .map(|task| task.id);
+        self.seen
+            .lock()
+            .drained
+            .insert(module.as_str(), finished.collect());
     }
 
     fn request_task(&self, state: &ClusterState, mut request: TopologyRequest) -> Task {

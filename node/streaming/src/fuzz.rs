@@ -55,7 +55,7 @@ mod tests {
         row.set(ColumnNumber(0), WriteTime(5), b"v");
         let mutation = Mutation {
             table: TableId(Uuid::from_u128(table)),
-            token: Partitioner::Murmur3.token(&key),
+            token: Partitioner::Murmur3.token(key.as_bytes()),
             key,
             partitioner: Partitioner::Murmur3,
             update: PartitionUpdate::of_row(ClusteringKey::new(&[]), row.finish()),

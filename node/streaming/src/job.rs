@@ -62,6 +62,9 @@ impl StreamJob {
             .transition
             .as_ref()
             .filter(|one| one.stage == TabletStage::Streaming)?;
+        if state.topology.session.is_none() && state.uses_vnodes(table) {
+            return None;
+        }
         let (local, last, plan) = (
             &state.local,
             tablet.last_token,

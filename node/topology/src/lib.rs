@@ -11,6 +11,7 @@
 mod admission;
 mod balance;
 mod balancer;
+mod completion;
 mod features;
 mod member;
 mod new_table;
@@ -30,14 +31,13 @@ mod fixtures;
 pub use admission::{JoinRejection, JoinRequest, JoinStatus, check_join};
 pub use balance::balance_shards;
 pub use balancer::{BalancerInput, plan};
+pub use completion::{node_request_step, request_steps};
 pub use features::common_features;
 pub use member::member_id;
 pub use new_table::{
     PlacementLimits, TABLET_BYTES, check_replication_change, tablets_for_new_table,
 };
-pub use operations::{
-    Accepted, NodeOperation, OperationError, check_operation, node_request_step, request_steps,
-};
+pub use operations::{Accepted, NodeOperation, OperationError, check_operation};
 pub use placement::PlacementError;
 pub use plan::{Action, Plan, ReplicaChange, TabletChange};
 pub use removal::{

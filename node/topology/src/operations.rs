@@ -1,4 +1,4 @@
-//! What an operator asks of the cluster: the checks of a request, and when it is done.
+//! What an operator asks of the cluster, and the checks of a request.
 //!
 //! ```text
 //! decommission  normal, its tablets migrate away ─► decommissioning, it hands over hints ─► out of the Raft group ─► left
@@ -12,9 +12,7 @@ use cql_types::{HostId, Uuid};
 use node_cluster::{ClusterNode, ClusterState, Topology};
 use system_tables::types::{NodeRequest, NodeState};
 
-use crate::plan::Plan;
-use crate::removal::{RemovalError, check_removal, replication_reached};
-use crate::step::TopologyStep;
+use crate::removal::{RemovalError, check_removal};
 
 /// A request of an operator.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -173,39 +171,4 @@ pub(crate) fn check_dead(
         }
         Some(_) => Ok(()),
     }
-}
-
-/// The step that a node's request has reached by the moves of tablets, if any. It looks at all tablets.
-#[must_use]
-pub fn node_request_step(state: &ClusterState, host: HostId) -> Option<TopologyStep> {
-    let node = state.topology.nodes.get(&host)?;
-    let (emptied, step) = match (node.state, node.request?) {
-        (NodeState::Normal, NodeRequest::Leave) => (host, TopologyStep::Drained(host)),
-        (NodeState::Left, NodeRequest::Remove) => (host, TopologyStep::CompleteRequest(host)),
-        (NodeState::Normal, NodeRequest::Replace) => {
-            (node.replaces?, TopologyStep::CompleteRequest(host))
-        }
-        _ => return None,
-    };
-    (state.tablets_naming(emptied) == 0).then_some(step)
-}
-
-/// The steps of all requests that the moves of tablets have completed, or that `plan` finds impossible.
-#[must_use]
-pub fn request_steps(state: &ClusterState, plan: &Plan) -> Vec<TopologyStep> {
-    let topology = &state.topology;
-    let nodes = topology
-        .nodes
-        .keys()
-        .filter_map(|host| node_request_step(state, *host));
-    let failed = plan
-        .undrainable
-        .iter()
-        .map(|(host, reason)| TopologyStep::FailDrain(*host, reason.clone()));
-    let changes = topology.replication_changes.iter();
-    let reached =
-        changes.filter(|(keyspace, change)| replication_reached(state, keyspace, &change.goal));
-    let reached =
-        reached.map(|(keyspace, _)| TopologyStep::CompleteReplicationChange(keyspace.clone()));
-    nodes.chain(failed).chain(reached).collect()
 }

@@ -71,6 +71,8 @@ pub enum TopologyStep {
     CompleteRequest(HostId),
     /// All tablets of the keyspace have its new replication.
     CompleteReplicationChange(String),
+    /// No range of a vnode keyspace moves any more.
+    CloseSession,
 }
 
 impl fmt::Display for TopologyStep {
@@ -86,6 +88,7 @@ impl fmt::Display for TopologyStep {
             Self::CompleteReplicationChange(keyspace) => {
                 write!(f, "complete the replication change of {keyspace}")
             }
+            Self::CloseSession => f.write_str("close the topology session"),
             Self::EnableFeatures(features) => write!(f, "enable features {features:?}"),
             Self::Fence(version, requests) => {
                 write!(

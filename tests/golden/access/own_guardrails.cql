@@ -11,11 +11,11 @@ CREATE KEYSPACE g WITH replication = {'class': 'NetworkTopologyStrategy', 'datac
 -- error CONFIG_ERROR: A replication factor of 1 is forbidden by the guardrail minimum_replication_factor_fail_threshold (line 1:23 'replication') [errors#definition]
 CREATE KEYSPACE g WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 2};
 -- created keyspace g
--- warning: keyspace g has replication factor 2, but there is 1 node in datacenter1; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
+-- warning: keyspace g has replication factor 2, but there is 1 node in datacenter1; its tables get the missing replicas when nodes join
 -- warning: A replication factor of 2 is not recommended by the guardrail minimum_replication_factor_warn_threshold
 ALTER KEYSPACE g WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 4};
 -- updated keyspace g
--- warning: keyspace g has replication factor 4, but there is 1 node in datacenter1; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
+-- warning: keyspace g has replication factor 4, but there is 1 node in datacenter1; its tables get the missing replicas when nodes join
 -- warning: A replication factor of 4 is not recommended by the guardrail maximum_replication_factor_warn_threshold
 ALTER KEYSPACE g WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 5};
 -- error CONFIG_ERROR: A replication factor of 5 is forbidden by the guardrail maximum_replication_factor_fail_threshold (line 1:22 'replication') [errors#definition]

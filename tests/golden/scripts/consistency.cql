@@ -1,10 +1,10 @@
 # Three replicas on one node: ONE is served, more is not available.
 CREATE KEYSPACE IF NOT EXISTS $KS_three WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3};
 -- created keyspace $KS_three
--- warning: keyspace $KS_three has replication factor 3, but there is 1 node; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
+-- warning: keyspace $KS_three has replication factor 3, but there is 1 node; its tables get the missing replicas when nodes join
 CREATE TABLE $KS_three.t (id int PRIMARY KEY, v int);
 -- created table $KS_three.t
--- warning: the table has 1 replica, and keyspace $KS_three asks for 3: it gets no more when nodes join, so QUORUM stays UNAVAILABLE until it is dropped and recreated
+-- warning: the table has 1 replica, and keyspace $KS_three asks for 3: the others are added when nodes join the cluster
 INSERT INTO $KS_three.t (id, v) VALUES (1, 1);
 -- ok
 @consistency ONE SELECT * FROM $KS_three.t WHERE id = 1;

@@ -26,13 +26,13 @@ DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 3};
 -- created keyspace $KS_1
--- warning: keyspace $KS_1 has replication factor 3, but there is 1 node; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
+-- warning: keyspace $KS_1 has replication factor 3, but there is 1 node; its tables get the missing replicas when nodes join
 SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = '$KS_1';
 -- replication map<text, text>
 -- {'class': 'org.apache.cassandra.locator.SimpleStrategy', 'replication_factor': '3'}
 ALTER KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 5};
 -- updated keyspace $KS_1
--- warning: keyspace $KS_1 has replication factor 5, but there is 1 node; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
+-- warning: keyspace $KS_1 has replication factor 5, but there is 1 node; its tables get the missing replicas when nodes join
 DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 1, 'x': 1};
@@ -48,7 +48,7 @@ DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 2};
 -- created keyspace $KS_1
--- warning: keyspace $KS_1 has replication factor 2, but there is 1 node in datacenter1; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
+-- warning: keyspace $KS_1 has replication factor 2, but there is 1 node in datacenter1; its tables get the missing replicas when nodes join
 SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = '$KS_1';
 -- replication map<text, text>
 -- {'class': 'org.apache.cassandra.locator.NetworkTopologyStrategy', 'datacenter1': '2'}
@@ -56,7 +56,7 @@ DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NetworkTopologyStrategy', 'datacenter1': 3};
 -- created keyspace $KS_1
--- warning: keyspace $KS_1 has replication factor 3, but there is 1 node in datacenter1; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
+-- warning: keyspace $KS_1 has replication factor 3, but there is 1 node in datacenter1; its tables get the missing replicas when nodes join
 DROP KEYSPACE IF EXISTS $KS_1;
 -- dropped keyspace $KS_1
 CREATE KEYSPACE $KS_1 WITH replication = {'class': 'NetworkTopologyStrategy', 'dc1': 3};
@@ -100,10 +100,10 @@ DROP KEYSPACE IF EXISTS $KS_1;
 # Without a factor, that of before stays.
 CREATE KEYSPACE $KS_kept WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 2};
 -- created keyspace $KS_kept
--- warning: keyspace $KS_kept has replication factor 2, but there is 1 node; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
+-- warning: keyspace $KS_kept has replication factor 2, but there is 1 node; its tables get the missing replicas when nodes join
 ALTER KEYSPACE $KS_kept WITH replication = {'class': 'SimpleStrategy'} AND durable_writes = false;
 -- updated keyspace $KS_kept
--- warning: keyspace $KS_kept has replication factor 2, but there is 1 node; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
+-- warning: keyspace $KS_kept has replication factor 2, but there is 1 node; its tables get the missing replicas when nodes join
 SELECT replication FROM system_schema.keyspaces WHERE keyspace_name = '$KS_kept';
 -- replication map<text, text>
 -- {'class': 'org.apache.cassandra.locator.SimpleStrategy', 'replication_factor': '2'}

@@ -16,7 +16,7 @@ SELECT count(*) FROM t WHERE pk IN (1, 2);
 -- warning: Aggregation query used on multiple partition keys (IN restriction)
 CREATE KEYSPACE $KS_many WITH replication = {'class': 'SimpleStrategy', 'replication_factor': 5};
 -- created keyspace $KS_many
--- warning: keyspace $KS_many has replication factor 5, but there is 1 node; a table created now keeps 1 replica even after nodes join, so QUORUM stays UNAVAILABLE until the table is recreated
+-- warning: keyspace $KS_many has replication factor 5, but there is 1 node; its tables get the missing replicas when nodes join
 DROP KEYSPACE $KS_many;
 -- dropped keyspace $KS_many
 BEGIN UNLOGGED BATCH INSERT INTO t (pk, ck, v) VALUES (1, 1, 1); INSERT INTO t (pk, ck, v) VALUES (2, 1, 1); INSERT INTO t (pk, ck, v) VALUES (3, 1, 1); APPLY BATCH;

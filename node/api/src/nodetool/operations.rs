@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use axum::http::Method;
 use clap::{Arg, ArgAction, ArgMatches, Command};
-use tokio::time::Instant;
+use node_env::Stopwatch;
 
 use super::client::{Client, escaped};
-use super::progress::{Console, Meter, Sample};
-use super::{size, text};
+use super::progress::{Console, Meter, Sample, size};
+use super::text;
 use crate::operations::{Stream, TaskModule, TopologyStatus};
 use crate::rest::tasks::TaskStatus;
 
@@ -156,7 +156,7 @@ async fn with_progress<T>(
 }
 
 async fn follow(node: &Client<'_>, watched: &Watched<'_>, meter: &mut Meter<'_>) -> Infallible {
-    let start = Instant::now();
+    let start = Stopwatch::start();
     let mut is_introduced = !matches!(watched, Watched::Request(..));
     loop {
         tokio::time::sleep(PROGRESS_PERIOD).await;

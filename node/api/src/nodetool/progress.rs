@@ -2,8 +2,6 @@
 
 use std::time::Duration;
 
-use super::size;
-
 /// Characters of the bar.
 const BAR_WIDTH: u64 = 16;
 
@@ -143,6 +141,15 @@ fn format_duration(duration: Duration) -> String {
         seconds @ ..3_600 => format!("{}m{:02}s", seconds / 60, seconds % 60),
         seconds => format!("{}h{:02}m", seconds / 3_600, seconds / 60 % 60),
     }
+}
+
+pub(super) fn size(bytes: u64) -> String {
+    let unit = [(40, "TiB"), (30, "GiB"), (20, "MiB"), (10, "KiB")]
+        .into_iter()
+        .find(|(bits, _)| bytes >> bits > 0);
+    unit.map_or(format!("{bytes} bytes"), |(bits, name)| {
+        format!("{:.2} {name}", bytes as f64 / 2_f64.powi(bits))
+    })
 }
 
 #[cfg(test)]

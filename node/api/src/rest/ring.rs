@@ -1,4 +1,4 @@
-//! Which nodes keep which tokens. Each table has tablets of its own, so these questions name one.
+//! Which nodes keep which tokens. Each table has tablets of its own, so these questions name one, except in a vnode keyspace.
 
 use std::collections::BTreeMap;
 
@@ -10,23 +10,23 @@ use super::gossip::Pair;
 use super::services::Services;
 use crate::error::ApiError;
 
-const TABLE: Parameter = Parameter::required("cf", "the table");
+const TABLE: &str = "the table; required unless the keyspace has vnodes";
 
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/storage_service/describe_ring/{keyspace}",
-        "token range and replicas of each tablet of a table",
+        "token range and replicas of each tablet of a table, or of each vnode",
         Handler::Sync(|services, arguments| json(ranges(services, arguments, "table")?)),
     )
     .unprotected()
-    .with(&[Parameter::required("table", "the table")]),
+    .with(&[Parameter::optional("table", TABLE)]),
     Endpoint::get(
         "/storage_service/ownership/{keyspace}",
         "the fraction of a table's token range that each node owns, from 0 to 1",
         Handler::Sync(ownership),
     )
     .unprotected()
-    .with(&[TABLE]),
+    .with(&[Parameter::optional("cf", TABLE)]),
     Endpoint::get(
         "/storage_service/natural_endpoints/{keyspace}",
         "addresses of the replicas of a partition",
@@ -34,7 +34,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     )
     .unprotected()
     .with(&[
-        TABLE,
+        Parameter::required("cf", "the table"),
         Parameter::required(
             "key",
             "the partition key; separate the columns of a composite key with colons",
@@ -61,19 +61,22 @@ pub(crate) struct EndpointDetail {
     pub(crate) rack: String,
 }
 
-/// The tablets of the table that this parameter names.
+/// The tablets of the table that this parameter names, or else the vnodes of the keyspace.
 fn ranges(
     services: &Services,
     arguments: &Arguments,
     parameter: &str,
 ) -> Result<Vec<TokenRange>, ApiError> {
-    let tablets = services.admin().tablets(
-        arguments.required("keyspace")?,
-        arguments.required(parameter)?,
-    )?;
+    let keyspace = arguments.required("keyspace")?;
+    let (tablets, mut before) = if let Some(table) = arguments.optional(parameter) {
+        (services.admin().tablets(keyspace, table)?, i64::MIN)
+    } else {
+        let vnodes = services.admin().vnodes(keyspace)?;
+        let wrapped = vnodes.last().map_or(i64::MIN, |last| last.last_token.0);
+        (vnodes, wrapped)
+    };
     let nodes = services.admin().endpoints()?;
     let nodes: BTreeMap<_, _> = nodes.iter().map(|node| (&node.host_id, node)).collect();
-    let mut before = i64::MIN;
     let ranges = tablets.iter().map(|tablet| {
         let end = tablet.last_token.0;
         let start = std::mem::replace(&mut before, end);
@@ -108,7 +111,14 @@ fn ownership(services: &Services, arguments: &Arguments) -> HandlerResult {
     for range in ranges(services, arguments, "cf")? {
         let (start, end) = range.tokens;
         for address in range.endpoints {
-            *tokens.entry(address).or_default() += end.abs_diff(start);
+            // The only vnode of a ring has all tokens.
+            let width = end
+                .wrapping_sub(start)
+                .cast_unsigned()
+                .wrapping_sub(1)
+                .saturating_add(1);
+            let owned = tokens.entry(address).or_default();
+            *owned = owned.saturating_add(width);
         }
     }
     json(Vec::from_iter(tokens.into_iter().map(|(key, tokens)| {

@@ -10,7 +10,7 @@ use node_env::Deadline;
 use serde::{Deserialize, Serialize};
 
 use super::arguments::Arguments;
-use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, json};
+use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, done, json};
 use super::services::Services;
 use super::topology::operate;
 use crate::admin::AdminApi;
@@ -42,8 +42,8 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "/task_manager/task_status/{task_id}",
         "state, progress and reason of a task",
         Handler::Sync(|services, arguments| {
-            let (module, task) = find(&**services.admin(), arguments.required_as("task_id")?)?;
-            json(TaskStatus::of(module, task))
+            let admin = &**services.admin();
+            json(TaskStatus::with_children(admin, find(admin, arguments.required_as("task_id")?)?))
         }),
     )
     .unprotected(),
@@ -65,7 +65,49 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         "cancels a decommission whose node still has tablets; 403 for any other task",
         Handler::LongRunning(|services, arguments| operate(services, abort(services, arguments))),
     ),
+    Endpoint::get(
+        "/task_manager/ttl",
+        "the option `task_ttl_in_seconds`",
+        Handler::Sync(|services, _| json(ttl(services, TTL)?)),
+    )
+    .unprotected(),
+    Endpoint::post(
+        "/task_manager/ttl",
+        "sets `task_ttl_in_seconds` until the next reload or restart; returns the former value",
+        Handler::Sync(|services, arguments| set_ttl(services, TTL, arguments.required("ttl")?)),
+    )
+    .with(&[Parameter::required("ttl", "seconds")]),
+    Endpoint::get(
+        "/task_manager/user_ttl",
+        "the option `user_task_ttl_in_seconds`",
+        Handler::Sync(|services, _| json(ttl(services, USER_TTL)?)),
+    )
+    .unprotected(),
+    Endpoint::post(
+        "/task_manager/user_ttl",
+        "sets `user_task_ttl_in_seconds` until the next reload or restart; returns the former value",
+        Handler::Sync(|services, arguments| set_ttl(services, USER_TTL, arguments.required("user_ttl")?)),
+    )
+    .with(&[Parameter::required("user_ttl", "seconds")]),
+    Endpoint::post(
+        "/task_manager/drain/{module}",
+        "removes the finished tasks of a module from this node's lists, until it restarts",
+        Handler::Sync(|services, arguments| {
+            services.admin().drain_tasks(module(arguments)?);
+            done()
+        }),
+    ),
 ];
+
+const TTL: &str = "task_ttl_in_seconds";
+const USER_TTL: &str = "user_task_ttl_in_seconds";
+
+/// A part of a task, and the node that runs it.
+#[derive(Serialize, Deserialize)]
+struct Child {
+    task_id: String,
+    node: String,
+}
 
 /// A task, as tools read it.
 #[derive(Serialize, Deserialize)]
@@ -79,6 +121,7 @@ pub(crate) struct TaskStatus {
     scope: String,
     pub(crate) state: String,
     pub(crate) is_abortable: bool,
+    creation_time: String,
     pub(crate) start_time: String,
     pub(crate) end_time: String,
     pub(crate) error: String,
@@ -92,6 +135,9 @@ pub(crate) struct TaskStatus {
     pub(crate) progress_units: String,
     pub(crate) progress_total: u64,
     pub(crate) progress_completed: u64,
+    /// Its parts on this node; lists omit them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    children_ids: Option<Vec<Child>>,
 }
 
 impl TaskStatus {
@@ -114,6 +160,7 @@ impl TaskStatus {
             scope: scope.to_owned(),
             state: state.to_owned(),
             is_abortable: task.is_abortable,
+            creation_time: format_time(task.started),
             start_time: format_time(task.started),
             end_time: format_time(task.ended),
             error,
@@ -130,6 +177,22 @@ impl TaskStatus {
                 .to_owned(),
             progress_total: task.progress.map_or(0, |progress| progress.total),
             progress_completed: task.progress.map_or(0, |progress| progress.completed),
+            children_ids: None,
+        }
+    }
+
+    fn with_children(admin: &dyn AdminApi, (module, task): (TaskModule, Task)) -> Self {
+        let node = admin
+            .identity()
+            .map(|local| local.address.to_string())
+            .unwrap_or_default();
+        let children = parts(admin, task.id).map(|(_, part)| Child {
+            task_id: part.id.to_string(),
+            node: node.clone(),
+        });
+        Self {
+            children_ids: Some(children.collect()),
+            ..Self::of(module, task)
         }
     }
 
@@ -154,28 +217,58 @@ fn all_tasks(admin: &dyn AdminApi) -> impl Iterator<Item = (TaskModule, Task)> {
     })
 }
 
+fn parts(admin: &dyn AdminApi, id: Uuid) -> impl Iterator<Item = (TaskModule, Task)> {
+    all_tasks(admin).filter(move |(_, task)| task.parent == Some(id) && !task.is_expired)
+}
+
+fn unknown_task(id: Uuid) -> ApiError {
+    ApiError::bad(format!("task {id} does not exist, or ended long ago"))
+}
+
 fn find(admin: &dyn AdminApi, id: Uuid) -> Result<(TaskModule, Task), ApiError> {
-    let found = all_tasks(admin).find(|(_, task)| task.id == id);
-    found.ok_or_else(|| ApiError::bad(format!("task {id} does not exist, or ended long ago")))
+    let found = all_tasks(admin).find(|(_, task)| task.id == id && !task.is_expired);
+    found.ok_or_else(|| unknown_task(id))
+}
+
+fn module(arguments: &Arguments) -> Result<TaskModule, ApiError> {
+    let name = arguments.required("module")?;
+    let found = TaskModule::ALL
+        .into_iter()
+        .find(|module| module.as_str() == name);
+    found.ok_or_else(|| {
+        let known = TaskModule::ALL.map(TaskModule::as_str).join(", ");
+        ApiError::bad(format!("unknown module `{name}`; the modules are {known}"))
+    })
+}
+
+fn ttl(services: &Services, option: &str) -> Result<u32, ApiError> {
+    let row = services
+        .admin()
+        .options()
+        .into_iter()
+        .find(|row| row.name == option);
+    let seconds = row.and_then(|row| row.value.parse().ok());
+    seconds.ok_or_else(|| ApiError::not_found(format!("this node has no option `{option}`")))
+}
+
+fn set_ttl(services: &Services, option: &str, seconds: &str) -> HandlerResult {
+    let former = ttl(services, option)?;
+    services.admin().set_option(option, seconds)?;
+    json(former)
 }
 
 fn list(services: &Services, arguments: &Arguments) -> HandlerResult {
-    let name = arguments.required("module")?;
-    let Some(module) = TaskModule::ALL
-        .into_iter()
-        .find(|module| module.as_str() == name)
-    else {
-        let known = TaskModule::ALL.map(TaskModule::as_str).join(", ");
-        return Err(ApiError::bad(format!(
-            "unknown module `{name}`; the modules are {known}"
-        )));
-    };
+    let module = module(arguments)?;
     let matches = |parameter, value: &str| {
         arguments
             .optional(parameter)
             .is_none_or(|wanted| wanted == value)
     };
-    let tasks = services.admin().tasks(module).into_iter();
+    let tasks = services
+        .admin()
+        .tasks(module)
+        .into_iter()
+        .filter(|task| !task.is_expired);
     let tasks =
         tasks.filter(|task| matches("keyspace", &task.keyspace) && matches("table", &task.table));
     json(Vec::from_iter(
@@ -185,10 +278,9 @@ fn list(services: &Services, arguments: &Arguments) -> HandlerResult {
 
 fn tree(services: &Services, arguments: &Arguments) -> HandlerResult {
     let (admin, id) = (&**services.admin(), arguments.required_as("task_id")?);
-    let parts = all_tasks(admin).filter(|(_, task)| task.parent == Some(id));
-    let tasks = [find(admin, id)?].into_iter().chain(parts);
+    let tasks = [find(admin, id)?].into_iter().chain(parts(admin, id));
     json(Vec::from_iter(
-        tasks.map(|(module, task)| TaskStatus::of(module, task)),
+        tasks.map(|task| TaskStatus::with_children(admin, task)),
     ))
 }
 
@@ -201,10 +293,10 @@ fn wait(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Handle
     async move {
         let (id, seconds) = (id?, seconds.transpose()?);
         let deadline = seconds.map(|seconds| Deadline::after(Duration::from_secs(seconds.into())));
+        let (module, mut task) = find(&*admin, id)?;
         loop {
-            let (module, task) = find(&*admin, id)?;
             if task.state != TaskState::Running {
-                return json(TaskStatus::of(module, task));
+                return json(TaskStatus::with_children(&*admin, (module, task)));
             }
             if deadline.is_some_and(Deadline::has_passed) {
                 return Err(ApiError::wait_timeout(format!(
@@ -212,6 +304,9 @@ fn wait(services: &Services, arguments: &Arguments) -> BoxFuture<'static, Handle
                 )));
             }
             tokio::time::sleep(WAIT_PERIOD).await;
+            // Also if it has expired at once.
+            let found = admin.tasks(module).into_iter().find(|task| task.id == id);
+            task = found.ok_or_else(|| unknown_task(id))?;
         }
     }
     .boxed()

@@ -168,6 +168,12 @@ impl AdminApi for FakeNode {
         Ok(vec![tablet(Token(0), 1), tablet(Token::MAX, 2)])
     }
 
+    fn vnodes(&self, keyspace: &str) -> Result<Vec<Tablet>, AdminError> {
+        let mut ranges = self.tablets(keyspace, "")?;
+        ranges.last_mut().unwrap().last_token = Token(1 << 62);
+        Ok(ranges)
+    }
+
     fn token(&self, _: &str, _: &str, key: &str) -> Result<Token, AdminError> {
         key.parse().map(Token).map_err(|_| AdminError::Rejected {
             why: format!("`{key}` is no number"),
@@ -182,7 +188,10 @@ impl AdminApi for FakeNode {
             source: source.to_owned(),
             doc: doc.to_owned(),
         };
+        let ttl = |name| row(name, "60", OptionKind::Number, "default", "Seconds.");
         vec![
+            ttl("task_ttl_in_seconds"),
+            ttl("user_task_ttl_in_seconds"),
             row(
                 "api_port",
                 "10000",
@@ -270,6 +279,11 @@ impl AdminApi for FakeNode {
 
     fn operate(&self, operation: Operation) -> BoxFuture<'static, Result<(), AdminError>> {
         self.work(format!("{operation:?}"))
+    }
+
+    fn drain_tasks(&self, module: TaskModule) {
+        let operation = format!("drain {}", module.as_str());
+        self.operations.lock().unwrap().push(operation);
     }
 
     fn tasks(&self, module: TaskModule) -> Vec<Task> {

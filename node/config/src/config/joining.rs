@@ -2,8 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use super::Config;
-use crate::problem::Problem;
+use crate::options::Options;
 
 const BY_HOST_ID: &str = "replace_node_first_boot";
 
@@ -31,7 +30,7 @@ fn node_name(text: &str) -> String {
     address(text).map_or_else(|| text.to_owned(), |address| address.to_string())
 }
 
-impl Config {
+impl Options {
     /// The option that tells a new node to replace a dead one, and the host id or address of that.
     #[must_use]
     pub fn replaced_node(&self) -> Option<(&'static str, String)> {
@@ -43,7 +42,7 @@ impl Config {
     /// The host ids or addresses of the other dead nodes of a replacement.
     #[must_use]
     pub fn ignored_dead_nodes(&self) -> Vec<String> {
-        let names = self.options.ignore_dead_nodes_for_replace.0.iter();
+        let names = self.ignore_dead_nodes_for_replace.0.iter();
         names
             .filter(|_| self.replaced_node().is_some())
             .map(|text| node_name(text))
@@ -53,36 +52,35 @@ impl Config {
     /// The tokens that a new node asks for, as they were written.
     #[must_use]
     pub fn initial_token(&self) -> Option<&str> {
-        given(self.options.initial_token.as_ref())
+        given(self.initial_token.as_ref())
     }
 
     fn replace_options(&self) -> impl Iterator<Item = (&'static str, &str)> {
-        let options = &self.options;
         let all = [
-            (BY_HOST_ID, &options.replace_node_first_boot),
+            (BY_HOST_ID, &self.replace_node_first_boot),
             (
                 "replace_address_first_boot",
-                &options.replace_address_first_boot,
+                &self.replace_address_first_boot,
             ),
-            ("replace_address", &options.replace_address),
+            ("replace_address", &self.replace_address),
         ];
         all.into_iter()
             .filter_map(|(option, value)| Some((option, given(value.as_ref())?)))
     }
 
-    pub(super) fn join_conflicts(&self) -> Vec<Problem> {
-        let options = &self.options;
+    /// The options that are at fault, each with a hint.
+    pub(super) fn join_conflicts(&self) -> Vec<(&'static str, String)> {
         let mut problems = Vec::new();
-        if options.num_tokens == 0 && options.join_ring {
-            problems.push(self.problem(
+        if self.num_tokens == 0 && self.join_ring {
+            problems.push((
                 "num_tokens",
-                "must be at least 1, unless join_ring is false",
+                "must be at least 1, unless join_ring is false".to_owned(),
             ));
         }
-        if self.initial_token().is_some() && !options.join_ring {
-            problems.push(self.problem(
+        if self.initial_token().is_some() && !self.join_ring {
+            problems.push((
                 "initial_token",
-                "a node with join_ring: false has no tokens; remove one of the two",
+                "a node with join_ring: false has no tokens; remove one of the two".to_owned(),
             ));
         }
         let first = self.replaced_node().map(|(option, _)| option);
@@ -93,14 +91,14 @@ impl Config {
                     "expected a host ID, as `messina nodetool status` prints it; for an address, set replace_address_first_boot".to_owned()
                 }
                 _ if option != BY_HOST_ID && address(text).is_none() => format!("expected an IP address; for a host ID, set {BY_HOST_ID}"),
-                _ if !options.join_ring => "a node with join_ring: false cannot take over replicas; remove one of the two".to_owned(),
+                _ if !self.join_ring => "a node with join_ring: false cannot take over replicas; remove one of the two".to_owned(),
                 _ => continue,
             };
-            problems.push(self.problem(option, hint));
+            problems.push((option, hint));
         }
-        let mut ignored = options.ignore_dead_nodes_for_replace.0.iter();
+        let mut ignored = self.ignore_dead_nodes_for_replace.0.iter();
         if let Some(text) = ignored.find(|text| !is_host_id(text) && address(text).is_none()) {
-            problems.push(self.problem(
+            problems.push((
                 "ignore_dead_nodes_for_replace",
                 format!("`{text}` is neither a host ID nor an IP address"),
             ));
@@ -109,16 +107,15 @@ impl Config {
     }
 
     pub(super) fn join_warnings(&self) -> impl Iterator<Item = String> {
-        let options = &self.options;
         let replaces = self.replaced_node().is_some();
         let warnings = [
             (
-                !options.auto_bootstrap,
+                !self.auto_bootstrap,
                 "auto_bootstrap: false has no effect: a new node serves at once and receives its share of the data in the \
                  background; to delay that, first POST /storage_service/tablets/balancing?enabled=false",
             ),
             (
-                !replaces && !options.ignore_dead_nodes_for_replace.0.is_empty(),
+                !replaces && !self.ignore_dead_nodes_for_replace.0.is_empty(),
                 "ignore_dead_nodes_for_replace has no effect without replace_node_first_boot",
             ),
             (

@@ -21,11 +21,15 @@ fn a_dead_node_is_named_by_id_or_address(#[case] file: &str, #[case] expected: O
         &["--ignore-dead-nodes-for-replace", "10.0.0.3:7000"],
     );
     assert_eq!(
-        config.replaced_node().map(|(_, name)| name).as_deref(),
+        config
+            .options
+            .replaced_node()
+            .map(|(_, name)| name)
+            .as_deref(),
         expected
     );
     assert_eq!(
-        config.ignored_dead_nodes(),
+        config.options.ignored_dead_nodes(),
         Vec::from_iter(expected.map(|_| "10.0.0.3"))
     );
     assert_eq!(config.warnings.is_empty(), expected.is_some());
@@ -60,7 +64,9 @@ fn tokens_are_asked_for() {
             .join_ring
     );
     assert_eq!(
-        config("", &[], &["--initial-token", "-5,7"]).initial_token(),
+        config("", &[], &["--initial-token", "-5,7"])
+            .options
+            .initial_token(),
         Some("-5,7")
     );
 }

@@ -13,7 +13,6 @@ use node_paxos::{Ballot, Next, Proposal, Proposer, Summary, Value, state_row};
 use node_replica::{
     LogPosition, Operation, ReadCause, ReadError, ReadPage, WriteCause, WriteError,
 };
-
 use smallvec::SmallVec;
 
 use super::error::Failure;

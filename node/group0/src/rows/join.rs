@@ -91,10 +91,14 @@ pub(crate) fn step_rows(
         TopologyStep::CompleteJoin(host) if is_in(host, NodeState::Bootstrapping) => {
             completion_rows(topology, *host, at)
         }
-        TopologyStep::Admit(_) | TopologyStep::Reject(..) | TopologyStep::CompleteJoin(_) => {
-            Change::new()
+        TopologyStep::CloseSession if state.has_idle_session() => {
+            system::topology::clear_session(&topology_key(), at)
         }
-        TopologyStep::Fence(version, done) => requests::fenced(topology, *version, done, at),
+        TopologyStep::Admit(_)
+        | TopologyStep::Reject(..)
+        | TopologyStep::CompleteJoin(_)
+        | TopologyStep::CloseSession => Change::new(),
+        TopologyStep::Fence(version, done) => requests::fenced(state, *version, done, at),
         TopologyStep::EnableFeatures(features) => {
             let mut nodes = topology.present();
             if !nodes.all(|(_, node)| features.is_subset(&node.features)) {

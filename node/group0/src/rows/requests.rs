@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 
 use cql_types::{HostId, TableId, Uuid, WriteTime};
-use node_cluster::{ClusterState, Topology, topology_key};
+use node_cluster::{ClusterState, topology_key};
 use system_tables::system::{topology, topology_requests as requests};
 use system_tables::types::GlobalRequest;
 use system_tables::{Change, Group0, TableError, Timestamp};
@@ -99,11 +99,12 @@ pub(crate) fn truncation(
 
 /// The end of a barrier, and of the requests that were open at its version.
 pub(crate) fn fenced(
-    old: &Topology,
+    state: &ClusterState,
     version: i64,
     done: &BTreeSet<Uuid>,
     at: WriteTime,
 ) -> Change<Group0> {
+    let old = &state.topology;
     // Another leader was quicker.
     if old.requests.is_disjoint(done) {
         return Change::new();
@@ -114,7 +115,7 @@ pub(crate) fn fenced(
         &(&old.requests - done),
         at,
     ));
-    if old.requests.is_subset(done) {
+    if old.requests.is_subset(done) && !state.moves_vnodes() {
         rows.add(topology::clear_session(&topology_key(), at));
     }
     for id in &old.requests & done {

@@ -32,6 +32,8 @@ pub(crate) struct TabletRows<'s> {
     changed: BTreeSet<(TableId, Token)>,
     /// The tables that were split or merged.
     resized: BTreeSet<TableId>,
+    /// Whether a range of a vnode keyspace begins to move.
+    moves_vnodes: bool,
 }
 
 fn keys(table: TableId, last_token: Token) -> (tablets::Key, tablets::Clustering) {
@@ -62,13 +64,21 @@ impl<'s> TabletRows<'s> {
             rows: Change::new(),
             changed: BTreeSet::new(),
             resized: BTreeSet::new(),
+            moves_vnodes: false,
         }
     }
 
     /// All rows, in a new version of the topology; none if nothing applies.
-    pub(crate) fn finish(self) -> Change<Group0> {
+    pub(crate) fn finish(mut self) -> Change<Group0> {
         if self.changed.is_empty() {
             return self.rows;
+        }
+        if self.moves_vnodes && self.state.topology.session.is_none() {
+            self.rows.add(topology::set_session(
+                &topology_key(),
+                self.state_id,
+                self.at,
+            ));
         }
         let version = self.state.topology.version + 1;
         self.rows
@@ -149,6 +159,7 @@ impl<'s> TabletRows<'s> {
             }
             _ => TabletTransition::Rebuild,
         };
+        self.moves_vnodes |= self.state.uses_vnodes(table);
         tracing::debug!(%table, last_token = tablet.last_token.0, ?leaving, ?pending, reason, "beginning a tablet transition");
         let transition = Transition {
             stage: TabletStage::AllowWriteBothReadOld,

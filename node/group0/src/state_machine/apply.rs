@@ -97,6 +97,10 @@ pub(crate) fn apply(
             has_replica(frame.system_cache(), *table, before.local.host_id)?
                 .then(|| spaces.fresh.take())
         };
+        // The truncations of older versions show only in their spaces.
+        if live.is_some() && !spaces_of(before, *table).is_empty() {
+            frame.write(truncated_rows(*table, write_time(command.new_state_id)))?;
+        }
         spaces.replace(frame, *table, live)?;
     }
     if changes_schema(&command.rows) {

@@ -18,7 +18,7 @@ use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime, timeuui
 use goldenscript::{Context, Runner};
 use node_cluster::{ClusterState, LocalNode, SystemTableCache, TabletReplica, load};
 use node_env::SeededRng;
-use node_local::LocalFrame;
+use node_local::{LocalFrame, SpaceRange};
 use rstest::rstest;
 use system_tables::{Group0Rows, catalog, system};
 
@@ -34,7 +34,6 @@ use crate::rows::raft::StoredGroup;
 use crate::start::{Origin, ResumedGroup, Start};
 use crate::state_machine::spaces::DeadSpace;
 use crate::versions::Versions;
-use node_local::SpaceRange;
 
 #[rstest]
 #[case::changes("changes")]

@@ -96,14 +96,14 @@ mod tests {
         let mut command =
             ReadCommand::all_of(TABLE.schema(), Partitions::Keys(Vec::new()), Seconds(5));
         assert_eq!(
-            decode(&encode(None, &command)).unwrap().mode,
+            decode(&encode(None, None, &command)).unwrap().mode,
             ReadMode::Paged
         );
         command.page = ReadMode::short_row_limit(command.page);
         // Older releases compare with this number.
         assert_eq!(command.page.row_bytes, 8_192);
         assert_eq!(
-            decode(&encode(None, &command)).unwrap().mode,
+            decode(&encode(None, None, &command)).unwrap().mode,
             ReadMode::ShortRow
         );
     }

@@ -10,34 +10,13 @@ use node_topology::{BalancerInput, Plan, TopologyStep, plan, request_steps};
 use tokio::time::sleep;
 
 use super::rollbacks::Rollbacks;
-use super::shards::NodeShared;
+use super::shared::NodeShared;
 
 /// How often a node looks whether it leads, and after how long a change of the schema alone is planned for.
 const INTERVAL: Duration = Duration::from_millis(500);
 
 /// Planning takes one part of a thread's time in so many, at most.
 const TIME_SHARE: u32 = 5;
-
-/// The live options of balancing and streaming.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct BalancerOptions {
-    /// What the node may receive by streams; 0 is no limit.
-    pub stream_bytes_per_second: u64,
-    /// A tablet is split at twice this size, and merged below half of it.
-    pub target_tablet_bytes: u64,
-    /// How often the node measures its tables.
-    pub load_interval: Duration,
-}
-
-impl Default for BalancerOptions {
-    fn default() -> Self {
-        Self {
-            stream_bytes_per_second: 0,
-            target_tablet_bytes: 5 << 30,
-            load_interval: Duration::from_secs(60),
-        }
-    }
-}
 
 impl NodeShared {
     /// What the balancer would do now; `None` before the cluster has enabled it, or while the node stops.
@@ -111,7 +90,8 @@ pub(super) async fn run(node: NodeShared) {
         );
         let has_work = state.user_tablets().next().is_some()
             || topology.nodes.values().any(|one| one.request.is_some())
-            || !topology.replication_changes.is_empty();
+            || !topology.replication_changes.is_empty()
+            || state.has_idle_session();
         drop(state);
         if is_leader && has_work && settled.as_ref() != Some(&inputs) {
             settled = balance_once(&node, &mut rollbacks).await.then_some(inputs);

@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 
 use super::clock_readings::{decode_time, log_changes};
 use super::liveness::{Liveness, Phase, others};
-use super::shards::NodeShared;
+use super::shared::NodeShared;
 
 /// Between two comparisons.
 const PERIOD: Duration = Duration::from_secs(1);

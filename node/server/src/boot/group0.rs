@@ -7,7 +7,8 @@ use cql_protocol::Event;
 use node_cluster::{ClusterState, LocalNode};
 use node_env::{Env, InjectionPoint, Published};
 use node_group0::{
-    Group0Deps, Group0Handle, Group0Options, Group0Task, PeerTransport, SchemaListener, Versions,
+    Group0Deps, Group0Handle, Group0Options, Group0Task, PeerTransport, Reports, SchemaListener,
+    Versions,
 };
 use node_local::SpaceAllocator;
 use node_query::Events;
@@ -30,7 +31,7 @@ pub(super) struct StartedGroup0 {
 pub(super) async fn start(
     env: &Env,
     opened: Opened,
-    published: Arc<Published<ClusterState>>,
+    (published, reports): (Arc<Published<ClusterState>>, Reports),
     transport: PeerTransport,
     versions: &Versions,
     options: Group0Options,
@@ -45,6 +46,7 @@ pub(super) async fn start(
         published: Arc::clone(&published),
         listener: notify_shards(shards),
         transport,
+        reports,
     };
     let (mut running, handle) = node_group0::start(parts, versions, options)
         .await

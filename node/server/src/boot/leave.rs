@@ -11,7 +11,7 @@ use node_env::Deadline;
 use system_tables::types::NodeState;
 use tokio::time::sleep;
 
-use super::shards::NodeShared;
+use super::shared::NodeShared;
 
 /// Drivers have been told that the node is gone, and act on that after about a second.
 const CLIENT_GRACE: Duration = Duration::from_secs(2);

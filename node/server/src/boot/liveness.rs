@@ -10,6 +10,7 @@ use cql_types::{HostId, Uuid};
 use node_cluster::{ClusterNode, ClusterState};
 use node_coordinator::PeerSchemas;
 use node_env::{NodeClock, Published};
+use node_group0::Reports;
 use node_liveness::{ClientView, HEARTBEAT_INTERVAL, HeartbeatMonitor};
 pub use node_liveness::{Heartbeat, Phase};
 use node_query::Events;
@@ -29,8 +30,8 @@ pub(super) struct Heartbeats {
     /// A node is back, or reports another phase, generation or schema version.
     has_changed: Notify,
     pub(super) hellos: Hellos,
-    /// This node's own [`Heartbeat::clean_version`], and when it is checked again.
-    cleanup: Cell<(Option<i64>, Duration)>,
+    /// This node's own [`Heartbeat::clean_version`].
+    clean_version: Cell<Option<i64>>,
 }
 
 impl Heartbeats {
@@ -55,6 +56,7 @@ pub(super) struct Liveness {
     pub(super) clock: Arc<NodeClock>,
     pub(super) published: Arc<Published<ClusterState>>,
     pub(super) storage: Storage,
+    pub(super) group0_reports: Reports,
     pub(super) phase: Published<Phase>,
     /// The nodes that are stopping, or whose heartbeats have timed out.
     pub(super) down: Published<BTreeSet<HostId>>,
@@ -67,6 +69,15 @@ pub(super) struct Liveness {
 }
 
 impl Liveness {
+    /// Runs all its tasks; never ends.
+    pub(super) async fn run(self) {
+        tokio::join!(
+            self.send_heartbeats(),
+            self.monitor_heartbeats(),
+            self.compare_clocks()
+        );
+    }
+
     /// Sends heartbeats to all other nodes; never ends.
     pub(super) async fn send_heartbeats(&self) {
         let mut states = self.published.subscribe();
@@ -111,17 +122,12 @@ impl Liveness {
 
     /// The newest version of the topology in which this node had nothing to clean up.
     fn clean_version(&self, state: &ClusterState) -> Option<i64> {
-        let (version, now) = (Some(state.topology.version), self.clock.monotonic());
-        let (clean, next_check) = self.heartbeats.cleanup.get();
-        // The check looks at all spaces, and each change of the schema sends a heartbeat.
-        if clean != version && now >= next_check {
-            let is_clean = ranges_to_clean(state, &self.storage) == 0;
-            self.heartbeats.cleanup.set((
-                if is_clean { version } else { clean },
-                now + HEARTBEAT_INTERVAL,
-            ));
+        let clean = &self.heartbeats.clean_version;
+        let version = Some(state.topology.version);
+        if clean.get() != version && ranges_to_clean(&self.group0_reports, &self.storage) == 0 {
+            clean.set(version);
         }
-        self.heartbeats.cleanup.get().0
+        clean.get()
     }
 
     /// Publishes which nodes are down, and notifies clients of changes; never ends.

@@ -10,7 +10,7 @@ use node_storage::{SpaceRange, Storage, StorageError};
 use node_streaming::FreeSpace;
 use tokio::time::sleep;
 
-use super::shards::NodeShared;
+use super::shared::NodeShared;
 
 /// So many tablets stand for their table.
 const TABLETS_SAMPLED: usize = 4;

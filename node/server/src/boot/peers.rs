@@ -276,6 +276,7 @@ impl ControlRpc {
             clock: Arc::clone(&env.clock),
             published: Arc::clone(&self.address_book.published),
             storage,
+            group0_reports: Default::default(),
             phase: Published::new(Phase::Starting),
             down: Published::new(BTreeSet::new()),
             reports: Published::new(BTreeMap::new()),

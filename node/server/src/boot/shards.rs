@@ -1,88 +1,28 @@
-//! State shared by all threads of a node, each shard's own state, and how a shard starts from both.
+//! Each shard's own state, and how a shard starts.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
-use cql_types::{HostId, ShardId, Space, TableId};
+use cql_types::{ShardId, Space, TableId};
 use node_cluster::ClusterState;
-use node_config::Config;
-use node_coordinator::{
-    Coordinator, CoordinatorCounters, CoordinatorOptions, CoordinatorParts, HintBacklog,
-    LargeResponses, VirtualTables,
-};
+use node_coordinator::{Coordinator, CoordinatorParts, VirtualTables};
 use node_env::{Env, Published, Setting, TaskGroup};
-use node_group0::{Group0Handle, Group0Task};
-use node_query::{Clients, EventHub, Events, RequestCounters, Service};
+use node_group0::Group0Task;
+use node_query::{EventHub, Events, RequestCounters, Service};
 use node_replica::{AllPinned, Replica, ShardClient, ShardHandle, ShardInbox, serve_shards};
-use node_rpc::{Endpoint, Handlers, IncomingConnection, Peers, echo, verb};
+use node_rpc::{Handlers, IncomingConnection, Peers, echo, verb};
 use node_storage::{Owner, Replayed, Storage};
-use node_streaming::{StreamReceiver, StreamSource, Streams};
+use node_streaming::{StreamReceiver, StreamSource};
 use tokio::sync::mpsc;
-use tokio_util::sync::CancellationToken;
 
-use super::balancer::BalancerOptions;
-use super::clock_file::ClockFile;
-use super::clock_readings::ClockSkews;
 use super::error::{BootContext, BootError, spawn_until_stopped};
-use super::liveness::{Heartbeat, Phase};
+use super::shared::NodeShared;
 use super::{leave, load, peers};
 
 /// Schema changes, with all their events, that may wait for one shard.
 const EVENTS_MAX: usize = 1_024;
-
-/// State shared by all threads of a node; clones refer to the same state.
-#[derive(Clone)]
-pub struct NodeShared {
-    /// The environment interfaces.
-    pub env: Env,
-    /// The storage of all shards.
-    pub storage: Storage,
-    /// The newest state of the cluster.
-    pub published: Arc<Published<ClusterState>>,
-    /// Proposes changes to group 0.
-    pub group0: Group0Handle,
-    /// Requests to the shards, by number.
-    pub requests: Vec<ShardHandle>,
-    /// This node, as others know it.
-    pub endpoint: Endpoint,
-    /// Other nodes that have been silent for too long.
-    pub down: Published<BTreeSet<HostId>>,
-    /// Whether it starts, serves or stops; the other nodes are told.
-    pub phase: Published<Phase>,
-    /// What the other nodes have last said of themselves.
-    pub reports: Published<BTreeMap<HostId, Heartbeat>>,
-    /// How the clocks of the other nodes differ from this one's.
-    pub clock_skews: Published<ClockSkews>,
-    /// Keeps a correction of the clock for the next start.
-    pub clock_file: ClockFile,
-    /// The versions of the schema that they have applied.
-    pub peer_schemas: node_coordinator::PeerSchemas,
-    /// How long requests may take; new values count for the next request.
-    pub coordinator: Published<CoordinatorOptions>,
-    /// Places for answers that outgrow their part of the memory.
-    pub large_responses: LargeResponses,
-    /// How far the hints of all shards are delivered.
-    pub hint_backlog: HintBacklog,
-    /// Hints, repairs and replays of all shards.
-    pub coordinator_counters: Arc<CoordinatorCounters>,
-    /// The state kept for clients.
-    pub clients: Clients,
-    /// The request counters of each shard's connections.
-    pub counters: Vec<Arc<RequestCounters>>,
-    /// The options that it runs with.
-    pub config: Published<Config>,
-    /// The options of balancing and streaming; new values count at once.
-    pub balancing: Published<BalancerOptions>,
-    /// The tablets that it sends and receives.
-    pub streams: Streams,
-    /// Cancelled when it must stop serving clients, because it leaves.
-    pub closes_clients: CancellationToken,
-    /// When it started, on its clock that never jumps.
-    pub started: Duration,
-}
 
 /// The inputs for starting a shard on its own thread.
 pub struct ShardInit {
@@ -103,16 +43,6 @@ pub struct Shard {
     /// Its tasks.
     pub tasks: Rc<TaskGroup>,
     batchlog_pin: Cell<Option<AllPinned>>,
-}
-
-impl NodeShared {
-    /// Bytes of the engine's files on any node that is heard.
-    pub(crate) fn disk_bytes_of(&self, host: HostId) -> Option<u64> {
-        if host == self.published.load().local.host_id {
-            return Some(self.storage.engine().stats().disk_bytes);
-        }
-        self.reports.load().get(&host)?.disk_bytes
-    }
 }
 
 impl Shard {

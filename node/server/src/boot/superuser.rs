@@ -7,7 +7,7 @@ use node_auth::{Access, AccessChange};
 use node_config::{Authenticator, Authorizer, Options, Secret};
 
 use super::error::{BootContext as _, BootError};
-use super::shards::NodeShared;
+use super::shared::NodeShared;
 
 /// Between two tries while there is no majority, or some node is too old.
 const PAUSE: Duration = Duration::from_secs(1);

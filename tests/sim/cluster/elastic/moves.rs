@@ -53,6 +53,36 @@ fn a_move_survives_the_death_of_the_leader_in_each_stage() {
     });
 }
 
+#[rstest]
+fn an_end_of_a_move_dies_for_good(
+    #[values(
+        TabletStage::Streaming,
+        TabletStage::WriteBothReadNew,
+        TabletStage::UseNew
+    )]
+    stage: TabletStage,
+    #[values(false, true)] is_source: bool,
+) {
+    run(1, async {
+        let mut cluster = Cluster::new(3, 2, TABLE).await;
+        cluster.stop_balancer().await;
+        cluster.fill(All).await;
+        let (old, others) = cluster.replicas(0);
+        let victim = if is_source { old[0] } else { others[0] };
+        tokio::select! {
+            biased;
+            () = victim.reach(0, Some(stage)) => {}
+            () = async { begin_move(0, old[0], others[0]).await; std::future::pending().await } => {}
+        }
+        let victim = victim.number;
+        let (dead, _) = cluster.lose(victim).await;
+        let leader = cluster.node(cluster.leader().await);
+        leader.complete(leader.removal(dead, false)).await.unwrap();
+        cluster.settle(2).await;
+        cluster.assert_all_have(&all_keys()).await;
+    });
+}
+
 #[test]
 fn a_paused_stream_blocks_neither_other_moves_nor_barriers() {
     run(1, async {

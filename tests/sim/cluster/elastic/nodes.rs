@@ -1,12 +1,12 @@
 //! Nodes join, leave, and are removed or replaced; what is refused, and why.
 
-use cql_types::Consistency::{All, Any, One, Quorum};
+use cql_types::Consistency::{All, Any, One, Quorum, Three};
 use messina_tests::tablets::tablets;
 use node_group0::NodeOperation;
 use rstest::rstest;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::super::isolate;
+use super::super::{Member, isolate};
 use super::{Cluster, HOLD, KEYS, SECOND, TABLE, TIMEOUT, all_keys, replication, until};
 use crate::machine::{Machine, run};
 
@@ -198,6 +198,94 @@ fn a_removed_node_that_is_alive_behind_a_partition_ends_when_it_is_heard_again()
         assert!(fail_stop.reason().unwrap().contains("was removed"));
         cluster.settle(3).await;
         cluster.assert_all_have(&all_keys()).await;
+    });
+}
+
+#[test]
+fn a_node_dies_during_its_decommission_and_is_removed() {
+    run(1, async {
+        let mut cluster = Cluster::new(3, 2, TABLE).await;
+        cluster.fill(All).await;
+        for member in &cluster.members {
+            member.inject("stream_before_import", HOLD);
+        }
+        let id = cluster
+            .node(3)
+            .operate(DECOMMISSION)
+            .await
+            .unwrap()
+            .unwrap();
+        sleep(SECOND).await;
+        let (dead, _) = cluster.lose(3).await;
+        cluster.members.iter().for_each(Member::end_injections);
+        let leader = cluster.node(cluster.leader().await);
+        leader.complete(leader.removal(dead, false)).await.unwrap();
+        assert_refused(
+            leader.node.shared.group0.await_request(id).await,
+            "was removed before",
+        );
+        cluster.settle(2).await;
+        cluster.assert_all_have(&all_keys()).await;
+    });
+}
+
+#[test]
+fn of_two_dead_nodes_one_is_removed_and_one_replaced() {
+    run(1, async {
+        let mut cluster = Cluster::new(5, 5, TABLE).await;
+        cluster.fill(Quorum).await;
+        let ((removed, _), (replaced, _)) = (cluster.lose(1).await, cluster.lose(2).await);
+        let leader = cluster.node(cluster.leader().await);
+        let removal = NodeOperation::Remove {
+            host: removed,
+            ignore: [replaced].into(),
+            force: true,
+            down: [removed, replaced].into(),
+        };
+        leader.complete(removal).await.unwrap();
+        let mut machine = cluster.machine(6);
+        machine.set_replaced(replaced);
+        cluster.start(6, machine).await;
+        cluster.settle(4).await;
+        assert_eq!(cluster.node(6).keys("k.t").await, all_keys());
+    });
+}
+
+#[rstest]
+fn the_schema_changes_while_the_factor_does(#[values(false, true)] is_dropped: bool) {
+    run(1, async {
+        let cluster = Cluster::new(3, 1, TABLE).await;
+        cluster.fill(One).await;
+        for member in &cluster.members {
+            member.inject("stream_before_fetch", HOLD);
+        }
+        let (first, second) = (cluster.node(1), cluster.node(2));
+        let alter = |factor| format!("ALTER KEYSPACE k WITH {}", replication(factor));
+        let raise = alter(3);
+        let (raised, ()) = tokio::join!(first.request(One, &raise), async {
+            second.hit("stream_before_fetch").await;
+            second.request(One, &alter(2)).await.unwrap_err();
+            assert_eq!(
+                second
+                    .run(Quorum, "SELECT p FROM k.t WHERE p = 0")
+                    .await
+                    .len(),
+                1
+            );
+            let change = if is_dropped {
+                "DROP KEYSPACE k"
+            } else {
+                "CREATE TABLE k.new (p int PRIMARY KEY)"
+            };
+            second.run(One, change).await;
+            cluster.members.iter().for_each(Member::end_injections);
+        });
+        assert_eq!(raised.is_err(), is_dropped, "{raised:?}");
+        cluster.settle(3).await;
+        if !is_dropped {
+            first.insert(Three, "k.new", 1).await.unwrap();
+            cluster.assert_all_have(&all_keys()).await;
+        }
     });
 }
 

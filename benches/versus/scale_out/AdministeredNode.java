@@ -1,0 +1,78 @@
+import com.sun.net.httpserver.HttpServer;
+import java.net.InetSocketAddress;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Path;
+import java.util.Map;
+import java.util.Set;
+import java.util.concurrent.Callable;
+import org.apache.cassandra.db.Keyspace;
+import org.apache.cassandra.service.CassandraDaemon;
+import org.apache.cassandra.service.StorageService;
+import org.apache.cassandra.utils.JsonUtils;
+
+/**
+ * Cassandra, with the methods behind nodetool's import, cleanup and describering served over HTTP, at Messina's
+ * paths where it has them. So no time is charged to Cassandra for starting nodetool's JVM.
+ * Arguments: address, port.
+ */
+public final class AdministeredNode {
+    private static final String KEYSPACE = "messina_bench";
+    private static final String TABLE = "scale_out";
+    // The default of `nodetool cleanup`.
+    private static final int CLEANUP_JOBS = 2;
+
+    public static void main(String[] arguments) throws Exception {
+        var http = HttpServer.create(new InetSocketAddress(arguments[0], Integer.parseInt(arguments[1])), 0);
+        serve(http, "/import", AdministeredNode::importRows);
+        serve(http, "/storage_service/keyspace_cleanup", AdministeredNode::cleanup);
+        serve(http, "/storage_service/describe_ring", AdministeredNode::describeRing);
+        http.start();
+        CassandraDaemon.main(new String[0]);
+    }
+
+    private static Object importRows() {
+        var table = Keyspace.open(KEYSPACE).getColumnFamilyStore(TABLE);
+        var directories = Set.of(Path.of("import", KEYSPACE, TABLE).toAbsolutePath().toString());
+        // Without verification or a copy.
+        table.importNewSSTables(directories, false, false, false, false, false, false, false);
+        if (table.getLiveSSTables().isEmpty()) {
+            throw new IllegalStateException("imported nothing from " + directories);
+        }
+        return 0;
+    }
+
+    private static Object cleanup() throws Exception {
+        int status = StorageService.instance.forceKeyspaceCleanup(CLEANUP_JOBS, KEYSPACE);
+        if (status != 0) {
+            throw new IllegalStateException("cleanup ended with status " + status);
+        }
+        return status;
+    }
+
+    private static Object describeRing() {
+        return StorageService.instance.getRangeToAddressMap(KEYSPACE).entrySet().stream()
+            .map(range -> Map.of(
+                "start_token", range.getKey().left.toString(),
+                "end_token", range.getKey().right.toString(),
+                "endpoints", range.getValue().endpointList().stream().map(node -> node.getHostAddress(false)).toList()))
+            .toList();
+    }
+
+    private static void serve(HttpServer http, String path, Callable<Object> operation) {
+        http.createContext(path, exchange -> {
+            int status = 200;
+            String text;
+            try {
+                text = JsonUtils.writeAsJsonString(operation.call());
+            } catch (Exception | AssertionError error) {
+                status = 500;
+                text = error.toString();
+            }
+            byte[] body = text.getBytes(StandardCharsets.UTF_8);
+            exchange.sendResponseHeaders(status, body.length);
+            try (var stream = exchange.getResponseBody()) {
+                stream.write(body);
+            }
+        });
+    }
+}

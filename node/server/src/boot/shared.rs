@@ -1,0 +1,84 @@
+//! State shared by all threads of a node.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_types::HostId;
+use node_cluster::ClusterState;
+use node_config::Config;
+use node_coordinator::{CoordinatorCounters, CoordinatorOptions, HintBacklog, LargeResponses};
+use node_env::{Env, Published};
+use node_group0::Group0Handle;
+use node_liveness::{Heartbeat, Phase};
+use node_query::{Clients, RequestCounters};
+use node_replica::ShardHandle;
+use node_rpc::Endpoint;
+use node_storage::Storage;
+use node_streaming::Streams;
+use tokio_util::sync::CancellationToken;
+
+use super::clock_file::ClockFile;
+use super::clock_readings::ClockSkews;
+use super::options::BalancerOptions;
+
+/// State shared by all threads of a node; clones refer to the same state.
+#[derive(Clone)]
+pub struct NodeShared {
+    /// The environment interfaces.
+    pub env: Env,
+    /// The storage of all shards.
+    pub storage: Storage,
+    /// The newest state of the cluster.
+    pub published: Arc<Published<ClusterState>>,
+    /// Proposes changes to group 0.
+    pub group0: Group0Handle,
+    /// Requests to the shards, by number.
+    pub requests: Vec<ShardHandle>,
+    /// This node, as others know it.
+    pub endpoint: Endpoint,
+    /// Other nodes that have been silent for too long.
+    pub down: Published<BTreeSet<HostId>>,
+    /// Whether it starts, serves or stops; the other nodes are told.
+    pub phase: Published<Phase>,
+    /// What the other nodes have last said of themselves.
+    pub reports: Published<BTreeMap<HostId, Heartbeat>>,
+    /// How the clocks of the other nodes differ from this one's.
+    pub clock_skews: Published<ClockSkews>,
+    /// Keeps a correction of the clock for the next start.
+    pub clock_file: ClockFile,
+    /// The versions of the schema that they have applied.
+    pub peer_schemas: node_coordinator::PeerSchemas,
+    /// How long requests may take; new values count for the next request.
+    pub coordinator: Published<CoordinatorOptions>,
+    /// Places for answers that outgrow their part of the memory.
+    pub large_responses: LargeResponses,
+    /// How far the hints of all shards are delivered.
+    pub hint_backlog: HintBacklog,
+    /// Hints, repairs and replays of all shards.
+    pub coordinator_counters: Arc<CoordinatorCounters>,
+    /// The state kept for clients.
+    pub clients: Clients,
+    /// The request counters of each shard's connections.
+    pub counters: Vec<Arc<RequestCounters>>,
+    /// The options that it runs with.
+    pub config: Published<Config>,
+    /// The options of balancing and streaming; new values count at once.
+    pub balancing: Published<BalancerOptions>,
+    /// The tablets that it sends and receives.
+    pub streams: Streams,
+    /// Cancelled when it must stop serving clients, because it leaves.
+    pub closes_clients: CancellationToken,
+    /// When it started, on its clock that never jumps.
+    pub started: Duration,
+}
+
+impl NodeShared {
+    /// Bytes of the engine's files on any node that is heard.
+    pub(crate) fn disk_bytes_of(&self, host: HostId) -> Option<u64> {
+        if host == self.published.load().local.host_id {
+            return Some(self.storage.engine().stats().disk_bytes);
+        }
+        self.reports.load().get(&host)?.disk_bytes
+    }
+}
