@@ -57,13 +57,13 @@ class Node:
         del settings["paxos_variant"]
         if not self.throttled:
             settings.update(dict.fromkeys(THROTTLES, "0MiB/s"))
-        flags = []
+        # Like the ring delay, the waits for gossip say nothing about streaming.
+        flags = [SKIP_GOSSIP_WAIT] if node < REPLICAS or not self.throttled else []
         if node < REPLICAS:
             # With given tokens the first nodes can start at once. Each is a replica of every row.
             count = REPLICAS * TOKENS
             tokens = [2**64 * (2 * i + 1) // (2 * count) - 2**63 for i in range(count)]
             settings["initial_token"] = ",".join(map(str, tokens[node::REPLICAS]))
-            flags.append(SKIP_GOSSIP_WAIT)
             # Cassandra takes the keyspace and table of an SSTable from its path.
             staged = directory / "import" / KEYSPACE / SMALL_TABLE
             shutil.copytree(self.prepared / "sstable", staged, copy_function=os.link)
