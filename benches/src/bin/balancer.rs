@@ -93,6 +93,7 @@ impl Cluster {
     fn new() -> BenchResult<Self> {
         let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
         let local = LocalNode {
+            bugs: Default::default(),
             host_id: host(0),
             cluster_name: "bench".to_owned(),
             data_center: "dc".to_owned(),

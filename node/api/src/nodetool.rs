@@ -63,8 +63,8 @@ pub fn command() -> Command {
         .args(login::arguments())
         .subcommands([
             Command::new("status")
-                .about("Print the status of all nodes; with a table, also their ownership of it")
-                .args([Arg::new("keyspace").requires("table"), Arg::new("table")]),
+                .about("Print the status of all nodes; with a table or a vnode keyspace, also their ownership of it")
+                .args([Arg::new("keyspace"), Arg::new("table")]),
             Command::new("gettraceprobability")
                 .about("Print the fraction of requests that this node traces"),
             Command::new("settraceprobability")
@@ -136,7 +136,7 @@ pub async fn run(
         ["keyspace", "table", "key"].map(|name| escaped(text(given, name)));
     let ring_path = format!("/storage_service/describe_ring/{keyspace}?table={table}");
     let lines = match name {
-        "status" if table.is_empty() => status(&nodes(&node).await?, &[]),
+        "status" if keyspace.is_empty() => status(&nodes(&node).await?, &[]),
         "status" => {
             let shares: Vec<_> = node
                 .get(&format!("/storage_service/ownership/{keyspace}?cf={table}"))

@@ -40,6 +40,8 @@ pub struct LocalNode {
     pub ignore_msb: u8,
     /// What it asks for when it joins.
     pub join: JoinOptions,
+    /// For simulations.
+    pub bugs: node_env::InjectedBugs,
 }
 
 /// The place in the cluster that a new node asks for. A member has its place, and ignores these.

@@ -82,6 +82,7 @@ const HOST: HostId = HostId(Uuid::from_u128(7));
 fn local() -> Arc<LocalNode> {
     let address = IpAddr::V4(Ipv4Addr::LOCALHOST);
     Arc::new(LocalNode {
+        bugs: Default::default(),
         join: Default::default(),
         host_id: HOST,
         cluster_name: "test".to_owned(),

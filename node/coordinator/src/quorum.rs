@@ -13,6 +13,7 @@ use std::sync::Arc;
 use cql_schema::{Replication, Table};
 use cql_types::{Consistency, HostId, Token, length_u32};
 use node_cluster::{ClusterNode, ClusterState, ReplicaSets, TabletReplica};
+use node_env::injected_bug;
 use node_replica::{ShardView, Unavailable};
 use smallvec::{SmallVec, smallvec};
 
@@ -186,7 +187,10 @@ impl Quorum {
     ) -> Option<Self> {
         let (topology, local_dc) = (&state.topology, &*state.local.data_center);
         let replication = &state.schema.keyspace(&table.keyspace)?.replication;
-        let nodes = hosts.map(|host| (host, topology.nodes.get(&host)));
+        let bugs = state.local.bugs;
+        let is_known =
+            |node: &&ClusterNode| !(injected_bug!(bugs, ForgetLeftNode) && node.is_excluded);
+        let nodes = hosts.map(|host| (host, topology.nodes.get(&host).filter(is_known)));
         let Some(change) = topology.replication_changes.get(&*table.keyspace) else {
             return Some(Self::new(
                 level,
@@ -199,7 +203,11 @@ impl Quorum {
         let data_centers = nodes
             .iter()
             .map(|(_, node)| node.map_or("", |node| &*node.data_center));
-        let replication = replication_in_change(replication, &change.goal, data_centers);
+        let replication = if injected_bug!(bugs, CountFromNewFactor) {
+            change.goal.clone()
+        } else {
+            replication_in_change(replication, &change.goal, data_centers)
+        };
         Some(Self::new(
             level,
             &replication,

@@ -73,6 +73,24 @@ pub enum InjectedBug {
     ExportWithoutFlush,
     /// Tombstones are purged in the space of a tablet that is still arriving.
     PurgePendingSpace,
+    /// A stream imports its rows after its session was closed.
+    IgnoreClosedSession,
+    /// While a tablet is written to two sets of replicas, a quorum read counts only the old one.
+    ReadOneReplicaSet,
+    /// The commit log replay drops the writes of a tablet that is still arriving.
+    ReplayDropsPendingWrites,
+    /// An arriving tablet is stored in a space that may have held it before.
+    ReuseOldSpace,
+    /// Paxos state is streamed after the rows.
+    StreamPaxosStateLast,
+    /// A node that has left is an unknown one for the tablets that still name it.
+    ForgetLeftNode,
+    /// A new node serves clients before it has the tables of group 0.
+    ServeBeforeJoin,
+    /// A tablet is split during its transition.
+    SplitInTransition,
+    /// While a replication factor changes, consistency levels count from the new one.
+    CountFromNewFactor,
 }
 
 /// Which [`injected_bug!`](crate::injected_bug!) is switched on in a node: one at most, and none outside of simulations.

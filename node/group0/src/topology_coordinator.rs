@@ -195,7 +195,7 @@ impl TopologyCoordinator {
         }
     }
 
-    /// Publishes what the tablets in transition have been waiting for, for more than a second.
+    /// Publishes what the tablets in transition have been waiting for, for more than a second; for a stream, more than a minute.
     pub(crate) fn publish_obstacles(&mut self, cx: &mut Context<'_>) {
         if self.obstacles.is_empty() && !cx.machine.state().tablets.has_transitions() {
             return;
@@ -207,11 +207,11 @@ impl TopologyCoordinator {
         for (obstacle, (count, version)) in obstacles(state, &view) {
             let ticks = tick - self.applied_at.get(&version).copied().unwrap_or(tick);
             let (host, what) = match obstacle {
-                Obstacle::Replica(host) => (host, "apply their stage"),
+                Obstacle::Replica(host) => (host, "apply the stage"),
                 Obstacle::Requests(host) => {
                     (host, "finish the reads and writes of an earlier stage")
                 }
-                Obstacle::Stream(host) => (host, "receive their data"),
+                Obstacle::Stream(host) => (host, "receive the data"),
             };
             let (node, seconds) = (
                 state.topology.format_addresses([host]).unwrap_or_default(),
@@ -222,15 +222,18 @@ impl TopologyCoordinator {
             } else {
                 ""
             };
-            let text =
-                format!("{count} tablets have waited {seconds} s for node {node}{down} to {what}");
-            if warns
-                && ticks >= WARNING_TICKS
-                && (!down.is_empty() || !matches!(obstacle, Obstacle::Stream(_)))
-            {
+            let have = if count == 1 {
+                "tablet has"
+            } else {
+                "tablets have"
+            };
+            let text = format!("{count} {have} waited {seconds} s for node {node}{down} to {what}");
+            // A stream takes its time, and shows its progress elsewhere.
+            let is_streaming = down.is_empty() && matches!(obstacle, Obstacle::Stream(_));
+            if warns && ticks >= WARNING_TICKS && !is_streaming {
                 tracing::warn!("{text}");
             }
-            texts.extend((seconds > 0).then_some(text));
+            texts.extend((seconds >= if is_streaming { 60 } else { 1 }).then_some(text));
         }
         if texts != self.obstacles {
             self.obstacles.clone_from(&texts);

@@ -233,6 +233,7 @@ fn state(table: &Arc<Table>, shards: u32, space: Option<u32>) -> ClusterState {
         version: 1,
         schema: Schema::from_parts(vec![keyspace.with_table(Arc::clone(table))], Uuid::nil()),
         local: Arc::new(LocalNode {
+            bugs: Default::default(),
             join: Default::default(),
             host_id: HOST,
             cluster_name: "test".to_owned(),

@@ -15,7 +15,7 @@ use node_cluster::{ClusterState, Ring};
 use node_config::Source;
 use node_env::{Deadline, Published, Sampling};
 use node_group0::NodeOperation;
-use node_topology::missing_replicas;
+use node_topology::{missing_replicas, unreachable_factors};
 use tokio::sync::Mutex;
 
 use crate::boot::{NodeShared, PROGRAM, Phase, VERSIONS};
@@ -342,7 +342,12 @@ impl AdminApi for NodeAdmin {
                 tablets_in_transition: state.tablets.transitions().count() as u64,
                 tablets_missing_replicas: missing_replicas(&state) as u64,
                 ranges_to_clean: operations::ranges_to_clean(node.group0.reports(), &node.storage),
-                waiting: obstacles.iter().chain(waiting).cloned().collect(),
+                waiting: obstacles
+                    .iter()
+                    .chain(waiting)
+                    .cloned()
+                    .chain(unreachable_factors(&state))
+                    .collect(),
             }
         })
     }

@@ -11,7 +11,7 @@ use node_cluster::{ClusterState, MIGRATION_FEATURE};
 use node_env::Deadline;
 use node_group0::{NodeOperation, Reports};
 use node_storage::Storage;
-use node_topology::{OperationError, missing_replicas};
+use node_topology::{OperationError, missing_replicas, unreachable_factors};
 use system_tables::types::NodeState;
 
 use crate::boot::NodeShared;
@@ -98,7 +98,16 @@ fn transition_ids(state: &ClusterState) -> BTreeSet<Uuid> {
 pub(crate) async fn rebuild(node: &NodeShared) -> Result<(), AdminError> {
     read_barrier(node).await?;
     wait_until(node, |state| missing_replicas(state) == 0).await;
-    Ok(())
+    fail_if_any(&unreachable_factors(&node.published.load()))
+}
+
+fn fail_if_any(obstacles: &[String]) -> Result<(), AdminError> {
+    match obstacles {
+        [] => Ok(()),
+        _ => Err(AdminError::Failed {
+            why: obstacles.join("; "),
+        }),
+    }
 }
 
 pub(crate) async fn quiesce(node: &NodeShared) -> Result<(), AdminError> {
@@ -108,15 +117,13 @@ pub(crate) async fn quiesce(node: &NodeShared) -> Result<(), AdminError> {
     loop {
         wait_until(node, is_idle).await;
         let version = node.published.load().topology.version;
-        if node
-            .plan()
-            .await
-            .is_some_and(|plan| plan.actions.is_empty())
+        if let Some(plan) = node.plan().await
+            && plan.actions.is_empty()
         {
             read_barrier(node).await?;
             let state = node.published.load();
             if state.topology.version == version && is_idle(&state) {
-                return Ok(());
+                return fail_if_any(&plan.waiting);
             }
         }
         tokio::time::sleep(POLL_PERIOD).await;

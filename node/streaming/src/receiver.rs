@@ -138,13 +138,17 @@ impl StreamReceiver {
                 active,
                 batch: None,
             };
-            let closed = async { while job.is_current(states.changed().await) {} };
+            let closed = async { while self.is_open(&job, states.changed().await) {} };
             tokio::select! {
                 biased;
                 () = closed => tracing::debug!(session = %job.session, "the session of a stream is closed"),
                 received = stream.receive() => self.report(&job, received),
             }
         }
+    }
+
+    fn is_open(&self, job: &StreamJob, state: &ClusterState) -> bool {
+        job.is_current(state) || injected_bug!(self.env.bugs, IgnoreClosedSession)
     }
 
     /// The jobs of this shard that are neither done nor being received.
@@ -278,23 +282,34 @@ impl Stream<'_> {
         } else {
             job.sources.len()
         };
+        // The Paxos state first, so that a ballot that arrives as committed has its rows behind it.
+        let parts: &[bool] = if injected_bug!(bugs, SkipPaxosStream) {
+            &[false]
+        } else if injected_bug!(bugs, StreamPaxosStateLast) {
+            &[false, true]
+        } else {
+            &[true, false]
+        };
         for index in 0..sources {
-            // The state first, so that a ballot that arrives as committed has its rows behind it.
-            if !injected_bug!(bugs, SkipPaxosStream) {
-                self.pull(index, true).await?;
+            let mut needs_flush = true;
+            for is_paxos_state in parts {
+                self.pull(index, *is_paxos_state, &mut needs_flush).await?;
             }
-            self.pull(index, false).await?;
         }
         self.import().await
     }
 
     /// Copies the Paxos state or the rows of one source.
-    async fn pull(&mut self, index: usize, is_paxos_state: bool) -> Result<(), ReceiveError> {
+    async fn pull(
+        &mut self,
+        index: usize,
+        is_paxos_state: bool,
+        needs_flush: &mut bool,
+    ) -> Result<(), ReceiveError> {
         let (receiver, job) = (self.receiver, Arc::clone(&self.job));
         let Some(&source) = job.sources.get(index) else {
             unreachable!("a stream has no source {index}")
         };
-        let mut needs_flush = is_paxos_state || injected_bug!(receiver.env.bugs, SkipPaxosStream);
         let mut next = Some(ExportCursor::before(job.first));
         while let Some(cursor) = next {
             let (rate, batch_bytes) = ((receiver.rate)(), receiver.batch_bytes());
@@ -310,7 +325,7 @@ impl Stream<'_> {
                 last: job.last.0,
                 truncation: job.truncation.0,
                 is_paxos_state,
-                needs_flush: std::mem::take(&mut needs_flush),
+                needs_flush: std::mem::take(needs_flush),
                 cursor: cursor.into(),
                 bytes: u32::try_from(bytes).unwrap_or(u32::MAX),
             };
@@ -450,7 +465,7 @@ impl Stream<'_> {
             return Err(ReceiveError::DiskFull(free));
         }
         // In the poll that queues the import; the batch keeps tombstones from being purged until it is in.
-        if !self.job.is_current(&receiver.states.load()) {
+        if !receiver.is_open(&self.job, &receiver.states.load()) {
             return Err(ReceiveError::SessionClosed);
         }
         Ok(receiver.storage.install(batch).await?)

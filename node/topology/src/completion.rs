@@ -5,7 +5,7 @@ use node_cluster::ClusterState;
 use system_tables::types::{NodeRequest, NodeState};
 
 use crate::plan::Plan;
-use crate::removal::replication_reached;
+use crate::removal::{check_removal, replication_reached};
 use crate::step::TopologyStep;
 
 /// The step that a node's request has reached by the moves of tablets, if any. It looks at all tablets.
@@ -27,10 +27,15 @@ pub fn node_request_step(state: &ClusterState, host: HostId) -> Option<TopologyS
 #[must_use]
 pub fn request_steps(state: &ClusterState, plan: &Plan) -> Vec<TopologyStep> {
     let topology = &state.topology;
-    let nodes = topology
-        .nodes
-        .keys()
-        .filter_map(|host| node_request_step(state, *host));
+    let nodes = topology.nodes.iter().filter_map(|(host, node)| {
+        // A factor may have risen, or another node may have gone, since the request was checked.
+        let is_draining = (node.state, node.request, node.is_forced)
+            == (NodeState::Normal, Some(NodeRequest::Leave), false);
+        match is_draining.then(|| check_removal(state, &[*host].into(), false)) {
+            Some(Err(refusal)) => Some(TopologyStep::FailDrain(*host, refusal.to_string())),
+            Some(Ok(())) | None => node_request_step(state, *host),
+        }
+    });
     let failed = plan
         .undrainable
         .iter()

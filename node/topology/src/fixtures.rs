@@ -80,6 +80,7 @@ pub(crate) fn cluster(nodes: &[(u64, NodeState)]) -> ClusterState {
         version: 1,
         schema: Schema::empty(Uuid::nil()),
         local: Arc::new(LocalNode {
+            bugs: Default::default(),
             join: Default::default(),
             host_id: host(1, 1),
             cluster_name: "test".to_owned(),

@@ -42,6 +42,7 @@ pub use placement::PlacementError;
 pub use plan::{Action, Plan, ReplicaChange, TabletChange};
 pub use removal::{
     RemovalError, check_data_loss, check_removal, missing_replicas, replication_reached,
+    unreachable_factors,
 };
 pub use step::{LeaderView, Step, TopologyStep, next_step};
 pub use tablet_move::{TabletMove, TabletMoveError, plan_migration, plan_move};

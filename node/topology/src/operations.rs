@@ -54,6 +54,11 @@ pub enum OperationError {
     /// It has another request.
     #[error("node {0} has a pending {1} request; wait until that is done")]
     Busy(String, &'static str),
+    /// The pending request cannot be changed.
+    #[error(
+        "node {0} is already being removed, without ignoring {1}; run removenode for those nodes too"
+    )]
+    AlreadyRemoving(String, String),
     /// No node would be left that stores data.
     #[error("no other node of the cluster can own tablets; add one first")]
     LastNode,
@@ -130,7 +135,14 @@ pub fn check_operation(
             down,
         } => {
             if let Some(same) = pending(find(*host)?, NodeRequest::Remove) {
-                return Ok(same);
+                let others = ignore.iter().filter(|other| !topology.is_excluded(**other));
+                return match topology.format_addresses(others.copied()) {
+                    None => Ok(same),
+                    Some(others) => Err(OperationError::AlreadyRemoving(
+                        name(topology, *host),
+                        others,
+                    )),
+                };
             }
             let mut nodes = topology.present();
             if let Some((other, _)) = nodes.find(|(_, node)| node.replaces == Some(*host)) {

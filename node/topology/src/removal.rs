@@ -15,8 +15,8 @@ use crate::balancer::view::{tablet_maps, user_keyspaces};
 pub enum RemovalError {
     /// A keyspace would fall below its replication factor.
     #[error(
-        "keyspace {keyspace} has replication factor {factor}, but {} would be left with {nodes} of the nodes that it needs; \
-         lower the factor, add a node, or force",
+        "keyspace {keyspace} has replication factor {factor}, but {} would be left with {nodes} of the {factor} nodes that it needs; \
+         lower the factor, add a node, or pass --force",
         .data_center.as_ref().map_or("the cluster".to_owned(), |name| format!("data center {name}"))
     )]
     TooFewNodes {
@@ -93,6 +93,30 @@ pub fn missing_replicas(state: &ClusterState) -> usize {
             .count()
     });
     counts.sum()
+}
+
+/// A line for each factor of a keyspace with tables that is above the nodes that can hold its replicas.
+#[must_use]
+pub fn unreachable_factors(state: &ClusterState) -> Vec<String> {
+    let mut lines = Vec::new();
+    for keyspace in user_keyspaces(state) {
+        let rules = Rules::new(
+            &state.topology,
+            keyspace,
+            goal_of(&state.topology, keyspace),
+        );
+        let lacking = rules
+            .domains
+            .iter()
+            .filter(|domain| domain.reachable() < domain.factor);
+        lines.extend(lacking.map(|domain| {
+            format!(
+                "keyspace {} has replication factor {}, but only {} of the nodes in {} can hold replicas; add nodes, or lower the factor",
+                keyspace.name, domain.factor, domain.reachable(), domain.place()
+            )
+        }));
+    }
+    lines
 }
 
 /// Checks a decommission, or the removal of dead nodes. Nodes that are leaving or excluded already count as gone.
@@ -212,6 +236,11 @@ mod tests {
         );
         assert!(
             check(&model, &[5], false).contains("factor 2, but data center b would be left with 0")
+        );
+        let unreachable = unreachable_factors(&model.state);
+        assert!(
+            matches!(&unreachable[..], [line] if line.contains("k has replication factor 2, but only 1")),
+            "{unreachable:?}"
         );
         model.node(1).request = Some(NodeRequest::Leave);
         assert_eq!(check(&model, &[1], false), "ok");

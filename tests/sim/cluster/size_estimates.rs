@@ -53,3 +53,22 @@ fn each_node_estimates_the_tablets_that_it_holds() {
         }
     });
 }
+
+#[test]
+fn one_replica_lists_each_range() {
+    run(1, async {
+        let definitions = [
+            "CREATE KEYSPACE s WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3} AND tablets = {'initial': 16}",
+            "CREATE TABLE s.t (p int PRIMARY KEY)",
+        ];
+        let (_network, members) = cluster(1, &definitions).await;
+        let count =
+            "SELECT CAST(count(*) AS int) FROM system.size_estimates WHERE keyspace_name = 's'";
+        let mut counts = Vec::new();
+        for member in &members {
+            counts.extend(member.request(One, count).await.unwrap());
+        }
+        counts.sort_unstable();
+        assert_eq!(counts, [5, 5, 6]);
+    });
+}

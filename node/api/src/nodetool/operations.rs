@@ -102,7 +102,11 @@ pub(super) async fn run(
                 escaped(host)
             );
             post(path, Watched::Request("remove node", host)).await?;
-            "The node is removed."
+            if force {
+                "The node is removed. If tablets have lost their last replica, the log of the Raft leader names their token ranges."
+            } else {
+                "The node is removed."
+            }
         }
         "rebuild" => {
             post("rebuild".to_owned(), Watched::MissingReplicas).await?;

@@ -36,7 +36,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     ]),
     Endpoint::post(
         "/storage_service/rebuild",
-        "waits until every tablet has the replicas that its keyspace asks for; the cluster adds them by itself",
+        "waits until every tablet has the replicas that its keyspace asks for; the cluster adds them by itself. Fails if a factor exceeds the nodes",
         Handler::Waiting(|services, arguments| operate(services, arguments.parsed("force", false).map(|_| Operation::Rebuild))),
     )
     .with(&[
@@ -73,7 +73,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     .with(&[Parameter::required("enabled", "`true` or `false`")]),
     Endpoint::post(
         "/storage_service/quiesce_topology",
-        "waits until no topology request or tablet transition is pending, and the balancer has nothing to begin",
+        "waits until no topology request or tablet transition is pending, and the balancer has nothing to begin; fails if tablets wait for down nodes or disk space",
         Handler::Waiting(|services, _| operate(services, Ok(Operation::Quiesce))),
     ),
     Endpoint::get(
@@ -135,8 +135,14 @@ fn removal(arguments: &Arguments) -> Result<Operation, ApiError> {
         .optional("ignore_nodes")
         .unwrap_or_default()
         .split(',');
+    let name = arguments.required("host_id")?;
+    let host = name.parse().map_err(|_| {
+        ApiError::bad(format!(
+            "`{name}` is not a host ID; `nodetool status` lists them"
+        ))
+    })?;
     Ok(Operation::RemoveNode {
-        host: HostId(arguments.required_as("host_id")?),
+        host: HostId(host),
         ignore: ignored
             .map(str::trim)
             .filter(|name| !name.is_empty())

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cql_mutation::{Partitions, ReadCommand, ReadResult};
 use cql_schema::Table;
 use cql_types::{Consistency, HostId};
-use node_env::Deadline;
+use node_env::{Deadline, injected_bug};
 use node_replica::{ReadCause, ReadError, ReadHosts, ReadMode};
 use node_rpc::verb;
 use smallvec::SmallVec;
@@ -75,7 +75,9 @@ impl ReplicatedReader {
             quorum.ok_or_else(|| ReadError::no_table(table))
         };
         let mut quorum = of(hosts)?;
-        if let Some(pending) = pending {
+        if let Some(pending) = pending
+            && !injected_bug!(state.local.bugs, ReadOneReplicaSet)
+        {
             quorum = quorum.and(of(pending)?);
         }
         quorum

@@ -92,11 +92,12 @@ impl Proposer for Ids<'_> {
             .present()
             .filter(|(host, _)| topology.is_normal(*host))
         {
-            *nodes.entry(&node.data_center).or_default() += 1;
+            *nodes.entry(&node.data_center).or_default() += u32::from(node.accepts_tablets());
         }
+        let least = u32::from(nodes.values().all(|count| *count == 0));
         let centers = nodes.into_iter().map(|(name, nodes)| DataCenter {
             name: Arc::from(name),
-            nodes: nodes.max(1),
+            nodes: nodes.max(least),
         });
         centers.collect()
     }

@@ -131,7 +131,7 @@ pub(super) fn defer_replication(
             .is_none_or(|keyspace| keyspace.replication != ongoing.goal)
         {
             return Err(SchemaError::invalid(format!(
-                "keyspace {name} is changing its replication to {:?}; wait until that is done, which `nodetool tasks` shows",
+                "keyspace {name} is changing its replication to {:?}; wait until that is done, which `nodetool tasks` shows; if it waits for a dead node, replace or remove that",
                 ongoing.goal.to_map()
             )).into());
         }

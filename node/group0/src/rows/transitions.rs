@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 
 use cql_types::{TableId, Token, Uuid, WriteTime};
 use node_cluster::{ClusterState, Tablet, TabletMap, TabletReplica, Transition, topology_key};
+use node_env::injected_bug;
 use node_topology::{Action, ReplicaChange, StageChange, TABLET_BYTES, TabletChange, TabletStep};
 use system_tables::system::{tablets, topology};
 use system_tables::types::{TabletStage, TabletTaskInfo, TabletTransition};
@@ -252,7 +253,11 @@ impl<'s> TabletRows<'s> {
         for token in BTreeSet::from_iter(tokens.iter().copied()) {
             let Some(tablet) = map
                 .tablet(token)
-                .filter(|one| one.last_token != token && one.transition.is_none())
+                .filter(|one| one.last_token != token)
+                .filter(|one| {
+                    one.transition.is_none()
+                        || injected_bug!(self.state.local.bugs, SplitInTransition)
+                })
             else {
                 continue;
             };

@@ -196,7 +196,7 @@ impl SpaceUpdate {
             let rows = follow_tablets(
                 frame.system_cache(),
                 (table, map),
-                state.local.host_id,
+                &state.local,
                 &mut self.fresh,
                 self.at,
             )?;

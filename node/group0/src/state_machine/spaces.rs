@@ -7,7 +7,8 @@
 use std::collections::BTreeSet;
 
 use cql_types::{HostId, Space, TableId, Token, Uuid, WriteTime};
-use node_cluster::{Completeness, SystemTableCache, TabletMap};
+use node_cluster::{Completeness, LocalNode, SystemTableCache, TabletMap};
+use node_env::injected_bug;
 use node_local::SpaceRange;
 use system_tables::system::messina_spaces;
 use system_tables::types::SpaceState;
@@ -145,15 +146,15 @@ pub(crate) fn replace_spaces(
     ))
 }
 
-/// Brings the spaces of a table in line with what its tablets have on `host`.
+/// Brings the spaces of a table in line with what its tablets have on this node.
 pub(crate) fn follow_tablets(
     tables: &SystemTableCache,
     (table, map): (TableId, &TabletMap),
-    host: HostId,
+    local: &LocalNode,
     fresh: &mut FreshSpaces,
     at: WriteTime,
 ) -> Result<SpaceRows, TableError> {
-    let old = stored(tables, table)?;
+    let (old, host) = (stored(tables, table)?, local.host_id);
     let is_whole = matches!(&old[..], [one] if one.range == SpaceRange::whole(one.range.space) && one.pending.is_none());
     let comes_or_goes = |tablet: &node_cluster::Tablet| {
         let mut changed = tablet
@@ -165,12 +166,15 @@ pub(crate) fn follow_tablets(
     if is_whole && !map.tablets().iter().any(comes_or_goes) {
         return Ok(SpaceRows::default());
     }
-    Ok(difference(
-        table,
-        &old,
-        &assign(&old, &wanted(map, host), fresh),
-        at,
-    ))
+    let mut new = assign(&old, &wanted(map, host), fresh);
+    if let Some(used) = old
+        .first()
+        .filter(|_| injected_bug!(local.bugs, ReuseOldSpace))
+    {
+        new.iter_mut()
+            .for_each(|one| one.range.space = used.range.space);
+    }
+    Ok(difference(table, &old, &new, at))
 }
 
 /// The tokens that `host` must store, ascending, with complete neighbours joined.

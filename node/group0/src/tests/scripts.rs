@@ -161,6 +161,7 @@ impl Machine {
         let start = Start {
             system_cache: &self.system_cache,
             local: Arc::new(LocalNode {
+                bugs: Default::default(),
                 join: Default::default(),
                 host_id: HOST,
                 cluster_name: "test".to_owned(),

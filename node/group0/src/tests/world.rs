@@ -200,6 +200,7 @@ impl World {
         let start = Start {
             system_cache: &disk.system_cache,
             local: Arc::new(LocalNode {
+                bugs: Default::default(),
                 join: Default::default(),
                 host_id: host(id),
                 cluster_name: "test".to_owned(),

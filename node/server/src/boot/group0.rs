@@ -52,7 +52,7 @@ pub(super) async fn start(
         .await
         .context("start group 0")?;
     // A new one, and one that died while it joined or was given the group 0 tables.
-    if !running.has_joined() {
+    if !running.has_joined() && !node_env::injected_bug!(env.bugs, ServeBeforeJoin) {
         tracing::info!("joining the cluster");
         running.join().await.context("join the cluster")?;
     } else {

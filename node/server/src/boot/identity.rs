@@ -109,6 +109,7 @@ pub(super) fn identify(
         None => node_group0::new_host_id(&mut env.rng("host id")),
     };
     Ok(Arc::new(LocalNode {
+        bugs: env.bugs,
         join: options.identity.join.clone(),
         host_id,
         cluster_name: identity.cluster_name.clone(),

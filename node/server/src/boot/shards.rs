@@ -8,7 +8,7 @@ use std::sync::Arc;
 use cql_types::{ShardId, Space, TableId};
 use node_cluster::ClusterState;
 use node_coordinator::{Coordinator, CoordinatorParts, VirtualTables};
-use node_env::{Env, Published, Setting, TaskGroup};
+use node_env::{Env, Published, Setting, TaskGroup, injected_bug};
 use node_group0::Group0Task;
 use node_query::{EventHub, Events, RequestCounters, Service};
 use node_replica::{AllPinned, Replica, ShardClient, ShardHandle, ShardInbox, serve_shards};
@@ -112,10 +112,23 @@ pub(super) async fn replay(
         .iter()
         .flat_map(|(table, places)| places.iter().map(|place| (place.space, *table)))
         .collect();
+    let is_pending = |table, space| {
+        let mut ranges = state
+            .space_assignments(table)
+            .into_iter()
+            .flat_map(|all| all.iter());
+        ranges.any(|range| range.space == space && range.is_pending)
+    };
     let owner = |space: Space, table, token| match tables.get(&space) {
         None if dead.contains(&space) => Owner::Gone,
         None => Owner::Unknown,
         Some(other) if *other != table => Owner::Foreign,
+        Some(_)
+            if injected_bug!(state.local.bugs, ReplayDropsPendingWrites)
+                && is_pending(table, space) =>
+        {
+            Owner::Gone
+        }
         // A pending replica has writes of a tablet that may never come to it. Any shard can flush them.
         Some(_) => Owner::Shard(state.owner(table, token).unwrap_or(ShardId(0))),
     };

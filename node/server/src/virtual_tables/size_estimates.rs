@@ -1,12 +1,13 @@
-//! `system.size_estimates`: about how much data there is in each tablet that this node holds.
+//! `system.size_estimates`: about how much data there is in the tablets that this node holds.
 //!
+//! As in Cassandra, one node of each data center lists a range, so the estimates of its nodes add up.
 //! The partitions of a table are spread evenly over its tablets, so a few of them stand for all.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
 use cql_schema::KeyspaceKind;
-use cql_types::{Space, TableId, Token};
+use cql_types::{HostId, Space, TableId, Token};
 use node_cluster::{ClusterState, Completeness};
 use node_storage::{Estimate, Sample, SpaceRange, Storage, StorageError};
 use system_tables::system::size_estimates::{Key, Row, TABLE, insert};
@@ -35,7 +36,8 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
         }
         for table in keyspace.tables.values() {
             let samples = samples(state, storage, table.id, table_max)?;
-            for (start, last) in held_tablets(state, table.id) {
+            let held = held_tablets(state, table.id).into_iter();
+            for (start, last) in held.filter(|(_, last)| is_primary(state, table.id, *last)) {
                 let estimate = estimate(&samples, &tokens((start, last)));
                 let row = Row {
                     table_name: table.name.to_string(),
@@ -73,6 +75,31 @@ fn held_tablets(state: &ClusterState, table: TableId) -> Vec<Bounds> {
         (completeness == Completeness::Complete).then_some((start, tablet.last_token))
     });
     held.collect()
+}
+
+/// Whether this node lists a tablet. The replicas in a data center take turns, so that each has tablets to list.
+fn is_primary(state: &ClusterState, table: TableId, last: Token) -> bool {
+    let Some((map, tablet)) = state
+        .tablets
+        .get(table)
+        .and_then(|map| Some((map, map.tablet(last)?)))
+    else {
+        return false;
+    };
+    let is_here = |host: &HostId| {
+        let node = state.topology.nodes.get(host);
+        *host == state.local.host_id
+            || node.is_some_and(|node| {
+                !node.is_excluded && node.data_center == state.local.data_center
+            })
+    };
+    let hosts = tablet
+        .replica_sets()
+        .read
+        .iter()
+        .map(|replica| replica.host);
+    let hosts = BTreeSet::from_iter(hosts.filter(is_here));
+    hosts.iter().nth(map.index(last) % hosts.len().max(1)) == Some(&state.local.host_id)
 }
 
 /// The tokens that two ranges share.

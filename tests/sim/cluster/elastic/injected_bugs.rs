@@ -1,14 +1,19 @@
 //! Each safety rule of a transition, in a scenario that ends well with it and badly without it.
 
-use cql_protocol::OutgoingParameters;
+use cql_protocol::{ErrorCode, OutgoingParameters};
 use cql_types::Consistency::{All, Any, One, Quorum, Serial};
+use messina_tests::tablets::token;
 use node_env::injection::Action;
 use node_env::{InjectedBug, InjectedBugs};
+use node_group0::NodeOperation;
+use node_topology::TabletChange;
 use system_tables::types::TabletStage;
 use tokio::time::sleep;
 
+use super::super::{Member, isolate};
 use super::{
     Cluster, HOLD, KEYS, SECOND, TABLE, all_keys, begin_move, end_move, move_tablet, replication,
+    until,
 };
 use crate::machine::run;
 
@@ -182,5 +187,210 @@ fn a_pending_replica_keeps_its_tombstones() {
         to.end_injections();
         end_move(0, to).await;
         to.run(One, SELECT).await.is_empty()
+    });
+}
+
+#[test]
+fn a_stream_imports_nothing_after_its_session() {
+    assert_needed(InjectedBug::IgnoreClosedSession, async |bugs| {
+        let cluster = unbalanced(bugs, 3, 1, TABLE).await;
+        let (old, others) = cluster.replicas(0);
+        let (from, to) = (old[0], others[0]);
+        from.run(One, UPDATE).await;
+        to.inject("stream_before_import", Action::Delay(10 * SECOND));
+        begin_move(0, from, to).await;
+        to.hit("stream_before_import").await;
+        from.run(One, "DROP TABLE k.t").await;
+        sleep(5 * SECOND).await;
+        let ingests = || to.node.shared.storage.engine().stats().ingests;
+        let before = ingests();
+        sleep(10 * SECOND).await;
+        ingests() == before
+    });
+}
+
+#[test]
+fn a_value_that_was_read_does_not_leave_with_its_replica() {
+    assert_needed(InjectedBug::ReadOneReplicaSet, async |bugs| {
+        let cluster = unbalanced(bugs, 4, 3, TABLE).await;
+        let (old, others) = cluster.replicas(0);
+        let (from, to) = (old[0], others[0]);
+        to.inject("stream_before_import", Action::Delay(20 * SECOND));
+        begin_move(0, from, to).await;
+        to.hit("stream_before_import").await;
+        cluster.stop_hints();
+        from.inject("rpc_send_write", Action::Fail);
+        from.request(Quorum, UPDATE).await.unwrap_err();
+        let injections = &from.node.shared.env.injections;
+        injections.disable("rpc_send_write").unwrap();
+        let mut reads = vec![from.run(Quorum, SELECT).await];
+        end_move(0, to).await;
+        // A quorum without the replica that the first read has repaired.
+        let has_row = old[1].run(One, SELECT).await == [7];
+        isolate(&cluster.network, old[if has_row { 1 } else { 2 }].number);
+        sleep(10 * SECOND).await;
+        reads.push(to.run(Quorum, SELECT).await);
+        reads == [[7], [7]]
+    });
+}
+
+#[test]
+fn a_pending_replica_replays_its_writes() {
+    assert_needed(InjectedBug::ReplayDropsPendingWrites, async |bugs| {
+        let mut cluster = unbalanced(bugs, 3, 1, TABLE).await;
+        let (old, others) = cluster.replicas(0);
+        let (from, to) = (old[0], others[1]);
+        to.inject("stream_before_import", Action::Delay(SECOND));
+        begin_move(0, from, to).await;
+        to.hit("stream_before_import").await;
+        from.run(One, UPDATE).await;
+        to.reach(0, Some(TabletStage::WriteBothReadNew)).await;
+        let number = to.number;
+        let machine = cluster.kill(number).await;
+        cluster.start(number, machine).await;
+        end_move(0, cluster.node(number)).await;
+        cluster.node(number).run(One, SELECT).await == [7]
+    });
+}
+
+#[test]
+fn a_tablet_that_returns_gets_a_new_space() {
+    assert_needed(InjectedBug::ReuseOldSpace, async |bugs| {
+        let cluster = unbalanced(bugs, 2, 1, TABLE).await;
+        let (old, others) = cluster.replicas(0);
+        old[0].run(One, UPDATE).await;
+        move_tablet(0, old[0], others[0]).await;
+        move_tablet(0, others[0], old[0]).await;
+        old[0].node.purge().await.unwrap();
+        old[0].run(One, SELECT).await == [7]
+    });
+}
+
+#[test]
+fn a_committed_ballot_arrives_with_its_rows() {
+    assert_needed(InjectedBug::StreamPaxosStateLast, async |bugs| {
+        let cluster = unbalanced(bugs, 4, 3, TABLE).await;
+        let (old, others) = cluster.replicas(0);
+        let (from, to) = (old[0], others[0]);
+        to.inject("stream_before_fetch", Action::Delay(5 * SECOND));
+        begin_move(0, from, to).await;
+        let injections = &to.node.shared.env.injections;
+        let fetches = || injections.state("stream_before_fetch").unwrap().hits;
+        until("the second part is due", || fetches() == 2).await;
+        // Between the two parts, only the source gets a commit.
+        cluster.stop_hints();
+        from.inject("rpc_send_write", Action::Fail);
+        let mut client = from.node.connect(0).await.unwrap();
+        let update = format!("{UPDATE} IF v = null");
+        client
+            .query_with(&update, &OutgoingParameters::new(Any))
+            .await
+            .unwrap();
+        from.node.purge().await.unwrap();
+        for member in [old[1], old[2], to] {
+            member.inject("rpc_send_paxos_prepare", Action::Fail);
+        }
+        end_move(0, to).await;
+        for member in [old[1], old[2], to] {
+            let injections = &member.node.shared.env.injections;
+            injections.disable("rpc_send_paxos_prepare").unwrap();
+        }
+        to.run(Serial, SELECT).await == [7]
+    });
+}
+
+#[test]
+fn nothing_is_sent_to_a_node_that_has_left() {
+    assert_needed(InjectedBug::ForgetLeftNode, async |bugs| {
+        let mut cluster = Cluster::with_bugs(bugs, 3, 3, TABLE).await;
+        let (dead, _) = cluster.lose(3).await;
+        let mut machine = cluster.machine(4);
+        machine.set_replaced(dead);
+        for member in &cluster.members {
+            member.inject("rpc_receive_stream", Action::Fail);
+        }
+        cluster.start(4, machine).await;
+        sleep(5 * SECOND).await;
+        let refusal = cluster.node(1).request(All, UPDATE).await.unwrap_err();
+        refusal.code() == Some(ErrorCode::Unavailable)
+    });
+}
+
+#[test]
+fn a_removed_node_changes_nothing() {
+    assert_needed(InjectedBug::SkipWriteFence, async |bugs| {
+        let mut cluster = Cluster::with_bugs(bugs, 4, 3, TABLE).await;
+        let hidden = cluster.members.pop().unwrap();
+        for member in cluster.members.iter().chain([&hidden]) {
+            member.inject("rpc_send_hints", Action::Fail);
+        }
+        hidden.inject("rpc_receive_group0", Action::Fail);
+        hidden.inject("rpc_send_group0", Action::Fail);
+        let first = cluster.node(1);
+        let removal = NodeOperation::Remove {
+            host: hidden.host(),
+            ignore: [].into(),
+            force: false,
+            down: [hidden.host()].into(),
+        };
+        first.complete(removal).await.unwrap();
+        let _acknowledged_or_not = hidden.request(Quorum, UPDATE).await;
+        first.run(All, SELECT).await.is_empty()
+    });
+}
+
+#[test]
+fn a_new_node_knows_the_schema_when_it_serves() {
+    assert_needed(InjectedBug::ServeBeforeJoin, async |bugs| {
+        let mut cluster = Cluster::new(1, 1, TABLE).await;
+        cluster
+            .node(1)
+            .inject("rpc_send_group0", Action::Delay(SECOND / 10));
+        cluster.bugs = bugs;
+        cluster.join(2).await;
+        cluster.node(2).request(One, SELECT).await.is_ok()
+    });
+}
+
+#[test]
+fn a_tablet_in_transition_is_not_split() {
+    assert_needed(InjectedBug::SplitInTransition, async |bugs| {
+        let cluster = unbalanced(bugs, 3, 1, TABLE).await;
+        let leader = cluster.leader().await;
+        let key = (0..KEYS)
+            .find(|key| cluster.replicas(*key).0[0].number != leader)
+            .unwrap();
+        let (from, to) = (cluster.replicas(key).0[0], cluster.node(leader));
+        begin_move(key, from, to).await;
+        to.reach(key, Some(TabletStage::UseNew)).await;
+        from.inject("rpc_receive_group0", Action::Fail);
+        to.insert(One, "k.t", key).await.unwrap();
+        let split = node_topology::Action {
+            table: to.state().schema.table("k", "t").unwrap().id,
+            change: TabletChange::Split(vec![token(&to.state(), key)]),
+            reason: "split".into(),
+        };
+        to.node.shared.group0.balance(vec![split]).await.unwrap();
+        from.end_injections();
+        sleep(10 * SECOND).await;
+        to.keys("k.t").await == [key]
+    });
+}
+
+#[test]
+fn a_higher_factor_causes_no_outage() {
+    assert_needed(InjectedBug::CountFromNewFactor, async |bugs| {
+        let cluster = Cluster::with_bugs(bugs, 3, 1, TABLE).await;
+        for member in &cluster.members {
+            member.inject("stream_before_fetch", HOLD);
+        }
+        let alter = format!("ALTER KEYSPACE k WITH {}", replication(3));
+        let (_, written) = tokio::join!(cluster.node(1).run(One, &alter), async {
+            cluster.node(2).hit("stream_before_fetch").await;
+            let written = cluster.node(2).request(Quorum, UPDATE).await;
+            cluster.members.iter().for_each(Member::end_injections);
+            written
+        });
+        written.is_ok()
     });
 }

@@ -2,6 +2,7 @@
 
 use cql_types::Consistency::{All, Any, One, Quorum, Three};
 use messina_tests::tablets::tablets;
+use node_env::injection::Action;
 use node_group0::NodeOperation;
 use rstest::rstest;
 use tokio::time::{Instant, sleep, timeout};
@@ -248,6 +249,51 @@ fn of_two_dead_nodes_one_is_removed_and_one_replaced() {
         cluster.start(6, machine).await;
         cluster.settle(4).await;
         assert_eq!(cluster.node(6).keys("k.t").await, all_keys());
+    });
+}
+
+#[test]
+fn a_decommission_fails_if_the_factor_rises_meanwhile() {
+    run(1, async {
+        let cluster = Cluster::new(2, 1, TABLE).await;
+        cluster.fill(One).await;
+        let first = cluster.node(1);
+        first.inject("stream_before_fetch", Action::Delay(SECOND));
+        let id = cluster
+            .node(2)
+            .operate(DECOMMISSION)
+            .await
+            .unwrap()
+            .unwrap();
+        first
+            .run(One, &format!("ALTER KEYSPACE k WITH {}", replication(2)))
+            .await;
+        assert_refused(
+            first.node.shared.group0.await_request(id).await,
+            "replication factor 2",
+        );
+        cluster.settle(2).await;
+        cluster.assert_all_have(&all_keys()).await;
+    });
+}
+
+#[test]
+fn a_pending_removal_takes_no_further_dead_nodes() {
+    run(1, async {
+        let mut cluster = Cluster::new(5, 3, TABLE).await;
+        let ((first, _), (second, _)) = (cluster.lose(1).await, cluster.lose(2).await);
+        for member in &cluster.members {
+            member.inject("stream_before_fetch", HOLD);
+        }
+        let leader = cluster.node(cluster.leader().await);
+        leader.operate(leader.removal(first, true)).await.unwrap();
+        let repeated = NodeOperation::Remove {
+            host: first,
+            ignore: [second].into(),
+            force: true,
+            down: [first, second].into(),
+        };
+        assert_refused(leader.operate(repeated).await, "already being removed");
     });
 }
 

@@ -19,9 +19,11 @@ const STORED: Duration = Duration::from_secs(12);
 #[derive(Default)]
 pub(crate) struct Hints {
     last: Cell<i32>,
-    /// Keys, their coordinators, and the time in which these had to live.
-    acknowledged: RefCell<Vec<(i32, Rc<Host>, Range<Instant>)>>,
+    acknowledged: RefCell<Vec<Acknowledged>>,
 }
+
+/// A key, its coordinator, and the time in which that had to live.
+type Acknowledged = (i32, Rc<Host>, Range<Instant>);
 
 impl Workload for Hints {
     const COLUMNS: Option<&str> = Some("p int PRIMARY KEY");
