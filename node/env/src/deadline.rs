@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::time::Duration;
 
+use futures_util::TryFutureExt as _;
 use tokio::time::Instant;
 
 /// A moment after which nobody wants the answer any more. On tokio's time, which is virtual in a simulation.
@@ -71,10 +72,12 @@ impl Deadline {
     ///
     /// # Cancel safety
     /// As safe as `work`.
-    pub async fn run<T>(self, work: impl Future<Output = T>) -> Result<T, DeadlinePassed> {
-        tokio::time::timeout_at(self.at, work)
-            .await
-            .map_err(|_| DeadlinePassed)
+    pub fn run<F: Future>(
+        self,
+        work: F,
+    ) -> impl Future<Output = Result<F::Output, DeadlinePassed>> {
+        // An async function would hold `work` twice.
+        tokio::time::timeout_at(self.at, work).map_err(|_| DeadlinePassed)
     }
 }
 

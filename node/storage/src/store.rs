@@ -129,6 +129,7 @@ impl ShardStore {
             flushed: Cell::new(LogPosition::NONE),
             must_sync: RefCell::default(),
             waiters: Waiters::default(),
+            to_sync: Notify::new(),
             to_flush: Notify::new(),
             was_flushed: Notify::new(),
             counters: ShardCounters::default(),
@@ -140,14 +141,15 @@ impl ShardStore {
         }
     }
 
-    /// The maintenance of the store: wakes who waits for durability, keeps the log short, flushes. Its owner runs it as a task
+    /// The maintenance of the store: wakes the sync thread and who waits for durability, keeps the log short, flushes. Its owner runs it as a task
     /// for as long as the store is used; without it nothing is flushed and nobody is woken.
     ///
     /// # Cancel safety
     /// Safe; a flush that was begun ends by itself.
     pub fn run(&self) -> impl Future<Output = ()> + 'static {
         type Task = Pin<Box<dyn Future<Output = ()>>>;
-        let mut tasks: [Task; 3] = [
+        let mut tasks: [Task; 4] = [
+            Box::pin(Rc::clone(&self.shard).wake_sync_thread()),
             Box::pin(Rc::clone(&self.shard).wake_waiters()),
             Box::pin(Rc::clone(&self.shard).limit_log_size()),
             Box::pin(Rc::clone(&self.shard).flush_sealed()),

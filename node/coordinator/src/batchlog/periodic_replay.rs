@@ -10,6 +10,8 @@
 
 use cql_mutation::{Mutation, Partitions, Slices};
 use cql_types::ShardId;
+use node_cluster::ClusterState;
+use node_env::Deadline;
 use node_replica::batchlog_entry::{age, keys};
 use system_tables::system::batchlog_v2::{self, TABLE};
 use system_tables::types::BatchStage;
@@ -51,7 +53,7 @@ impl BatchlogManager {
             .await;
         let mut cleaned = None;
         for round in 1_u32.. {
-            tokio::time::sleep(PERIOD).await;
+            self.await_round().await;
             await_checked_clock(&self.clock).await;
             if self.injections.pass(REPLAY_ROUND).await.is_err() {
                 continue;
@@ -70,7 +72,24 @@ impl BatchlogManager {
         }
     }
 
-    /// Returns how many batches it has replayed. Before `cleaned` the first stage is empty.
+    /// A round begins early when a node is excluded: its batches may have their last batchlog entry here.
+    async fn await_round(&self) {
+        let count = |state: &ClusterState| {
+            state
+                .topology
+                .nodes
+                .values()
+                .filter(|node| node.is_excluded)
+                .count()
+        };
+        let before = count(&self.local.state());
+        let excluded = async {
+            self.local.await_state(|state| count(state) > before).await;
+            tokio::time::sleep(2 * self.options.get().write_timeout).await;
+        };
+        let _early_or_not = Deadline::after(PERIOD).run(excluded).await;
+    }
+
     /// Replays every entry of this node, however young, for a node that leaves. Returns whether none is left.
     ///
     /// # Cancel safety
@@ -87,6 +106,7 @@ impl BatchlogManager {
             .is_ok()
     }
 
+    /// Returns how many batches it has replayed. Before `cleaned` the first stage is empty.
     async fn replay_round(
         &self,
         cleaned: &mut Option<Timestamp>,

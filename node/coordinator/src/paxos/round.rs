@@ -1,20 +1,22 @@
 //! One Paxos round: a request to the acceptors, until a majority has granted it or cannot.
 
 use std::cell::RefCell;
-use std::pin::pin;
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
 use std::rc::Rc;
 use std::sync::Arc;
+use std::task::Poll;
 
 use cql_mutation::ReadResult;
 use cql_types::{Consistency, HostId};
-use futures_util::StreamExt as _;
-use futures_util::stream::FuturesUnordered;
+use futures_util::future::{Either, select};
 use node_cluster::VersionHold;
 use node_env::{Deadline, Stopwatch, injected_bug};
 use node_paxos::{AcceptorState, Ballot, Proposal, Summary};
 use node_replica::truncation::fence_of;
 use node_replica::{Fence, FencingToken, Operation, ShardView, Update, Updated, Vote, WriteError};
 use smallvec::SmallVec;
+use tokio::time::sleep;
 
 use super::error::Failure;
 use super::service::{Partition, Paxos};
@@ -52,6 +54,26 @@ impl Promises {
                     .is_some_and(|other| other.has_same_rows(&rows))
             })
             .then_some(rows)
+    }
+}
+
+/// The requests in flight. They are so few that polling all is cheaper than a waker for each.
+struct Votes<F>(SmallVec<[(HostId, Pin<Box<F>>); 3]>);
+
+impl<F: Future> Votes<F> {
+    fn next(&mut self) -> impl Future<Output = Option<(HostId, F::Output)>> + Unpin {
+        poll_fn(|context| {
+            for (index, (_, request)) in self.0.iter_mut().enumerate() {
+                if let Poll::Ready(vote) = request.as_mut().poll(context) {
+                    return Poll::Ready(Some((self.0.swap_remove(index).0, vote)));
+                }
+            }
+            if self.0.is_empty() {
+                Poll::Ready(None)
+            } else {
+                Poll::Pending
+            }
+        })
     }
 }
 
@@ -133,36 +155,41 @@ impl Acceptors {
             self.chosen.take();
         }
         let (call, mut quorum) = (&self.update(operation), self.quorum.clone());
-        let (chosen, mut votes) = (self.asked(), FuturesUnordered::new());
-        let ask = |host| async move { (host, paxos.remote.update(host, call).await) };
+        let (chosen, mut votes) = (self.asked(), Votes(SmallVec::new()));
+        let ask = |host| (host, Box::pin(paxos.remote.update(host, call)));
         let mut spare = SmallVec::<[HostId; 3]>::new();
         for host in self.quorum.voters() {
             if !paxos.remote.is_up(host) {
                 quorum.count(host, false);
             } else if chosen.is_empty() || chosen.contains(&host) {
-                votes.push(ask(host));
+                votes.0.push(ask(host));
             } else {
                 spare.push(host);
             }
         }
-        let ask_all = Deadline::after(paxos.majority.delay().min(self.deadline.remaining() / 8));
+        let mut ask_all = pin!(sleep(
+            paxos.majority.delay().min(self.deadline.remaining() / 8)
+        ));
         let (mut promises, mut rejection, mut error) = (SmallVec::new(), None, None::<WriteError>);
         while quorum.verdict() == Verdict::Open {
             let next = match rejection {
                 Some(_) if !may_outvote => None,
                 _ if !spare.is_empty() => {
                     let is_enough = spare.iter().all(|host| !quorum.needs(*host, &chosen));
-                    if is_enough && let Ok(next) = ask_all.run(pin!(votes.next())).await {
+                    if is_enough
+                        && let Either::Left((next, _)) =
+                            select(votes.next(), ask_all.as_mut()).await
+                    {
                         next
                     } else {
                         self.chosen.take();
-                        votes.extend(spare.drain(..).map(ask));
+                        votes.0.extend(spare.drain(..).map(ask));
                         continue;
                     }
                 }
                 None => votes.next().await,
                 Some(_) => Deadline::after(began.elapsed())
-                    .run(pin!(votes.next()))
+                    .run(votes.next())
                     .await
                     .unwrap_or(None),
             };

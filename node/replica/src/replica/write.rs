@@ -85,6 +85,7 @@ impl Replica {
         }
         if !mutation.update.is_empty() {
             let update = std::mem::take(&mut mutation.update);
+            batch.mutations.reserve(2);
             batch.mutations.push((
                 space,
                 Mutation {
@@ -94,6 +95,7 @@ impl Replica {
                 },
             ));
         }
+        mutation.update.rows.reserve_exact(1);
         mutation.update.rows.push((ClusteringKey::new(&[]), state));
         batch.mutations.push((space.companion(), mutation));
     }

@@ -13,6 +13,15 @@ use crate::layout::metadata_keys::MetadataKey;
 const SAVE_MAX: Duration = Duration::from_secs(5);
 
 impl Shard {
+    /// Runs after the tasks that were ready with the first writer, so that their frames share a sync. Woken at once, the thread
+    /// would preempt the shard on a busy machine, and sync a single frame.
+    pub(super) async fn wake_sync_thread(self: Rc<Self>) {
+        loop {
+            self.to_sync.notified().await;
+            self.sync_waker.wake();
+        }
+    }
+
     /// Wakes everyone whose position became durable.
     pub(super) async fn wake_waiters(self: Rc<Self>) {
         loop {

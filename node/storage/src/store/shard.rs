@@ -49,6 +49,8 @@ pub(super) struct Shard {
     /// In periodic mode, the positions that must be synced all the same, ascending.
     pub(super) must_sync: RefCell<VecDeque<LogPosition>>,
     pub(super) waiters: Waiters,
+    /// The sync thread has work.
+    pub(super) to_sync: Notify,
     /// A memtable was sealed.
     pub(super) to_flush: Notify,
     /// A memtable was flushed.
@@ -81,7 +83,7 @@ impl Shard {
         };
         let mut long = long.into_iter();
         if wake {
-            self.sync_waker.wake();
+            self.to_sync.notify_one();
         }
         let is_full = {
             let mut active = self.active.borrow_mut();
@@ -164,7 +166,7 @@ impl Shard {
         self.first_required_sync(self.log.durable());
         self.must_sync.borrow_mut().push_back(position);
         if self.log.request_sync() {
-            self.sync_waker.wake();
+            self.to_sync.notify_one();
         }
     }
 

@@ -1,18 +1,19 @@
-//! A logged batch is written whole or not at all, and whole if it was acknowledged.
+//! A logged batch is written whole or not at all, unless its batchlog is lost for good; and whole if it was acknowledged.
 
 use std::cell::RefCell;
+use std::rc::Rc;
 
 use cql_types::Consistency::{All, Quorum};
 use node_env::{Rng as _, SeededRng};
 
 use crate::scenario::Workload;
-use crate::world::{World, ints};
+use crate::world::{Host, World, ints};
 
 const ROWS: usize = 5;
 
-/// For each batch, whether it was acknowledged.
+/// For each batch, whether it was acknowledged, and the nodes that may have logged it.
 #[derive(Default)]
-pub(crate) struct Batches(RefCell<Vec<bool>>);
+pub(crate) struct Batches(RefCell<Vec<(bool, Vec<Rc<Host>>)>>);
 
 impl Workload for Batches {
     const COLUMNS: Option<&str> = Some("p int PRIMARY KEY, number int");
@@ -20,7 +21,7 @@ impl Workload for Batches {
 
     async fn act(&self, world: &World, node: usize, rng: &mut SeededRng) {
         let number = self.0.borrow().len();
-        self.0.borrow_mut().push(false);
+        self.0.borrow_mut().push((false, world.hosts()));
         let inserts = (number * ROWS..)
             .take(ROWS)
             .map(|key| format!("INSERT INTO k.t (p, number) VALUES ({key}, {number});"));
@@ -28,7 +29,7 @@ impl Workload for Batches {
         let response = world
             .request(node, [world.durable_level(), Quorum][rng.index(2)], &batch)
             .await;
-        self.0.borrow_mut()[number] = response.is_ok();
+        self.0.borrow_mut()[number].0 = response.is_ok();
     }
 
     async fn check(&self, world: &World) {
@@ -38,10 +39,11 @@ impl Workload for Batches {
                 .await
                 .unwrap(),
         );
-        for (number, is_acknowledged) in (0..).zip(self.0.take()) {
+        for (number, (is_acknowledged, hosts)) in (0..).zip(self.0.take()) {
             let rows = numbers.iter().filter(|of| **of == number).count();
+            let may_lack_log = hosts.iter().any(|host| host.is_lost.get());
             assert!(
-                rows == ROWS || rows == 0 && !is_acknowledged,
+                rows == ROWS || (rows == 0 || may_lack_log) && !is_acknowledged,
                 "batch {number} was partially applied: {rows} rows"
             );
         }
