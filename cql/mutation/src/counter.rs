@@ -123,6 +123,9 @@ fn row_totals(
                 has_folded |= id != writer.id;
                 total = total.wrapping_add(value);
                 timestamp = timestamp.max(WriteTime(written.0.saturating_add(1)));
+            } else {
+                // That writer may have folded the totals, under a deletion that is ahead of this clock.
+                timestamp = timestamp.max(written);
             }
         }
         if has_folded {

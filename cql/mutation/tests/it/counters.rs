@@ -155,4 +155,18 @@ proptest! {
         let values = counters.into_iter().map(|(counter, (sum, _))| (counter, sum));
         prop_assert_eq!(Vec::from_iter(values), sums(&requests));
     }
+
+    #[test]
+    fn a_new_replica_adds_to_folded_totals_whatever_its_clock_says(before in requests(), after in requests()) {
+        let mut stored = Vec::new();
+        for request in &before {
+            stored.push(request.totals(&stored, true));
+        }
+        let after = Vec::from_iter(after.into_iter().map(|request| Request { writer: request.writer + 3, ..request }));
+        for request in &after {
+            stored.push(request.totals(&stored, false));
+        }
+        let values = stored_counters(&stored).into_iter().map(|(counter, (sum, _))| (counter, sum));
+        prop_assert_eq!(Vec::from_iter(values), sums(&[before, after].concat()));
+    }
 }
