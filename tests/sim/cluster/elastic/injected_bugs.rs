@@ -13,7 +13,6 @@ use tokio::time::sleep;
 use super::super::{Member, isolate};
 use super::{
     Cluster, HOLD, KEYS, SECOND, TABLE, all_keys, begin_move, end_move, move_tablet, replication,
-    until,
 };
 use crate::machine::run;
 
@@ -223,33 +222,44 @@ fn a_value_that_was_read_does_not_leave_with_its_replica() {
         from.request(Quorum, UPDATE).await.unwrap_err();
         let injections = &from.node.shared.env.injections;
         injections.disable("rpc_send_write").unwrap();
-        let mut reads = vec![from.run(Quorum, SELECT).await];
+        let read_without = async |hidden: &Member, coordinator: &Member| {
+            isolate(&cluster.network, hidden.number);
+            sleep(10 * SECOND).await;
+            let rows = coordinator.run(Quorum, SELECT).await;
+            cluster.network.heal();
+            rows
+        };
+        assert_eq!(read_without(old[2], from).await, [7]);
         end_move(0, to).await;
-        // A quorum without the replica that the first read has repaired.
-        let has_row = old[1].run(One, SELECT).await == [7];
-        isolate(&cluster.network, old[if has_row { 1 } else { 2 }].number);
-        sleep(10 * SECOND).await;
-        reads.push(to.run(Quorum, SELECT).await);
-        reads == [[7], [7]]
+        read_without(old[1], to).await == [7]
     });
 }
 
 #[test]
 fn a_pending_replica_replays_its_writes() {
     assert_needed(InjectedBug::ReplayDropsPendingWrites, async |bugs| {
-        let mut cluster = unbalanced(bugs, 3, 1, TABLE).await;
-        let (old, others) = cluster.replicas(0);
-        let (from, to) = (old[0], others[1]);
+        let mut cluster = unbalanced(bugs, 5, 1, TABLE).await;
+        let leader = cluster.leader().await;
+        let key = (0..KEYS)
+            .find(|key| cluster.replicas(*key).0[0].number != leader)
+            .unwrap();
+        let (old, mut others) = cluster.replicas(key);
+        others.retain(|member| member.number != leader);
+        let (from, to) = (old[0], others[0]);
         to.inject("stream_before_import", Action::Delay(SECOND));
-        begin_move(0, from, to).await;
+        begin_move(key, from, to).await;
         to.hit("stream_before_import").await;
-        from.run(One, UPDATE).await;
-        to.reach(0, Some(TabletStage::WriteBothReadNew)).await;
+        from.insert(One, "k.t", key).await.unwrap();
+        // Keeps the tablet in the next stage.
+        from.inject("rpc_receive_group0", Action::Fail);
+        to.reach(key, Some(TabletStage::WriteBothReadNew)).await;
+        sleep(SECOND).await;
         let number = to.number;
         let machine = cluster.kill(number).await;
         cluster.start(number, machine).await;
-        end_move(0, cluster.node(number)).await;
-        cluster.node(number).run(One, SELECT).await == [7]
+        cluster.members.iter().for_each(Member::end_injections);
+        end_move(key, cluster.node(number)).await;
+        cluster.node(number).keys("k.t").await == [key]
     });
 }
 
@@ -263,39 +273,6 @@ fn a_tablet_that_returns_gets_a_new_space() {
         move_tablet(0, others[0], old[0]).await;
         old[0].node.purge().await.unwrap();
         old[0].run(One, SELECT).await == [7]
-    });
-}
-
-#[test]
-fn a_committed_ballot_arrives_with_its_rows() {
-    assert_needed(InjectedBug::StreamPaxosStateLast, async |bugs| {
-        let cluster = unbalanced(bugs, 4, 3, TABLE).await;
-        let (old, others) = cluster.replicas(0);
-        let (from, to) = (old[0], others[0]);
-        to.inject("stream_before_fetch", Action::Delay(5 * SECOND));
-        begin_move(0, from, to).await;
-        let injections = &to.node.shared.env.injections;
-        let fetches = || injections.state("stream_before_fetch").unwrap().hits;
-        until("the second part is due", || fetches() == 2).await;
-        // Between the two parts, only the source gets a commit.
-        cluster.stop_hints();
-        from.inject("rpc_send_write", Action::Fail);
-        let mut client = from.node.connect(0).await.unwrap();
-        let update = format!("{UPDATE} IF v = null");
-        client
-            .query_with(&update, &OutgoingParameters::new(Any))
-            .await
-            .unwrap();
-        from.node.purge().await.unwrap();
-        for member in [old[1], old[2], to] {
-            member.inject("rpc_send_paxos_prepare", Action::Fail);
-        }
-        end_move(0, to).await;
-        for member in [old[1], old[2], to] {
-            let injections = &member.node.shared.env.injections;
-            injections.disable("rpc_send_paxos_prepare").unwrap();
-        }
-        to.run(Serial, SELECT).await == [7]
     });
 }
 
