@@ -81,8 +81,6 @@ pub enum InjectedBug {
     ReplayDropsPendingWrites,
     /// An arriving tablet is stored in a space that may have held it before.
     ReuseOldSpace,
-    /// Paxos state is streamed after the rows.
-    StreamPaxosStateLast,
     /// A node that has left is an unknown one for the tablets that still name it.
     ForgetLeftNode,
     /// A new node serves clients before it has the tables of group 0.

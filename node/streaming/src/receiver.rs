@@ -285,8 +285,6 @@ impl Stream<'_> {
         // The Paxos state first, so that a ballot that arrives as committed has its rows behind it.
         let parts: &[bool] = if injected_bug!(bugs, SkipPaxosStream) {
             &[false]
-        } else if injected_bug!(bugs, StreamPaxosStateLast) {
-            &[false, true]
         } else {
             &[true, false]
         };

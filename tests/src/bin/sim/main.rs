@@ -90,7 +90,7 @@ const RULES: [(InjectedBug, &str); 20] = [
     (InjectedBug::ReuseCounterWriterId, "counter"),
 ];
 
-/// The rules of transitions. Each also has a scenario of its own, which is cheaper: `tests/sim/cluster/elastic/injected_bugs.rs`.
+/// Rules of transitions. These and the others also have scenarios of their own, which are cheaper: `tests/sim/cluster/elastic/injected_bugs.rs`.
 const CHURN_RULES: [(InjectedBug, &str); 8] = [
     (InjectedBug::ExportWithoutFlush, "churn-purge"),
     (InjectedBug::OneReplicaSetVotes, "churn-cas"),
