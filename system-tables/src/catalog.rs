@@ -22,6 +22,15 @@ pub fn find(id: TableId) -> Option<&'static dyn AnyTable> {
     tables().iter().copied().find(|table| table.id() == id)
 }
 
+/// The table of that name.
+#[must_use]
+pub fn find_by_name(keyspace: &str, name: &str) -> Option<&'static dyn AnyTable> {
+    tables()
+        .iter()
+        .copied()
+        .find(|table| table.declaration().keyspace == keyspace && table.declaration().name == name)
+}
+
 /// The keyspaces with their tables and types, to begin a schema with.
 ///
 /// A keyspace with nothing but virtual tables is a virtual one.

@@ -645,10 +645,10 @@ fn all_tables_make_schema_objects() {
         ));
     }
     assert_eq!(
-        find_by_name("system", "local").unwrap().home(),
+        catalog::find_by_name("system", "local").unwrap().home(),
         HomeKind::Local
     );
-    assert!(find_by_name("system", "peer_events").is_none());
+    assert!(catalog::find_by_name("system", "peer_events").is_none());
     assert_eq!(
         large_rows::TABLE.schema().options.default_time_to_live,
         30 * 86_400
@@ -736,7 +736,6 @@ fn spaces_of_one_range() {
             space,
             last_token: i64::MAX,
             state,
-            transition: None,
         };
         store
             .apply(messina_spaces::insert(&table, &row, at(1)))
@@ -771,10 +770,4 @@ fn partitions_are_scanned_in_the_order_of_tokens() {
         .collect();
     assert!(tokens.is_sorted());
     assert_eq!(tokens.len(), 50);
-}
-
-fn find_by_name(keyspace: &str, name: &str) -> Option<&'static dyn AnyTable> {
-    let mut tables = catalog::tables().iter().copied();
-    tables
-        .find(|table| table.declaration().keyspace == keyspace && table.declaration().name == name)
 }

@@ -77,6 +77,10 @@ pub(crate) fn load_spaces(
     let key = system::messina_spaces::Key {
         table_id: table.id.0,
     };
+    let pending_key = system::messina_pending_spaces::Key {
+        table_id: table.id.0,
+    };
+    let pending = system::messina_pending_spaces::read(system_cache, &pending_key)?;
     let mut places = Vec::new();
     for row in system::messina_spaces::read(system_cache, &key)? {
         if row.state == SpaceState::Dead {
@@ -85,7 +89,11 @@ pub(crate) fn load_spaces(
         places.push(SpaceAssignment {
             first: Token(row.first_token),
             last: Token(row.last_token),
-            is_pending: row.state == SpaceState::Pending,
+            is_pending: pending
+                .binary_search_by_key(&(row.first_token, row.space), |one| {
+                    (one.first_token, one.space)
+                })
+                .is_ok(),
             space: u32::try_from(row.space).map(Space).map_err(|_| {
                 invalid(
                     format!("space {} of {}.{}", row.space, table.keyspace, table.name),
@@ -195,4 +203,60 @@ fn load_node(row: system::topology::Row, is_ignored: bool) -> Result<ClusterNode
         features: row.supported_features,
         addresses,
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use rstest::rstest;
+
+    use super::*;
+
+    #[rstest]
+    #[case(NodeState::Normal, 2, &["7", "-1"], "[-1, 7]")]
+    #[case(NodeState::Normal, 0, &[], "[]")]
+    #[case(NodeState::None, 2, &[], "[]")]
+    #[case(NodeState::Left, 2, &[], "[]")]
+    #[case(NodeState::None, 2, &["7"], "in state none: it must have no tokens")]
+    #[case(NodeState::Normal, 2, &[], "in state normal: it must have 2 tokens, and has none")]
+    #[case(NodeState::Bootstrapping, 2, &[], "in state bootstrapping: it must have 2 tokens")]
+    #[case(NodeState::Normal, 1, &["x"], "in state normal: \"x\" is not a token")]
+    fn the_tokens_of_a_node_must_fit_its_state(
+        #[case] node_state: NodeState,
+        #[case] num_tokens: i32,
+        #[case] tokens: &[&str],
+        #[case] expected: &str,
+    ) {
+        let row = system::topology::Row {
+            host_id: Uuid::from_u128(1),
+            broadcast_address: None,
+            cleanup_status: None,
+            datacenter: "dc".to_owned(),
+            ignore_msb: 0,
+            intended_storage_mode: None,
+            node_state,
+            num_tokens,
+            rack: "rack".to_owned(),
+            rebuild_option: None,
+            release_version: "1".to_owned(),
+            replaced_id: None,
+            request_id: None,
+            rpc_address: None,
+            rpc_port: None,
+            shard_count: 1,
+            supported_features: [].into(),
+            tokens: tokens.iter().map(ToString::to_string).collect(),
+            tokens_string: None,
+            topology_request: None,
+        };
+        match load_tokens(&row) {
+            Ok(tokens) => {
+                let numbers = Vec::from_iter(tokens.iter().map(|token| token.0));
+                assert_eq!(format!("{numbers:?}"), expected);
+            }
+            Err(error) => {
+                let expected = format!("node {} {expected}", row.host_id);
+                assert!(error.to_string().contains(&expected), "{error}");
+            }
+        }
+    }
 }

@@ -349,7 +349,6 @@ impl Runner for Node {
                     table_id: table(name, "int").id.0,
                 };
                 let row = system::messina_spaces::Row {
-                    transition: None,
                     first_token: i64::MIN,
                     space: *space,
                     last_token: i64::MAX,

@@ -4,13 +4,13 @@
 //! tablet gets a fresh pending space, so nothing of an earlier stay comes back. A departure marks its range dead in the frame that
 //! applies it, so cleanup needs no call and survives a restart.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::{HostId, Space, TableId, Token, Uuid, WriteTime};
 use node_cluster::{Completeness, LocalNode, SystemTableCache, TabletMap};
 use node_env::injected_bug;
 use node_local::SpaceRange;
-use system_tables::system::messina_spaces;
+use system_tables::system::{messina_pending_spaces, messina_spaces};
 use system_tables::types::SpaceState;
 use system_tables::{Change, Local, TableError};
 
@@ -87,31 +87,61 @@ fn range_of(row: &messina_spaces::Row) -> Option<SpaceRange> {
     })
 }
 
-fn upsert(
-    table: TableId,
-    range: SpaceRange,
-    state: SpaceState,
-    transition: Option<Uuid>,
-    at: WriteTime,
-) -> Change<Local> {
+fn upsert(table: TableId, range: SpaceRange, state: SpaceState, at: WriteTime) -> Change<Local> {
     let messina_spaces::Clustering { first_token, space } = clustering(range);
     let row = messina_spaces::Row {
         first_token,
         space,
         last_token: range.last.0,
         state,
-        transition,
     };
     messina_spaces::upsert(&key(table), &row, at)
 }
 
+fn pending_key(table: TableId) -> messina_pending_spaces::Key {
+    messina_pending_spaces::Key { table_id: table.0 }
+}
+
+/// The rows that turn the pending spaces of `old` into those of `new`.
+fn pending_difference(
+    table: TableId,
+    old: &[Stored],
+    new: &[Stored],
+    at: WriteTime,
+) -> Change<Local> {
+    let [old, new] = [old, new].map(|spaces| {
+        BTreeMap::from_iter(spaces.iter().filter_map(|Stored { range, pending }| {
+            Some(((range.first.0, i64::from(range.space.0)), (*pending)?))
+        }))
+    });
+    let (key, mut rows) = (pending_key(table), Change::new());
+    for &(first_token, space) in old.keys().filter(|place| !new.contains_key(place)) {
+        let clustering = messina_pending_spaces::Clustering { first_token, space };
+        rows.add(messina_pending_spaces::delete_row(&key, &clustering, at));
+    }
+    for (place, transition) in new {
+        if old.get(&place) != Some(&transition) {
+            let row = messina_pending_spaces::Row {
+                first_token: place.0,
+                space: place.1,
+                transition,
+            };
+            rows.add(messina_pending_spaces::upsert(&key, &row, at));
+        }
+    }
+    rows
+}
+
 /// Ascending.
 fn stored(tables: &SystemTableCache, table: TableId) -> Result<Vec<Stored>, TableError> {
+    let pending = messina_pending_spaces::read(tables, &pending_key(table))?.into_iter();
+    let pending =
+        BTreeMap::from_iter(pending.map(|row| ((row.first_token, row.space), row.transition)));
     let rows = messina_spaces::read(tables, &key(table))?.into_iter();
     let used = rows
         .filter(|row| row.state != SpaceState::Dead)
         .filter_map(|row| {
-            let pending = row.transition.filter(|_| row.state == SpaceState::Pending);
+            let pending = pending.get(&(row.first_token, row.space)).copied();
             Some(Stored {
                 range: range_of(&row)?,
                 pending,
@@ -238,7 +268,7 @@ fn assign(
 
 /// The rows that turn `old` into `new`. A space of which nothing stays dies whole, so that storage can forget it.
 fn difference(table: TableId, old: &[Stored], new: &[Stored], at: WriteTime) -> SpaceRows {
-    let (mut rows, mut dead) = (Change::new(), BTreeSet::new());
+    let (mut rows, mut dead) = (pending_difference(table, old, new, at), BTreeSet::new());
     let kept = BTreeSet::from_iter(new.iter().map(|one| one.range.space));
     for Stored { range, .. } in old {
         if !kept.contains(&range.space) {
@@ -272,16 +302,14 @@ fn difference(table: TableId, old: &[Stored], new: &[Stored], at: WriteTime) -> 
         dead.extend(next.map(|first| SpaceRange { first, ..*range }));
     }
     for range in &dead {
-        rows.add(upsert(table, *range, SpaceState::Dead, None, at));
+        rows.add(upsert(table, *range, SpaceState::Dead, at));
     }
     let is_unchanged = |one: &Stored| {
         old.get(old.partition_point(|other| other.range.first < one.range.first)) == Some(one)
     };
+    // Also when only its pending row changes: the state is reloaded for these rows.
     for one in new.iter().filter(|one| !is_unchanged(one)) {
-        let state = one
-            .pending
-            .map_or(SpaceState::Live, |_| SpaceState::Pending);
-        rows.add(upsert(table, one.range, state, one.pending, at));
+        rows.add(upsert(table, one.range, SpaceState::Live, at));
     }
     let dead = dead.into_iter().map(|range| DeadSpace { table, range });
     SpaceRows {
