@@ -82,6 +82,9 @@ impl LsmState {
 
     fn run_due(&self, open: &OpenTree) -> Result<bool, Error> {
         self.run(open, |tree| {
+            if self.strategy_options.is_premature(tree) {
+                return Ok(());
+            }
             tree.compact(self.strategy_options.strategy(), EVERY_OLD_VERSION)
         })
     }

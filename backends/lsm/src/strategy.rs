@@ -3,6 +3,13 @@
 use std::sync::Arc;
 
 use lsm_tree::compaction::Leveled;
+use lsm_tree::{AbstractTree, AnyTree};
+
+/// Each level of the strategy is so many times as large as the one above.
+const LEVEL_RATIO: u64 = 10;
+
+/// So many table files in the first level are merged, however few runs they make.
+const FIRST_LEVEL_TABLES_MAX: usize = 256;
 
 /// How large table files are, and how many of them may wait.
 #[derive(Clone, Copy, Debug)]
@@ -23,6 +30,28 @@ impl Default for StrategyOptions {
 }
 
 impl StrategyOptions {
+    /// Whether the strategy would merge the first level although reads would gain nothing. It counts files, but a read visits
+    /// runs, and the files of a stream lie side by side in one run. They wait until they would fill the next level.
+    pub(crate) fn is_premature(self, tree: &AnyTree) -> bool {
+        let (version, threshold) = (tree.current_version(), self.first_level_tables);
+        let (first, next_bytes) = (version.l0(), self.table_bytes * u64::from(threshold));
+        // A step is all or nothing, and a level above the last that has outgrown its size must not wait.
+        let lower = version
+            .iter_levels()
+            .take(version.level_count() - 1)
+            .skip(1);
+        let limits =
+            std::iter::successors(Some(next_bytes), |bytes| bytes.checked_mul(LEVEL_RATIO));
+        let mut sizes = lower
+            .map(|level| level.size())
+            .skip_while(|bytes| *bytes == 0)
+            .zip(limits);
+        (threshold.into()..FIRST_LEVEL_TABLES_MAX).contains(&first.table_count())
+            && first.run_count() < threshold.into()
+            && first.size() < next_bytes
+            && sizes.all(|(bytes, limit)| bytes <= limit)
+    }
+
     /// The strategy that gives it, step by step.
     pub(crate) fn strategy(self) -> Arc<Leveled> {
         let strategy = Leveled::default().with_l0_threshold(self.first_level_tables);

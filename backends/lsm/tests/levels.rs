@@ -207,3 +207,26 @@ fn levels_agree_with_a_model() {
     let report = engine.verify(&AtomicBool::new(false)).expect("verified");
     assert!(report.damage.is_empty(), "{report:?}");
 }
+
+#[test]
+fn files_that_lie_side_by_side_are_not_rewritten_until_reads_would_gain() {
+    let directory = TempDir::new().expect("a directory");
+    let engine = open(directory.path());
+    let ingest = |numbers: &[u32]| {
+        let mut ingest = engine.ingest().expect("an ingest");
+        for number in numbers {
+            ingest.put(&key(*number), b"value").expect("put");
+        }
+        ingest.finish().expect("finished");
+        while engine.compact(CompactionGoal::Due).expect("compacted") != Progress::Idle {}
+        engine.stats().compaction_written_bytes
+    };
+    ingest(&[0, KEYS]);
+    for number in 1..20 {
+        assert_eq!(ingest(&[number]), 0);
+    }
+    assert_eq!(engine.stats().runs, 2);
+    assert_eq!([ingest(&[0, KEYS]), ingest(&[0, KEYS])], [0, 0]);
+    assert!(ingest(&[0, KEYS]) > 0);
+    assert_eq!(engine.stats().runs, 1);
+}
