@@ -1,4 +1,4 @@
-//! Reads a range of the engine as mutations, tombstones included, for a stream.
+//! Reads a range of the engine as mutations or stored rows, tombstones included, for a stream.
 //!
 //! Each chunk comes from its own snapshot, and a cursor may stand inside a partition, among its range tombstones, or inside a
 //! large row. So an export keeps no state, and its memory does not depend on the size of a partition.
@@ -11,12 +11,13 @@ use cql_types::{PartitionKey, Partitioner, Space, TableId, Token};
 use crate::error::StorageError;
 use crate::flush::decode_header;
 use crate::layout::key::{
-    FRONT, Kind, PartitionPrefix, STATIC_ROW, SpaceToken, first_key, parse_front,
+    FRONT, Kind, PartitionPrefix, STATIC_ROW, SpaceToken, first_key, parse_front, prefix_len,
 };
 use crate::layout::long_keys::{KeyScan, Reader};
 use crate::layout::parts::StoredParts;
 use crate::purge::rules::key_bounds;
 use crate::space::SpaceRange;
+use crate::stored_rows::{StoredRows, StoredRowsBuilder};
 
 /// Where an export goes on. Cursors order as the data does.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -46,8 +47,19 @@ impl ExportCursor {
 pub struct ExportChunk {
     /// Several may be of one partition. Its deletions come before its rows.
     pub mutations: Vec<Mutation>,
+    /// The rows that were not decoded. They come after the mutations.
+    pub rows: StoredRows,
     /// `None` at the end of the range.
     pub next: Option<ExportCursor>,
+}
+
+/// How an export returns rows that lie in one entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SmallRows {
+    /// In mutations, like everything else.
+    Decoded,
+    /// As [`StoredRows`].
+    Stored,
 }
 
 /// About what a mutation takes beside its keys and rows.
@@ -75,6 +87,7 @@ pub(crate) fn export(
     range: SpaceRange,
     from: &ExportCursor,
     bytes: usize,
+    small_rows: SmallRows,
 ) -> Result<ExportChunk, StorageError> {
     let mut export = Export {
         reader: Reader::new(engine),
@@ -90,7 +103,13 @@ pub(crate) fn export(
     export.resend_chunk_before(&start)?;
     let mut scan = export.scan(start.clone(), &end)?;
     let (mut partition, mut next) = (None::<Partition>, None);
+    let mut rows = StoredRowsBuilder::default();
     while let Some((key, value)) = scan.next()? {
+        if small_rows == SmallRows::Stored && export.bytes_left > 0 && is_small_row(&key, &value) {
+            rows.push(&key, &value, export.bytes_left);
+            export.spend(key.len() + value.len());
+            continue;
+        }
         let open = match partition.take() {
             Some(open) if key.starts_with(open.prefix.as_bytes()) => open,
             other => {
@@ -130,8 +149,14 @@ pub(crate) fn export(
         .for_each(|mut done| export.add_rows(&mut done));
     Ok(ExportChunk {
         mutations: export.mutations,
+        rows: rows.finish(),
         next,
     })
+}
+
+fn is_small_row(key: &[u8], value: &[u8]) -> bool {
+    let kind = prefix_len(key).and_then(|at| key.get(at));
+    kind == Some(&Kind::Row.byte()) && !RowRef::trusted(value).is_head()
 }
 
 fn entry_key(space: Space, cursor: &ExportCursor) -> Vec<u8> {

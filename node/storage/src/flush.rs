@@ -19,6 +19,7 @@
 //! Cost of a flush: one sorted read for each row that is flushed (a filter lookup if it is new), one write.
 //! A step handles a few hundred rows, so that other work gets its share.
 
+mod copy;
 mod large_row;
 mod memtable;
 mod metadata;
@@ -28,6 +29,7 @@ mod sink;
 mod tombstone_gc;
 mod worker;
 
+pub(crate) use copy::CopiedRows;
 pub(crate) use metadata::MetadataChange;
 pub(crate) use partition::decode_header;
 use tombstone_gc::GcCursors;

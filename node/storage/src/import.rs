@@ -1,16 +1,38 @@
-//! Mutations that no commit log has, gathered for one flush.
+//! Rows that no commit log has, gathered for the flush worker.
+
+use std::sync::Arc;
 
 use cql_mutation::Mutation;
-use cql_types::Space;
+use cql_types::{Space, WriteTime};
 
 use crate::commitlog::LogPosition;
-use crate::memtable::Memtable;
+use crate::error::StorageError;
+use crate::flush::CopiedRows;
+use crate::memtable::{Memtable, Origin};
+use crate::node::Node;
+use crate::purge::watermark::PurgeWatermarks;
+use crate::stored_rows::StoredRows;
 
 /// Rows of a stream or a repair, for [`Storage::install`](crate::Storage::install). Nothing reads them before.
 #[derive(Debug)]
-pub struct ImportBatch(pub(crate) Memtable);
+pub struct ImportBatch {
+    memtable: Memtable,
+    /// Each ascends, so that it is one ingest.
+    copies: Vec<CopiedRows>,
+    copied_bytes: usize,
+    watermarks: Arc<PurgeWatermarks>,
+}
 
 impl ImportBatch {
+    pub(crate) fn new(node: &Node) -> Self {
+        Self {
+            memtable: node.memtable(Origin::Import),
+            copies: Vec::new(),
+            copied_bytes: 0,
+            watermarks: Arc::clone(&node.watermarks),
+        }
+    }
+
     /// Merges a mutation in.
     pub fn add(
         &mut self,
@@ -19,12 +41,51 @@ impl ImportBatch {
             key, token, update, ..
         }: Mutation,
     ) {
-        self.0.apply(space, token, key, update, LogPosition::NONE);
+        self.memtable
+            .apply(space, token, key, update, LogPosition::NONE);
+    }
+
+    /// Adds rows without decoding them. That is cheapest if they follow the ones added before.
+    pub fn add_stored(&mut self, space: Space, rows: StoredRows) {
+        if rows.as_bytes().is_empty() {
+            return;
+        }
+        self.copied_bytes += rows.as_bytes().len();
+        // Their write times are not known, so no tombstone may go that could cover them.
+        let pin = self.watermarks.pin(space, WriteTime::MIN);
+        match self.copies.last_mut() {
+            Some(copy) if copy.ends_before(space, &rows) => copy.push(space, rows, pin),
+            Some(_) | None => self.copies.push(CopiedRows::new(space, rows, pin)),
+        }
     }
 
     /// About the bytes of memory that it takes.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.0.bytes()
+        self.memtable.bytes() + self.copied_bytes
     }
+
+    pub(crate) async fn install(self, node: &Node) -> Result<(), StorageError> {
+        // The deletions first: a replica that is being rebuilt is read meanwhile.
+        flush(node, self.memtable).await?;
+        for rows in self.copies {
+            let large = node.memtable(Origin::Import);
+            flush(node, node.flush_worker.copy(rows, large).await?).await?;
+        }
+        Ok(())
+    }
+}
+
+async fn flush(node: &Node, memtable: Memtable) -> Result<(), StorageError> {
+    if memtable.is_empty() {
+        return Ok(());
+    }
+    let memtable = Arc::new(memtable);
+    let flushed = node.flush_worker.flush(Arc::clone(&memtable)).await;
+    // Freeing takes long; if no thread is to be had, it happens here.
+    let _is_offloaded = node.env.spawn.offload_job(
+        "drop an imported memtable",
+        Box::new(move || drop(memtable)),
+    );
+    flushed
 }

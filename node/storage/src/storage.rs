@@ -12,9 +12,8 @@ use node_env::{Deadline, Env, Metric};
 use crate::commitlog::LogId;
 use crate::error::StorageError;
 use crate::estimate::{Sample, sample};
-use crate::export::{ExportChunk, ExportCursor, export};
+use crate::export::{ExportChunk, ExportCursor, SmallRows, export};
 use crate::import::ImportBatch;
-use crate::memtable::Origin;
 use crate::node::Node;
 use crate::options::StorageOptions;
 use crate::purge::rules::SpaceOptions;
@@ -180,28 +179,18 @@ impl Storage {
     /// An empty batch, to be filled on any thread.
     #[must_use]
     pub fn import_batch(&self) -> ImportBatch {
-        ImportBatch(self.node.memtable(Origin::Import))
+        ImportBatch::new(&self.node)
     }
 
     /// As [`Storage::import`].
     ///
     /// # Errors
-    /// As [`Storage::import`].
+    /// The engine's; then some of it may be visible, and giving it again is right.
     ///
     /// # Cancel safety
     /// Safe; the rows may or may not come in.
-    pub async fn install(&self, ImportBatch(memtable): ImportBatch) -> Result<(), StorageError> {
-        if memtable.is_empty() {
-            return Ok(());
-        }
-        let memtable = Arc::new(memtable);
-        let flushed = self.node.flush_worker.flush(Arc::clone(&memtable)).await;
-        // Freeing takes long; if no thread is to be had, it happens here.
-        let _is_offloaded = self.node.env.spawn.offload_job(
-            "drop an imported memtable",
-            Box::new(move || drop(memtable)),
-        );
-        flushed
+    pub async fn install(&self, batch: ImportBatch) -> Result<(), StorageError> {
+        batch.install(&self.node).await
     }
 
     /// Reads about `bytes` of what the engine has of a range of a table, from a cursor on. Blocks.
@@ -214,8 +203,9 @@ impl Storage {
         range: SpaceRange,
         from: &ExportCursor,
         bytes: usize,
+        small_rows: SmallRows,
     ) -> Result<ExportChunk, StorageError> {
-        export(&*self.node.engine, table, range, from, bytes)
+        export(&*self.node.engine, table, range, from, bytes, small_rows)
     }
 
     /// Whether compactions are so far behind that writes are about to be delayed.

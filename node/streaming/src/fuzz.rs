@@ -1,8 +1,9 @@
 //! The fuzz target of the messages of a stream.
 
+use bytes::Bytes;
 use cql_types::Token;
 use node_rpc::body;
-use node_storage::ExportCursor;
+use node_storage::{ExportCursor, StoredRows};
 
 use crate::message::{ChunkRequest, decode_chunk, encode_chunk};
 
@@ -14,9 +15,9 @@ fn request() -> ChunkRequest {
         last: i64::MAX,
         truncation: 0,
         is_paxos_state: false,
-        needs_flush: false,
         cursor: ExportCursor::before(Token::MIN).into(),
         bytes: 1,
+        row_format: Some(StoredRows::FORMAT),
     }
 }
 
@@ -28,11 +29,15 @@ pub fn stream(bytes: &[u8]) {
     if let Ok(asked) = body::from_bytes::<ChunkRequest>(bytes) {
         assert_eq!(body::from_bytes(&body::to_bytes(&asked)).ok(), Some(asked));
     }
-    if let Ok(chunk) = decode_chunk(bytes, &request()) {
-        let expected = (chunk.mutations.clone(), chunk.next.clone());
-        let again = decode_chunk(&encode_chunk(chunk), &request()).ok();
+    if let Ok(chunk) = decode_chunk(&Bytes::copy_from_slice(bytes), &request()) {
+        let expected = (
+            chunk.mutations.clone(),
+            chunk.rows.clone(),
+            chunk.next.clone(),
+        );
+        let again = decode_chunk(&encode_chunk(chunk).into(), &request()).ok();
         assert_eq!(
-            again.map(|chunk| (chunk.mutations, chunk.next)),
+            again.map(|chunk| (chunk.mutations, chunk.rows, chunk.next)),
             Some(expected)
         );
     }
@@ -53,15 +58,24 @@ mod tests {
         let key = PartitionKey::from_components(&[b"key"]).unwrap();
         let mut row = RowBuilder::with_capacity([1].into_iter());
         row.set(ColumnNumber(0), WriteTime(5), b"v");
+        let row = row.finish();
+        let stored_key = [
+            &cql_types::encode_token(Partitioner::Murmur3.token(b"key"))[..],
+            b"key\0\x38\x02\0",
+        ]
+        .concat();
+        let stored = [&stored_key, row.as_bytes()]
+            .map(|piece| [&cql_types::length_u32(piece.len()).to_le_bytes(), piece].concat());
         let mutation = Mutation {
             table: TableId(Uuid::from_u128(table)),
             token: Partitioner::Murmur3.token(key.as_bytes()),
             key,
             partitioner: Partitioner::Murmur3,
-            update: PartitionUpdate::of_row(ClusteringKey::new(&[]), row.finish()),
+            update: PartitionUpdate::of_row(ClusteringKey::new(&[]), row),
         };
         encode_chunk(ExportChunk {
             mutations: vec![mutation.clone(), mutation],
+            rows: StoredRows::parse(stored.concat().into()).unwrap(),
             next,
         })
     }
@@ -69,7 +83,7 @@ mod tests {
     #[test]
     fn a_chunk_that_was_not_asked_for_is_refused() {
         let decode = |bytes: Vec<u8>, request| {
-            decode_chunk(&bytes, &request).map(|chunk| chunk.mutations.len())
+            decode_chunk(&bytes.into(), &request).map(|chunk| chunk.mutations.len())
         };
         let narrow = ChunkRequest {
             last: i64::MIN + 1,
@@ -82,6 +96,14 @@ mod tests {
         ));
         assert!(matches!(
             decode(chunk(7, None), narrow.clone()),
+            Err(ChunkError::Foreign)
+        ));
+        let mutations_only = ChunkRequest {
+            row_format: None,
+            ..request()
+        };
+        assert!(matches!(
+            decode(chunk(7, None), mutations_only),
             Err(ChunkError::Foreign)
         ));
         let cursor = |token| Some(ExportCursor::before(token));

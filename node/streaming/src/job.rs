@@ -57,6 +57,13 @@ impl StreamJob {
             .filter(|job| job.receiver.is_some())
     }
 
+    /// The jobs of all tablets that this node sends.
+    pub(crate) fn outgoing(state: &ClusterState) -> impl Iterator<Item = Self> {
+        let all = state.tablets.transitions();
+        all.filter_map(|(table, first, tablet, _)| Self::of(state, table, first, tablet))
+            .filter(|job| job.is_source)
+    }
+
     fn of(state: &ClusterState, table: TableId, first: Token, tablet: &Tablet) -> Option<Self> {
         let transition = tablet
             .transition

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! receiver: sees the stage `streaming` ─ request: session, range, cursor ─► source: flushes once, exports a chunk
-//!           gathers chunks ◄──────────── mutations, next cursor ─────────┘
+//!           gathers chunks ◄────── mutations, stored rows, next cursor ──┘
 //!           imports them, and reports the session as done to the leader of group 0
 //! ```
 //!

@@ -1,12 +1,13 @@
 //! The request and the response of the verb `stream`.
 //!
 //! The request is CBOR. The response is a list of pieces, each after its length as a u32, little-endian: first the next cursor
-//! as CBOR, or nothing at the end; then the mutations.
+//! as CBOR, or nothing at the end; then the stored rows, which may be none; then the mutations.
 
+use bytes::Bytes;
 use cql_mutation::{DecodeError, Mutation};
 use cql_types::{TableId, Token, Uuid, length_u32};
 use node_rpc::body::{self, BadBody};
-use node_storage::{ExportChunk, ExportCursor};
+use node_storage::{ExportChunk, ExportCursor, StoredRows, StoredRowsError};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
@@ -21,11 +22,12 @@ pub(crate) struct ChunkRequest {
     pub(crate) truncation: i64,
     /// The Paxos state, and not the rows.
     pub(crate) is_paxos_state: bool,
-    /// The first request to a source: what that has in memtables must get into its engine.
-    pub(crate) needs_flush: bool,
     pub(crate) cursor: Cursor,
     /// About how long the chunk should be.
     pub(crate) bytes: u32,
+    /// The [`StoredRows::FORMAT`] of the receiver, if it takes rows that are not decoded.
+    #[serde(default)]
+    pub(crate) row_format: Option<u8>,
 }
 
 /// An [`ExportCursor`] on the wire.
@@ -65,18 +67,28 @@ pub(crate) enum ChunkError {
     Cursor(#[from] BadBody),
     #[error("a mutation is malformed: {0}")]
     Mutation(#[from] DecodeError),
+    #[error(transparent)]
+    Rows(#[from] StoredRowsError),
     #[error("it has rows of a table or of tokens that were not asked for")]
     Foreign,
     #[error("its cursor makes no progress, or leaves the tablet")]
     NoProgress,
 }
 
-pub(crate) fn encode_chunk(ExportChunk { mutations, next }: ExportChunk) -> Vec<u8> {
+pub(crate) fn encode_chunk(
+    ExportChunk {
+        mutations,
+        rows,
+        next,
+    }: ExportChunk,
+) -> Vec<u8> {
     let cursor = next.map_or_else(Vec::new, |next| body::to_bytes(&Cursor::from(next)));
     let bytes: usize = mutations.iter().map(|one| one.encoded_len() + 4).sum();
-    let mut out = Vec::with_capacity(4 + cursor.len() + bytes);
-    out.extend(length_u32(cursor.len()).to_le_bytes());
-    out.extend(cursor);
+    let mut out = Vec::with_capacity(8 + cursor.len() + rows.as_bytes().len() + bytes);
+    for piece in [&cursor, rows.as_bytes()] {
+        out.extend(length_u32(piece.len()).to_le_bytes());
+        out.extend_from_slice(piece);
+    }
     for mutation in mutations {
         let start = out.len();
         out.extend([0; 4]);
@@ -98,9 +110,10 @@ fn next_piece<'b>(bytes: &mut &'b [u8]) -> Result<&'b [u8], ChunkError> {
 
 /// Reads the response to `request`, and checks that it is what was asked for.
 pub(crate) fn decode_chunk(
-    mut bytes: &[u8],
+    chunk: &Bytes,
     request: &ChunkRequest,
 ) -> Result<ExportChunk, ChunkError> {
+    let mut bytes = &chunk[..];
     let from = ExportCursor::from(request.cursor.clone());
     let next = match next_piece(&mut bytes)? {
         [] => None,
@@ -112,6 +125,18 @@ pub(crate) fn decode_chunk(
     {
         return Err(ChunkError::NoProgress);
     }
+    let rows = next_piece(&mut bytes)?;
+    // A few rows must not keep a whole chunk in memory.
+    let rows = StoredRows::parse(if rows.len() < bytes.len() {
+        Bytes::copy_from_slice(rows)
+    } else {
+        chunk.slice_ref(rows)
+    })?;
+    if rows.tokens().is_some_and(|(first, last)| {
+        request.row_format.is_none() || first.0 < request.first || last.0 > request.last
+    }) {
+        return Err(ChunkError::Foreign);
+    }
     let (table, mut mutations) = (TableId(Uuid::from_u128(request.table)), Vec::new());
     while !bytes.is_empty() {
         let mutation = Mutation::decode(next_piece(&mut bytes)?)?;
@@ -120,5 +145,9 @@ pub(crate) fn decode_chunk(
         }
         mutations.push(mutation);
     }
-    Ok(ExportChunk { mutations, next })
+    Ok(ExportChunk {
+        mutations,
+        rows,
+        next,
+    })
 }

@@ -12,7 +12,7 @@ use node_env::spawn::{OffloadError, offload};
 use node_env::{Deadline, Env, InjectionPoint, Published, injected_bug};
 use node_paxos::state_row;
 use node_rpc::{CallError, Peer, Peers, body, verb};
-use node_storage::{ExportCursor, ImportBatch, Storage, StorageError};
+use node_storage::{ExportCursor, ImportBatch, Storage, StorageError, StoredRows};
 use tokio::time::sleep;
 
 use crate::job::StreamJob;
@@ -34,7 +34,7 @@ const CHUNK_BYTES: u64 = 1 << 20;
 const BATCH_BYTES_MIN: u64 = 64 << 10;
 const BATCH_BYTES_MAX: u64 = 32 << 20;
 
-/// The first request of a stream waits for a flush.
+/// The first request of a stream may wait for a flush.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(30);
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -289,21 +289,15 @@ impl Stream<'_> {
             &[true, false]
         };
         for index in 0..sources {
-            let mut needs_flush = true;
             for is_paxos_state in parts {
-                self.pull(index, *is_paxos_state, &mut needs_flush).await?;
+                self.pull(index, *is_paxos_state).await?;
             }
         }
         self.import().await
     }
 
     /// Copies the Paxos state or the rows of one source.
-    async fn pull(
-        &mut self,
-        index: usize,
-        is_paxos_state: bool,
-        needs_flush: &mut bool,
-    ) -> Result<(), ReceiveError> {
+    async fn pull(&mut self, index: usize, is_paxos_state: bool) -> Result<(), ReceiveError> {
         let (receiver, job) = (self.receiver, Arc::clone(&self.job));
         let Some(&source) = job.sources.get(index) else {
             unreachable!("a stream has no source {index}")
@@ -323,9 +317,10 @@ impl Stream<'_> {
                 last: job.last.0,
                 truncation: job.truncation.0,
                 is_paxos_state,
-                needs_flush: std::mem::take(needs_flush),
                 cursor: cursor.into(),
                 bytes: u32::try_from(bytes).unwrap_or(u32::MAX),
+                // The Paxos state may have to be changed on its way in.
+                row_format: (!is_paxos_state).then_some(StoredRows::FORMAT),
             };
             let chunk = self.fetch(source, &request).await?;
             let received = chunk.len() as u64;
@@ -418,7 +413,7 @@ impl Stream<'_> {
             .unwrap_or_else(|| self.receiver.storage.import_batch());
         let job = Arc::clone(&self.job);
         let add = move || {
-            let chunk = decode_chunk(&chunk, &request)?;
+            let mut chunk = decode_chunk(&chunk, &request)?;
             for mut mutation in chunk.mutations {
                 let mut space = job
                     .range_of(mutation.token)
@@ -434,6 +429,10 @@ impl Stream<'_> {
                 if !mutation.update.is_empty() {
                     batch.add(space, mutation);
                 }
+            }
+            while let Some((first, _)) = chunk.rows.tokens() {
+                let range = job.range_of(first).ok_or(ChunkError::Foreign)?;
+                batch.add_stored(range.space, chunk.rows.split_to(range.last));
             }
             Ok::<_, ChunkError>((batch, chunk.next))
         };

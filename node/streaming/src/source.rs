@@ -13,7 +13,7 @@ use node_env::{Deadline, Env, Published, injected_bug};
 use node_replica::{FetchError, ShardHandle};
 use node_rpc::body::{self, BadBody};
 use node_rpc::{Handlers, Reply, Request, verb};
-use node_storage::{ExportCursor, SpaceRange, Storage, StorageError};
+use node_storage::{ExportCursor, SmallRows, Storage, StorageError, StoredRows};
 
 use crate::job::StreamJob;
 use crate::message::{ChunkRequest, encode_chunk};
@@ -76,18 +76,10 @@ impl StreamSource {
             .run(self.await_session(&request))
             .await;
         let job = job.map_err(|_| SourceError::NoSession)?;
-        if request.needs_flush && !injected_bug!(self.env.bugs, ExportWithoutFlush) {
-            let ranges: Arc<[SpaceRange]> = job
-                .ranges
-                .iter()
-                .flat_map(|range| [*range, range.companion()])
-                .collect();
-            try_join_all(
-                self.shards
-                    .iter()
-                    .map(|shard| shard.flush_ranges(Arc::clone(&ranges))),
-            )
-            .await?;
+        if !self.streams.is_flushed(job.session)
+            && !injected_bug!(self.env.bugs, ExportWithoutFlush)
+        {
+            self.flush(&job).await?;
         }
         let cursor = ExportCursor::from(request.cursor);
         let stored = job.range_of(cursor.token).ok_or(SourceError::Cursor)?;
@@ -98,8 +90,13 @@ impl StreamSource {
         };
         let (storage, table, last) = (self.storage.clone(), job.table, job.last);
         let bytes = request.bytes.min(CHUNK_BYTES_MAX) as usize;
+        let small_rows = if request.row_format == Some(StoredRows::FORMAT) {
+            SmallRows::Stored
+        } else {
+            SmallRows::Decoded
+        };
         let export = move || {
-            let mut chunk = storage.export(table, range, &cursor, bytes)?;
+            let mut chunk = storage.export(table, range, &cursor, bytes, small_rows)?;
             // A tablet that was merged lies in several spaces.
             let next_range = range.last.next().filter(|token| *token <= last);
             chunk.next = chunk.next.or(next_range.map(ExportCursor::before));
@@ -112,6 +109,27 @@ impl StreamSource {
         }
         self.streams.counters().sent_bytes.add(chunk.len() as u64);
         Ok(chunk.into())
+    }
+
+    /// Gets the writes that only the old replicas have into the engine. Each flush slows reads down until it is compacted, so one
+    /// serves all tablets that wait to be sent.
+    async fn flush(&self, asked: &StreamJob) -> Result<(), FetchError> {
+        let _alone = self.streams.lock_flushes().await;
+        if self.streams.is_flushed(asked.session) {
+            return Ok(());
+        }
+        let mut jobs = Vec::from_iter(StreamJob::outgoing(&self.states.load()));
+        jobs.push(asked.clone());
+        let ranges = jobs.iter().flat_map(|job| &job.ranges);
+        let ranges = Arc::from_iter(ranges.flat_map(|range| [*range, range.companion()]));
+        let flushes = self
+            .shards
+            .iter()
+            .map(|shard| shard.flush_ranges(Arc::clone(&ranges)));
+        try_join_all(flushes).await?;
+        self.streams
+            .set_flushed(jobs.iter().map(|job| job.session).collect());
+        Ok(())
     }
 
     async fn await_session(&self, request: &ChunkRequest) -> StreamJob {

@@ -1,6 +1,6 @@
 //! What the streams of all shards share: their status, counters and the throttle.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -50,6 +50,10 @@ struct Shared {
     active: Mutex<BTreeMap<Uuid, (Duration, StreamStatus)>>,
     /// When the bytes received so far are paid for, by the same clock.
     paid_at: Mutex<Duration>,
+    /// The sessions that this node was a source of at its last flush for a stream.
+    flushed: Mutex<BTreeSet<Uuid>>,
+    /// Held during that flush, so that requests that arrive together share it.
+    flushing: tokio::sync::Mutex<()>,
 }
 
 /// The streams of a node; a clone is the same.
@@ -71,6 +75,8 @@ impl Streams {
             counters: StreamCounters::default(),
             active: Mutex::default(),
             paid_at: Mutex::default(),
+            flushed: Mutex::default(),
+            flushing: tokio::sync::Mutex::default(),
         }))
     }
 
@@ -109,6 +115,18 @@ impl Streams {
 
     pub(crate) fn counters(&self) -> &StreamCounters {
         &self.0.counters
+    }
+
+    pub(crate) async fn lock_flushes(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.0.flushing.lock().await
+    }
+
+    pub(crate) fn is_flushed(&self, session: Uuid) -> bool {
+        self.0.flushed.lock().contains(&session)
+    }
+
+    pub(crate) fn set_flushed(&self, sessions: BTreeSet<Uuid>) {
+        *self.0.flushed.lock() = sessions;
     }
 
     pub(crate) fn is_active(&self, session: Uuid) -> bool {

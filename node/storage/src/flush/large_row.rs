@@ -36,7 +36,12 @@ const NOTHING: RowRef<'static> = RowRef::trusted(&[]);
 
 /// Whether two versions of a row must be merged in parts.
 pub(super) fn is_large(older: Option<RowRef<'_>>, newer: &Row, part_bytes: usize) -> bool {
-    let (older, newer) = (older.unwrap_or(NOTHING), newer.as_ref());
+    needs_parts(older, newer.as_ref(), part_bytes)
+}
+
+/// As [`is_large`], for a row that is in no memtable.
+pub(super) fn needs_parts(older: Option<RowRef<'_>>, newer: RowRef<'_>, part_bytes: usize) -> bool {
+    let older = older.unwrap_or(NOTHING);
     let bytes = older.as_bytes().len() + newer.as_bytes().len();
     older.is_head() || newer.is_head() || bytes > WHOLE_ROW_PARTS_MAX * part_bytes
 }

@@ -7,6 +7,7 @@ use node_env::{Loop, LoopPoll, Phase, Waker, injected_bug};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
+use super::copy::{CopiedRows, RowCopy};
 use super::memtable::MemtableFlush;
 use super::metadata::MetadataChange;
 use super::tombstone_gc::TombstoneGc;
@@ -21,6 +22,7 @@ const JOBS_MAX: usize = 1_024;
 /// Work for the flush worker. It is begun only when its turn comes.
 enum Job {
     Flush(Arc<Memtable>),
+    Copy(CopiedRows, Box<(Memtable, oneshot::Sender<Memtable>)>),
     Store(MetadataChange),
     TombstoneGc,
 }
@@ -57,6 +59,18 @@ impl FlushWorker {
     /// Merges a memtable into the engine; durable and visible when it returns.
     pub(crate) async fn flush(&self, memtable: Arc<Memtable>) -> Result<(), StorageError> {
         self.run(Job::Flush(memtable)).await
+    }
+
+    /// Writes stored rows into the engine; durable and visible when it returns. Those that are or meet large rows are added to
+    /// `large` instead, which the caller must flush.
+    pub(crate) async fn copy(
+        &self,
+        rows: CopiedRows,
+        large: Memtable,
+    ) -> Result<Memtable, StorageError> {
+        let (sender, filled) = oneshot::channel();
+        self.run(Job::Copy(rows, Box::new((large, sender)))).await?;
+        filled.await.map_err(|_| StorageError::Stopped)
     }
 
     /// Changes entries of the store; durable when it returns.
@@ -139,6 +153,7 @@ impl FlushLoop {
         {
             let job: Box<dyn FlushJob> = match job {
                 Job::Flush(memtable) => Box::new(MemtableFlush::new(memtable, &self.context)),
+                Job::Copy(rows, large) => Box::new(RowCopy::new(rows, *large, &self.context)),
                 Job::Store(change) => Box::new(change),
                 Job::TombstoneGc => {
                     self.tombstone_gc.request(done);

@@ -3,7 +3,8 @@
 use cql_types::Token;
 use node_env::simulation::run;
 use node_env::{Rng as _, SeededRng};
-use node_storage::{ExportCursor, SpaceRange};
+use node_storage::{ExportCursor, SmallRows, SpaceRange, StoredRows};
+use rstest::rstest;
 
 use crate::model::{Batch, Col, Write};
 use crate::world::{Instance, SPACE, World, write_batch};
@@ -58,8 +59,10 @@ async fn write(instances: &[&Instance], batches: &[Batch]) {
     }
 }
 
-#[test]
-fn an_export_in_chunks_of_any_size_brings_all_rows_and_tombstones() {
+#[rstest]
+fn an_export_in_chunks_of_any_size_brings_all_rows_and_tombstones(
+    #[values(SmallRows::Decoded, SmallRows::Stored)] small_rows: SmallRows,
+) {
     for seed in 0..6 {
         run(async {
             let mut rng = SeededRng::new(seed);
@@ -81,30 +84,38 @@ fn an_export_in_chunks_of_any_size_brings_all_rows_and_tombstones() {
             write(&[&source, &target], &batches(&mut rng, 300)).await;
             write(&[&source], &batches(&mut rng, 1_200)).await;
             let (mut next, mut chunks) = (Some(ExportCursor::before(Token::MIN)), 0);
+            let mut copied = 0;
             while let Some(cursor) = next {
                 let bytes = [1, 100, 3_000][rng.index(3)];
                 let chunk = source
                     .storage
-                    .export(source.table.id, SpaceRange::whole(SPACE), &cursor, bytes)
+                    .export(
+                        source.table.id,
+                        SpaceRange::whole(SPACE),
+                        &cursor,
+                        bytes,
+                        small_rows,
+                    )
                     .unwrap();
                 assert!(
                     chunk.next.as_ref().is_none_or(|next| *next > cursor),
                     "seed {seed}"
                 );
-                target
-                    .storage
-                    .import(
-                        chunk
-                            .mutations
-                            .into_iter()
-                            .map(|one| (SPACE, one))
-                            .collect(),
-                    )
-                    .await
-                    .unwrap();
+                let mut batch = target.storage.import_batch();
+                for mutation in chunk.mutations {
+                    batch.add(SPACE, mutation);
+                }
+                let rows = StoredRows::parse(chunk.rows.as_bytes().to_vec().into()).unwrap();
+                copied += rows.as_bytes().len();
+                // A second replica sends the same rows.
+                for _ in 0..=rng.below(2) {
+                    batch.add_stored(SPACE, rows.clone());
+                }
+                target.storage.install(batch).await.unwrap();
                 write(&[&source, &target], &batches(&mut rng, 2)).await;
                 (next, chunks) = (chunk.next, chunks + 1);
             }
+            assert_eq!(copied > 0, small_rows == SmallRows::Stored, "seed {seed}");
             let rows = source.scan().await.unwrap();
             assert!(chunks > 10 && !rows.is_empty(), "seed {seed} tests nothing");
             assert_eq!(target.scan().await.unwrap(), rows, "seed {seed}");

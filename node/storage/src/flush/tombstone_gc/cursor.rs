@@ -47,6 +47,13 @@ impl GcCursors {
         }
     }
 
+    /// Rows of any age have come into a space.
+    pub(in crate::flush) fn copied_into(&mut self, space: Space) {
+        for cursor in self.0.values_mut() {
+            cursor.disturbed |= cursor.space == space;
+        }
+    }
+
     /// A memtable has become part of the engine.
     pub(in crate::flush) fn flushed(&mut self, memtable: &Memtable) {
         for cursor in self.0.values_mut() {
