@@ -39,6 +39,9 @@ const UPDATE_NODE_RETRY: Duration = Duration::from_secs(60);
 /// The longest that dead ranges wait while tablets are in transition.
 const DISCARD_DELAY: Duration = Duration::from_secs(30);
 
+/// The balancer begins the next moves within this time after the last ones.
+const TRANSITION_GAP: Duration = Duration::from_millis(300);
+
 /// About the most bytes of messages in one event: what they bring is one frame.
 const MESSAGES_BYTES: usize = 4 << 20;
 
@@ -142,6 +145,8 @@ pub struct Group0Task {
     discarding: Option<PendingEvent>,
     /// When dead ranges are discarded although tablets still move.
     discard_at: Option<Deadline>,
+    /// Until when tablets count as moving.
+    moving_until: Option<Deadline>,
     drain: Drain,
     reports: Reports,
     progress: Reader<LocalProgress>,
@@ -188,6 +193,7 @@ impl Group0Task {
             capacity: None,
             discarding: None,
             discard_at: None,
+            moving_until: None,
             ticker,
             is_connected: true,
             is_running: false,
@@ -374,6 +380,9 @@ impl Group0Task {
 
     /// A discard may make the engine rewrite much of its data, so the ranges of many departures go together.
     fn is_discard_due(&mut self) -> bool {
+        if self.runner.published.load().tablets.has_transitions() {
+            self.moving_until = Some(Deadline::after(TRANSITION_GAP));
+        }
         if self.runner.dead.is_empty() {
             self.discard_at = None;
             return false;
@@ -383,7 +392,7 @@ impl Group0Task {
             .get_or_insert_with(|| Deadline::after(DISCARD_DELAY));
         at.has_passed()
             || self.runner.discarded > 0
-            || !self.runner.published.load().tablets.has_transitions()
+            || self.moving_until.is_none_or(|until| until.has_passed())
     }
 
     /// `coming` ranges are still among the effects.

@@ -2,22 +2,23 @@
 //!
 //! [`node_topology`] decides; this gathers its inputs and queues the changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use cql_types::HostId;
 use node_cluster::{ClusterState, LocalProgress, Topology};
 use node_env::injected_bug;
 use node_topology::{
-    JoinRejection, JoinRequest, JoinStatus, LeaderView, NodeReport, Obstacle, Step, TransitionView,
-    check_join, member_id, next_step, next_tablet_step, obstacles,
+    JoinRejection, JoinRequest, JoinStatus, LeaderView, NodeReport, Obstacle, StageChange, Step,
+    TabletStep, TransitionView, check_join, member_id, next_step, next_tablet_step, obstacles,
 };
-use system_tables::types::{NodeRequest, NodeState};
+use system_tables::types::{NodeRequest, NodeState, TabletStage};
 
 use crate::changes::PendingChanges;
 use crate::context::Context;
 use crate::event::{Effect, Output};
 use crate::message::Body;
 use crate::request::{ChangeKind, ChangeRequest, Requester};
+use crate::status::STATUS_TICKS;
 use crate::time::{Now, duration};
 
 /// A voter that is silent for so many ticks is replaced, if another node can vote: a restart is shorter.
@@ -41,6 +42,9 @@ const DRAIN_TICKS: u64 = 100;
 /// A tablet is not moved to a node that has been silent for so many ticks.
 const LONG_DOWN_TICKS: u64 = 600;
 
+/// While other streams go on, those that end within so many ticks advance together: every step costs all nodes a command.
+const STREAM_END_TICKS: u64 = 5;
+
 /// The leader warns of transitions that have waited so long, and as often.
 const WARNING_TICKS: u64 = 600;
 
@@ -55,6 +59,8 @@ pub(crate) struct TopologyCoordinator {
     applied_at: BTreeMap<i64, u64>,
     /// What was published last.
     obstacles: Vec<String>,
+    /// Until this tick, tablets whose stream has ended wait for others.
+    gathers_streams_until: u64,
     /// Whether something has happened that may allow a step.
     is_woken: bool,
 }
@@ -140,7 +146,7 @@ impl TopologyCoordinator {
         // A truncation waits until the newest version is drained, so no newer one is made meanwhile.
         if state.tablets.has_transitions()
             && state.topology.requests.is_empty()
-            && let Some(step) = next_tablet_step(state, &self.view(cx))
+            && let Some(step) = self.next_tablet_step(cx)
         {
             let description = format!("advance {} tablet transitions", step.changes.len());
             changes.enqueue(request(
@@ -155,6 +161,26 @@ impl TopologyCoordinator {
             Some(Step::TransferLeadership(successor)) => cx.raft.transfer_leadership_to(successor),
             Some(Step::Topology(_)) | None => {}
         }
+    }
+
+    fn next_tablet_step(&mut self, cx: &Context<'_>) -> Option<TabletStep> {
+        let (state, tick) = (cx.machine.state(), cx.now.tick);
+        let mut step = next_tablet_step(state, &self.view(cx))?;
+        let ends_stream = |change: &StageChange| {
+            change.from == TabletStage::Streaming && change.failure.is_none()
+        };
+        let ended = step.changes.iter().filter(|one| ends_stream(one)).count();
+        let streaming = state
+            .tablets
+            .transitions()
+            .filter(|(.., one)| one.stage == TabletStage::Streaming);
+        if tick < self.gathers_streams_until && ended < streaming.count() {
+            step.changes.retain(|one| !ends_stream(one));
+        } else if ended > 0 {
+            self.gathers_streams_until = tick + STREAM_END_TICKS;
+        }
+        (!step.changes.is_empty() || step.fence_version > state.topology.fence_version)
+            .then_some(step)
     }
 
     /// Notes this node's own report, and since when the current stages are known.
@@ -249,8 +275,13 @@ pub(crate) fn handle_join_request(
     changes: &mut PendingChanges,
     cx: &mut Context<'_>,
 ) {
-    let down = cx.peers.down(cx.machine.state(), cx.now.tick);
-    match check_join(&join, host, cx.machine.state(), &down, cx.now.for_peers()) {
+    let (state, now) = (cx.machine.state(), cx.now);
+    let check = |down: &BTreeSet<HostId>| check_join(&join, host, state, down, now.for_peers());
+    let down = cx.peers.down(state, now.tick);
+    match check(&down) {
+        // The node to be replaced is silent and not down yet. The request is repeated until it is one or the other.
+        JoinStatus::Rejected(_)
+            if check(&cx.peers.silent(state, now.tick, STATUS_TICKS)) == JoinStatus::New => {}
         JoinStatus::Pending if has_lost_quorum(cx) => {
             let timeout = cx.raft.timeout("read_barrier");
             cx.out.send(host, Body::rejected(&timeout));

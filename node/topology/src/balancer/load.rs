@@ -10,13 +10,14 @@ use node_cluster::{ClusterState, NodeLoad, TabletReplica};
 /// A reported table size above this is a fault.
 const TABLE_BYTES_MAX: u64 = 1 << 56;
 
-/// A stream takes so many slots; one of a tiny tablet takes one.
+/// The most slots that a stream takes.
 const STREAM_SLOTS: u32 = 32;
 
 /// The slots of a shard in each direction.
 const SHARD_SLOTS: u32 = 2 * STREAM_SLOTS;
 
-const TINY_TABLET_BYTES: u64 = 1 << 20;
+/// Tablets that move together share their barriers and the flush of their source, so small ones take fewer slots.
+const SLOT_BYTES: u64 = 16 << 20;
 
 /// Bounds what a shard count from another node allocates.
 const SHARDS_MAX: u32 = 4_096;
@@ -64,11 +65,8 @@ pub(super) fn range_bytes(table_bytes: u64, first: Token, last: Token) -> u64 {
 }
 
 fn slots_of(bytes: u64) -> u32 {
-    if bytes < TINY_TABLET_BYTES {
-        1
-    } else {
-        STREAM_SLOTS
-    }
+    u32::try_from(bytes.div_ceil(SLOT_BYTES))
+        .map_or(STREAM_SLOTS, |slots| slots.clamp(1, STREAM_SLOTS))
 }
 
 #[derive(Debug, Clone, Copy, Default)]

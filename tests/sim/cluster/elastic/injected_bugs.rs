@@ -201,10 +201,10 @@ fn a_stream_imports_nothing_after_its_session() {
         to.hit("stream_before_import").await;
         from.run(One, "DROP TABLE k.t").await;
         sleep(5 * SECOND).await;
-        let ingests = || to.node.shared.storage.engine().stats().ingests;
-        let before = ingests();
+        let imports = || to.node.shared.storage.counters().merges.get();
+        let before = imports();
         sleep(10 * SECOND).await;
-        ingests() == before
+        imports() == before
     });
 }
 
@@ -270,6 +270,8 @@ fn a_tablet_that_returns_gets_a_new_space() {
         let (old, others) = cluster.replicas(0);
         old[0].run(One, UPDATE).await;
         move_tablet(0, old[0], others[0]).await;
+        // Until its range is discarded.
+        sleep(SECOND).await;
         move_tablet(0, others[0], old[0]).await;
         old[0].node.purge().await.unwrap();
         old[0].run(One, SELECT).await == [7]

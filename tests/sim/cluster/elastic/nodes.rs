@@ -103,6 +103,25 @@ fn a_node_is_replaced_when_all_are_replicas(#[values(1, 4)] number: u8) {
 }
 
 #[test]
+fn a_replacement_waits_until_a_node_that_has_just_died_is_down() {
+    run(1, async {
+        let mut cluster = Cluster::new(3, 3, TABLE).await;
+        cluster.fill(All).await;
+        let dead = cluster.node(1).host();
+        let mut early = cluster.machine(5);
+        early.set_replaced(dead);
+        assert_refused(refusal(&mut early).await, "is up");
+        cluster.kill(1).await;
+        sleep(SECOND).await;
+        let mut machine = cluster.machine(4);
+        machine.set_replaced(dead);
+        cluster.start(4, machine).await;
+        cluster.settle(3).await;
+        assert_eq!(cluster.node(4).keys("k.t").await, all_keys());
+    });
+}
+
+#[test]
 fn what_would_lose_replicas_is_refused_unless_forced() {
     run(1, async {
         let mut cluster = Cluster::new(3, 3, TABLE).await;
@@ -385,5 +404,29 @@ fn node_operations_fail_in_time_without_a_quorum() {
             .node(2)
             .run(One, "CREATE TABLE k.later (p int PRIMARY KEY)")
             .await;
+    });
+}
+
+#[test]
+fn the_batch_of_a_removed_coordinator_is_replayed_before_the_next_round() {
+    run(1, async {
+        let began = Instant::now();
+        let mut cluster = Cluster::new(3, 3, TABLE).await;
+        cluster.stop_hints();
+        for number in [2, 3] {
+            let member = cluster.node(number);
+            member.inject("rpc_receive_write", Action::Fail);
+        }
+        let inserts = (0..KEYS).map(|key| format!("INSERT INTO k.t (p) VALUES ({key});"));
+        let batch = format!("BEGIN BATCH {} APPLY BATCH", String::from_iter(inserts));
+        cluster.node(1).request(Quorum, &batch).await.unwrap_err();
+        let (dead, _) = cluster.lose(1).await;
+        cluster.members.iter().for_each(Member::end_injections);
+        let other = cluster.node(2);
+        assert!(other.keys("k.t").await.is_empty());
+        other.operate(other.removal(dead, true)).await.unwrap();
+        sleep(15 * SECOND).await;
+        assert_eq!(other.keys("k.t").await, all_keys());
+        assert!(began.elapsed() < 55 * SECOND, "a periodic round has run");
     });
 }
