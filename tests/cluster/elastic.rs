@@ -1,16 +1,19 @@
 //! Nodes join, leave and are replaced under load: no request fails, nothing is missing, and nothing comes back.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::pin::pin;
 use std::time::Duration;
 
 use cql_protocol::Consistency::{All, One, Quorum};
 use cql_protocol::{Event, EventType, TopologyChange};
 use futures_util::future::join_all;
 use messina_tests::node::Node;
+use rustix::process::Signal;
 use tokio::time::timeout;
 
 use crate::journal::Journal;
-use crate::{OPTIONS, cluster, host_id, post, request, texts, until_all_are_up};
+use crate::migration::move_path;
+use crate::{OPTIONS, cluster, host_id, post, request, texts, until_all_are_up, until_log_says};
 
 /// Fewer tokens make fewer tablets.
 const TOKENS: [&str; 2] = ["--num-tokens", "4"];
@@ -172,4 +175,50 @@ async fn three_nodes_grow_to_five_and_shrink_to_three() {
             expected.retain(|one| *one != (change, node));
         }
     }
+}
+
+#[tokio::test]
+async fn operations_without_a_quorum_fail_in_time_or_end_with_the_node() {
+    let mut nodes = cluster(&[1; 3], &TOKENS).await;
+    settle(&nodes).await;
+    let dead_id = host_id(&nodes[1]).await;
+    let operations = [
+        move_path("k", &nodes[1], &nodes[0]).await + "&force=true",
+        "/storage_service/tablets/balancing?enabled=false".to_owned(),
+        "/storage_service/rebuild".to_owned(),
+        "/storage_service/cleanup_all?global=true".to_owned(),
+        "/storage_service/decommission?force=true".to_owned(),
+        format!("/storage_service/remove_node?host_id={dead_id}&force=true"),
+    ];
+    nodes.truncate(1);
+    let alone = &mut nodes[0];
+    until_log_says(alone, "The Raft log has no quorum").await;
+    let set_timeout = |millis| {
+        format!(
+            "UPDATE system.config SET value = '{millis}' WHERE name = 'group0_raft_op_timeout_in_ms'"
+        )
+    };
+    request(alone, One, &set_timeout(300)).await.unwrap();
+    for path in &operations {
+        let (status, text) = alone.api("POST", path).await.unwrap();
+        assert_eq!(status, 500, "{path}: {text}");
+        assert!(text.contains("there is no raft quorum"), "{path}: {text}");
+    }
+
+    request(alone, One, &set_timeout(600_000)).await.unwrap();
+    {
+        let mut removal = pin!(alone.api("POST", &operations[5]));
+        let early = timeout(Duration::from_millis(300), &mut removal).await;
+        assert!(early.is_err(), "{early:?}");
+        alone.signal(Signal::TERM);
+        assert!(!matches!(removal.await, Ok((200, _))));
+    }
+    assert!(alone.exit().await.success());
+}
+
+#[tokio::test]
+async fn a_rebuild_names_the_factor_that_exceeds_the_nodes() {
+    let nodes = cluster(&[1; 2], &TOKENS).await;
+    let refusal = nodes[0].nodetool(&["rebuild"]).await.unwrap_err();
+    assert!(refusal.contains("factor 3"), "{refusal}");
 }

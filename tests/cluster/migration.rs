@@ -36,7 +36,7 @@ async fn placement(nodes: &[Node], asked: &Node, keyspace: &str) -> (Vec<usize>,
         .partition(|node| replicas.contains(&format!("\"{}\"", nodes[*node].address().ip())))
 }
 
-async fn move_path(keyspace: &str, from: &Node, to: &Node) -> String {
+pub(crate) async fn move_path(keyspace: &str, from: &Node, to: &Node) -> String {
     let (from, to) = (host_id(from).await, host_id(to).await);
     format!(
         "/storage_service/tablets/move?ks={keyspace}&table=t&token={TOKEN}&src_host={from}&src_shard=0&dst_host={to}&dst_shard=0"
