@@ -1,4 +1,4 @@
-"""What QUORUM clients at half of the peak rate see of each change of the cluster."""
+"""What QUORUM clients at a part of the peak rate see of each change of the cluster."""
 
 import contextlib
 import signal
@@ -44,7 +44,8 @@ def measure(messina: Messina, latte_binary: Path, options: ScaleOutOptions) -> C
 
         report = nodes.directory / "timeline.json"
         flags = ["--quiet", "--functions=mixed", "--consistency=QUORUM", "--warmup=0"]
-        flags += [f"--rate={peak.ops_per_s / 2}", f"--concurrency={IN_FLIGHT_MAX}"]
+        rate = peak.ops_per_s * options.load / 100
+        flags += [f"--rate={rate}", f"--concurrency={IN_FLIGHT_MAX}"]
         flags += ["--duration=24h", f"--sampling={SAMPLING_MS}ms", f"--output={report}"]
         changes = Changes(server, admin)
         with latte.spawn("run", script, [*flags, f"--start-cycle={latte.next_cycle}"]) as client:
@@ -61,7 +62,7 @@ def measure(messina: Messina, latte_binary: Path, options: ScaleOutOptions) -> C
         for consistency in "ONE", "ALL":
             latte.check_rows(script, data.SAMPLE_READS, consistency)
         phases = timeline.cut(report.read_text(), changes.spans)
-    return Clients(peak.ops_per_s, peak.client_utilization, phases)
+    return Clients(peak.ops_per_s, options.load, peak.client_utilization, phases)
 
 
 @dataclass(frozen=True)

@@ -30,6 +30,7 @@ class ScaleOutOptions:
     size: int
     clients_size: int
     partition_size: int
+    load: int
     api_port: int
     # Of the first three nodes.
     cluster: Options
@@ -45,7 +46,8 @@ def parse(arguments: Sequence[str], cpus: Sequence[int]) -> ScaleOutOptions:
     cases = list(dict.fromkeys(given.pop("cases") or CASES))
     if unknown := [name for name in cases if name not in CASES]:
         parser.error(f"unknown case {unknown[0]!r}; choose from {', '.join(CASES)}")
-    own = {name: given.pop(name) for name in ("size", "clients_size", "partition_size", "api_port")}
+    names = "size", "clients_size", "partition_size", "load", "api_port"
+    own = {name: given.pop(name) for name in names}
     cluster = replace(common.parse([], cpus), workloads=[], nodes=REPLICAS, **given)
     common.check_placement(parser, replace(cluster, nodes=ADDRESSES), cpus)
     if own["api_port"] in (cluster.cql_port, cluster.storage_port):
@@ -64,6 +66,7 @@ def _parser(cpus: Sequence[int]) -> argparse.ArgumentParser:
     megabytes("--size", "data of grow", default=1000)
     megabytes("--clients-size", "data of clients", default=200)
     megabytes("--partition-size", "data of large-partition", default=1000)
+    option("--load", "rate of clients, in percent of the peak", type=positive, default=50)
     option("--memory", "MiB per node in grow and clients", type=positive, default=1024)
     option("--duration", "seconds at the peak rate, and at rest", type=positive, default=10)
     common.add_placement(parser, cpus)

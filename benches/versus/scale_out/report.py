@@ -71,7 +71,8 @@ def clients(result: Clients, options: ScaleOutOptions) -> str:
         verdict = "" if phase is rest or phase.name == KILL else _verdict(target, is_met)
         rows.append([phase.name, *cells, f"{phase.failed:,}", verdict])
     heading = [f"QUORUM clients, {options.clients_size:,} MB", "s", "ops/s", "p99, ms"]
-    notes = [f"The rate is half of the peak, {number(result.peak_ops_per_s)} ops/s."]
+    peak = number(result.peak_ops_per_s)
+    notes = [f"The rate is {result.load_percent} % of the peak, {peak} ops/s."]
     if result.peak_client_utilization > CLIENT_UTILIZATION_MAX:
         notes.append("latte's CPU, not Messina, limited the peak.")
     notes += [f"{each.name}: {each.errors[0]}" for each in result.phases if each.errors]

@@ -53,6 +53,7 @@ class Phase:
 @dataclass(frozen=True)
 class Clients:
     peak_ops_per_s: float
+    load_percent: int
     peak_client_utilization: float
     # The first is at rest.
     phases: list[Phase]
