@@ -169,6 +169,9 @@ impl CounterCoordinator {
         loop {
             let state = self.local.state();
             check_same_tables(&state, std::slice::from_ref(&mutation), planned)?;
+            // A replica may have been excluded since the request was checked.
+            self.writer
+                .check_available(&quorum(&state, &mutation, level)?)?;
             let (fence, _version) = (
                 fence_of(&state, [mutation.table]),
                 self.local.replica().hold_version(),

@@ -103,6 +103,7 @@ impl Pruner {
                     let mutation = Mutation::new(table, key, state_row::prune(ballot, now));
                     let quorum = if acceptors.is_empty() {
                         Quorum::for_write(&state, table, Consistency::One, mutation.token)
+                            .filter(Quorum::is_reachable)
                     } else {
                         Some(Quorum::among(Consistency::One, &acceptors))
                     };
