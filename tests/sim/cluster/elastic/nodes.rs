@@ -413,13 +413,10 @@ fn the_batch_of_a_removed_coordinator_is_replayed_before_the_next_round() {
         let began = Instant::now();
         let mut cluster = Cluster::new(3, 3, TABLE).await;
         cluster.stop_hints();
-        for number in [2, 3] {
-            let member = cluster.node(number);
-            member.inject("rpc_receive_write", Action::Fail);
-        }
+        cluster.node(2).inject("rpc_receive_write", Action::Fail);
         let inserts = (0..KEYS).map(|key| format!("INSERT INTO k.t (p) VALUES ({key});"));
         let batch = format!("BEGIN BATCH {} APPLY BATCH", String::from_iter(inserts));
-        cluster.node(1).request(Quorum, &batch).await.unwrap_err();
+        cluster.node(1).request(All, &batch).await.unwrap_err();
         let (dead, _) = cluster.lose(1).await;
         cluster.members.iter().for_each(Member::end_injections);
         let other = cluster.node(2);
