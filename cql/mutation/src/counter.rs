@@ -21,10 +21,18 @@ pub struct CounterUpdate(pub Mutation);
 /// The replica that leads a counter update.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CounterWriter {
-    /// The path of its elements. Never used again once a write under it may have been lost.
+    /// The path of its elements. Never used again once a write under it may have been lost. The first 8 bytes tell the runs of
+    /// a replica apart, the others the replicas.
     pub id: [u8; 12],
-    /// Whether it is the only replica. Then nobody adds to the other elements any more, and it takes them into its own.
+    /// Whether it is the only replica. Then it takes the totals of its earlier runs into its own.
     pub is_only_replica: bool,
+}
+
+impl CounterWriter {
+    /// A former replica's last total may still be on its way, and would add to a folded one what that already has.
+    fn folds(&self, id: &[u8]) -> bool {
+        self.is_only_replica && id.get(8..) == self.id.get(8..)
+    }
 }
 
 impl CounterUpdate {
@@ -119,7 +127,7 @@ fn row_totals(
         let mut total = counter_value(&increments, now).unwrap_or(0);
         let mut has_folded = false;
         for (id, value, written) in stored_totals(stored, number, now) {
-            if id == writer.id || writer.is_only_replica {
+            if id == writer.id || writer.folds(id) {
                 has_folded |= id != writer.id;
                 total = total.wrapping_add(value);
                 timestamp = timestamp.max(WriteTime(written.0.saturating_add(1)));
@@ -136,6 +144,12 @@ fn row_totals(
                     deleted_at: now,
                 },
             );
+            // The deletion covers these too.
+            for (id, value, _) in
+                stored_totals(stored, number, now).filter(|(id, ..)| !writer.folds(id))
+            {
+                out.element(number, id, CellRef::live(timestamp, &value.to_be_bytes()));
+            }
         }
         out.element(
             number,

@@ -46,6 +46,8 @@ pub struct Replica {
     clock: Arc<NodeClock>,
     /// In the ids of counter writers. Random for each start, which may have lost the last totals of the one before.
     process_id: u64,
+    /// Random bits of the host id, since other nodes use the same space numbers.
+    host_hash: u32,
 }
 
 impl Replica {
@@ -63,6 +65,7 @@ impl Replica {
         } else {
             env.rng("counter writer").next_u64()
         };
+        let (host_hash, ..) = states.load().local.host_id.0.as_fields();
         env.injections.register(&MIGRATION_POINTS);
         let pending_tablets = PendingTablets::all(states.load());
         let view = Rc::new(ShardView::new(Arc::clone(states.load())));
@@ -81,6 +84,7 @@ impl Replica {
             ballot_floors: BallotFloors::new(env.clock.write_time()),
             clock: Arc::clone(&env.clock),
             process_id,
+            host_hash,
         }
     }
 

@@ -23,6 +23,8 @@ type Counter = (Option<i32>, u16);
 #[derive(Debug, Clone)]
 struct Request {
     writer: u8,
+    /// Of its writer.
+    run: u8,
     /// Clocks may go back.
     time: i64,
     increments: Vec<(Counter, i64)>,
@@ -31,11 +33,15 @@ struct Request {
 fn requests() -> impl Strategy<Value = Vec<Request>> {
     let counter = prop_oneof![3 => ((0..2_i32).prop_map(Some), 0..2_u16), 1 => Just((None, 2))];
     let increments = vec((counter, prop_oneof![-3..4_i64, any::<i64>()]), 1..5);
-    let request = (0..3_u8, 0..6_i64, increments).prop_map(|(writer, time, increments)| Request {
-        writer,
-        time,
-        increments,
-    });
+    let request =
+        (0..3_u8, 0..2_u8, 0..6_i64, increments).prop_map(|(writer, run, time, increments)| {
+            Request {
+                writer,
+                run,
+                time,
+                increments,
+            }
+        });
     vec(request, 1..12)
 }
 
@@ -73,7 +79,7 @@ impl Request {
         update.totals(
             &found,
             CounterWriter {
-                id: [self.writer; 12],
+                id: std::array::from_fn(|at| if at < 8 { self.run } else { self.writer }),
                 is_only_replica,
             },
             NOW,
@@ -143,7 +149,8 @@ proptest! {
     }
 
     #[test]
-    fn the_only_replica_folds_the_totals_of_earlier_writers(requests in requests(), replicated in 0..6_usize) {
+    fn the_only_replica_folds_the_totals_of_its_earlier_runs(requests in requests(), replicated in 0..6_usize) {
+        let requests = Vec::from_iter(requests.into_iter().map(|request| Request { writer: 0, ..request }));
         let mut stored = Vec::new();
         for (index, request) in requests.iter().enumerate() {
             stored.push(request.totals(&stored, index >= replicated));
@@ -154,6 +161,26 @@ proptest! {
         }
         let values = counters.into_iter().map(|(counter, (sum, _))| (counter, sum));
         prop_assert_eq!(Vec::from_iter(values), sums(&requests));
+    }
+
+    #[test]
+    fn a_late_total_of_a_former_replica_counts_once_at_most(before in requests(), late in requests(), after in requests()) {
+        let by = |writer, requests: Vec<Request>| Vec::from_iter(requests.into_iter().map(|request| Request { writer, ..request }));
+        let (before, after) = (by(0, before), by(1, after));
+        // It adds nothing, so the sum is the same whether it counts or not.
+        let increments = Vec::from_iter(before.iter().flat_map(|one| &one.increments).map(|(counter, _)| (*counter, 0)));
+        let late = Request { writer: 0, time: late[0].time * 10, increments, ..late[0] };
+        let mut stored = Vec::new();
+        for request in &before {
+            stored.push(request.totals(&stored, true));
+        }
+        let late = late.totals(&stored, false);
+        for request in &after {
+            stored.push(request.totals(&stored, true));
+        }
+        stored.push(late);
+        let values = stored_counters(&stored).into_iter().map(|(counter, (sum, _))| (counter, sum));
+        prop_assert_eq!(Vec::from_iter(values), sums(&[before, after].concat()));
     }
 
     #[test]

@@ -224,7 +224,8 @@ impl Replica {
             operation,
         } = update;
         // With the space: a replica that lost the table's data and has it again must not continue its totals.
-        let id = (u128::from(self.process_id) << 32 | u128::from(place.space.0)).to_be_bytes();
+        let replica = place.space.0 ^ self.host_hash;
+        let id = (u128::from(self.process_id) << 32 | u128::from(replica)).to_be_bytes();
         let [_, _, _, _, id @ ..] = id;
         let context = ReplicaContext {
             writer: CounterWriter {
