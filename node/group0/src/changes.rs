@@ -20,6 +20,7 @@ use bytes::Bytes;
 use cql_types::Uuid;
 use node_env::{SeededRng, injected_bug};
 use node_raft::RequestId;
+use node_topology::{JoinStatus, check_join};
 use system_tables::TableError;
 
 use self::prepare::{CommandBuilder, Preparation, Prepared};
@@ -187,6 +188,13 @@ impl PendingChanges {
             && let Err(rejection) = check_replicas_up(table, cx)
         {
             return change.respond(Err(rejection.into()), cx.out);
+        }
+        if let ChangeKind::Join(host, join, down) = &change.request.kind
+            && let JoinStatus::Rejected(rejection) =
+                check_join(join, *host, cx.machine.state(), down, change.request.at)
+            && rejection.is_unknown_node()
+        {
+            cx.out.send(*host, Body::rejected(&rejection));
         }
         match self.builder.prepare(&change.request, cx.machine, cx.now) {
             Ok(Preparation::Command(prepared)) => {

@@ -288,8 +288,11 @@ pub(crate) fn handle_join_request(
         }
         JoinStatus::Pending => {}
         JoinStatus::Admitted => cx.out.send(host, Body::Admitted),
-        JoinStatus::Rejected(rejection) => cx.out.send(host, Body::rejected(&rejection)),
-        JoinStatus::New => {
+        JoinStatus::Rejected(rejection) if !rejection.is_unknown_node() => {
+            cx.out.send(host, Body::rejected(&rejection));
+        }
+        // This member may be behind, so an unknown node is looked up again after the barrier of the change.
+        JoinStatus::New | JoinStatus::Rejected(_) => {
             let is_queued = changes
                 .contains(|kind| matches!(kind, ChangeKind::Join(known, ..) if *known == host));
             if !is_queued && changes.queued() < QUEUE_MAX {

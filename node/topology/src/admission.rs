@@ -222,6 +222,14 @@ impl JoinRequest {
     }
 }
 
+impl JoinRejection {
+    /// Whether it names a dead node that is not in the topology.
+    #[must_use]
+    pub const fn is_unknown_node(&self) -> bool {
+        matches!(self, Self::Replace(OperationError::UnknownNode(_)))
+    }
+}
+
 /// Decides on the request of `host`; `now` is the local time, and `down` are the nodes that may be replaced.
 #[must_use]
 pub fn check_join(

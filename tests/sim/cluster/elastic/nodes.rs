@@ -111,6 +111,9 @@ fn a_replacement_waits_until_a_node_that_has_just_died_is_down() {
         let mut early = cluster.machine(5);
         early.set_replaced(dead);
         assert_refused(refusal(&mut early).await, "is up");
+        let mut mistaken = cluster.machine(6);
+        mistaken.set_replaced(cql_types::HostId(cql_types::Uuid::from_u128(7)));
+        assert_refused(refusal(&mut mistaken).await, "there is no node");
         cluster.kill(1).await;
         sleep(SECOND).await;
         let mut machine = cluster.machine(4);
