@@ -47,13 +47,11 @@ def measure(messina: Messina, latte_binary: Path, options: ScaleOutOptions) -> C
         rate = peak.ops_per_s * options.load / 100
         flags += [f"--rate={rate}", f"--concurrency={IN_FLIGHT_MAX}"]
         flags += ["--duration=24h", f"--sampling={SAMPLING_MS}ms", f"--output={report}"]
-        changes = Changes(server, admin)
+        changes = Changes(server, admin, seconds)
         with latte.spawn("run", script, [*flags, f"--start-cycle={latte.next_cycle}"]) as client:
             while "Running benchmark" not in client.output():
                 client.check_alive()
                 time.sleep(0.1)
-            with changes.phase("at rest"):
-                time.sleep(seconds)
             changes.run()
             time.sleep(DRAIN_S)
             client.check_alive()
@@ -71,11 +69,16 @@ class Changes:
 
     server: Messina
     admin: Admin
+    rest_s: int
     spans: list[Span] = field(default_factory=list)
 
     def run(self) -> None:
+        self.rest("at rest")
         self.join(3)
+        # The nodes share their CPUs, so more nodes or replicas cost latency by themselves.
+        self.rest("at rest, 4 nodes")
         self.change_factor(REPLICAS, REPLICAS + 1)
+        self.rest("at rest, RF 4")
         self.change_factor(REPLICAS + 1, REPLICAS)
         self.decommission(3)
         self.replace(2, 4)
@@ -92,6 +95,10 @@ class Changes:
         except BenchmarkError as error:
             raise BenchmarkError(f"{name}: {error}") from None
         self.spans.append(Span(name, start, time.time()))
+
+    def rest(self, name: str) -> None:
+        with self.phase(name):
+            time.sleep(self.rest_s)
 
     def settle(self) -> None:
         self.admin.quiesce()

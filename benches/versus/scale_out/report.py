@@ -68,7 +68,8 @@ def clients(result: Clients, options: ScaleOutOptions) -> str:
         is_met = ratio is not None and ratio <= P99_RATIO_MAX and not phase.failed
         figures = [phase.duration_s, phase.ops_per_s, phase.p99_ms, ratio]
         cells = ["none" if figure is None else number(figure) for figure in figures]
-        verdict = "" if phase is rest or phase.name == KILL else _verdict(target, is_met)
+        is_judged = phase.name != KILL and not phase.name.startswith(rest.name)
+        verdict = _verdict(target, is_met) if is_judged else ""
         rows.append([phase.name, *cells, f"{phase.failed:,}", verdict])
     heading = [f"QUORUM clients, {options.clients_size:,} MB", "s", "ops/s", "p99, ms"]
     peak = number(result.peak_ops_per_s)
