@@ -6,12 +6,12 @@
 //!           imports them, and reports the session as done to the leader of group 0
 //! ```
 //!
-//! The receiver pulls, so the source keeps no state, and no stream can leak. A stream holds no version of the topology, so it
+//! The receiver pulls, so the source keeps no cursor, and no stream can leak. A stream holds no version of the topology, so it
 //! delays no barrier. It ends when its session is closed, and imports nothing afterwards.
 //!
 //! # Cost
-//! A shard receives two streams at a time, each with one chunk and one import batch in memory. Exports, decoding and imports
-//! run on background threads.
+//! A shard receives two streams at a time, each with one chunk and one import batch in memory. Exports and decoding run
+//! on background threads, imports on the flush worker.
 
 #[doc(hidden)]
 pub mod fuzz;
