@@ -4,12 +4,15 @@
 //! builds the new object, and hands it to [`Transaction`], which makes the next schema and the delta.
 
 mod alter_table;
+mod follow_base;
+mod index;
 mod keyspace;
 mod proposer;
 mod replication;
 mod table;
 mod transaction;
 mod user_type;
+mod view;
 
 pub use proposer::{DataCenter, Proposer};
 
@@ -42,5 +45,10 @@ pub fn apply(
         Change::CreateType(create) => user_type::create(create, &mut transaction),
         Change::AlterType(alter) => user_type::alter(alter, &mut transaction),
         Change::DropType(drop) => user_type::drop_type(drop, &mut transaction),
+        Change::CreateIndex(create) => index::create(create, &mut transaction),
+        Change::DropIndex(drop) => index::drop_index(drop, &mut transaction),
+        Change::CreateView(create) => view::create(create, &mut transaction),
+        Change::AlterView(alter) => view::alter(alter, &mut transaction),
+        Change::DropView(drop) => view::drop_view(drop, &mut transaction),
     }
 }

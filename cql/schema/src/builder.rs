@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use cql_types::{ComponentOrder, CqlType, Partitioner, TableId, Uuid, table_id_for};
 
+use crate::column::{Column, ColumnKind, ColumnNumber};
 use crate::options::TableOptions;
-use crate::table::{Column, ColumnKind, ColumnNumber, Table, TableParts, TablePartsError};
+use crate::table::{Dependents, Table, TableParts, TablePartsError};
 
 /// Makes a [`Table`] column by column.
 ///
@@ -33,6 +34,8 @@ impl Table {
                 next_column: 0,
                 dropped: Vec::new(),
                 options: TableOptions::default(),
+                dependents: Dependents::default(),
+                view: None,
             },
         }
     }
@@ -124,6 +127,7 @@ impl TableBuilder {
             position,
             order,
             void_until: None,
+            mask: None,
         });
         self
     }

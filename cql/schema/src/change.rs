@@ -3,7 +3,10 @@
 //! Types and option values are text: they mean something only together with the schema they are
 //! applied to, and a change may be applied again to a newer one.
 
-use cql_types::{ComponentOrder, WriteTime};
+use cql_types::{ComponentOrder, TableId, WriteTime};
+
+use crate::index::IndexTarget;
+use crate::mask::Mask;
 
 /// A schema change.
 #[derive(Debug, Clone, PartialEq)]
@@ -26,16 +29,30 @@ pub enum Change {
     AlterType(AlterType),
     /// DROP TYPE.
     DropType(DropType),
+    /// CREATE INDEX.
+    CreateIndex(CreateIndex),
+    /// DROP INDEX.
+    DropIndex(DropIndex),
+    /// CREATE MATERIALIZED VIEW.
+    CreateView(CreateView),
+    /// ALTER MATERIALIZED VIEW.
+    AlterView(AlterView),
+    /// DROP MATERIALIZED VIEW.
+    DropView(DropView),
 }
 
 impl Change {
-    /// Whether it is CREATE TABLE ... WITH ID. A dropped table may have had that id.
+    /// Whether it creates a table or view WITH ID. A dropped table may have had that id.
     #[must_use]
     pub fn names_table_id(&self) -> bool {
-        matches!(self, Self::CreateTable(create) if create.properties.iter().any(|(name, _)| name == "id"))
+        matches!(
+            self,
+            Self::CreateTable(CreateTable { properties, .. }) | Self::CreateView(CreateView { properties, .. })
+                if properties.iter().any(|(name, _)| name == "id")
+        )
     }
 
-    /// The keyspace that it changes, and the table or type in it.
+    /// The keyspace that it changes, and the table, type, index or view in it. A new index changes its table.
     #[must_use]
     pub fn subject(&self) -> (&str, Option<&str>) {
         match self {
@@ -47,6 +64,15 @@ impl Change {
             | Self::DropTable(DropTable { keyspace, name, .. })
             | Self::CreateType(CreateType { keyspace, name, .. })
             | Self::AlterType(AlterType { keyspace, name, .. })
+            | Self::CreateIndex(CreateIndex {
+                keyspace,
+                table: name,
+                ..
+            })
+            | Self::DropIndex(DropIndex { keyspace, name, .. })
+            | Self::CreateView(CreateView { keyspace, name, .. })
+            | Self::AlterView(AlterView { keyspace, name, .. })
+            | Self::DropView(DropView { keyspace, name, .. })
             | Self::DropType(DropType { keyspace, name, .. }) => (keyspace, Some(name)),
         }
     }
@@ -104,6 +130,8 @@ pub struct ColumnDefinition {
     pub ty: String,
     /// Declared STATIC.
     pub is_static: bool,
+    /// MASKED WITH.
+    pub mask: Option<Mask>,
 }
 
 /// CREATE TABLE.
@@ -176,6 +204,15 @@ pub enum AlterTableAction {
     AlterType {
         /// The column whose type would change.
         column: String,
+    },
+    /// ALTER column MASKED WITH, or DROP MASKED.
+    Mask {
+        /// The column.
+        column: String,
+        /// Do nothing if it is missing.
+        if_exists: bool,
+        /// The new mask.
+        mask: Option<Mask>,
     },
     /// WITH.
     With {
@@ -250,6 +287,100 @@ pub enum AlterTypeAction {
 /// DROP TYPE.
 #[derive(Debug, Clone, PartialEq)]
 pub struct DropType {
+    /// The keyspace, from the statement or the session.
+    pub keyspace: String,
+    /// Name, exact (not quoted).
+    pub name: String,
+    /// Do nothing if it is missing.
+    pub if_exists: bool,
+}
+
+/// CREATE INDEX.
+#[derive(Debug, Clone, PartialEq)]
+pub struct CreateIndex {
+    /// The keyspace, from the statement or the session.
+    pub keyspace: String,
+    /// The indexed table.
+    pub table: String,
+    /// Name, exact (not quoted); generated if absent.
+    pub name: Option<String>,
+    /// The partition key, if the statement names it to ask for a local index.
+    pub partition_key: Option<Vec<String>>,
+    /// The indexed column.
+    pub column: IndexedColumn,
+    /// The class of `USING`.
+    pub class: Option<String>,
+    /// The properties of `WITH`.
+    pub properties: Properties,
+    /// Do nothing if it, or an equal one, exists.
+    pub if_not_exists: bool,
+}
+
+/// The target of CREATE INDEX.
+#[derive(Debug, Clone, PartialEq)]
+pub struct IndexedColumn {
+    /// The name of the column.
+    pub name: String,
+    /// `full`, `keys`, `values` or `entries`, if one was written.
+    pub target: Option<IndexTarget>,
+}
+
+/// DROP INDEX.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DropIndex {
+    /// The keyspace, from the statement or the session.
+    pub keyspace: String,
+    /// Name, exact (not quoted).
+    pub name: String,
+    /// Do nothing if it is missing.
+    pub if_exists: bool,
+}
+
+/// CREATE MATERIALIZED VIEW.
+#[derive(Debug, Clone, PartialEq)]
+pub struct CreateView {
+    /// The keyspace, from the statement or the session.
+    pub keyspace: String,
+    /// Name, exact (not quoted).
+    pub name: String,
+    /// The base table that the WHERE clause was compiled for.
+    pub base: TableId,
+    /// The selected columns; `None` for `*`.
+    pub columns: Option<Vec<String>>,
+    /// Names of the partition key's columns.
+    pub partition_key: Vec<String>,
+    /// Names of the clustering key's columns.
+    pub clustering: Vec<String>,
+    /// CLUSTERING ORDER BY; empty if not written.
+    pub clustering_order: Vec<(String, ComponentOrder)>,
+    /// The columns that the WHERE clause names.
+    pub restricted: Vec<String>,
+    /// See [`crate::MaterializedView::where_clause`].
+    pub where_clause: String,
+    /// See [`crate::MaterializedView::selection`].
+    pub selection: Vec<u8>,
+    /// The options of `WITH`.
+    pub properties: Properties,
+    /// Do nothing if it exists.
+    pub if_not_exists: bool,
+}
+
+/// ALTER MATERIALIZED VIEW.
+#[derive(Debug, Clone, PartialEq)]
+pub struct AlterView {
+    /// The keyspace, from the statement or the session.
+    pub keyspace: String,
+    /// Name, exact (not quoted).
+    pub name: String,
+    /// Options; those not named stay.
+    pub properties: Properties,
+    /// Do nothing if it is missing.
+    pub if_exists: bool,
+}
+
+/// DROP MATERIALIZED VIEW.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DropView {
     /// The keyspace, from the statement or the session.
     pub keyspace: String,
     /// Name, exact (not quoted).

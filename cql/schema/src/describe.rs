@@ -1,11 +1,14 @@
 //! Objects as the CREATE statements that make them again; what DESCRIBE answers.
 
-use cql_types::{ComponentOrder, CqlType, UdtType, quoted, to_text};
+use cql_types::{ComponentOrder, CqlType, UdtType, quoted, to_literal, to_text};
 
+use crate::column::{Column, ColumnKind};
+use crate::index::{CLASS_NAME, Index, IndexClass, TARGET};
 use crate::keyspace::{Keyspace, KeyspaceKind};
 use crate::options::{OptionMap, RateLimit, TabletOptions};
-use crate::table::{Column, ColumnKind, Table};
+use crate::table::Table;
 use crate::types;
+use crate::view::MaterializedView;
 
 /// Whether a description shows what only the cluster itself knows, as WITH INTERNALS asks for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,9 +27,15 @@ pub fn describe_keyspace(keyspace: &Keyspace, internals: Internals) -> String {
         out.push_str("\n\n");
         out.push_str(&describe_type(def));
     }
-    for table in keyspace.tables.values() {
+    let tables = keyspace.tables.values().filter(|table| !table.is_index());
+    let (tables, views): (Vec<_>, Vec<_>) = tables.partition(|table| table.view.is_none());
+    for table in tables.into_iter().chain(views) {
         out.push_str("\n\n");
         out.push_str(&describe_table(table, internals));
+        for index in table.indexes() {
+            out.push_str("\n\n");
+            out.push_str(&describe_index(table, index));
+        }
     }
     out
 }
@@ -84,11 +93,51 @@ pub fn describe_type(def: &UdtType) -> String {
     )
 }
 
-/// The statement that makes a table.
+/// The statement that makes an index of a table.
+#[must_use]
+pub fn describe_index(table: &Table, index: &Index) -> String {
+    let mut options = index.options.clone();
+    let mut target = options.remove(TARGET).unwrap_or_default();
+    if index.class == IndexClass::Local {
+        target = format!("({}), {target}", names(table.partition_key()));
+    }
+    let subject = format!(
+        "INDEX {} ON {}.{} ({target})",
+        quoted(&index.name),
+        quoted(&table.keyspace),
+        quoted(&table.name)
+    );
+    match options.remove(CLASS_NAME) {
+        None => format!("CREATE {subject};"),
+        Some(class) if options.is_empty() => {
+            format!("CREATE CUSTOM {subject} USING {};", text(&class))
+        }
+        Some(class) => format!(
+            "CREATE CUSTOM {subject} USING {} WITH OPTIONS = {};",
+            text(&class),
+            map(&options)
+        ),
+    }
+}
+
+/// The statement that makes a table or a materialized view.
 #[must_use]
 pub fn describe_table(table: &Table, internals: Internals) -> String {
-    let mut out = format!("CREATE {} WITH ", table_with_columns(table));
     let mut options = options(table);
+    let mut out = match table.view.as_ref().and_then(|view| view.materialized()) {
+        Some(view) => {
+            options.retain(|option| !option.starts_with("default_time_to_live"));
+            format!("CREATE {}\n WITH ", view_with_query(table, view))
+        }
+        None => format!("CREATE {} WITH ", table_with_columns(table)),
+    };
+    if table
+        .view
+        .as_ref()
+        .is_some_and(|view| !view.synchronous_updates)
+    {
+        options.push("synchronous_updates = false".to_owned());
+    }
     if table.options.large_data_guardrails_enabled {
         options.push("large_data_guardrails_enabled = true".to_owned());
     }
@@ -119,7 +168,8 @@ pub fn describe_table(table: &Table, internals: Internals) -> String {
             } else {
                 ""
             };
-            let add = format!("\nALTER TABLE {name} ADD {column} {ty}{kind};");
+            let mask = again.map(mask).unwrap_or_default();
+            let add = format!("\nALTER TABLE {name} ADD {column} {ty}{kind}{mask};");
             let drop = format!(
                 "\nALTER TABLE {name} DROP {column} USING TIMESTAMP {};",
                 dropped.dropped_at
@@ -161,23 +211,20 @@ fn table_with_columns(table: &Table) -> String {
         quoted(&table.name)
     );
     let single = table.partition_key().len() == 1 && table.clustering().is_empty();
-    // As in the ecosystem, columns in parts stand behind the others of their kind.
-    let mut columns: Vec<&Column> = table.columns().iter().collect();
-    columns.sort_by_key(|column| {
-        (
-            column.kind == ColumnKind::Regular,
-            column.ty.is_multi_cell(),
-        )
-    });
-    let mut lines: Vec<String> = columns
+    let mut lines: Vec<String> = in_described_order(table)
         .into_iter()
         .map(|column| {
-            let suffix = match column.kind {
-                ColumnKind::PartitionKey if single => " PRIMARY KEY",
-                ColumnKind::Static => " static",
-                ColumnKind::PartitionKey | ColumnKind::Clustering | ColumnKind::Regular => "",
+            let (before, after) = match column.kind {
+                ColumnKind::PartitionKey if single => ("", " PRIMARY KEY"),
+                ColumnKind::Static => (" static", ""),
+                ColumnKind::PartitionKey | ColumnKind::Clustering | ColumnKind::Regular => ("", ""),
             };
-            format!("    {} {}{suffix}", quoted(&column.name), column.ty)
+            format!(
+                "    {} {}{before}{}{after}",
+                quoted(&column.name),
+                column.ty,
+                mask(column)
+            )
         })
         .collect();
     if !single {
@@ -187,14 +234,52 @@ fn table_with_columns(table: &Table) -> String {
     out + "\n)"
 }
 
-fn primary_key(table: &Table) -> String {
-    let names = |columns: &[Column]| {
-        columns
-            .iter()
-            .map(|column| quoted(&column.name).into_owned())
-            .collect::<Vec<_>>()
-            .join(", ")
+fn mask(column: &Column) -> String {
+    let Some(mask) = &column.mask else {
+        return String::new();
     };
+    let arguments = mask
+        .typed_arguments(&column.ty)
+        .map(|(ty, value)| value.map_or_else(|| "null".to_owned(), |value| to_literal(&ty, value)));
+    format!(
+        " MASKED WITH system.{}({})",
+        mask.function,
+        Vec::from_iter(arguments).join(", ")
+    )
+}
+
+fn view_with_query(table: &Table, view: &MaterializedView) -> String {
+    let keyspace = quoted(&table.keyspace);
+    let columns = match view.includes_all_columns {
+        true => "*".to_owned(),
+        false => names(in_described_order(table)),
+    };
+    format!(
+        "MATERIALIZED VIEW {keyspace}.{} AS\n    SELECT {columns}\n    FROM {keyspace}.{}\n    WHERE {}\n    PRIMARY KEY ({})",
+        quoted(&table.name),
+        quoted(&view.base_name),
+        view.where_clause,
+        primary_key(table)
+    )
+}
+
+/// As in the ecosystem, columns in parts stand behind the others of their kind.
+fn in_described_order(table: &Table) -> Vec<&Column> {
+    let mut columns: Vec<&Column> = table.columns().iter().collect();
+    columns.sort_by_key(|column| {
+        (
+            column.kind == ColumnKind::Regular,
+            column.ty.is_multi_cell(),
+        )
+    });
+    columns
+}
+
+fn names<'a>(columns: impl IntoIterator<Item = &'a Column>) -> String {
+    Vec::from_iter(columns.into_iter().map(|column| quoted(&column.name))).join(", ")
+}
+
+fn primary_key(table: &Table) -> String {
     let partition = match table.partition_key() {
         [single] => quoted(&single.name).into_owned(),
         several => format!("({})", names(several)),

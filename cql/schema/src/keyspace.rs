@@ -6,6 +6,7 @@ use std::sync::Arc;
 use cql_types::UdtType;
 use rpds::RedBlackTreeMapSync;
 
+use crate::index::Index;
 use crate::replication::Replication;
 use crate::table::Table;
 
@@ -22,7 +23,7 @@ pub struct Keyspace {
     pub durable_writes: bool,
     /// The `tablets` option; `None` if the statement said nothing.
     pub tablets: Option<Tablets>,
-    /// Tables by name.
+    /// Tables by name, including materialized views and the tables of global indexes.
     pub tables: RedBlackTreeMapSync<Arc<str>, Arc<Table>>,
     /// User types by name.
     pub types: BTreeMap<Arc<str>, Arc<UdtType>>,
@@ -67,6 +68,33 @@ impl Keyspace {
     #[must_use]
     pub fn uses_vnodes(&self) -> bool {
         self.tablets.is_some_and(|tablets| !tablets.enabled)
+    }
+
+    /// The table or materialized view that a statement means by this name.
+    #[must_use]
+    pub fn table(&self, name: &str) -> Option<&Arc<Table>> {
+        self.tables.get(name).filter(|table| !table.is_index())
+    }
+
+    /// The names of its tables and materialized views.
+    pub fn table_names(&self) -> impl Iterator<Item = &str> {
+        self.tables
+            .values()
+            .filter(|table| !table.is_index())
+            .map(|table| &*table.name)
+    }
+
+    /// Its secondary indexes, each with its table.
+    pub fn indexes(&self) -> impl Iterator<Item = (&Arc<Table>, &Index)> {
+        self.tables
+            .values()
+            .flat_map(|table| table.indexes().iter().map(move |index| (table, index)))
+    }
+
+    /// The index of that name, with its table.
+    #[must_use]
+    pub fn index(&self, name: &str) -> Option<(&Arc<Table>, &Index)> {
+        self.indexes().find(|(_, index)| *index.name == *name)
     }
 
     /// This keyspace with `table` put in, or put in the place of the one with its name.

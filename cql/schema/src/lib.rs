@@ -18,14 +18,20 @@
 //! Invariants: column numbers are unique within a table for ever, also after DROP and ADD of the
 //! same name; columns are ordered (partition key, clustering key, static by name, regular by name);
 //! a table's types name only user types of its own keyspace, and those are always the current ones.
+//! Materialized views and global indexes are tables of their keyspace too, and change in one delta with their base table.
 
 mod builder;
+mod column;
+mod derived;
+mod index;
 mod keyspace;
+mod mask;
 mod options;
 mod replication;
 mod schema;
 mod table;
 mod types;
+mod view;
 
 mod apply;
 mod change;
@@ -38,23 +44,26 @@ mod describe;
 pub use apply::{DataCenter, Proposer, apply};
 pub use builder::TableBuilder;
 pub use change::{
-    AlterKeyspace, AlterTable, AlterTableAction, AlterType, AlterTypeAction, Change,
-    ColumnDefinition, CreateKeyspace, CreateTable, CreateType, DropKeyspace, DropTable, DropType,
-    Properties, PropertyValue,
+    AlterKeyspace, AlterTable, AlterTableAction, AlterType, AlterTypeAction, AlterView, Change,
+    ColumnDefinition, CreateIndex, CreateKeyspace, CreateTable, CreateType, CreateView, DropIndex,
+    DropKeyspace, DropTable, DropType, DropView, IndexedColumn, Properties, PropertyValue,
 };
+pub use column::{Column, ColumnId, ColumnKind, ColumnNumber, DroppedColumn};
 pub use delta::{ChangeKind, ChangeTarget, Delta, Diff, SchemaChange};
+pub use derived::{ViewParts, index_table};
 pub use describe::{
-    Internals, describe_keyspace, describe_keyspace_only, describe_table, describe_type,
-    describe_virtual_table,
+    Internals, describe_index, describe_keyspace, describe_keyspace_only, describe_table,
+    describe_type, describe_virtual_table,
 };
 pub use error::{SchemaError, SchemaErrorKind};
+pub use index::{Analysis, Case, Index, IndexClass, IndexParts, IndexTarget, SasiMode, Tokenizer};
 pub use keyspace::{Keyspace, KeyspaceKind, Tablets};
+pub use mask::Mask;
 pub use options::{
     MAX_TTL_SECONDS, OptionMap, RateLimit, TableOptions, TabletOptions, speculation_delay,
 };
 pub use replication::{Replication, ReplicationError};
 pub use schema::Schema;
-pub use table::{
-    Column, ColumnKind, ColumnNumber, DroppedColumn, Table, TableParts, TablePartsError,
-};
+pub use table::{Dependents, Table, TableParts, TablePartsError};
 pub use types::{RawUserType, resolve_user_types};
+pub use view::{MaterializedView, View, ViewKind};

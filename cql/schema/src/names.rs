@@ -51,6 +51,17 @@ pub(crate) fn check_table(name: &str) -> Result<(), SchemaError> {
     Ok(())
 }
 
+/// Checks the name of a new index.
+pub(crate) fn check_index(name: &str) -> Result<(), SchemaError> {
+    if !is_plain(name) || name.len() > MAX_NAME {
+        return Err(SchemaError::config(format!(
+            "an index name must consist of 1 to {MAX_NAME} letters, digits and underscores (got \"{name}\")"
+        ))
+        .at(name));
+    }
+    Ok(())
+}
+
 fn is_plain(name: &str) -> bool {
     let is_letter = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_';
     !name.is_empty() && name.bytes().all(is_letter)

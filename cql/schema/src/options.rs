@@ -17,6 +17,7 @@ pub(crate) use property::Reader;
 pub use rate_limit::RateLimit;
 pub use speculative::speculation_delay;
 pub use tablets::TabletOptions;
+pub(crate) use with::AlteredOptions;
 
 /// The options of `CREATE TABLE ... WITH`.
 #[derive(Debug, Clone, PartialEq)]

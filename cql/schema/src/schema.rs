@@ -92,6 +92,21 @@ impl Schema {
         self.inner.by_id.get(&id)
     }
 
+    /// The materialized views of a table, and the tables of its global indexes.
+    pub fn views_of<'a>(&'a self, base: &'a Table) -> impl Iterator<Item = &'a Arc<Table>> {
+        base.views().iter().filter_map(|id| self.table_by_id(*id))
+    }
+
+    /// The table whose permissions govern a table: the base table of a view, else itself.
+    #[must_use]
+    pub fn base_of<'a>(&'a self, table: &'a Table) -> &'a Table {
+        let base = table
+            .view
+            .as_ref()
+            .and_then(|view| self.table_by_id(view.base));
+        base.map_or(table, |base| base)
+    }
+
     /// The user type of that exact name.
     #[must_use]
     pub fn user_type(&self, keyspace: &str, name: &str) -> Option<&Arc<UdtType>> {
@@ -119,10 +134,14 @@ impl Schema {
         version: Uuid,
     ) -> Self {
         let (mut keyspaces, mut by_id) = (self.inner.keyspaces.clone(), self.inner.by_id.clone());
+        let names = Vec::from_iter(names);
+        for old in names
+            .iter()
+            .filter_map(|name| self.table(&keyspace.name, name.as_ref()))
+        {
+            by_id.remove_mut(&old.id);
+        }
         for name in names {
-            if let Some(old) = self.table(&keyspace.name, name.as_ref()) {
-                by_id.remove_mut(&old.id);
-            }
             if let Some(new) = keyspace.tables.get(name.as_ref()) {
                 by_id.insert_mut(new.id, Arc::clone(new));
             }

@@ -1,6 +1,5 @@
 //! A table: columns with numbers, in a fixed order, and options.
 
-use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -9,7 +8,10 @@ use cql_types::{
     timeuuid_micros,
 };
 
+use crate::column::{Column, ColumnId, ColumnKind, ColumnNumber, DroppedColumn};
+use crate::index::Index;
 use crate::options::TableOptions;
+use crate::view::View;
 
 /// A table as of one schema version.
 ///
@@ -31,6 +33,10 @@ pub struct Table {
     pub options: TableOptions,
     /// Columns that were dropped, newest of each name, by name.
     pub dropped: Vec<DroppedColumn>,
+    /// Its indexes and views.
+    pub dependents: Dependents,
+    /// How its rows derive from a base table, if it is a materialized view or holds a global index.
+    pub view: Option<Arc<View>>,
     columns: Vec<Column>,
     partition_len: usize,
     clustering_len: usize,
@@ -48,95 +54,15 @@ pub struct Table {
 
 const ABSENT: u16 = u16::MAX;
 
-/// One column.
-#[derive(Debug, Clone, PartialEq)]
-pub struct Column {
-    /// Name, exact (not quoted).
-    pub name: Arc<str>,
-    /// The type of its cells.
-    pub ty: CqlType,
-    /// Role.
-    pub kind: ColumnKind,
-    /// Name of the column in stored rows; [`ColumnNumber::KEY`] for columns of the primary key.
-    pub number: ColumnNumber,
-    /// Place within the partition key or the clustering key, from 0; 0 for other columns.
-    pub position: u16,
-    /// Order of a clustering column; ascending for all others.
-    pub order: ComponentOrder,
-    /// When the column was dropped before it was added again, µs since the epoch: values written up to then are void.
-    pub void_until: Option<WriteTime>,
-}
-
-/// Role of a column.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub enum ColumnKind {
-    /// Part of the partition key.
-    PartitionKey,
-    /// Part of the clustering key.
-    Clustering,
-    /// One value a partition.
-    Static,
-    /// One value a row.
-    Regular,
-}
-
-impl ColumnKind {
-    /// The word in `system_schema.columns.kind`.
-    #[must_use]
-    pub fn as_str(self) -> &'static str {
-        match self {
-            Self::PartitionKey => "partition_key",
-            Self::Clustering => "clustering",
-            Self::Static => "static",
-            Self::Regular => "regular",
-        }
-    }
-
-    /// Reads the word of `system_schema.columns.kind`.
-    #[must_use]
-    pub fn parse(text: &str) -> Option<Self> {
-        [
-            Self::PartitionKey,
-            Self::Clustering,
-            Self::Static,
-            Self::Regular,
-        ]
-        .into_iter()
-        .find(|kind| kind.as_str() == text)
-    }
-}
-
-/// Name of a static or regular column in stored rows: unique in its table. It stays the column's own when it is dropped,
-/// and only a column of that name gets it again.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct ColumnNumber(pub u16);
-
-impl ColumnNumber {
-    /// In place of a number for columns of the primary key, which live in the key.
-    pub const KEY: Self = Self(u16::MAX);
-    /// Numbers stop here: all columns a table ever had.
-    pub const MAX: u16 = 60_000;
-}
-
-impl fmt::Display for ColumnNumber {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.0.fmt(f)
-    }
-}
-
-/// A column that was dropped, and perhaps added again since.
-#[derive(Debug, Clone, PartialEq)]
-pub struct DroppedColumn {
-    /// Name it had.
-    pub name: Arc<str>,
-    /// Type it had.
-    pub ty: CqlType,
-    /// Static or regular.
-    pub kind: ColumnKind,
-    /// The number under which its values are stored.
-    pub number: ColumnNumber,
-    /// When it was dropped, µs since the epoch.
-    pub dropped_at: WriteTime,
+/// The indexes and views of a table.
+#[derive(Debug, Clone, PartialEq, Default)]
+pub struct Dependents {
+    /// Its secondary indexes, by name.
+    pub indexes: Vec<Index>,
+    /// The first index number that was never allocated.
+    pub next_index: u32,
+    /// Its materialized views and the tables of its global indexes, ascending.
+    pub views: Vec<TableId>,
 }
 
 /// The parts of a [`Table`], as read back from stored rows or as written by hand.
@@ -160,6 +86,10 @@ pub struct TableParts {
     pub dropped: Vec<DroppedColumn>,
     /// The options of `WITH`, each with its value or default.
     pub options: TableOptions,
+    /// Its indexes and views, in any order.
+    pub dependents: Dependents,
+    /// How its rows derive from a base table, if they do.
+    pub view: Option<Arc<View>>,
 }
 
 /// Why columns do not make a table.
@@ -209,6 +139,8 @@ impl Table {
             next_column,
             mut dropped,
             options,
+            mut dependents,
+            view,
         } = parts;
         if columns.len() > usize::from(ColumnNumber::MAX) {
             return Err(TablePartsError::TooManyColumns(columns.len()));
@@ -219,6 +151,8 @@ impl Table {
                 .then_with(|| by_signed_byte(&a.name).cmp(&by_signed_byte(&b.name)))
         });
         dropped.sort_by(|a, b| a.name.cmp(&b.name));
+        dependents.indexes.sort_by(|a, b| a.name.cmp(&b.name));
+        dependents.views.sort_unstable();
         let count = |kind| columns.iter().filter(|column| column.kind == kind).count();
         let partition_len = count(ColumnKind::PartitionKey);
         let clustering_len = count(ColumnKind::Clustering);
@@ -236,6 +170,8 @@ impl Table {
             partitioner,
             options,
             dropped,
+            dependents,
+            view,
             columns,
             partition_len,
             clustering_len,
@@ -265,25 +201,30 @@ impl Table {
                 &column.name,
             )));
         }
-        table.clustering_types = table
+        table.summarize_columns();
+        Ok(table)
+    }
+
+    /// Fills the fields that spare requests a walk over the columns.
+    fn summarize_columns(&mut self) {
+        self.clustering_types = self
             .clustering()
             .iter()
             .map(|column| (column.ty.clone(), column.order))
             .collect();
-        table.partition_types = table
+        self.partition_types = self
             .partition_key()
             .iter()
             .map(|column| column.ty.clone())
             .collect();
-        table.void = table
+        self.void = self
             .columns
             .iter()
             .filter_map(|column| Some((column.number, column.void_until?)))
             .collect();
-        let dropped = table.dropped.iter().map(|column| &column.ty);
-        let mut types = table.columns.iter().map(|column| &column.ty).chain(dropped);
-        table.is_counter = types.any(|ty| *ty == CqlType::Counter);
-        Ok(table)
+        let dropped = self.dropped.iter().map(|column| &column.ty);
+        let mut types = self.columns.iter().map(|column| &column.ty).chain(dropped);
+        self.is_counter = types.any(|ty| *ty == CqlType::Counter);
     }
 
     /// Takes the table apart, to change something and put it together again.
@@ -299,6 +240,8 @@ impl Table {
             next_column: self.next_column,
             dropped: self.dropped.clone(),
             options: self.options.clone(),
+            dependents: self.dependents.clone(),
+            view: self.view.clone(),
         }
     }
 
@@ -371,6 +314,43 @@ impl Table {
     pub fn column_by_number(&self, number: ColumnNumber) -> Option<&Column> {
         self.columns
             .get(usize::from(*self.by_number.get(usize::from(number.0))?))
+    }
+
+    /// The column with that id; `None` if it was dropped.
+    #[must_use]
+    pub fn column_by_id(&self, id: ColumnId) -> Option<&Column> {
+        match id {
+            ColumnId::PartitionKey(position) => self.partition_key().get(usize::from(position)),
+            ColumnId::Clustering(position) => self.clustering().get(usize::from(position)),
+            ColumnId::Cell(number) => self.column_by_number(number),
+        }
+    }
+
+    /// Its secondary indexes, by name.
+    #[must_use]
+    pub fn indexes(&self) -> &[Index] {
+        &self.dependents.indexes
+    }
+
+    /// Its materialized views and the tables of its global indexes.
+    #[must_use]
+    #[inline]
+    pub fn views(&self) -> &[TableId] {
+        &self.dependents.views
+    }
+
+    /// Whether any column has a mask.
+    #[must_use]
+    pub fn has_masks(&self) -> bool {
+        self.columns.iter().any(|column| column.mask.is_some())
+    }
+
+    /// Whether it holds a global index. No statement can name such a table.
+    #[must_use]
+    pub fn is_index(&self) -> bool {
+        self.view
+            .as_ref()
+            .is_some_and(|view| view.materialized().is_none())
     }
 
     /// Types of the partition key's columns.

@@ -1,18 +1,22 @@
-//! ALTER TABLE: ADD, DROP, RENAME, WITH.
+//! ALTER TABLE: ADD, DROP, RENAME, masks, WITH.
 
 use std::sync::Arc;
 
 use cql_types::{ComponentOrder, CqlType, WriteTime};
 
-use super::table::{MAX_COLUMNS, check_counters, find, read_column, static_without_clustering};
+use super::follow_base::altered_views;
+use super::table::{
+    MAX_COLUMNS, check_counters, checked_mask, find, read_column, static_without_clustering,
+};
 use super::transaction::{Transaction, table_error};
 use crate::apply::table::NOT_COMPACT;
 use crate::change::{AlterTable, AlterTableAction, ColumnDefinition, PropertyValue};
+use crate::column::{Column, ColumnKind, ColumnNumber, DroppedColumn};
 use crate::delta::Delta;
 use crate::error::SchemaError;
 use crate::keyspace::Keyspace;
 use crate::names;
-use crate::table::{Column, ColumnKind, ColumnNumber, DroppedColumn, Table, TableParts};
+use crate::table::{Table, TableParts};
 use crate::types;
 
 pub(super) fn alter(
@@ -28,6 +32,12 @@ pub(super) fn alter(
     let Some(table) = find(&keyspace, &alter.name, alter.if_exists)? else {
         return Ok(transaction.nothing());
     };
+    if table.view.is_some() {
+        return Err(SchemaError::invalid(
+            "Cannot use ALTER TABLE on a materialized view; use ALTER MATERIALIZED VIEW instead",
+        )
+        .at(&alter.name));
+    }
     let mut parts = table.to_parts();
     let mut warnings = Vec::new();
     match &alter.action {
@@ -56,6 +66,15 @@ pub(super) fn alter(
                     .help("add a column of the new type"),
             );
         }
+        AlterTableAction::Mask {
+            column,
+            if_exists,
+            mask,
+        } => match parts.columns.iter_mut().find(|one| *one.name == **column) {
+            Some(column) => column.mask = checked_mask(mask.as_ref(), &column.ty)?,
+            None if *if_exists => {}
+            None => return Err(no_column(table, column)),
+        },
         AlterTableAction::With { properties } => {
             warnings = with(&mut parts, table, properties)?;
         }
@@ -67,9 +86,14 @@ pub(super) fn alter(
         });
     }
     parts.version = transaction.proposer.version();
-    let table = Table::from_parts(parts).map_err(|error| table_error(&error))?;
-    check_counters(&table)?;
-    let mut delta = transaction.put_table(&keyspace, table);
+    let (version, after) = (
+        parts.version,
+        Table::from_parts(parts).map_err(|error| table_error(&error))?,
+    );
+    check_counters(&after)?;
+    let views = altered_views(transaction.schema, table, &after)?;
+    let changes = views.into_iter().chain([after]).map(Into::into).collect();
+    let mut delta = transaction.change_tables(&keyspace, version, changes);
     delta.warnings = warnings;
     Ok(delta)
 }
@@ -133,6 +157,7 @@ fn add(
         }
         let (number, void_until) = place;
         parts.columns.push(Column {
+            mask: checked_mask(definition.mask.as_ref(), &ty)?,
             name,
             ty,
             kind,
@@ -176,7 +201,7 @@ fn check_re_add(
     }
 }
 
-fn new_number(
+pub(super) fn new_number(
     parts: &mut TableParts,
     table: &Table,
     name: &str,

@@ -158,7 +158,9 @@ pub(super) fn drop_keyspace(
         ..transaction.nothing()
     };
     for table in keyspace.tables.values() {
-        delta.push_event(table_event(ChangeKind::Dropped, table));
+        if !table.is_index() {
+            delta.push_event(table_event(ChangeKind::Dropped, table));
+        }
         delta.tables.push(Diff::Dropped(Arc::clone(table)));
     }
     for def in keyspace.types.values() {

@@ -2,16 +2,18 @@
 
 use std::sync::Arc;
 
-use cql_types::{ComponentOrder, CqlType, Partitioner, is_reversed};
+use cql_types::{ComponentOrder, CqlType, Partitioner, TableId, is_reversed};
 
-use super::transaction::{Transaction, table_error, table_event};
+use super::transaction::{TableChange, Transaction, table_error};
 use crate::change::{ColumnDefinition, CreateTable, DropTable};
-use crate::delta::{ChangeKind, Delta, Diff};
+use crate::column::{Column, ColumnKind, ColumnNumber};
+use crate::delta::Delta;
 use crate::error::SchemaError;
 use crate::keyspace::Keyspace;
+use crate::mask::Mask;
 use crate::names;
 use crate::options::TableOptions;
-use crate::table::{Column, ColumnKind, ColumnNumber, Table, TableParts};
+use crate::table::{Dependents, Table, TableParts};
 use crate::types;
 
 /// Most columns of a table at one time.
@@ -70,19 +72,7 @@ pub(super) fn create(
             column.name
         )
     }));
-    let id = match altered.id {
-        Some(id) => match transaction.schema.table_by_id(id) {
-            None => id,
-            Some(other) => {
-                return Err(SchemaError::invalid(format!(
-                    "The id {id} belongs to table {}.{}",
-                    other.keyspace, other.name
-                ))
-                .at("id"));
-            }
-        },
-        None => transaction.proposer.table_id(),
-    };
+    let id = new_id(altered.id, transaction)?;
     let next_column = columns
         .iter()
         .filter(|column| column.number != ColumnNumber::KEY)
@@ -98,12 +88,50 @@ pub(super) fn create(
         next_column: u16::try_from(next_column).unwrap_or(u16::MAX),
         dropped: Vec::new(),
         options: altered.options,
+        dependents: Dependents::default(),
+        view: None,
     })
     .map_err(|error| table_error(&error))?;
     check_counters(&table)?;
-    let mut delta = transaction.put_table(&keyspace, table);
+    let mut delta = transaction.change_tables(&keyspace, table.version, vec![table.into()]);
     delta.warnings = altered.warnings;
     Ok(delta)
+}
+
+/// The id of a new table or view: that of `WITH ID`, or a fresh one.
+pub(super) fn new_id(
+    given: Option<TableId>,
+    transaction: &mut Transaction<'_>,
+) -> Result<TableId, SchemaError> {
+    let Some(id) = given else {
+        return Ok(transaction.proposer.table_id());
+    };
+    match transaction.schema.table_by_id(id) {
+        None => Ok(id),
+        Some(other) => Err(SchemaError::invalid(format!(
+            "The id {id} belongs to table {}.{}",
+            other.keyspace, other.name
+        ))
+        .at("id")),
+    }
+}
+
+/// The mask of a column, which was compiled for the type that the column had then.
+pub(super) fn checked_mask(
+    mask: Option<&Mask>,
+    ty: &CqlType,
+) -> Result<Option<Arc<Mask>>, SchemaError> {
+    let Some(mask) = mask else { return Ok(None) };
+    let types = Mask::argument_types(&mask.function, mask.arguments.len(), ty)?;
+    for (ty, value) in types.iter().zip(&mask.arguments) {
+        if let Some(Err(error)) = value.as_ref().map(|value| cql_types::validate(ty, value)) {
+            return Err(SchemaError::invalid(format!(
+                "Invalid argument of {}: {error}",
+                mask.function
+            )));
+        }
+    }
+    Ok(Some(Arc::new(mask.clone())))
 }
 
 /// Counters are written in another way than all other cells, and cannot expire.
@@ -148,6 +176,7 @@ fn columns_like(
                 name: column.name.to_string(),
                 ty: column.ty.to_string(),
                 is_static: column.kind == ColumnKind::Static,
+                mask: column.mask.as_deref().cloned(),
             })
             .collect(),
         partition_key: names(model.partition_key()),
@@ -236,6 +265,7 @@ fn columns(create: &CreateTable, keyspace: &Keyspace) -> Result<Vec<Column>, Sch
             return Err(static_without_clustering(&name));
         }
         columns.push(Column {
+            mask: checked_mask(definition.mask.as_ref(), &ty)?,
             name,
             ty,
             kind,
@@ -342,13 +372,31 @@ pub(super) fn drop_table(
     let Some(table) = find(&keyspace, &drop.name, drop.if_exists)? else {
         return Ok(transaction.nothing());
     };
-    let mut next = Keyspace::clone(&keyspace);
-    next.tables.remove_mut(&table.name);
+    if table.view.is_some() {
+        return Err(SchemaError::invalid(
+            "Cannot use DROP TABLE on a materialized view. Please use DROP MATERIALIZED VIEW instead.",
+        )
+        .at(&drop.name));
+    }
+    let (indexes, views): (Vec<_>, Vec<_>) = transaction
+        .schema
+        .views_of(table)
+        .partition(|view| view.is_index());
+    if !views.is_empty() {
+        let names = Vec::from_iter(views.iter().map(|view| &*view.name)).join(", ");
+        return Err(SchemaError::invalid(format!(
+            "Cannot drop a table when materialized views still depend on it ({names})"
+        ))
+        .at(&drop.name));
+    }
+    let dropped = indexes
+        .into_iter()
+        .chain([table])
+        .cloned()
+        .map(TableChange::Drop)
+        .collect();
     let version = transaction.proposer.version();
-    let mut delta = transaction.replace_table(next, &table.name, version);
-    delta.push_event(table_event(ChangeKind::Dropped, table));
-    delta.tables.push(Diff::Dropped(Arc::clone(table)));
-    Ok(delta)
+    Ok(transaction.change_tables(&keyspace, version, dropped))
 }
 
 /// The table of that name; `None` if the statement says that it may be missing.
@@ -357,7 +405,7 @@ pub(super) fn find<'a>(
     name: &str,
     if_exists: bool,
 ) -> Result<Option<&'a Arc<Table>>, SchemaError> {
-    match keyspace.tables.get(name) {
+    match keyspace.table(name) {
         None if if_exists => Ok(None),
         Some(table) => Ok(Some(table)),
         None => Err(SchemaError::invalid(format!(
@@ -365,6 +413,6 @@ pub(super) fn find<'a>(
             keyspace.name
         ))
         .at(name)
-        .did_you_mean(name, keyspace.tables.keys().map(|name| &**name))),
+        .did_you_mean(name, keyspace.table_names())),
     }
 }

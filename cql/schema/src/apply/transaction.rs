@@ -64,16 +64,6 @@ impl Transaction<'_> {
         }
     }
 
-    /// The same, if they differ in one table.
-    pub(super) fn replace_table(&self, keyspace: Keyspace, table: &str, version: Uuid) -> Delta {
-        Delta {
-            schema: self
-                .schema
-                .with_tables(Arc::new(keyspace), [table], version),
-            ..self.nothing()
-        }
-    }
-
     /// A delta in which one keyspace is new or its own properties changed.
     pub(super) fn put_keyspace(&self, keyspace: Keyspace, version: Uuid) -> Delta {
         let after = Arc::new(keyspace);
@@ -96,25 +86,61 @@ impl Transaction<'_> {
         delta
     }
 
-    /// A delta in which one table of `keyspace` is new or changed.
-    pub(super) fn put_table(&self, keyspace: &Keyspace, table: Table) -> Delta {
-        let after = Arc::new(table);
-        let before = keyspace.tables.get(&after.name).map(Arc::clone);
-        let next = keyspace.clone().with_table(Arc::clone(&after));
-        let mut delta = self.replace_table(next, &after.name, after.version);
-        let (kind, diff) = match before {
-            Some(before) => (
-                ChangeKind::Updated,
-                Diff::Updated {
-                    before,
-                    after: Arc::clone(&after),
-                },
-            ),
-            None => (ChangeKind::Created, Diff::Created(Arc::clone(&after))),
-        };
-        delta.tables.push(diff);
-        delta.push_event(table_event(kind, &after));
+    /// A delta in which tables of `keyspace` are dropped, new or changed. The last of these answers the statement.
+    pub(super) fn change_tables(
+        &self,
+        keyspace: &Keyspace,
+        version: Uuid,
+        changes: Vec<TableChange>,
+    ) -> Delta {
+        let (mut delta, mut next, mut names) = (self.nothing(), keyspace.clone(), Vec::new());
+        for change in changes {
+            let (kind, table, diff) = match change {
+                TableChange::Drop(table) => {
+                    next.tables.remove_mut(&table.name);
+                    (
+                        ChangeKind::Dropped,
+                        Arc::clone(&table),
+                        Diff::Dropped(table),
+                    )
+                }
+                TableChange::Put(table) => {
+                    let after = Arc::<Table>::from(table);
+                    next = next.with_table(Arc::clone(&after));
+                    match keyspace.tables.get(&after.name).map(Arc::clone) {
+                        Some(before) => (
+                            ChangeKind::Updated,
+                            Arc::clone(&after),
+                            Diff::Updated { before, after },
+                        ),
+                        None => (
+                            ChangeKind::Created,
+                            Arc::clone(&after),
+                            Diff::Created(after),
+                        ),
+                    }
+                }
+            };
+            if !table.is_index() {
+                delta.push_event(table_event(kind, &table));
+            }
+            names.push(Arc::clone(&table.name));
+            delta.tables.push(diff);
+        }
+        delta.schema = self.schema.with_tables(Arc::new(next), names, version);
         delta
+    }
+}
+
+/// The change of one table.
+pub(super) enum TableChange {
+    Put(Box<Table>),
+    Drop(Arc<Table>),
+}
+
+impl From<Table> for TableChange {
+    fn from(table: Table) -> Self {
+        Self::Put(Box::new(table))
     }
 }
 

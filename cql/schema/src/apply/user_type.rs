@@ -7,11 +7,12 @@ use cql_types::{CqlType, MAX_TYPE_DEPTH, UdtType};
 
 use super::transaction::{Transaction, table_error, table_event, type_event};
 use crate::change::{AlterType, AlterTypeAction, CreateType, DropType};
+use crate::column::Column;
 use crate::delta::{ChangeKind, Delta, Diff};
 use crate::error::SchemaError;
 use crate::keyspace::Keyspace;
 use crate::names;
-use crate::table::{Column, Table};
+use crate::table::Table;
 use crate::types;
 
 /// Most fields of a user type.

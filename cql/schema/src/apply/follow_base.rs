@@ -1,0 +1,139 @@
+//! What ALTER TABLE means for the indexes and views of the table.
+
+use std::sync::Arc;
+
+use cql_types::quoted;
+
+use crate::column::{Column, ColumnKind};
+use crate::derived::ViewParts;
+use crate::error::SchemaError;
+use crate::schema::Schema;
+use crate::table::Table;
+
+/// The materialized views that change with their base table.
+///
+/// # Errors
+/// An index or view depends on what the change takes away.
+pub(super) fn altered_views(
+    schema: &Schema,
+    before: &Table,
+    after: &Table,
+) -> Result<Vec<Table>, SchemaError> {
+    check_indexes(before, after)?;
+    let mut altered = Vec::new();
+    for view in schema.views_of(before) {
+        let Some(mut parts) = ViewParts::of(view) else {
+            continue;
+        };
+        if after.options.gc_grace_seconds == 0 {
+            return Err(SchemaError::invalid(
+                "Cannot alter gc_grace_seconds of the base table of a materialized view to 0, since this value is used to TTL undelivered updates.",
+            )
+            .at("gc_grace_seconds"));
+        }
+        let mut renames = Vec::new();
+        for column in before.columns() {
+            match after.column_by_id(column.id()) {
+                Some(new) if new.name != column.name => renames.push((&column.name, &new.name)),
+                None if depends_on(view, column) => {
+                    return Err(SchemaError::invalid(format!(
+                        "Cannot drop column {} on base table {} with materialized views ({})",
+                        column.name, before.name, view.name
+                    ))
+                    .at(&column.name));
+                }
+                Some(_) | None => {}
+            }
+        }
+        rename(&mut parts, &renames);
+        if parts.includes_all_columns {
+            let added = after
+                .regulars()
+                .iter()
+                .filter(|column| before.column_by_id(column.id()).is_none());
+            parts
+                .regulars
+                .extend(added.map(|column| Arc::clone(&column.name)));
+        }
+        let mut next = parts.into_table(after)?;
+        if next != **view {
+            next.version = after.version;
+            altered.push(next);
+        }
+    }
+    Ok(altered)
+}
+
+fn check_indexes(before: &Table, after: &Table) -> Result<(), SchemaError> {
+    for index in before.indexes() {
+        let Some(column) = before.column_by_id(index.column) else {
+            continue;
+        };
+        let verb = match after.column_by_id(index.column) {
+            Some(new) if new.name == column.name => continue,
+            Some(_) => "rename",
+            None => "drop",
+        };
+        return Err(SchemaError::invalid(format!(
+            "Cannot {verb} column {} because it has dependent secondary indexes ({})",
+            column.name, index.name
+        ))
+        .at(&column.name));
+    }
+    Ok(())
+}
+
+/// In a view that is keyed by base key columns alone, any regular cell keeps a row alive.
+fn depends_on(view: &Table, column: &Column) -> bool {
+    let is_keyed_by_cell = view
+        .view
+        .as_ref()
+        .is_some_and(|view| view.key_cell().is_some());
+    view.column(&column.name).is_some() || (column.kind == ColumnKind::Regular && !is_keyed_by_cell)
+}
+
+/// Renames key columns, all at once.
+fn rename(parts: &mut ViewParts, renames: &[(&Arc<str>, &Arc<str>)]) {
+    let clustering = parts.clustering.iter_mut().map(|(name, _)| name);
+    for name in parts.partition_key.iter_mut().chain(clustering) {
+        if let Some((_, to)) = renames.iter().find(|(from, _)| *from == name) {
+            *name = Arc::clone(to);
+        }
+    }
+    let (mut rest, mut clause) = (parts.where_clause.as_str(), String::new());
+    while !rest.is_empty() {
+        let (token, tail) = rest.split_at(token_len(rest));
+        // Before these, a name is that of a function or a field.
+        let is_column = !tail.starts_with(['(', ':']);
+        match renames
+            .iter()
+            .find(|(from, _)| is_column && quoted(from) == token)
+        {
+            Some((_, to)) => clause.push_str(&quoted(to)),
+            None => clause.push_str(token),
+        }
+        rest = tail;
+    }
+    parts.where_clause = clause;
+}
+
+/// The length of the string, quoted name, word or other character at the start of a printed clause.
+fn token_len(text: &str) -> usize {
+    let is_letter = |letter: char| letter.is_alphanumeric() || letter == '_';
+    match text.chars().next() {
+        Some(quote @ ('\'' | '"')) => {
+            // A doubled quote closes and reopens.
+            let mut is_open = false;
+            let end = text.find(|letter| {
+                let ends = !is_open && letter != quote;
+                is_open ^= letter == quote;
+                ends
+            });
+            end.unwrap_or(text.len())
+        }
+        Some(first) if is_letter(first) => {
+            text.find(|letter| !is_letter(letter)).unwrap_or(text.len())
+        }
+        first => first.map_or(0, char::len_utf8),
+    }
+}

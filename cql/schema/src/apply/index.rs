@@ -1,0 +1,279 @@
+//! CREATE and DROP INDEX.
+
+use std::sync::Arc;
+
+use cql_types::CqlType;
+
+use super::table::find;
+use super::transaction::{TableChange, Transaction, table_error};
+use crate::change::{CreateIndex, DropIndex, IndexedColumn};
+use crate::column::{Column, ColumnKind};
+use crate::delta::Delta;
+use crate::derived::index_table;
+use crate::error::SchemaError;
+use crate::index::{CLASS_NAME, Index, IndexClass, IndexParts, IndexTarget, LEGACY_CLASS, TARGET};
+use crate::keyspace::Keyspace;
+use crate::names;
+use crate::options::{OptionMap, Reader};
+use crate::table::Table;
+
+/// Most indexes of a table: each adds work to every write and flush.
+const MAX_INDEXES: usize = 128;
+
+pub(super) fn create(
+    create: &CreateIndex,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
+    let mut options = custom_options(create)?;
+    let keyspace = Arc::clone(transaction.keyspace(&create.keyspace)?);
+    let Some(table) = find(&keyspace, &create.table, false)? else {
+        unreachable!("a missing table is an error")
+    };
+    let exists = |why: String| match create.if_not_exists {
+        true => Ok(transaction.nothing()),
+        false => Err(SchemaError::invalid(why)),
+    };
+    if let Some(name) = create
+        .name
+        .as_ref()
+        .filter(|name| keyspace.index(name).is_some())
+    {
+        return exists(format!("Index '{name}' already exists"));
+    }
+    check_table(table, create)?;
+    let (column, target) = target(table, &create.column)?;
+    let name = create
+        .name
+        .clone()
+        .unwrap_or_else(|| default_name(&keyspace, table, column));
+    names::check_index(&name)?;
+    options.insert(TARGET.to_owned(), target.text(column));
+    let parts = IndexParts {
+        name: Arc::from(name),
+        number: table.dependents.next_index,
+        is_local: create.partition_key.is_some(),
+        options,
+        table: None,
+    };
+    let mut warnings = Vec::new();
+    let mut index = Index::from_parts(parts, table.columns(), &mut warnings)?;
+    if let Some(other) = table
+        .indexes()
+        .iter()
+        .find(|other| is_duplicate(&index, other))
+    {
+        return exists(format!(
+            "Index {} is a duplicate of existing index {}",
+            index.name, other.name
+        ));
+    }
+    let mut parts = table.to_parts();
+    let (Some(next), ..MAX_INDEXES) = (
+        index
+            .number
+            .checked_add(1)
+            .filter(|next| i32::try_from(*next).is_ok()),
+        table.indexes().len(),
+    ) else {
+        return Err(SchemaError::invalid(format!(
+            "A table may have at most {MAX_INDEXES} indexes"
+        ))
+        .at(&create.table));
+    };
+    // The entry of a global index lives as long as one cell of one row, which key and static columns do not have.
+    if index.class == IndexClass::Plain && column.kind == ColumnKind::Regular {
+        index.table = Some(transaction.proposer.table_id());
+    }
+    let entries = index_table(table, &index);
+    parts.dependents.next_index = next;
+    parts.dependents.views.extend(index.table);
+    parts.dependents.indexes.push(index);
+    parts.version = transaction.proposer.version();
+    let after = Table::from_parts(parts).map_err(|error| table_error(&error))?;
+    let version = after.version;
+    let changes = entries.into_iter().chain([after]).map(Into::into).collect();
+    Ok(Delta {
+        warnings,
+        ..transaction.change_tables(&keyspace, version, changes)
+    })
+}
+
+/// The class and the options of `WITH OPTIONS`.
+fn custom_options(create: &CreateIndex) -> Result<OptionMap, SchemaError> {
+    let mut options = OptionMap::new();
+    for property in Reader::all(&create.properties)? {
+        if property.name != "options" {
+            return Err(property
+                .syntax(format!("Unknown property '{}'", property.name))
+                .help("write WITH OPTIONS = {...}"));
+        }
+        options = property.map()?;
+    }
+    if let Some(name) = [CLASS_NAME, TARGET]
+        .into_iter()
+        .find(|name| options.contains_key(*name))
+    {
+        return Err(
+            SchemaError::invalid(format!("Cannot specify {name} as a CUSTOM option")).at(name),
+        );
+    }
+    match create
+        .class
+        .as_ref()
+        .filter(|class| !class.eq_ignore_ascii_case(LEGACY_CLASS))
+    {
+        Some(_) if create.partition_key.is_some() => {
+            return Err(SchemaError::invalid("a local index cannot have a class")
+                .help("name only the column"));
+        }
+        Some(class) => options.extend([(CLASS_NAME.to_owned(), class.clone())]),
+        None if create.properties.is_empty() => {}
+        None => {
+            return Err(
+                SchemaError::invalid("Cannot specify options for a non-CUSTOM index")
+                    .help("add USING 'sai'"),
+            );
+        }
+    }
+    Ok(options)
+}
+
+fn check_table(table: &Table, create: &CreateIndex) -> Result<(), SchemaError> {
+    let refuse = |why: &str| Err(SchemaError::invalid(why).at(&create.table));
+    let key = || table.partition_key().iter().map(|column| &*column.name);
+    if table.is_counter() {
+        refuse("Secondary indexes on counter tables aren't supported")
+    } else if table.view.is_some() {
+        refuse("Secondary indexes on materialized views aren't supported")
+    } else if create
+        .partition_key
+        .as_ref()
+        .is_some_and(|named| !key().eq(named))
+    {
+        refuse(&format!(
+            "a local index must name the whole partition key: ({})",
+            Vec::from_iter(key()).join(", ")
+        ))
+    } else {
+        Ok(())
+    }
+}
+
+fn target<'t>(
+    table: &'t Table,
+    written: &IndexedColumn,
+) -> Result<(&'t Column, IndexTarget), SchemaError> {
+    let name = written.name.as_str();
+    let refuse = |why: String| Err(SchemaError::invalid(why).at(name));
+    let Some(column) = table.column(name) else {
+        let known = table.columns().iter().map(|column| &*column.name);
+        return Err(
+            SchemaError::invalid(format!("Column '{name}' doesn't exist"))
+                .at(name)
+                .did_you_mean(name, known),
+        );
+    };
+    let ty = &column.ty;
+    if ty.contains_duration() {
+        return refuse(format!(
+            "Secondary indexes are not supported on durations, which column {name} contains"
+        ));
+    }
+    if column.kind == ColumnKind::PartitionKey && table.partition_key().len() == 1 {
+        return refuse(format!(
+            "Cannot create secondary index on the only partition key column {name}"
+        ));
+    }
+    let target = match (written.target, ty.is_collection(), ty.is_multi_cell()) {
+        (None, false, false) | (Some(IndexTarget::Whole), true, false) => IndexTarget::Whole,
+        (None | Some(IndexTarget::Values), true, true) => IndexTarget::Values,
+        (_, true, false) => {
+            return refuse(format!(
+                "Frozen collections are immutable and must be fully indexed by using the 'full({name})' modifier"
+            ));
+        }
+        (Some(IndexTarget::Whole), ..) => {
+            return refuse("full() indexes can only be created on frozen collections".to_owned());
+        }
+        (None, false, true) => {
+            return refuse(format!(
+                "Cannot create index on non-frozen UDT column {name}"
+            ));
+        }
+        (Some(_), false, _) => {
+            return refuse(format!(
+                "Non-collection columns such as {name} only support simple indexes"
+            ));
+        }
+        (Some(target), true, true) if matches!(ty, CqlType::Map { .. }) => target,
+        (Some(_), true, true) => {
+            return refuse(format!(
+                "Cannot create index on keys or entries of column {name} with non-map type"
+            ));
+        }
+    };
+    Ok((column, target))
+}
+
+/// `<table>_<column>_idx`, with a number if that is taken.
+fn default_name(keyspace: &Keyspace, table: &Table, column: &Column) -> String {
+    let mut base = format!("{}_{}_idx", table.name, column.name);
+    base.retain(|letter| letter.is_ascii_alphanumeric() || letter == '_');
+    let (mut name, mut number) = (base.clone(), 0);
+    while keyspace.index(&name).is_some() {
+        number += 1;
+        name = format!("{base}_{number}");
+    }
+    name
+}
+
+/// Two storage-attached indexes on one target would leave open which analysis a query gets.
+fn is_duplicate(new: &Index, old: &Index) -> bool {
+    let is_same_target = (new.column, new.target, new.class) == (old.column, old.target, old.class);
+    is_same_target && (new.class == IndexClass::Sai || new.options == old.options)
+}
+
+pub(super) fn drop_index(
+    drop: &DropIndex,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
+    let Some(keyspace) = transaction
+        .keyspace_if(&drop.keyspace, drop.if_exists)?
+        .cloned()
+    else {
+        return Ok(transaction.nothing());
+    };
+    let Some((table, index)) = keyspace.index(&drop.name) else {
+        if drop.if_exists {
+            return Ok(transaction.nothing());
+        }
+        return Err(SchemaError::invalid(format!(
+            "Index '{}.{}' doesn't exist",
+            drop.keyspace, drop.name
+        ))
+        .at(&drop.name)
+        .did_you_mean(
+            &drop.name,
+            keyspace.indexes().map(|(_, index)| &*index.name),
+        ));
+    };
+    let mut parts = table.to_parts();
+    parts
+        .dependents
+        .indexes
+        .retain(|other| other.number != index.number);
+    parts.dependents.views.retain(|id| Some(*id) != index.table);
+    parts.version = transaction.proposer.version();
+    let after = Table::from_parts(parts).map_err(|error| table_error(&error))?;
+    let entries = index
+        .table
+        .and_then(|id| transaction.schema.table_by_id(id))
+        .cloned();
+    let version = after.version;
+    let changes = entries
+        .map(TableChange::Drop)
+        .into_iter()
+        .chain([after.into()])
+        .collect();
+    Ok(transaction.change_tables(&keyspace, version, changes))
+}

@@ -1,0 +1,344 @@
+//! CREATE, ALTER and DROP MATERIALIZED VIEW.
+
+use std::sync::Arc;
+
+use cql_types::ComponentOrder;
+
+use super::alter_table::new_number;
+use super::table::new_id;
+use super::transaction::{TableChange, Transaction, table_error};
+use crate::change::{AlterView, CreateView, DropView, Properties};
+use crate::column::{Column, ColumnKind};
+use crate::delta::Delta;
+use crate::derived::ViewParts;
+use crate::error::SchemaError;
+use crate::keyspace::Keyspace;
+use crate::options::{AlteredOptions, Reader, TableOptions};
+use crate::table::Table;
+use crate::{names, types};
+
+/// Most materialized views of a table: all their updates of one write share a commit log frame.
+const MAX_VIEWS: usize = 64;
+
+const SYNCHRONOUS_UPDATES: &str = "synchronous_updates";
+
+pub(super) fn create(
+    create: &CreateView,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
+    let (keyspace, name) = (
+        Arc::clone(transaction.keyspace(&create.keyspace)?),
+        create.name.as_str(),
+    );
+    match keyspace.table(name) {
+        Some(table) if table.view.is_none() => {
+            return Err(SchemaError::invalid(format!(
+                "Cannot create materialized view '{name}' - a table with the same name already exists"
+            ))
+            .at(name));
+        }
+        Some(_) if create.if_not_exists => return Ok(transaction.nothing()),
+        Some(_) => return Err(SchemaError::table_exists(&create.keyspace, name)),
+        None => names::check_table(name)?,
+    }
+    let Some(base) = transaction.schema.table_by_id(create.base).cloned() else {
+        return Err(SchemaError::invalid(format!(
+            "The base table of '{name}' was dropped"
+        )));
+    };
+    check_base(&base, transaction)?;
+    let key = key_columns(create, &base)?;
+    let regulars = regulars(create, &base, &key)?;
+    let clustering = clustering(create, &key)?;
+    let (altered, synchronous_updates) = options(&TableOptions::default(), &create.properties)?;
+    let mut base_parts = base.to_parts();
+    let parts = ViewParts {
+        id: new_id(altered.id, transaction)?,
+        name: Arc::from(name),
+        version: transaction.proposer.version(),
+        options: altered.options,
+        partition_key: create
+            .partition_key
+            .iter()
+            .map(|name| Arc::from(name.as_str()))
+            .collect(),
+        clustering,
+        regulars,
+        // Reserved in the base table, whose future columns bring their numbers along.
+        liveness: new_number(&mut base_parts, &base, name)?,
+        synchronous_updates: synchronous_updates.unwrap_or(true),
+        includes_all_columns: create.columns.is_none(),
+        where_clause: create.where_clause.clone(),
+        selection: create.selection.clone(),
+    };
+    let version = parts.version;
+    base_parts.version = version;
+    base_parts.dependents.views.push(parts.id);
+    let base = Table::from_parts(base_parts).map_err(|error| table_error(&error))?;
+    let view = parts.into_table(&base)?;
+    Ok(Delta {
+        warnings: altered.warnings,
+        ..transaction.change_tables(&keyspace, version, vec![base.into(), view.into()])
+    })
+}
+
+fn check_base(base: &Table, transaction: &Transaction<'_>) -> Result<(), SchemaError> {
+    let why = if base.is_counter() {
+        "Materialized views are not supported on counter tables".to_owned()
+    } else if base.view.is_some() {
+        "Materialized views cannot be created against other materialized views".to_owned()
+    } else if base.options.gc_grace_seconds == 0 {
+        format!(
+            "Cannot create a materialized view for base table '{}' with gc_grace_seconds of 0, since this value is used to TTL undelivered updates.",
+            base.name
+        )
+    } else if transaction
+        .schema
+        .views_of(base)
+        .filter(|view| !view.is_index())
+        .count()
+        >= MAX_VIEWS
+    {
+        format!("A table may have at most {MAX_VIEWS} materialized views")
+    } else {
+        return Ok(());
+    };
+    Err(SchemaError::invalid(why).at(&base.name))
+}
+
+fn base_column<'t>(base: &'t Table, name: &str, view: &str) -> Result<&'t Column, SchemaError> {
+    match base.column(name) {
+        Some(column) if column.kind == ColumnKind::Static => Err(SchemaError::invalid(format!(
+            "Cannot include static column '{name}' in materialized view '{view}'"
+        ))
+        .at(name)),
+        Some(column) => Ok(column),
+        None => Err(SchemaError::invalid(format!(
+            "Unknown column '{name}' referenced in materialized view '{view}'"
+        ))
+        .at(name)
+        .did_you_mean(name, base.columns().iter().map(|column| &*column.name))),
+    }
+}
+
+/// The base columns of the view's primary key.
+fn key_columns<'t>(create: &CreateView, base: &'t Table) -> Result<Vec<&'t Column>, SchemaError> {
+    let view = create.name.as_str();
+    let mut key: Vec<&Column> = Vec::new();
+    for name in create.partition_key.iter().chain(&create.clustering) {
+        let column = base_column(base, name, view)?;
+        if key.contains(&column) {
+            return Err(SchemaError::invalid(format!(
+                "Duplicate column '{name}' in PRIMARY KEY clause for materialized view '{view}'"
+            ))
+            .at(name));
+        }
+        types::check_key_column(&column.ty, name)?;
+        key.push(column);
+    }
+    let list = |columns: &mut dyn Iterator<Item = &Column>| {
+        Vec::from_iter(columns.map(|column| &*column.name)).join(", ")
+    };
+    let missing = list(
+        &mut base
+            .columns()
+            .iter()
+            .filter(|column| column.is_key() && !key.contains(column)),
+    );
+    let cells = || key.iter().copied().filter(|column| !column.is_key());
+    let unrestricted = list(
+        &mut key
+            .iter()
+            .copied()
+            .filter(|column| !create.restricted.iter().any(|name| **name == *column.name)),
+    );
+    let why = if !missing.is_empty() {
+        format!(
+            "Cannot create materialized view '{view}' without primary key columns {missing} from base table '{}'",
+            base.name
+        )
+    } else if cells().count() > 1 {
+        format!(
+            "Cannot include more than one non-primary key column in materialized view primary key (got {})",
+            list(&mut cells())
+        )
+    } else if !unrestricted.is_empty() {
+        format!(
+            "Primary key columns {unrestricted} must be restricted with 'IS NOT NULL' or otherwise"
+        )
+    } else {
+        return Ok(key);
+    };
+    Err(SchemaError::invalid(why))
+}
+
+/// The selected columns outside the key, whose columns are always included.
+fn regulars(
+    create: &CreateView,
+    base: &Table,
+    key: &[&Column],
+) -> Result<Vec<Arc<str>>, SchemaError> {
+    let mut names: Vec<&str> = match &create.columns {
+        Some(names) => names.iter().map(String::as_str).collect(),
+        None => base.columns().iter().map(|column| &*column.name).collect(),
+    };
+    names.sort_unstable();
+    names.dedup();
+    let mut regulars = Vec::new();
+    for name in names {
+        let column = base_column(base, name, &create.name)?;
+        regulars.extend((!key.contains(&column)).then(|| Arc::clone(&column.name)));
+    }
+    Ok(regulars)
+}
+
+/// Without CLUSTERING ORDER BY, a column keeps the order that it has in the base table.
+fn clustering(
+    create: &CreateView,
+    key: &[&Column],
+) -> Result<Vec<(Arc<str>, ComponentOrder)>, SchemaError> {
+    let written = &create.clustering_order;
+    if written.len() > create.clustering.len()
+        || written
+            .iter()
+            .zip(&create.clustering)
+            .any(|((name, _), column)| name != column)
+    {
+        return Err(SchemaError::invalid(
+            "Clustering key columns must exactly match columns in CLUSTERING ORDER BY directive",
+        )
+        .help(format!("the key has {}", create.clustering.join(", "))));
+    }
+    let columns = key.iter().skip(create.partition_key.len()).enumerate();
+    let order =
+        |at: usize, column: &Column| written.get(at).map_or(column.order, |(_, order)| *order);
+    Ok(columns
+        .map(|(at, column)| (Arc::clone(&column.name), order(at, column)))
+        .collect())
+}
+
+/// The table options after `properties`, and `synchronous_updates` if it is among them.
+fn options(
+    before: &TableOptions,
+    properties: &Properties,
+) -> Result<(AlteredOptions, Option<bool>), SchemaError> {
+    let synchronous = Reader::all(properties)?
+        .into_iter()
+        .find(|property| property.name == SYNCHRONOUS_UPDATES);
+    let others = Vec::from_iter(
+        properties
+            .iter()
+            .filter(|(name, _)| name != SYNCHRONOUS_UPDATES)
+            .cloned(),
+    );
+    let altered = before.with(&others)?;
+    if altered.options.default_time_to_live > 0 {
+        return Err(SchemaError::invalid(
+            "Cannot set default_time_to_live for a materialized view. Data in a materialized view always expires at the same time as the corresponding data in the base table.",
+        )
+        .at("default_time_to_live"));
+    }
+    Ok((altered, synchronous.map(Reader::boolean).transpose()?))
+}
+
+/// A view, with what a change of it needs.
+struct Found {
+    keyspace: Arc<Keyspace>,
+    base: Arc<Table>,
+    view: Arc<Table>,
+    parts: ViewParts,
+}
+
+/// The view of that name; `None` if the statement says that it may be missing.
+fn find(
+    transaction: &Transaction<'_>,
+    keyspace: &str,
+    name: &str,
+    if_exists: bool,
+) -> Result<Option<Found>, SchemaError> {
+    let Some(keyspace) = transaction.keyspace_if(keyspace, if_exists)? else {
+        return Ok(None);
+    };
+    let found = keyspace.table(name).and_then(|view| {
+        Some(Found {
+            keyspace: Arc::clone(keyspace),
+            base: Arc::clone(transaction.schema.table_by_id(view.view.as_ref()?.base)?),
+            view: Arc::clone(view),
+            parts: ViewParts::of(view)?,
+        })
+    });
+    if found.is_some() || if_exists {
+        return Ok(found);
+    }
+    let views = keyspace
+        .tables
+        .values()
+        .filter(|table| table.view.is_some() && !table.is_index());
+    Err(SchemaError::invalid(format!(
+        "Materialized view '{}.{name}' doesn't exist",
+        keyspace.name
+    ))
+    .at(name)
+    .did_you_mean(name, views.map(|view| &*view.name)))
+}
+
+pub(super) fn alter(
+    alter: &AlterView,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
+    let Some(Found {
+        keyspace,
+        base,
+        view,
+        mut parts,
+    }) = find(transaction, &alter.keyspace, &alter.name, alter.if_exists)?
+    else {
+        return Ok(transaction.nothing());
+    };
+    let (altered, synchronous_updates) = options(&view.options, &alter.properties)?;
+    if altered.id.is_some() {
+        return Err(SchemaError::config("Cannot alter the id of a materialized view").at("id"));
+    }
+    if altered.options.gc_grace_seconds == 0 && view.options.gc_grace_seconds > 0 {
+        return Err(SchemaError::invalid(
+            "Cannot alter gc_grace_seconds of a materialized view to 0, since this value is used to TTL undelivered updates.",
+        )
+        .at("gc_grace_seconds"));
+    }
+    parts.options = altered.options;
+    parts.synchronous_updates = synchronous_updates.unwrap_or(parts.synchronous_updates);
+    let mut after = parts.into_table(&base)?;
+    let delta = if after == *view {
+        transaction.nothing()
+    } else {
+        after.version = transaction.proposer.version();
+        transaction.change_tables(&keyspace, after.version, vec![after.into()])
+    };
+    Ok(Delta {
+        warnings: altered.warnings,
+        ..delta
+    })
+}
+
+pub(super) fn drop_view(
+    drop: &DropView,
+    transaction: &mut Transaction<'_>,
+) -> Result<Delta, SchemaError> {
+    let Some(Found {
+        keyspace,
+        base,
+        view,
+        ..
+    }) = find(transaction, &drop.keyspace, &drop.name, drop.if_exists)?
+    else {
+        return Ok(transaction.nothing());
+    };
+    let mut base = Table::clone(&base);
+    base.dependents.views.retain(|id| *id != view.id);
+    base.version = transaction.proposer.version();
+    Ok(transaction.change_tables(
+        &keyspace,
+        base.version,
+        vec![base.into(), TableChange::Drop(view)],
+    ))
+}

@@ -1,0 +1,50 @@
+//! How an index turns text into terms.
+
+/// The analysis of an index on text. The default leaves the text as it is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Analysis {
+    /// How the text is split.
+    pub tokenizer: Tokenizer,
+    /// The case that terms are converted to.
+    pub case: Case,
+    /// Whether terms are normalized to NFC.
+    pub normalizes: bool,
+    /// Whether Latin letters are folded to ASCII.
+    pub folds_to_ascii: bool,
+    /// Whether English stop words are skipped.
+    pub skips_stop_words: bool,
+    /// Whether English words are reduced to their stems.
+    pub stems: bool,
+}
+
+impl Analysis {
+    /// Whether the only term of a text is the text itself.
+    #[must_use]
+    pub fn is_identity(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// How a text is split into terms.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Tokenizer {
+    /// The whole text is one term.
+    #[default]
+    None,
+    /// At this character.
+    Delimiter(char),
+    /// At Unicode word boundaries.
+    Words,
+}
+
+/// The case of terms.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub enum Case {
+    /// As written.
+    #[default]
+    Keep,
+    /// Lower case.
+    Lower,
+    /// Upper case.
+    Upper,
+}
