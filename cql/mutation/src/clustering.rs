@@ -245,6 +245,14 @@ impl Slices {
         Self(slices.into())
     }
 
+    /// Whether one of them has `position`.
+    #[must_use]
+    pub fn contains(&self, position: &[u8]) -> bool {
+        let slices = self.as_slice();
+        let at = slices.partition_point(|slice| slice.end.as_bytes() <= position);
+        slices.get(at).is_some_and(|slice| slice.contains(position))
+    }
+
     /// The slices, ascending.
     #[must_use]
     pub fn as_slice(&self) -> &[Slice] {

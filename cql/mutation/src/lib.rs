@@ -40,8 +40,10 @@ mod range;
 mod update;
 
 mod collection;
+mod global_index;
 mod list_equality;
 mod read;
+mod terms;
 
 mod conditional;
 mod counter;
@@ -61,6 +63,7 @@ pub use conditional::{
 };
 pub use counter::{CounterUpdate, CounterWriter};
 pub use digest::digest_128;
+pub use global_index::{IndexEntry, index_partition};
 pub use header::{PARTITION_HEADER_FORMAT, PartitionHeader, RangeChunks};
 pub use large::{
     CellPacker, CellPosition, LargeRow, LongValue, PART_BYTES, RowPart, RowParts,
@@ -77,13 +80,15 @@ pub use range::{
 };
 pub use read::{
     ColumnSet, Comparison, CrossPartitionMerge, CrossPartitionOrder, Filter, FilterColumn,
-    FilterRow, FirstRanges, Narrowing, Operator, Order, PageLimit, PartitionAction, PartitionHead,
-    PartitionRows, Partitions, Position, Predicate, Progress, ReadCommand, ReadResult, ReadStats,
-    Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow, ResultRows, RowCopies,
-    RowName, RowSource, ShortRead, SortedRows, SourceEnd, Statics, reconcile, reconcile_narrowed,
+    FilterRow, FirstRanges, NamedRows, Narrowing, Operator, Order, PageLimit, PartitionAction,
+    PartitionHead, PartitionRows, Partitions, Position, Predicate, Progress, ReadCommand,
+    ReadResult, ReadStats, Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow,
+    ResultRows, RowCopies, RowName, RowSelection, RowSource, ShortRead, SortedRows, SourceEnd,
+    Statics, reconcile, reconcile_narrowed,
 };
 pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, ROW_FORMAT,
     RowBuf, RowBuilder, RowRef, WrittenClustering,
 };
+pub use terms::{TERM_BYTES_MAX, TermMatch, TermTest, analyze, encode_term};
 pub use update::{LongCell, OmittedValue, PartitionUpdate, PartitionUpdateBuilder};

@@ -227,7 +227,7 @@ fn key_of_one_row(command: &ReadCommand) -> Option<&PartitionKey> {
     let Partitions::Keys(keys) = &command.partitions else {
         return None;
     };
-    match (&keys[..], command.slices.as_slice()) {
+    match (&keys[..], command.slices_of(keys.first()?).as_slice()) {
         ([key], [slice]) if slice.single_row().is_some() && command.resume.is_none() => Some(key),
         _ => None,
     }

@@ -6,9 +6,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use cql_types::{PartitionKey, Seconds, TableId, Token, Uuid};
 
-use super::{ColumnSet, Filter, FilterColumn, Narrowing, PageLimit, Position};
+use super::{
+    ColumnSet, Filter, FilterColumn, FilterRow, NamedRows, Narrowing, PageLimit, Position,
+};
 use crate::clustering::Slices;
 use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_signed, put_varint};
+use crate::digest::digest_128;
 
 /// The format byte of an encoded read command.
 const COMMAND_FORMAT: u8 = 1;
@@ -19,12 +22,8 @@ const FLAG_ROW_LIMIT: u8 = 0x04;
 const FLAG_PARTITION_LIMIT: u8 = 0x08;
 const FLAG_RESUME: u8 = 0x10;
 const FLAG_NARROWING: u8 = 0x20;
-const KNOWN_FLAGS: u8 = FLAG_REVERSE
-    | FLAG_DISTINCT
-    | FLAG_ROW_LIMIT
-    | FLAG_PARTITION_LIMIT
-    | FLAG_RESUME
-    | FLAG_NARROWING;
+const FLAG_NAMED_ROWS: u8 = 0x40;
+const FLAG_DRIVING: u8 = 0x80;
 
 /// A read of one table. Carries its own `now`, so every page and every replica agrees on what has expired.
 ///
@@ -60,6 +59,11 @@ pub struct ReadCommand {
     pub resume: Option<Box<Position>>,
     /// For a comparison of replicas: what they send of large rows. Without it they send all columns.
     pub narrowing: Option<Arc<Narrowing>>,
+    /// For [`Partitions::Keys`]: slices that replace `slices` in some partitions; see [`ReadCommand::slices_of`].
+    pub rows: Option<Arc<NamedRows>>,
+    /// For a comparison of replicas: the only comparison of the filter by which an index may skip rows. The rows that satisfy it
+    /// and fail another are part of the digest.
+    pub driving: Option<u16>,
 }
 
 /// Which partitions are read.
@@ -122,7 +126,19 @@ impl ReadCommand {
             now,
             resume: None,
             narrowing: None,
+            rows: None,
+            driving: None,
         }
+    }
+
+    /// The rows wanted in one partition.
+    #[must_use]
+    #[inline]
+    pub fn slices_of(&self, key: &PartitionKey) -> &Slices {
+        self.rows
+            .as_ref()
+            .and_then(|rows| rows.get(key))
+            .unwrap_or(&self.slices)
     }
 
     /// How many rows may still be answered, over all pages.
@@ -139,11 +155,37 @@ impl ReadCommand {
     /// together.
     ///
     /// Not if rows are left out for what is in their columns, or only stand for their partition: each replica may have missed
-    /// another write, and only both writes together say which rows there are.
+    /// another write, and only both writes together say which rows there are. With a `driving` comparison they do: a cell that
+    /// wins the merge is on some replica, so that one has the row in its answer or among those that it rejected.
     #[must_use]
     pub fn digests_suffice(&self) -> bool {
         let mut comparisons = self.filter.comparisons().iter();
-        !self.distinct && !comparisons.any(|one| matches!(one.column, FilterColumn::Cell(_)))
+        !self.distinct
+            && (self.driving.is_some()
+                || !comparisons.any(|one| matches!(one.column, FilterColumn::Cell(_))))
+    }
+
+    /// Whether a row passes the filter. One that satisfies only the driving comparison goes into the digest, with the comparison
+    /// that rejects it: if all replicas fail the same one, so does the merged row.
+    pub(super) fn passes(
+        &self,
+        table: &cql_schema::Table,
+        row: &FilterRow<'_>,
+        rejected: &mut u128,
+    ) -> bool {
+        let comparisons = self.filter.comparisons();
+        let Some(failed) = comparisons.iter().position(|one| !one.holds(table, row)) else {
+            return true;
+        };
+        let driving = self.driving.and_then(|at| comparisons.get(usize::from(at)));
+        if driving.is_some_and(|driving| driving.holds(table, row)) {
+            let mut name = Vec::new();
+            put_varint(&mut name, failed as u64);
+            put_bytes(&mut name, row.key.as_bytes());
+            name.extend_from_slice(row.clustering.unwrap_or_default());
+            *rejected = rejected.wrapping_add(digest_128(&name));
+        }
+        false
     }
 
     /// Whether static rows are read.
@@ -159,7 +201,9 @@ impl ReadCommand {
             | flag(self.row_limit.is_some(), FLAG_ROW_LIMIT)
             | flag(self.per_partition_limit.is_some(), FLAG_PARTITION_LIMIT)
             | flag(self.resume.is_some(), FLAG_RESUME)
-            | flag(self.narrowing.is_some(), FLAG_NARROWING);
+            | flag(self.narrowing.is_some(), FLAG_NARROWING)
+            | flag(self.rows.is_some(), FLAG_NAMED_ROWS)
+            | flag(self.driving.is_some(), FLAG_DRIVING);
         out.extend_from_slice(&[COMMAND_FORMAT, flags]);
         out.extend_from_slice(self.table.0.as_bytes());
         encode_partitions(&self.partitions, out);
@@ -194,6 +238,12 @@ impl ReadCommand {
         if let Some(narrowing) = &self.narrowing {
             narrowing.encode(out);
         }
+        match (&self.rows, &self.partitions) {
+            (Some(rows), Partitions::Keys(keys)) => rows.encode(keys, out),
+            (Some(rows), Partitions::Range { .. }) => rows.encode(&[], out),
+            (None, _) => {}
+        }
+        out.extend(self.driving.into_iter().flat_map(u16::to_le_bytes));
     }
 
     /// Reads a command that fills `bytes`; what is allocated is bounded by a small multiple of them.
@@ -211,12 +261,6 @@ impl ReadCommand {
             });
         }
         let flags = reader.byte().or_truncated(WHAT)?;
-        if flags & !KNOWN_FLAGS != 0 {
-            return Err(DecodeError::UnknownFlags {
-                what: WHAT,
-                found: flags,
-            });
-        }
         let table = TableId(Uuid::from_bytes(reader.array().or_truncated(WHAT)?));
         let partitions = decode_partitions(&mut reader)?;
         let slices = Slices::decode(&mut reader)?;
@@ -255,6 +299,14 @@ impl ReadCommand {
             0 => None,
             _ => Some(Narrowing::decode(&mut reader)?.into()),
         };
+        let rows = match flags & FLAG_NAMED_ROWS {
+            0 => None,
+            _ => Some(NamedRows::decode(&mut reader)?.into()),
+        };
+        let driving = match flags & FLAG_DRIVING {
+            0 => None,
+            _ => Some(u16::from_le_bytes(reader.array().or_truncated(WHAT)?)),
+        };
         reader.finish(WHAT)?;
         let order = match flags & FLAG_REVERSE {
             0 => Order::Forward,
@@ -276,6 +328,8 @@ impl ReadCommand {
             now,
             resume,
             narrowing,
+            rows,
+            driving,
         })
     }
 }

@@ -5,12 +5,14 @@ use std::cmp::Ordering;
 use std::sync::Arc;
 
 use bytes::Bytes;
+pub use cql_schema::ColumnId as FilterColumn;
 use cql_schema::{Column, ColumnKind, ColumnNumber, Table};
 use cql_types::{CqlType, ListIter, MapIter, PartitionKey, Seconds, TupleIter, compare};
 
 use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_varint};
 use crate::collection::assemble_collection;
 use crate::row::{ColumnRef, RowRef};
+use crate::terms::TermMatch;
 
 /// A conjunction of comparisons; without any it lets everything pass.
 ///
@@ -36,17 +38,6 @@ pub struct Comparison {
     pub column: FilterColumn,
     /// The comparison that must hold.
     pub predicate: Predicate,
-}
-
-/// A column by its place.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum FilterColumn {
-    /// The component of the partition key at this position.
-    PartitionKey(u16),
-    /// The component of the clustering key at this position.
-    Clustering(u16),
-    /// A static or regular column.
-    Cell(ColumnNumber),
 }
 
 /// A condition; operands are serialized values of the column's type or of its parts' types.
@@ -75,6 +66,8 @@ pub enum Predicate {
     Not(Box<Predicate>),
     /// Holds of a part: a map's value with this key, or the element or field with this `int` as its index.
     Part(Bytes, Box<Predicate>),
+    /// The terms of a text match, after the analysis of an index.
+    Terms(Box<TermMatch>),
 }
 
 /// A relation in the order of the type.
@@ -206,8 +199,8 @@ impl Filter {
 }
 
 impl Comparison {
-    fn holds(&self, table: &Table, subject: &FilterRow<'_>) -> bool {
-        let Some((column, value)) = self.column.value(table, subject) else {
+    pub(super) fn holds(&self, table: &Table, subject: &FilterRow<'_>) -> bool {
+        let Some((column, value)) = column_value(self.column, table, subject) else {
             return false;
         };
         self.predicate.holds(&column.ty, &value)
@@ -243,42 +236,40 @@ impl Comparison {
     }
 }
 
-impl FilterColumn {
-    /// The column's definition and its serialized value; `None` if it is null or does not exist.
-    fn value<'a>(
-        self,
-        table: &'a Table,
-        subject: &FilterRow<'a>,
-    ) -> Option<(&'a Column, Cow<'a, [u8]>)> {
-        match self {
-            Self::PartitionKey(position) => {
-                let columns = table.partition_key();
-                let mut components = subject.key.components(columns.len()).ok()?;
-                let value = components.nth(usize::from(position))?;
-                Some((columns.get(usize::from(position))?, Cow::Borrowed(value)))
-            }
-            Self::Clustering(position) => {
-                let column = table.clustering().get(usize::from(position))?;
-                let value = clustering_component(table, subject.clustering?, position)?;
-                Some((column, Cow::Owned(value)))
-            }
-            Self::Cell(number) => {
-                let column = table.column_by_number(number)?;
-                let row = match column.kind {
-                    ColumnKind::Static => subject.static_row?,
-                    ColumnKind::Regular => subject.row?,
-                    ColumnKind::PartitionKey | ColumnKind::Clustering => return None,
-                };
-                let value = match row.cell(number)? {
-                    ColumnRef::Simple(cell) => Cow::Borrowed(cell.live_value(subject.now)?),
-                    ColumnRef::Complex(complex) => {
-                        let mut value = Vec::new();
-                        assemble_collection(&column.ty, &complex, subject.now, &mut value)
-                            .then_some(Cow::Owned(value))?
-                    }
-                };
-                Some((column, value))
-            }
+/// The column's definition and its serialized value; `None` if it is null or does not exist.
+fn column_value<'a>(
+    id: FilterColumn,
+    table: &'a Table,
+    subject: &FilterRow<'a>,
+) -> Option<(&'a Column, Cow<'a, [u8]>)> {
+    match id {
+        FilterColumn::PartitionKey(position) => {
+            let columns = table.partition_key();
+            let mut components = subject.key.components(columns.len()).ok()?;
+            let value = components.nth(usize::from(position))?;
+            Some((columns.get(usize::from(position))?, Cow::Borrowed(value)))
+        }
+        FilterColumn::Clustering(position) => {
+            let column = table.clustering().get(usize::from(position))?;
+            let value = clustering_component(table, subject.clustering?, position)?;
+            Some((column, Cow::Owned(value)))
+        }
+        FilterColumn::Cell(number) => {
+            let column = table.column_by_number(number)?;
+            let row = match column.kind {
+                ColumnKind::Static => subject.static_row?,
+                ColumnKind::Regular => subject.row?,
+                ColumnKind::PartitionKey | ColumnKind::Clustering => return None,
+            };
+            let value = match row.cell(number)? {
+                ColumnRef::Simple(cell) => Cow::Borrowed(cell.live_value(subject.now)?),
+                ColumnRef::Complex(complex) => {
+                    let mut value = Vec::new();
+                    assemble_collection(&column.ty, &complex, subject.now, &mut value)
+                        .then_some(Cow::Owned(value))?
+                }
+            };
+            Some((column, value))
         }
     }
 }
@@ -358,6 +349,7 @@ impl Predicate {
             Self::In(operands) => 1 + (operands.len() / OPERANDS) as u64,
             Self::Like(pattern) => 1 + (pattern.len() / OPERANDS) as u64,
             Self::Not(predicate) | Self::Part(_, predicate) => predicate.work(),
+            Self::Terms(terms) => 1 + terms.operands.len() as u64,
             _ => 1,
         }
     }
@@ -400,6 +392,10 @@ impl Predicate {
                 put_bytes(out, key);
                 predicate.encode(out);
             }
+            Self::Terms(terms) => {
+                out.push(9);
+                terms.encode(out);
+            }
         }
     }
 
@@ -441,6 +437,7 @@ impl Predicate {
             8 if depth < DEPTH_MAX => {
                 Self::Part(operand(reader)?, Box::new(Self::decode(reader, depth + 1)?))
             }
+            9 => Self::Terms(Box::new(TermMatch::decode(reader)?)),
             _ => {
                 return Err(DecodeError::Invalid {
                     what: "unknown predicate",
@@ -477,6 +474,7 @@ impl Predicate {
                 part(ty, value, key).is_some_and(|(ty, part)| compare(ty, part, wanted).is_eq())
             }
             Self::IsNotNull => true,
+            Self::Terms(terms) => terms.holds(ty, value),
             Self::Like(pattern) => is_like(value, pattern),
             Self::Not(predicate) => !predicate.holds(ty, value),
             Self::Part(key, predicate) => {

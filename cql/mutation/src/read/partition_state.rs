@@ -125,9 +125,10 @@ pub(super) fn slices_up_to(
 /// The slices of the command without what was read before `position`.
 pub(super) fn slices_after<'c>(
     command: &'c ReadCommand,
+    key: &PartitionKey,
     position: Option<&Position>,
 ) -> Cow<'c, [Slice]> {
-    let slices = command.slices.as_slice();
+    let slices = command.slices_of(key).as_slice();
     let Some(position) = position else {
         return Cow::Borrowed(slices);
     };

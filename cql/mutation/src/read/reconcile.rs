@@ -235,9 +235,9 @@ impl<'c> Reconciler<'c> {
         let static_row = self.static_row(&head);
         let last = resume.and_then(|position| position.clustering.as_deref());
         self.current = Some(PartitionState {
+            slices: slices_after(self.command, &key, resume),
             key,
             token,
-            slices: slices_after(self.command, resume),
             deletion: head.deletion,
             tombstones: head.tombstones,
             stored_ranges: head.stored_ranges,
@@ -735,7 +735,9 @@ impl<'c> Reconciler<'c> {
         };
         let passes = live
             && (self.command.filter.is_empty()
-                || self.command.filter.matches(self.table, &subject));
+                || self
+                    .command
+                    .passes(self.table, &subject, &mut self.stats.rejected));
         if !passes || self.command.distinct {
             self.out.truncate(start);
             current.announced = was_announced;

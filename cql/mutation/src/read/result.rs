@@ -24,6 +24,8 @@ pub(crate) const ITEM_ROW: u8 = 2;
 pub(crate) const ITEM_STATIC_ONLY: u8 = 3;
 
 const RESULT_FORMAT: u8 = 1;
+/// Followed by the digest of rejected rows, which only the reads of an index have.
+const RESULT_FORMAT_REJECTED: u8 = 2;
 
 /// The answer of a read.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -45,6 +47,8 @@ pub struct ReadStats {
     pub rows_scanned: u64,
     /// Cells that are deleted, expired or shadowed, and deletions of rows, ranges and partitions.
     pub tombstones: u64,
+    /// The sum of the hashes of the rows that only the [driving](super::ReadCommand::driving) comparison accepted.
+    pub rejected: u128,
 }
 
 impl ReadStats {
@@ -59,6 +63,7 @@ impl ReadStats {
         self.partitions += other.partitions;
         self.rows_scanned += other.rows_scanned;
         self.tombstones += other.tombstones;
+        self.rejected = self.rejected.wrapping_add(other.rejected);
     }
 }
 
@@ -142,7 +147,7 @@ impl ReadResult {
     /// them, agree, and reads do not repair that.
     #[must_use]
     pub fn digest(&self) -> u128 {
-        let rows = digest_128(&self.items);
+        let rows = digest_128(&self.items).wrapping_add(self.stats.rejected);
         match &self.more {
             None => rows,
             Some(end) => digest_128(&[&rows.to_le_bytes()[..], &end.encode()].concat()),
@@ -152,12 +157,20 @@ impl ReadResult {
     /// Whether both have the same rows and end at the same place; what equal [digests](ReadResult::digest) say.
     #[must_use]
     pub fn has_same_rows(&self, other: &Self) -> bool {
-        self.items == other.items && self.more == other.more
+        self.items == other.items
+            && self.more == other.more
+            && self.stats.rejected == other.stats.rejected
     }
 
     /// Appends the bytes that go to another shard or node.
     pub fn encode(&self, out: &mut Vec<u8>) {
-        out.push(RESULT_FORMAT);
+        match self.stats.rejected {
+            0 => out.push(RESULT_FORMAT),
+            rejected => {
+                out.push(RESULT_FORMAT_REJECTED);
+                out.extend(rejected.to_le_bytes());
+            }
+        }
         match &self.more {
             None => out.push(0),
             Some(position) => {
@@ -183,13 +196,11 @@ impl ReadResult {
     pub fn decode(bytes: &Bytes) -> Result<Self, DecodeError> {
         const WHAT: &str = "a read result";
         let mut reader = Reader::new(bytes);
-        let format = reader.byte().or_truncated(WHAT)?;
-        if format != RESULT_FORMAT {
-            return Err(DecodeError::UnknownFormat {
-                what: WHAT,
-                found: format,
-            });
-        }
+        let rejected = match reader.byte().or_truncated(WHAT)? {
+            RESULT_FORMAT => 0,
+            RESULT_FORMAT_REJECTED => u128::from_le_bytes(reader.array().or_truncated(WHAT)?),
+            found => return Err(DecodeError::UnknownFormat { what: WHAT, found }),
+        };
         let more = match reader.byte().or_truncated(WHAT)? {
             0 => None,
             1 => Some(Position::decode(reader.bytes().or_truncated(WHAT)?)?.into()),
@@ -205,6 +216,7 @@ impl ReadResult {
             partitions: number()?,
             rows_scanned: number()?,
             tombstones: number()?,
+            rejected,
         };
         let items = reader.bytes().or_truncated(WHAT)?;
         reader.finish(WHAT)?;

@@ -216,7 +216,7 @@ impl PartitionRows {
                 return invalid("a replica stopped before its resume position");
             }
         }
-        let slices = slices_after(command, resume);
+        let slices = slices_after(command, &self.key, resume);
         let slices = slices_up_to(&slices, command.order, self.complete_to.as_ref());
         let PartitionUpdate {
             deletion: _,

@@ -303,7 +303,7 @@ impl Copier<'_> {
 /// The slices of a partition that earlier pages have not done. A row that is done is not among them: it could use up a turn,
 /// and then the next one.
 pub(super) fn slices_left(command: &ReadCommand, key: &PartitionKey) -> Vec<Slice> {
-    let slices = command.slices.as_slice().to_vec();
+    let slices = command.slices_of(key).as_slice().to_vec();
     let Some(position) = command
         .resume
         .as_ref()

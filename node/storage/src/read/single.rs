@@ -32,10 +32,13 @@ pub(crate) fn keys_of_single_rows(command: &ReadCommand) -> Option<&[PartitionKe
     let Partitions::Keys(keys) = &command.partitions else {
         return None;
     };
-    let slices = command.slices.as_slice();
-    let is_single = slices.iter().all(|slice| slice.single_row().is_some());
-    (is_single && keys.len() * slices.len().max(1) <= LOOKUPS_MAX && command.resume.is_none())
-        .then_some(keys)
+    let mut lookups = 0;
+    let is_single = keys.iter().all(|key| {
+        let slices = command.slices_of(key).as_slice();
+        lookups += slices.len().max(1);
+        lookups <= LOOKUPS_MAX && slices.iter().all(|slice| slice.single_row().is_some())
+    });
+    (is_single && command.resume.is_none()).then_some(keys)
 }
 
 /// Answers such a command now; `None` if its rows are large.
@@ -47,7 +50,6 @@ pub(crate) fn read_single_rows(
     memtables: &[&Memtable],
     reader: Reader,
 ) -> Result<Option<ReadOutput>, StorageError> {
-    let slices = command.slices.as_slice();
     let mut read = SingleRows {
         table,
         memtables,
@@ -58,6 +60,7 @@ pub(crate) fn read_single_rows(
         scratch: [Vec::new(), Vec::new()],
     };
     for key in keys {
+        let slices = command.slices_of(key).as_slice();
         match read.partition(key, owned_ranges, slices)? {
             None => return Ok(None),
             Some(Progress::Stop) => break,

@@ -1,0 +1,109 @@
+//! The keys of the table that holds a global index: a partition for each term, a row for each base row that has it.
+
+use bytes::Bytes;
+use cql_schema::{IndexTarget, Table};
+use cql_types::{
+    BoundKind, CqlType, KeyError, PartitionKey, Token, bound_bytes, decode_clustering,
+    encode_clustering, encode_clustering_prefix,
+};
+
+use crate::clustering::ClusteringKey;
+use crate::terms::{TERM_BYTES_MAX, encode_term};
+
+/// The partition of the entries of one value in a column of type `column`. `values` is that value, element or key, or the key
+/// and the value of a map entry.
+///
+/// # Errors
+/// The values do not fit the column and the target.
+pub fn index_partition(
+    column: &CqlType,
+    target: IndexTarget,
+    values: &[&[u8]],
+) -> Result<PartitionKey, KeyError> {
+    let mut term = Vec::new();
+    match (target.term_type(column), column, values) {
+        (Some(ty), _, [value]) => encode_term(ty, value, &mut term)?,
+        (
+            None,
+            CqlType::Map {
+                key: key_type,
+                value: value_type,
+                ..
+            },
+            [key, value],
+        ) => {
+            encode_term(key_type, key, &mut term)?;
+            encode_term(value_type, value, &mut term)?;
+            term.truncate(TERM_BYTES_MAX);
+        }
+        _ => {
+            return Err(KeyError::WrongCount {
+                expected: 1,
+                found: values.len(),
+            });
+        }
+    }
+    PartitionKey::from_bytes(Bytes::from(term))
+}
+
+/// The base row that an entry names. Entries sort as the base table does.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct IndexEntry {
+    /// The token of the base partition.
+    pub token: Token,
+    /// Its serialized key.
+    pub key: Bytes,
+    /// The encoded clustering key of the base row.
+    pub clustering: ClusteringKey,
+}
+
+impl IndexEntry {
+    /// The encoded clustering key of the entry in `index`.
+    ///
+    /// # Errors
+    /// The encoded clustering key of the base row is longer than a key may be.
+    pub fn encode(&self, index: &Table) -> Result<Vec<u8>, KeyError> {
+        let mut out = Vec::new();
+        encode_clustering(
+            index.clustering_types(),
+            &[&self.token.0.to_be_bytes(), &self.key, &self.clustering],
+            &mut out,
+        )?;
+        Ok(out)
+    }
+
+    /// Reads the clustering key of an entry; `None` if it is damaged.
+    #[must_use]
+    pub fn decode(index: &Table, encoded: &[u8]) -> Option<Self> {
+        let [token, key, clustering] =
+            <[Vec<u8>; 3]>::try_from(decode_clustering(index.clustering_types(), encoded).ok()?)
+                .ok()?;
+        Some(Self {
+            token: Token(i64::from_be_bytes(token.try_into().ok()?)),
+            key: key.into(),
+            clustering: ClusteringKey::new(&clustering),
+        })
+    }
+
+    /// The position in `index` before or after all entries of a token, or of one partition with that token.
+    #[must_use]
+    pub fn bound(
+        index: &Table,
+        token: Token,
+        key: Option<&PartitionKey>,
+        kind: BoundKind,
+    ) -> ClusteringKey {
+        let token = token.0.to_be_bytes();
+        let values = Vec::from_iter(
+            [&token[..]]
+                .into_iter()
+                .chain(key.map(PartitionKey::as_bytes)),
+        );
+        let mut prefix = Vec::new();
+        if let Err(error) = encode_clustering_prefix(index.clustering_types(), &values, &mut prefix)
+        {
+            unreachable!("a token and a partition key fit an index entry: {error}")
+        }
+        ClusteringKey::new(&bound_bytes(&prefix, kind))
+    }
+}
