@@ -180,6 +180,7 @@ impl TableDeclaration {
                 position,
                 order,
                 void_until: None,
+                mask: None,
             });
         }
         let numbers = self.columns.iter().filter_map(|column| column.number());
@@ -193,6 +194,8 @@ impl TableDeclaration {
             next_column: numbers.map(|number| number + 1).max().unwrap_or(0),
             dropped: Vec::new(),
             options: self.options(),
+            dependents: cql_schema::Dependents::default(),
+            view: None,
         })
         .map_err(DeclarationError::Columns)
     }

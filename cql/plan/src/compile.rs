@@ -12,6 +12,7 @@ mod drop_unsupported;
 mod explain;
 mod group;
 mod list;
+mod mask;
 mod modify;
 mod prepare;
 mod relation;
@@ -20,6 +21,7 @@ mod restriction_kind;
 mod select;
 mod selector;
 mod token;
+mod view;
 
 pub use counter::BatchContents;
 pub use prepare::prepare;

@@ -35,3 +35,4 @@ pub(crate) use overload::call;
 pub(crate) use term::{Row, Term};
 pub(crate) use typed::Typed;
 pub(crate) use values::OwnedValues;
+pub(crate) use values::constant;

@@ -109,6 +109,8 @@ pub fn permission_rows_for_schema_change(
     }
     for diff in &delta.tables {
         match diff {
+            // The permissions on its base table govern it.
+            Diff::Created(table) if table.view.is_some() => {}
             Diff::Created(table) => writer.grant_to_creator(&Resource::from(&**table)),
             Diff::Dropped(table) if delta.schema.keyspace(&table.keyspace).is_some() => {
                 writer.revoke_from_all(&Resource::from(&**table))

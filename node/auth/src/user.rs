@@ -3,7 +3,7 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use cql_schema::{Change, SchemaError, Table};
+use cql_schema::{Change, Schema, SchemaError, Table};
 use cql_syntax::Permission::{self, Alter, Create, Drop, Modify, Select};
 use cql_types::{TableId, Uuid};
 use system_tables::{system, system_schema, system_traces, system_virtual_schema};
@@ -90,6 +90,12 @@ impl User {
             Modify if table.id == system::config::TABLE.id() => {
                 self.check_superuser("change options")?
             }
+            Select if let Some(view) = table.view.as_ref().and_then(|view| view.materialized()) => {
+                self.check(
+                    Select,
+                    &Resource::Table(Arc::clone(&table.keyspace), Arc::clone(&view.base_name)),
+                )?
+            }
             _ => self.check(permission, &table.into())?,
         }
         for slot in &self.recent {
@@ -167,8 +173,16 @@ pub(crate) fn check_levels(user: Option<&User>, permission: Permission) -> Resul
 ///
 /// # Errors
 /// `UNAUTHORIZED`.
-pub fn check_schema_change(user: &User, change: &Change) -> Result<(), AccessError> {
+pub fn check_schema_change(
+    user: &User,
+    change: &Change,
+    schema: &Schema,
+) -> Result<(), AccessError> {
     let (keyspace, name) = change.subject();
+    let (home, own) = (schema.keyspace(keyspace), name.unwrap_or_default());
+    // An index or view is part of its base table. If it is missing there is nothing to protect.
+    let alter_base =
+        |base: Option<&Table>| base.map_or(Ok(()), |base| user.check(Alter, &Resource::from(base)));
     let (all_tables, table) = (
         Resource::AllTables(keyspace.into()),
         Resource::Table(keyspace.into(), name.unwrap_or_default().into()),
@@ -178,7 +192,17 @@ pub fn check_schema_change(user: &User, change: &Change) -> Result<(), AccessErr
         Change::AlterKeyspace(_) => user.check(Alter, &Resource::Keyspace(keyspace.into())),
         Change::DropKeyspace(_) => user.check(Drop, &Resource::Keyspace(keyspace.into())),
         Change::CreateTable(_) | Change::CreateType(_) => user.check(Create, &all_tables),
-        Change::AlterTable(_) => user.check(Alter, &table),
+        Change::AlterTable(_) | Change::CreateIndex(_) => user.check(Alter, &table),
+        Change::DropIndex(_) => alter_base(
+            home.and_then(|home| home.index(own))
+                .map(|(base, _)| &**base),
+        ),
+        Change::CreateView(create) => {
+            alter_base(schema.table_by_id(create.base).map(|base| &**base))
+        }
+        Change::AlterView(_) | Change::DropView(_) => {
+            alter_base(schema.table(keyspace, own).map(|view| schema.base_of(view)))
+        }
         Change::DropTable(_) => user.check(Drop, &table),
         Change::AlterType(_) => user.check(Alter, &all_tables),
         Change::DropType(_) => user.check(Drop, &all_tables),

@@ -8,10 +8,13 @@
 //!
 //! A request loads the state once and uses it to its end; nothing here waits, locks or asks a clock.
 
+mod dependent_rows;
 mod drain;
 mod identity;
 mod incarnation;
 mod load;
+mod load_error;
+mod load_table;
 mod load_topology;
 mod node_load;
 mod reload;
@@ -26,10 +29,12 @@ mod tablet;
 mod topology;
 mod transition;
 
+pub use dependent_rows::INDEXES_FEATURE;
 pub use drain::{Drain, VersionHold};
 pub use identity::StoredIdentity;
 pub use incarnation::truncation_id;
-pub use load::{LoadError, SCHEMA_VERSION_KEY, load};
+pub use load::{SCHEMA_VERSION_KEY, load};
+pub use load_error::LoadError;
 pub use load_topology::FORCED;
 pub use node_load::NodeLoad;
 pub use reload::{Reloaded, reload};

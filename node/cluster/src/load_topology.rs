@@ -7,7 +7,7 @@ use cql_types::{HostId, ShardId, Space, Token, Uuid, WriteTime};
 use system_tables::system;
 use system_tables::types::{NodeState, SpaceState, TabletReplica as TabletReplicaRow};
 
-use crate::load::{LoadError, invalid, non_negative};
+use crate::load_error::{LoadError, invalid, non_negative};
 use crate::state::SpaceAssignment;
 use crate::system_cache::SystemTableCache;
 use crate::tablet::{Tablet, TabletMap, TabletReplica};

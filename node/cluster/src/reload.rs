@@ -6,14 +6,13 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use cql_mutation::Mutation;
-use cql_schema::Keyspace;
+use cql_schema::{Keyspace, Schema};
 use cql_types::TableId;
 use system_tables::{TableError, system, system_schema};
 
-use crate::load::{
-    LoadError, load, load_keyspace, load_keyspace_properties, load_table, load_types,
-    schema_version,
-};
+use crate::load::{load, load_keyspace, load_keyspace_properties, load_types, schema_version};
+use crate::load_error::LoadError;
+use crate::load_table::load_with_dependents;
 use crate::load_topology::{load_spaces, load_tablets, load_topology};
 use crate::state::ClusterState;
 use crate::system_cache::SystemTableCache;
@@ -38,16 +37,16 @@ pub fn reload<'m>(
 ) -> Result<Reloaded, LoadError> {
     let changed = Vec::from_iter(changed);
     let ChangedObjects {
-        keyspaces,
+        mut keyspaces,
         mut places,
         topology,
     } = ChangedObjects::of(changed.iter().copied())?;
     let version = schema_version(&system_cache)?;
     let mut schema = before.schema.clone();
     let mut tables = places.clone();
-    for (name, parts) in &keyspaces {
+    for (name, parts) in &mut keyspaces {
         let old = schema.keyspace(name).cloned();
-        let new = reload_keyspace(&system_cache, name, old.as_deref(), parts)?.map(Arc::new);
+        let new = reload_keyspace(&system_cache, name, &schema, parts)?.map(Arc::new);
         for keyspace in old.iter().chain(&new) {
             tables.extend(parts.tables_of(keyspace));
         }
@@ -102,11 +101,12 @@ pub fn reload<'m>(
     Ok(Reloaded { state, tables })
 }
 
+/// Adds to `parts` the views and global indexes of its tables, which are loaded with them.
 fn reload_keyspace(
     system_cache: &SystemTableCache,
     name: &str,
-    old: Option<&Keyspace>,
-    parts: &ChangedParts,
+    before: &Schema,
+    parts: &mut ChangedParts,
 ) -> Result<Option<Keyspace>, LoadError> {
     let key = system_schema::keyspaces::Key {
         keyspace_name: name.to_owned(),
@@ -114,10 +114,10 @@ fn reload_keyspace(
     let Some(row) = system_schema::keyspaces::read(system_cache, &key)? else {
         return Ok(None);
     };
-    let Some(old) = old.filter(|_| !parts.whole) else {
+    let Some(old) = before.keyspace(name).filter(|_| !parts.whole) else {
         return load_keyspace(system_cache, name, row).map(Some);
     };
-    let mut keyspace = old.clone();
+    let mut keyspace = Keyspace::clone(old);
     if parts.own {
         keyspace = Keyspace {
             tables: keyspace.tables,
@@ -131,17 +131,24 @@ fn reload_keyspace(
     let key = system_schema::tables::Key {
         keyspace_name: name.to_owned(),
     };
-    for table in &parts.tables {
-        let place = system_schema::tables::Clustering {
-            table_name: table.clone(),
-        };
-        match system_schema::tables::read_row(system_cache, &key, &place)? {
-            Some(row) => {
-                let table = load_table(system_cache, name, row, &keyspace.types)?;
+    let named = Vec::from_iter(parts.tables.iter().cloned());
+    // A view that has changed has its base table among them.
+    for base in named
+        .iter()
+        .filter_map(|name| old.tables.get(name.as_str()))
+        .filter(|table| table.view.is_none())
+    {
+        for table in before.views_of(base).chain([base]) {
+            keyspace.tables.remove_mut(&table.name);
+            parts.tables.insert(table.name.to_string());
+        }
+    }
+    for table_name in named {
+        let place = system_schema::tables::Clustering { table_name };
+        if let Some(row) = system_schema::tables::read_row(system_cache, &key, &place)? {
+            for table in load_with_dependents(system_cache, name, row, &keyspace.types)? {
+                parts.tables.insert(table.name.to_string());
                 keyspace = keyspace.with_table(table);
-            }
-            None => {
-                keyspace.tables.remove_mut(table.as_str());
             }
         }
     }
@@ -225,6 +232,11 @@ impl ChangedObjects {
         if mutation.table == system::messina_columns::TABLE.id() {
             let key: system::messina_columns::Key =
                 system::messina_columns::TABLE.key_of(mutation)?;
+            let parts = self.keyspaces.entry(key.keyspace_name).or_default();
+            parts.tables.insert(key.table_name);
+        }
+        if mutation.table == system::messina_views::TABLE.id() {
+            let key: system::messina_views::Key = system::messina_views::TABLE.key_of(mutation)?;
             let parts = self.keyspaces.entry(key.keyspace_name).or_default();
             parts.tables.insert(key.table_name);
         }

@@ -20,7 +20,7 @@ pub fn schema_events(
         let tables = tables
             .iter()
             .filter_map(|id| schema.table_by_id(*id))
-            .filter(|table| table.keyspace == keyspace.name);
+            .filter(|table| table.keyspace == keyspace.name && !table.is_index());
         tables
             .map(|table| (Arc::clone(&table.name), Arc::clone(table)))
             .collect()

@@ -4,11 +4,14 @@
 //! A dropped object loses its rows by deletions of the same write time, which only grows from change to change.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use cql_schema::{Column, ColumnKind, Delta, Diff, Keyspace, RateLimit, Table};
 use cql_types::{ComponentOrder, Partitioner, UdtType, WriteTime, length_u32};
 use system_tables::types::{ClusteringOrder, ColumnRole};
 use system_tables::{Change, Group0, system, system_schema};
+
+use crate::dependent_rows::{dependent_rows, view_row};
 
 /// The entry of `storage_options` that marks a vnode keyspace. Drivers take any `initial_tablets` to mean tablets.
 pub(crate) const VNODES: (&str, &str) = ("tablets", "disabled");
@@ -24,6 +27,7 @@ pub fn rows_of_delta(delta: &Delta, at: WriteTime) -> Change<Group0> {
     }
     for diff in &delta.tables {
         change.add(table_rows(diff, at));
+        change.add(dependent_rows(diff, at));
     }
     change
 }
@@ -35,7 +39,9 @@ pub fn rows_of_keyspace(keyspace: &Keyspace, at: WriteTime) -> Change<Group0> {
         change.add(type_row(ty, at));
     }
     for table in keyspace.tables.values() {
-        change.add(table_row(table, at));
+        let created = Diff::Created(Arc::clone(table));
+        change.add(table_rows(&created, at));
+        change.add(dependent_rows(&created, at));
     }
     change
 }
@@ -151,6 +157,22 @@ fn type_row(ty: &UdtType, at: WriteTime) -> Change<Group0> {
 
 fn table_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> {
     let mut change = Change::new();
+    if let Diff::Dropped(table) = diff {
+        change.add(system::tablets::delete_partition(
+            &system::tablets::Key {
+                table_id: table.id.0,
+            },
+            at,
+        ));
+    }
+    // The table of a global index follows from the rows of its index.
+    if diff
+        .before()
+        .or(diff.after())
+        .is_some_and(|table| table.is_index())
+    {
+        return change;
+    }
     if let Some(before) = diff.before() {
         let kept: BTreeSet<&str> = diff
             .after()
@@ -232,17 +254,10 @@ fn drop_table(table: &Table, at: WriteTime) -> Change<Group0> {
         },
         at,
     ));
-    change.add(system::tablets::delete_partition(
-        &system::tablets::Key {
-            table_id: table.id.0,
-        },
-        at,
-    ));
     change
 }
 
-fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
-    let keyspace_name = table.keyspace.to_string();
+fn options_row(table: &Table) -> system_schema::tables::Row {
     let options = &table.options;
     let int = |value: u32| match i32::try_from(value) {
         Ok(value) => value,
@@ -250,10 +265,7 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
             unreachable!("option value {value} is out of range and should have failed validation")
         }
     };
-    let key = system_schema::tables::Key {
-        keyspace_name: keyspace_name.clone(),
-    };
-    let row = system_schema::tables::Row {
+    system_schema::tables::Row {
         table_name: table.name.to_string(),
         additional_write_policy: Some(options.additional_write_policy.clone()),
         // As in Cassandra, these are absent unless they differ from the default.
@@ -288,8 +300,24 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
         read_repair: Some(options.read_repair.clone()),
         read_repair_chance: Some(0.0),
         speculative_retry: options.speculative_retry.clone(),
+    }
+}
+
+fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
+    let keyspace_name = table.keyspace.to_string();
+    let options = &table.options;
+    let key = system_schema::tables::Key {
+        keyspace_name: keyspace_name.clone(),
     };
-    let mut change = system_schema::tables::upsert(&key, &row, at);
+    let row = options_row(table);
+    let mut change = match view_row(table, &row, at) {
+        Some(view) => view,
+        None => {
+            let mut change = system_schema::tables::upsert(&key, &row, at);
+            change.add(number_rows(table, at));
+            change
+        }
+    };
     let scylla_key = system_schema::scylla_tables::Key {
         keyspace_name: keyspace_name.clone(),
     };
@@ -320,7 +348,6 @@ fn table_row(table: &Table, at: WriteTime) -> Change<Group0> {
         };
         change.add(system_schema::dropped_columns::upsert(&key, &row, at));
     }
-    change.add(number_rows(table, at));
     change
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use cql_schema::SchemaError;
 use cql_types::TableId;
-use node_cluster::{ClusterState, SystemTableCache, topology_key};
+use node_cluster::{ClusterState, INDEXES_FEATURE, SystemTableCache, topology_key};
 use system_tables::{Group0Rows, TableError, system};
 
 use crate::error::{FatalError, Group0Error};
@@ -17,7 +17,11 @@ pub const COMMAND_FORMAT_2: &str = "command_format_2";
 
 /// The feature that a replicated table came with; `None` for those that every version has.
 pub(crate) fn of_table(table: TableId) -> Option<&'static str> {
-    let tables = [(system::messina_types::TABLE.id(), "added_fields")];
+    let tables = [
+        (system::messina_types::TABLE.id(), "added_fields"),
+        (system::messina_indexes::TABLE.id(), INDEXES_FEATURE),
+        (system::messina_views::TABLE.id(), INDEXES_FEATURE),
+    ];
     let mut tables = tables.into_iter();
     tables.find_map(|(id, feature)| (id == table).then_some(feature))
 }

@@ -10,6 +10,7 @@ use cql_schema::Table;
 use cql_syntax::Permission;
 use cql_types::Consistency;
 use node_auth::{Access, AccessError, Login, User, check_schema_change, is_public};
+use node_cluster::ClusterState;
 use tokio::sync::Mutex;
 
 use crate::audit::AuditTrail;
@@ -77,7 +78,7 @@ impl Caller {
         &self,
         statement: &Statement,
         level: Consistency,
-        access: &Access,
+        state: &ClusterState,
     ) -> Result<(), ErrorBody> {
         let was_allowed = |permission, table: &Table| {
             // Without logins there is nothing to find out but whether it works.
@@ -99,7 +100,7 @@ impl Caller {
         if is_cached {
             Ok(())
         } else {
-            self.authorize_and_audit(statement, level, access)
+            self.authorize_and_audit(statement, level, state)
         }
     }
 
@@ -108,9 +109,9 @@ impl Caller {
         &self,
         statement: &Statement,
         level: Consistency,
-        access: &Access,
+        state: &ClusterState,
     ) -> Result<(), ErrorBody> {
-        let result = self.authorize(&statement.kind, access);
+        let result = self.authorize(&statement.kind, state);
         if let Some(trail) = &self.trail {
             trail.record_statement(statement, Some(level), result.is_err());
         }
@@ -144,7 +145,8 @@ impl Caller {
         Ok(())
     }
 
-    fn authorize(&self, kind: &StatementKind, access: &Access) -> Result<(), AccessError> {
+    fn authorize(&self, kind: &StatementKind, state: &ClusterState) -> Result<(), AccessError> {
+        let access = &state.access;
         match kind {
             StatementKind::Read(select) => {
                 self.check_table(Permission::Select, select.plan.table())
@@ -158,11 +160,11 @@ impl Caller {
                     Ok(())
                 }
             }),
-            StatementKind::Explain(explain) => self.authorize(&explain.explained, access),
+            StatementKind::Explain(explain) => self.authorize(&explain.explained, state),
             StatementKind::Use(_) => self.check(User::check_login),
             StatementKind::Utility(utility) => match &utility.kind {
                 UtilityKind::Group0(Group0Statement::Schema(change)) => {
-                    self.check(|user| check_schema_change(user, change))
+                    self.check(|user| check_schema_change(user, change, &state.schema))
                 }
                 UtilityKind::Group0(Group0Statement::Truncate(table)) => {
                     self.check_table(Permission::Modify, table)

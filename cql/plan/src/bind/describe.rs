@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use cql_schema::{
-    Internals, Keyspace, KeyspaceKind, Schema, Table, describe_keyspace_only, describe_table,
-    describe_type, describe_virtual_table,
+    Index, Internals, Keyspace, KeyspaceKind, Schema, Table, describe_index,
+    describe_keyspace_only, describe_table, describe_type, describe_virtual_table,
 };
 use cql_syntax::{DescribeTarget, Name, QualifiedName};
 use cql_types::{CqlType, UdtType, quoted};
@@ -21,6 +21,7 @@ enum Part<'s> {
     Keyspace,
     Type(&'s UdtType),
     Table(&'s Table, Internals),
+    Index(&'s Table, &'s Index),
     /// The kind and the name of an object, without its definition.
     Name(&'static str, &'s str),
 }
@@ -41,10 +42,17 @@ impl DescribedObject<'_> {
                 ("table", &*table.name, Some(describe_virtual_table(table)))
             }
             Part::Table(table, internals) => (
-                "table",
+                if table.view.is_some() {
+                    "materialized_view"
+                } else {
+                    "table"
+                },
                 &*table.name,
                 Some(describe_table(table, internals)),
             ),
+            Part::Index(table, index) => {
+                ("index", &*index.name, Some(describe_index(table, index)))
+            }
             Part::Name(kind, name) => (kind, name, None),
         };
         let names = [
@@ -77,7 +85,7 @@ impl DescribePlan {
                 .map(|keyspace| DescribedObject(keyspace, Part::Name("keyspace", &keyspace.name)))
                 .collect()),
             DescribeTarget::Tables => describer.names("table", |keyspace| {
-                keyspace.tables.keys().map(|name| &**name).collect()
+                base_tables(keyspace).map(|table| &*table.name).collect()
             }),
             DescribeTarget::Types => describer.names("type", |keyspace| {
                 keyspace.types.keys().map(|name| &**name).collect()
@@ -95,11 +103,14 @@ impl DescribePlan {
             )]),
             DescribeTarget::Table(name) => {
                 let keyspace = describer.keyspace(name.keyspace.as_ref())?;
-                match keyspace.tables.get(name.name.as_str()) {
-                    Some(table) => Ok(vec![describer.table(keyspace, table)]),
+                match keyspace
+                    .table(name.name.as_str())
+                    .filter(|table| table.view.is_none())
+                {
+                    Some(table) => Ok(describer.with_dependents(keyspace, table)),
                     None => Err(missing("Table", name, "keyspace ", keyspace)
                         .with_code(DiagnosticCode::Table)
-                        .did_you_mean(name.name.as_str(), keyspace.tables.keys().map(|n| &**n))),
+                        .did_you_mean(name.name.as_str(), keyspace.table_names())),
                 }
             }
             DescribeTarget::Type(name) => {
@@ -112,8 +123,25 @@ impl DescribePlan {
             }
             DescribeTarget::Function(name) => describer.nothing("User defined function", name),
             DescribeTarget::Aggregate(name) => describer.nothing("User defined aggregate", name),
-            DescribeTarget::Index(name) => describer.nothing("Table for existing index", name),
-            DescribeTarget::View(name) => describer.nothing("Materialized view", name),
+            DescribeTarget::Index(name) => {
+                let keyspace = describer.keyspace(name.keyspace.as_ref())?;
+                match keyspace.index(name.name.as_str()) {
+                    Some((table, index)) => {
+                        Ok(vec![DescribedObject(keyspace, Part::Index(table, index))])
+                    }
+                    None => Err(missing("Table for existing index", name, "", keyspace)),
+                }
+            }
+            DescribeTarget::View(name) => {
+                let keyspace = describer.keyspace(name.keyspace.as_ref())?;
+                match keyspace
+                    .table(name.name.as_str())
+                    .filter(|table| table.view.is_some())
+                {
+                    Some(view) => Ok(vec![describer.table(keyspace, view)]),
+                    None => Err(missing("Materialized view", name, "", keyspace)),
+                }
+            }
             DescribeTarget::Named(name) => describer.named(name),
         }
     }
@@ -174,10 +202,28 @@ impl<'a> Describer<'a> {
                 .map(|def| DescribedObject(keyspace, Part::Type(def))),
         );
         rows.extend(
-            by_name(keyspace.tables.values(), |table| &table.name)
+            by_name(base_tables(keyspace), |table| &table.name)
                 .into_iter()
-                .map(|table| self.table(keyspace, table)),
+                .flat_map(|table| self.with_dependents(keyspace, table)),
         );
+        rows
+    }
+
+    /// A table, then its indexes, then its materialized views.
+    fn with_dependents(
+        &self,
+        keyspace: &'a Keyspace,
+        table: &'a Table,
+    ) -> Vec<DescribedObject<'a>> {
+        let indexes = by_name(table.indexes(), |index| &index.name).into_iter();
+        let views = by_name(
+            self.schema.views_of(table).filter(|view| !view.is_index()),
+            |view| &view.name,
+        )
+        .into_iter();
+        let mut rows = vec![self.table(keyspace, table)];
+        rows.extend(indexes.map(|index| DescribedObject(keyspace, Part::Index(table, index))));
+        rows.extend(views.map(|view| self.table(keyspace, view)));
         rows
     }
 
@@ -225,16 +271,27 @@ impl<'a> Describer<'a> {
             }
         }
         let keyspace = self.keyspace(name.keyspace.as_ref())?;
-        match keyspace.tables.get(text) {
-            Some(table) => Ok(vec![self.table(keyspace, table)]),
-            None => Err(PlanError::invalid(format!(
+        match (keyspace.table(text), keyspace.index(text)) {
+            (Some(table), _) => Ok(self.with_dependents(keyspace, table)),
+            (None, Some((table, index))) => {
+                Ok(vec![DescribedObject(keyspace, Part::Index(table, index))])
+            }
+            (None, None) => Err(PlanError::invalid(format!(
                 "'{text}' not found in keyspace '{}'",
                 keyspace.name
             ))
             .at(name.name.span)
-            .did_you_mean(text, keyspace.tables.keys().map(|name| &**name))),
+            .did_you_mean(text, keyspace.table_names())),
         }
     }
+}
+
+fn base_tables(keyspace: &Keyspace) -> impl Iterator<Item = &Table> {
+    keyspace
+        .tables
+        .values()
+        .filter(|table| table.view.is_none())
+        .map(|table| &**table)
 }
 
 fn missing(what: &str, name: &QualifiedName, of: &str, keyspace: &Keyspace) -> PlanError {

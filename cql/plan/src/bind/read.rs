@@ -4,10 +4,10 @@ use std::ops::{self, RangeBounds as _};
 
 use bytes::Bytes;
 use cql_mutation::{
-    Comparison, CrossPartitionOrder, Filter, FilterColumn, Operator, PageLimit, Partitions,
-    Position, Predicate, ReadCommand, Slice, Slices,
+    Comparison, CrossPartitionOrder, Filter, Operator, PageLimit, Partitions, Position, Predicate,
+    ReadCommand, RowSelection, Slice, Slices,
 };
-use cql_schema::ColumnKind;
+use cql_schema::Table;
 use cql_syntax as ast;
 use cql_types::{Bound, Token};
 
@@ -16,7 +16,7 @@ use crate::bind::project::{GroupLimits, Groups, RowContext};
 use crate::bind::token::token_range;
 use crate::error::{DiagnosticCode, PlanError, PlanErrorKind};
 use crate::expr::{BindContext, BindValues, Term};
-use crate::plan::{FilterTerm, FilterTest, ReadPlan, ValueSet};
+use crate::plan::{FilterTest, ReadPlan, Restrictions, ValueSet};
 
 /// The request's page size and paging state.
 #[derive(Debug, Clone, Copy)]
@@ -111,7 +111,12 @@ impl ReadPlan {
             columns: self.columns.clone(),
             statics: self.statics,
             distinct: self.distinct,
-            filter: self.filter(values, ctx)?,
+            filter: self.restrictions.filter(
+                &self.table,
+                self.restrictions.names_partitions(),
+                values,
+                ctx,
+            )?,
             // Limits count the rows of the result, which are groups then.
             row_limit: row_limit.filter(|_| !self.is_aggregate()),
             per_partition_limit: per_partition_limit.filter(|_| !self.is_aggregate()),
@@ -124,6 +129,8 @@ impl ReadPlan {
             now: ctx.now,
             resume,
             narrowing: None,
+            rows: None,
+            driving: None,
         })
     }
 
@@ -247,54 +254,53 @@ impl ReadPlan {
         }
         Ok(Partitions::Keys(keys))
     }
+}
 
+impl Restrictions {
+    /// The conditions that rows are tested for. Those on the partition key are first, unless it is looked up.
     fn filter<V: BindValues + ?Sized>(
         &self,
+        table: &Table,
+        looks_up_keys: bool,
         values: &V,
         ctx: &BindContext,
     ) -> Result<Filter, PlanError> {
         let mut comparisons = Vec::new();
-        if !self.restrictions.names_partitions() {
-            for (choice, column) in self
-                .restrictions
-                .partition
-                .iter()
-                .zip(self.table.partition_key())
-            {
+        if !looks_up_keys {
+            for (choice, column) in self.partition.iter().zip(table.partition_key()) {
                 let Some(choice) = choice else { continue };
-                let operands = choice.operands(&column.name, values, ctx)?;
                 comparisons.push(Comparison {
-                    column: FilterColumn::PartitionKey(column.position),
-                    predicate: Predicate::In(operands),
+                    column: column.id(),
+                    predicate: Predicate::In(choice.operands(&column.name, values, ctx)?),
                 });
             }
         }
-        for term in &self.restrictions.filters {
-            comparisons.push(comparison(term, values, ctx)?);
+        for term in &self.filters {
+            comparisons.push(Comparison {
+                column: term.column.id(),
+                predicate: predicate(&term.test, &term.column.name, values, ctx)?,
+            });
         }
         Ok(comparisons.into())
+    }
+
+    /// The base rows that a view with this WHERE clause has.
+    pub(crate) fn row_selection<V: BindValues + ?Sized>(
+        &self,
+        base: &Table,
+        values: &V,
+        ctx: &BindContext,
+    ) -> Result<RowSelection, PlanError> {
+        Ok(RowSelection {
+            slices: self.clustering.slices(base, values, ctx)?,
+            filter: self.filter(base, false, values, ctx)?,
+        })
     }
 }
 
 /// The term of an equality.
 fn one_of(choice: &Option<ValueSet>) -> Option<&Term> {
     choice.as_ref()?.single()
-}
-
-fn comparison<V: BindValues + ?Sized>(
-    term: &FilterTerm,
-    values: &V,
-    ctx: &BindContext,
-) -> Result<Comparison, PlanError> {
-    let column = match term.column.kind {
-        ColumnKind::PartitionKey => FilterColumn::PartitionKey(term.column.position),
-        ColumnKind::Clustering => FilterColumn::Clustering(term.column.position),
-        ColumnKind::Static | ColumnKind::Regular => FilterColumn::Cell(term.column.number),
-    };
-    Ok(Comparison {
-        column,
-        predicate: predicate(&term.test, &term.column.name, values, ctx)?,
-    })
 }
 
 fn predicate<V: BindValues + ?Sized>(

@@ -4,14 +4,16 @@
 //! only the state machine knows.
 
 use cql_schema::{
-    AlterKeyspace, AlterTable, AlterTableAction, AlterType, AlterTypeAction, Change,
-    ColumnDefinition, CreateKeyspace, CreateTable, CreateType, DropKeyspace, DropTable, DropType,
-    Properties, PropertyValue,
+    AlterKeyspace, AlterTable, AlterTableAction, AlterType, AlterTypeAction, AlterView, Change,
+    ColumnDefinition, CreateIndex, CreateKeyspace, CreateTable, CreateType, DropIndex,
+    DropKeyspace, DropTable, DropType, DropView, IndexTarget, IndexedColumn, Properties,
+    PropertyValue,
 };
 use cql_syntax as ast;
 use cql_types::{ComponentOrder, WriteTime};
 
 use crate::compile::resolve::Scope;
+use crate::compile::{mask, view};
 use crate::error::{PlanError, PlanErrorKind};
 
 /// The change that a schema statement asks for, or `None` if the statement is none.
@@ -80,16 +82,125 @@ pub(crate) fn plan(
             name: drop.name.name.as_str().to_owned(),
             if_exists: drop.if_exists,
         }),
-        _ => return Ok(None),
+        _ => return index_or_view(statement, scope),
     };
     Ok(Some(change))
+}
+
+fn index_or_view(
+    statement: &ast::StatementKind,
+    scope: &Scope<'_>,
+) -> Result<Option<Change>, PlanError> {
+    use ast::StatementKind as Kind;
+    Ok(Some(match statement {
+        Kind::CreateIndex(create) => Change::CreateIndex(create_index(create, scope)?),
+        Kind::DropIndex(drop) => Change::DropIndex(DropIndex {
+            keyspace: scope.keyspace_of(&drop.name)?,
+            name: owned(&drop.name.name),
+            if_exists: drop.if_exists,
+        }),
+        Kind::CreateView(create) => {
+            let mut view = view::query(create, scope)?;
+            for option in &create.options {
+                match option {
+                    ast::TableOption::ClusteringOrder(columns, _) => {
+                        view.clustering_order.extend(columns.iter().map(ordered))
+                    }
+                    ast::TableOption::Property(property) => {
+                        view.properties.push(one_property(property))
+                    }
+                    ast::TableOption::CompactStorage(span) => {
+                        return Err(PlanError::invalid(
+                            "Cannot use 'COMPACT STORAGE' when defining a materialized view",
+                        )
+                        .at(*span));
+                    }
+                }
+            }
+            Change::CreateView(view)
+        }
+        Kind::AlterView(alter) => Change::AlterView(AlterView {
+            keyspace: scope.keyspace_of(&alter.name)?,
+            name: owned(&alter.name.name),
+            properties: altered_properties(&alter.options)?,
+            if_exists: alter.if_exists,
+        }),
+        Kind::DropView(drop) => Change::DropView(DropView {
+            keyspace: scope.keyspace_of(&drop.name)?,
+            name: owned(&drop.name.name),
+            if_exists: drop.if_exists,
+        }),
+        _ => return Ok(None),
+    }))
+}
+
+fn create_index(create: &ast::CreateIndex, scope: &Scope<'_>) -> Result<CreateIndex, PlanError> {
+    use ast::IndexTarget as Written;
+    let refuse = |why: &str| Err(PlanError::invalid(why).at(create.table.span()));
+    let of_index = create.name.as_ref().and_then(|name| name.keyspace.as_ref());
+    let keyspace = match (of_index, &create.table.keyspace) {
+        (Some(own), Some(other)) if own.text != other.text => {
+            return refuse("The index and its table must be in the same keyspace");
+        }
+        (Some(own), _) => owned(own),
+        (None, _) => scope.keyspace_of(&create.table)?,
+    };
+    if create.custom && create.using.is_none() {
+        return refuse("CUSTOM index requires specifying the index class");
+    }
+    let (partition_key, target) = match create.targets.as_slice() {
+        [Written::Columns(key), target] => (Some(key.iter().map(owned).collect()), target),
+        [target] => (None, target),
+        [] => return refuse("An index needs a target column"),
+        _ => return refuse("An index has one target column; create one index for each column"),
+    };
+    let (name, target) = match target {
+        Written::Column(name) => (name, None),
+        Written::Keys(name) => (name, Some(IndexTarget::Keys)),
+        Written::Values(name) => (name, Some(IndexTarget::Values)),
+        Written::Entries(name) => (name, Some(IndexTarget::Entries)),
+        Written::Full(name) => (name, Some(IndexTarget::Whole)),
+        Written::Columns(_) => {
+            return refuse(
+                "A local index names the partition key and then one column: ((key), column)",
+            );
+        }
+    };
+    Ok(CreateIndex {
+        keyspace,
+        table: owned(&create.table.name),
+        name: create.name.as_ref().map(|name| owned(&name.name)),
+        partition_key,
+        column: IndexedColumn {
+            name: owned(name),
+            target,
+        },
+        class: create.using.as_ref().map(|class| class.node.to_string()),
+        properties: properties(&create.options),
+        if_not_exists: create.if_not_exists,
+    })
+}
+
+fn altered_properties(options: &[ast::TableOption]) -> Result<Properties, PlanError> {
+    let property = |option: &ast::TableOption| {
+        let (what, span) = match option {
+            ast::TableOption::Property(property) => return Ok(one_property(property)),
+            ast::TableOption::CompactStorage(span) => ("COMPACT STORAGE", *span),
+            ast::TableOption::ClusteringOrder(_, span) => ("CLUSTERING ORDER BY", *span),
+        };
+        let message = format!("{what} cannot be changed once a table exists");
+        Err(PlanError::invalid(message)
+            .kind(PlanErrorKind::Syntax)
+            .at(span))
+    };
+    options.iter().map(property).collect()
 }
 
 fn create_table(create: &ast::CreateTable, scope: &Scope<'_>) -> Result<CreateTable, PlanError> {
     let mut table = CreateTable {
         keyspace: scope.keyspace_of(&create.name)?,
         name: create.name.name.as_str().to_owned(),
-        columns: columns(&create.columns)?,
+        columns: columns(&create.columns, &create.name, scope)?,
         if_not_exists: create.if_not_exists,
         ..CreateTable::default()
     };
@@ -154,7 +265,7 @@ fn alter_table(alter: &ast::AlterTable, scope: &Scope<'_>) -> Result<AlterTable,
                 .at(span));
             }
             AlterTableAction::Add {
-                columns: columns(added)?,
+                columns: columns(added, &alter.name, scope)?,
                 if_not_exists: *if_not_exists,
             }
         }
@@ -178,23 +289,28 @@ fn alter_table(alter: &ast::AlterTable, scope: &Scope<'_>) -> Result<AlterTable,
         ast::AlterTableAction::AlterColumn { column, .. } => AlterTableAction::AlterType {
             column: column.as_str().to_owned(),
         },
+        ast::AlterTableAction::Mask {
+            if_exists,
+            column,
+            mask,
+        } => {
+            // What is missing is reported, or excused by IF EXISTS, when the change is applied.
+            let existing = scope
+                .schema
+                .table(&scope.keyspace_of(&alter.name)?, alter.name.name.as_str());
+            let existing = existing.and_then(|table| table.column(column.as_str()));
+            AlterTableAction::Mask {
+                column: owned(column),
+                if_exists: *if_exists,
+                mask: mask
+                    .as_ref()
+                    .zip(existing)
+                    .map(|(mask, column)| mask::definition(mask, &column.name, &column.ty))
+                    .transpose()?,
+            }
+        }
         ast::AlterTableAction::With(with) => AlterTableAction::With {
-            properties: with
-                .iter()
-                .map(|option| {
-                    let (what, span) = match option {
-                        ast::TableOption::Property(property) => return Ok(one_property(property)),
-                        ast::TableOption::CompactStorage(span) => ("COMPACT STORAGE", *span),
-                        ast::TableOption::ClusteringOrder(_, span) => {
-                            ("CLUSTERING ORDER BY", *span)
-                        }
-                    };
-                    let message = format!("{what} cannot be changed once a table exists");
-                    Err(PlanError::invalid(message)
-                        .kind(PlanErrorKind::Syntax)
-                        .at(span))
-                })
-                .collect::<Result<_, _>>()?,
+            properties: altered_properties(with)?,
         },
     };
     Ok(AlterTable {
@@ -214,17 +330,30 @@ fn whole_number(expr: &ast::Expr) -> Result<i64, PlanError> {
     }
 }
 
-fn columns(definitions: &[ast::ColumnDefinition]) -> Result<Vec<ColumnDefinition>, PlanError> {
-    definitions
-        .iter()
-        .map(|column| {
-            Ok(ColumnDefinition {
-                name: owned(&column.name),
-                ty: type_text(&column.ty)?,
-                is_static: column.is_static.is_some(),
-            })
+fn columns(
+    definitions: &[ast::ColumnDefinition],
+    table: &ast::QualifiedName,
+    scope: &Scope<'_>,
+) -> Result<Vec<ColumnDefinition>, PlanError> {
+    let keyspace = scope.keyspace_of(table)?;
+    let definition = |column: &ast::ColumnDefinition| {
+        let ty = type_text(&column.ty)?;
+        let mask = column.mask.as_ref().map(|mask| {
+            let resolved = cql_types::parse_type(&ty, &|name| {
+                scope.schema.user_type(&keyspace, name).cloned()
+            });
+            let resolved = resolved
+                .map_err(|error| PlanError::invalid(error.to_string()).at(column.name.span))?;
+            mask::definition(mask, column.name.as_str(), &resolved)
+        });
+        Ok(ColumnDefinition {
+            name: owned(&column.name),
+            mask: mask.transpose()?,
+            ty,
+            is_static: column.is_static.is_some(),
         })
-        .collect()
+    };
+    definitions.iter().map(definition).collect()
 }
 
 /// A type as text, for the schema of the moment of the change.

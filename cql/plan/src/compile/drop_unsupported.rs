@@ -12,13 +12,6 @@ pub(crate) fn drops_nothing(
     scope: &Scope<'_>,
 ) -> Result<bool, PlanError> {
     let (if_exists, what, name, span) = match statement {
-        StatementKind::DropIndex(drop) => (drop.if_exists, "Index", &drop.name, drop.name.span()),
-        StatementKind::DropView(drop) => (
-            drop.if_exists,
-            "Materialized view",
-            &drop.name,
-            drop.name.span(),
-        ),
         StatementKind::DropFunction(drop) => {
             (drop.if_exists, "Function", &drop.name, drop.name.span())
         }

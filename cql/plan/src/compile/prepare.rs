@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use cql_schema::{Schema, Table};
+use cql_schema::{AlterTable, AlterTableAction, Change, Schema, Table};
 use cql_syntax::{Span, Statement, StatementKind};
 use cql_types::{CqlType, TableId, Uuid};
 
@@ -28,7 +28,24 @@ pub fn prepare(
 ) -> Result<Prepared, PlanError> {
     let scope = Scope { schema, keyspace };
     let mut variables = Variables::new(statement.markers().len());
+    let defines = |kind: &StatementKind| {
+        matches!(
+            kind,
+            StatementKind::CreateView(_)
+                | StatementKind::CreateTable(_)
+                | StatementKind::AlterTable(_)
+        )
+    };
     let planned = match &statement.kind {
+        kind if !statement.markers().is_empty()
+            && (defines(kind)
+                || matches!(kind, StatementKind::Explain { explained, .. } if defines(explained))) =>
+        {
+            Err(PlanError::invalid(format!(
+                "Bind variables are not allowed in {} statements",
+                kind.verb()
+            )))
+        }
         StatementKind::Explain { explained, .. } if explained.is_about_access() => Err(
             PlanError::invalid(format!("{} has no plan to explain", explained.verb())),
         ),
@@ -62,7 +79,7 @@ pub fn prepare(
         variables,
         pk_indexes,
         columns,
-        tables: tables(&kind),
+        tables: tables(&kind, schema),
         kind,
     })
 }
@@ -123,18 +140,27 @@ fn plan(
 }
 
 /// The tables that a plan was made for, with their versions.
-fn tables(kind: &PreparedKind) -> Vec<(TableId, Uuid)> {
+fn tables(kind: &PreparedKind, schema: &Schema) -> Vec<(TableId, Uuid)> {
     let tables: Vec<&Arc<Table>> = match kind {
         PreparedKind::Write(plan) => vec![&plan.table],
         PreparedKind::Batch(batch) => batch.statements.iter().map(|one| &one.table).collect(),
         PreparedKind::Read(plan) => vec![&plan.table],
         PreparedKind::Truncate(table) => vec![table],
+        PreparedKind::Schema(Change::CreateView(create)) => {
+            Vec::from_iter(schema.table_by_id(create.base))
+        }
+        PreparedKind::Schema(Change::AlterTable(AlterTable {
+            keyspace,
+            name,
+            action: AlterTableAction::Mask { .. },
+            ..
+        })) => Vec::from_iter(schema.table(keyspace, name)),
         PreparedKind::Schema(_)
         | PreparedKind::Use(_)
         | PreparedKind::Nothing
         | PreparedKind::Access
         | PreparedKind::Describe(_) => Vec::new(),
-        PreparedKind::Explain(plan) => return tables(&plan.explained),
+        PreparedKind::Explain(plan) => return tables(&plan.explained, schema),
     };
     let mut versions: Vec<_> = tables
         .iter()

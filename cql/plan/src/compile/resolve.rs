@@ -47,16 +47,13 @@ impl<'a> Scope<'a> {
                     .did_you_mean(&keyspace_name, known),
             );
         };
-        match keyspace.tables.get(name.name.as_str()) {
+        match keyspace.table(name.name.as_str()) {
             Some(table) => Ok((keyspace, table)),
             None => Err(
                 PlanError::invalid(format!("unconfigured table {}", name.name.as_str()))
                     .with_code(DiagnosticCode::Table)
                     .at(name.name.span)
-                    .did_you_mean(
-                        name.name.as_str(),
-                        keyspace.tables.keys().map(|name| &**name),
-                    ),
+                    .did_you_mean(name.name.as_str(), keyspace.table_names()),
             ),
         }
     }
@@ -82,6 +79,14 @@ impl<'a> Scope<'a> {
     pub(crate) fn writable(&self, name: &QualifiedName) -> Result<&'a Arc<Table>, PlanError> {
         let (keyspace, table) = self.table(name)?;
         match keyspace.kind {
+            KeyspaceKind::User if table.view.is_some() => Err(PlanError::invalid(
+                "Cannot directly modify a materialized view",
+            )
+            .at(name.span())
+            .help(format!(
+                "modify its base table {}",
+                self.schema.base_of(table).name
+            ))),
             KeyspaceKind::User => Ok(table),
             KeyspaceKind::System | KeyspaceKind::Virtual => Err(PlanError::invalid(format!(
                 "{}.{} is a system table and is not user-modifiable",

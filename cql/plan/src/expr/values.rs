@@ -84,6 +84,32 @@ impl BindContext {
     }
 }
 
+/// Evaluates something that becomes part of the schema, and so must not depend on a request.
+pub(crate) fn constant<T: PartialEq>(
+    evaluate: impl Fn(&OwnedValues, &BindContext) -> Result<T, PlanError>,
+) -> Result<T, PlanError> {
+    // More than a day apart, so that `current_date()` differs too.
+    let [first, second] = [0_u32, 1_000_000].map(|second| {
+        let micros = i64::from(second) * 1_000_000;
+        let ctx = BindContext {
+            timestamp: WriteTime(micros),
+            node_time: micros,
+            now: Seconds(second.into()),
+            unique: second.into(),
+            statement: 0,
+            key_limits: KeyLimits::DEFAULT,
+        };
+        evaluate(&OwnedValues::default(), &ctx)
+    });
+    match (first?, second?) {
+        (first, second) if first == second => Ok(first),
+        _ => Err(
+            PlanError::invalid("a definition cannot use the current time or a random value")
+                .help("write a constant"),
+        ),
+    }
+}
+
 /// The values of a request that has ended its turn.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct OwnedValues(Vec<Bound<Bytes>>);

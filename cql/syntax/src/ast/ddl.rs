@@ -64,7 +64,7 @@ pub struct CreateTable {
     pub options: Vec<TableOption>,
 }
 
-/// `name type [STATIC] [PRIMARY KEY]`
+/// `name type [STATIC] [MASKED WITH ...] [PRIMARY KEY]`
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct ColumnDefinition {
     /// The name of the column.
@@ -73,8 +73,19 @@ pub struct ColumnDefinition {
     pub ty: TypeName,
     /// The word `STATIC`.
     pub is_static: Option<Span>,
+    /// `MASKED WITH`
+    pub mask: Option<ColumnMask>,
     /// The words `PRIMARY KEY`.
     pub primary_key: Option<Span>,
+}
+
+/// What follows `MASKED WITH`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum ColumnMask {
+    /// `DEFAULT`
+    Default,
+    /// A function, with its arguments after the column.
+    Call(QualifiedName, Vec<Expr>),
 }
 
 /// `PRIMARY KEY ((a, b), c)`
@@ -152,6 +163,15 @@ pub enum AlterTableAction {
         column: Name,
         /// The wanted type.
         ty: TypeName,
+    },
+    /// `ALTER a MASKED WITH ...`, `ALTER a DROP MASKED`
+    Mask {
+        /// `IF EXISTS`
+        if_exists: bool,
+        /// The column.
+        column: Name,
+        /// Its new mask.
+        mask: Option<ColumnMask>,
     },
     /// `WITH ...`
     With(Vec<TableOption>),

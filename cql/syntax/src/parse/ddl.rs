@@ -4,16 +4,16 @@ use nom::Parser as _;
 use nom::branch::alt;
 use nom::combinator::opt;
 
-use super::expr::literal;
+use super::expr::{literal, term};
 use super::tokens::{
-    Expected, Parsed, Tokens, VALUE, after, and_list, comma_list, given, if_exists, if_not_exists,
-    in_parens, is_name, keyword, loose_list, name, phrase, qualified, reject_unsupported, symbol,
+    Expected, Parsed, Tokens, VALUE, after, after_one, and_list, comma_list, given, if_exists,
+    if_not_exists, in_parens, is_name, keyword, loose_list, name, phrase, qualified, symbol,
 };
 use super::types::type_name;
 use crate::ast::{
     AlterKeyspace, AlterTable, AlterTableAction, AlterType, AlterTypeAction, ColumnDefinition,
-    CreateKeyspace, CreateTable, CreateType, Direction, DropKeyspace, Expr, ExprKind, Literal,
-    Name, PrimaryKey, Property, PropertyValue, TableOption, TypeName,
+    ColumnMask, CreateKeyspace, CreateTable, CreateType, Direction, DropKeyspace, Expr, ExprKind,
+    Literal, Name, PrimaryKey, Property, PropertyValue, TableOption, TypeName,
 };
 use crate::keyword::Keyword;
 use crate::token::{Symbol, TokenKind};
@@ -159,15 +159,50 @@ fn column_definition(input: Tokens<'_>) -> Parsed<'_, ColumnDefinition> {
     let (input, name) = name("a column")(input)?;
     let (input, ty) = type_name(input)?;
     let (input, is_static) = opt(keyword(Keyword::Static)).parse(input)?;
-    reject_unsupported(input, [Keyword::Masked, Keyword::With], "MASKED WITH")?;
+    let (input, mask) = after_one([Keyword::Masked, Keyword::With], column_mask)(input)?;
     let (input, primary_key) = opt(phrase([Keyword::Primary, Keyword::Key])).parse(input)?;
     let column = ColumnDefinition {
         name,
         ty,
         is_static,
+        mask,
         primary_key,
     };
     Ok((input, column))
+}
+
+fn column_mask(input: Tokens<'_>) -> Parsed<'_, ColumnMask> {
+    if let (rest, true) = given([Keyword::Default])(input)? {
+        return Ok((rest, ColumnMask::Default));
+    }
+    let (input, function) = qualified("a masking function")(input)?;
+    let (input, arguments) = match input.is_symbol(1, Symbol::RightParen) {
+        true => in_parens(|input| Ok((input, Vec::new())))(input)?,
+        false => in_parens(comma_list(term))(input)?,
+    };
+    Ok((input, ColumnMask::Call(function, arguments)))
+}
+
+/// `ALTER a MASKED WITH ...`, `ALTER a DROP MASKED`
+fn alter_mask(input: Tokens<'_>) -> Parsed<'_, AlterTableAction> {
+    let (input, _) = keyword(Keyword::Alter)(input)?;
+    let (input, if_exists) = if_exists(input)?;
+    let (input, column) = name("a name")(input)?;
+    let (input, mask) = match given([Keyword::Drop, Keyword::Masked])(input)? {
+        (rest, true) => (rest, None),
+        (_, false) => {
+            let (rest, _) = phrase([Keyword::Masked, Keyword::With])(input)?;
+            column_mask.map(Some).parse(rest)?
+        }
+    };
+    Ok((
+        input,
+        AlterTableAction::Mask {
+            if_exists,
+            column,
+            mask,
+        },
+    ))
 }
 
 /// `PRIMARY KEY (...)`
@@ -231,6 +266,7 @@ pub(super) fn alter_table(input: Tokens<'_>) -> Parsed<'_, AlterTable> {
         add_columns,
         drop_columns,
         rename.map(|(if_exists, names)| AlterTableAction::Rename { if_exists, names }),
+        alter_mask,
         retype.map(|(column, ty)| AlterTableAction::AlterColumn { column, ty }),
         |input| {
             let (input, _) = keyword(Keyword::With)(input)?;
@@ -325,8 +361,6 @@ fn retype(input: Tokens<'_>) -> Parsed<'_, (Name, TypeName)> {
     let (input, _) = keyword(Keyword::Alter)(input)?;
     let (input, _) = if_exists(input)?;
     let (input, name) = name("a name")(input)?;
-    reject_unsupported(input, [Keyword::Masked, Keyword::With], "MASKED WITH")?;
-    reject_unsupported(input, [Keyword::Drop, Keyword::Masked], "DROP MASKED")?;
     let (input, _) = keyword(Keyword::Type)(input)?;
     let (input, ty) = type_name(input)?;
     Ok((input, (name, ty)))

@@ -5,9 +5,9 @@ use std::fmt::{self, Display, Formatter, Write as _};
 use super::{clause, commas, flag, in_parens, print_string, separated};
 use crate::ast::{
     AlterKeyspace, AlterTable, AlterTableAction, AlterType, AlterTypeAction, AlterView,
-    ColumnDefinition, CreateAggregate, CreateFunction, CreateIndex, CreateKeyspace, CreateTable,
-    CreateTrigger, CreateType, CreateView, Direction, IndexTarget, Name, OnNull, PrimaryKey,
-    TableOption, TypeName,
+    ColumnDefinition, ColumnMask, CreateAggregate, CreateFunction, CreateIndex, CreateKeyspace,
+    CreateTable, CreateTrigger, CreateType, CreateView, Direction, IndexTarget, Name, OnNull,
+    PrimaryKey, TableOption, TypeName,
 };
 
 const IF_EXISTS: &str = "IF EXISTS ";
@@ -51,7 +51,20 @@ impl Display for ColumnDefinition {
     fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
         write!(f, "{} {}", self.name, self.ty)?;
         f.write_str(flag(self.is_static.is_some(), " STATIC"))?;
+        self.mask.iter().try_for_each(|mask| mask.fmt(f))?;
         f.write_str(flag(self.primary_key.is_some(), " PRIMARY KEY"))
+    }
+}
+
+impl Display for ColumnMask {
+    fn fmt(&self, f: &mut Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Default => f.write_str(" MASKED WITH DEFAULT"),
+            Self::Call(function, arguments) => {
+                write!(f, " MASKED WITH {function}")?;
+                in_parens(f, arguments)
+            }
+        }
     }
 }
 
@@ -120,6 +133,17 @@ impl Display for AlterTableAction {
             Self::DropCompactStorage => f.write_str(" DROP COMPACT STORAGE"),
             Self::Rename { if_exists, names } => rename(f, *if_exists, names),
             Self::AlterColumn { column, ty } => write!(f, " ALTER {column} TYPE {ty}"),
+            Self::Mask {
+                if_exists,
+                column,
+                mask,
+            } => {
+                write!(f, " ALTER {}{column}", flag(*if_exists, IF_EXISTS))?;
+                match mask {
+                    Some(mask) => mask.fmt(f),
+                    None => f.write_str(" DROP MASKED"),
+                }
+            }
             Self::With(options) => clause(f, " WITH ", options),
         }
     }

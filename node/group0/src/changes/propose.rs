@@ -9,7 +9,9 @@ use node_auth::{
     AccessChange, AccessRows, GuardrailCheck, Login, User, check_schema_change,
     permission_rows_for_schema_change,
 };
-use node_cluster::{ClusterState, MIGRATION_FEATURE, rows_of_delta, truncation_id};
+use node_cluster::{
+    ClusterState, INDEXES_FEATURE, MIGRATION_FEATURE, rows_of_delta, truncation_id,
+};
 use node_env::{Rng, SeededRng};
 use node_topology::{
     JoinStatus, PlacementLimits, TabletChange, check_join, check_replication_change,
@@ -139,7 +141,7 @@ pub(super) fn propose(
                 .clone()
                 .map(|login| User::new(login, &state.access));
             user.iter()
-                .try_for_each(|user| check_schema_change(user, change))?;
+                .try_for_each(|user| check_schema_change(user, change, &state.schema))?;
             let mut delta = checked_delta(change, author, &mut ids)?;
             let replication = defer_replication(change, &mut delta, state, state_id)?;
             let limits = PlacementLimits {
@@ -424,6 +426,12 @@ fn check_features(delta: &Delta, state: &ClusterState) -> Result<(), Group0Error
                 .iter()
                 .filter_map(Diff::after)
                 .any(|def| def.added > 0),
+        ),
+        (
+            INDEXES_FEATURE,
+            tables().any(|table| {
+                table.has_masks() || table.view.is_some() || !table.indexes().is_empty()
+            }),
         ),
         (MIGRATION_FEATURE, delta.uses_tablet_options()),
         ("counters", tables().any(|table| table.is_counter())),

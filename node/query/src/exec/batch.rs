@@ -174,7 +174,7 @@ impl BatchBinder {
             ));
         };
         if index >= self.admitted {
-            caller.admit(statement, self.writing.reply.terms.level, &state.access)?;
+            caller.admit(statement, self.writing.reply.terms.level, &state)?;
         }
         let failed = |error| failure::plan(&error, &statement.text);
         self.contents

@@ -49,6 +49,7 @@ pub const VERSIONS: Versions = Versions {
         "digest_reads",
         "extended_filters",
         "hints",
+        node_cluster::INDEXES_FEATURE,
         "large_data_guardrails",
         "lightweight_transactions",
         node_cluster::MIGRATION_FEATURE,

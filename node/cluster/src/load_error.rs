@@ -1,0 +1,33 @@
+//! Stored metadata that no version of the program writes.
+
+use std::fmt;
+
+use system_tables::TableError;
+
+/// Why the system tables of a node do not form a valid cluster state.
+#[derive(Debug, thiserror::Error)]
+pub enum LoadError {
+    /// A table cannot be read, or has an invalid value.
+    #[error(transparent)]
+    Table(#[from] TableError),
+    /// A stored object is invalid.
+    #[error("invalid stored metadata for {name}: {detail}; restore the node from a backup")]
+    Object {
+        /// Its name, with the keyspace.
+        name: String,
+        /// The rule that its rows violate, for the operator.
+        detail: String,
+    },
+}
+
+pub(crate) fn invalid(name: impl Into<String>, detail: impl fmt::Display) -> LoadError {
+    LoadError::Object {
+        name: name.into(),
+        detail: detail.to_string(),
+    }
+}
+
+/// A number that is stored with a sign and never has one.
+pub(crate) fn non_negative(value: i32, what: impl Fn() -> String) -> Result<u32, LoadError> {
+    u32::try_from(value).map_err(|_| invalid(what(), format!("{value} is negative")))
+}
