@@ -79,12 +79,12 @@ pub use range::{
     RANGE_CHUNK_FORMAT, RangeTombstone, RangeTombstoneRef, RangeTombstoneRuns, RangeTombstones,
 };
 pub use read::{
-    ColumnSet, Comparison, CrossPartitionMerge, CrossPartitionOrder, Filter, FilterColumn,
-    FilterRow, FirstRanges, NamedRows, Narrowing, Operator, Order, PageLimit, PartitionAction,
-    PartitionHead, PartitionRows, Partitions, Position, Predicate, Progress, ReadCommand,
-    ReadResult, ReadStats, Reconciled, Reconciler, ReplicaRows, ResultPartition, ResultRow,
-    ResultRows, RowCopies, RowName, RowSelection, RowSource, ShortRead, SortedRows, SourceEnd,
-    Statics, reconcile, reconcile_narrowed,
+    Candidates, ColumnSet, Comparison, CrossPartitionMerge, CrossPartitionOrder, Filter,
+    FilterColumn, FilterRow, FirstRanges, IndexedCondition, NamedRows, Narrowing, Operator, Order,
+    PageLimit, PartitionAction, PartitionHead, PartitionRows, Partitions, Position, Predicate,
+    Progress, ReadCommand, ReadResult, ReadStats, Reconciled, Reconciler, ReplicaRows,
+    ResultPartition, ResultRow, ResultRows, RowCopies, RowName, RowSelection, RowSource, ShortRead,
+    SortedRows, SourceEnd, Statics, is_prefix_pattern, reconcile, reconcile_narrowed,
 };
 pub use row::{
     CellRef, CellValue, Cells, ColumnRef, ComplexRef, Deletion, Elements, Liveness, ROW_FORMAT,

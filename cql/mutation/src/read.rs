@@ -14,11 +14,13 @@
 //! [`reconcile()`] runs the reconciler once more over these.
 
 mod align;
+mod candidates;
 mod columns;
 mod command;
 mod cross_partition;
 mod emit;
 mod filter;
+mod indexed;
 mod large;
 mod named_rows;
 mod narrow;
@@ -36,10 +38,12 @@ mod selection;
 mod source;
 
 pub use align::reconcile_narrowed;
+pub use candidates::Candidates;
 pub use columns::ColumnSet;
 pub use command::{Order, Partitions, ReadCommand, Statics};
 pub use cross_partition::{CrossPartitionMerge, CrossPartitionOrder};
 pub use filter::{Comparison, Filter, FilterColumn, FilterRow, Operator, Predicate};
+pub use indexed::{IndexedCondition, is_prefix_pattern};
 pub use named_rows::NamedRows;
 pub use narrow::{Narrowing, RowName};
 pub use page::PageLimit;

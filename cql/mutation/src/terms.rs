@@ -4,7 +4,7 @@ mod analysis;
 
 pub use analysis::analyze;
 use bytes::Bytes;
-use cql_schema::{Analysis, Case, IndexTarget, Tokenizer};
+use cql_schema::{Analysis, Case, IndexTarget, Language, Tokenizer};
 use cql_types::{CqlType, KeyError, ListIter, MapIter, encode_value};
 
 use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_varint};
@@ -136,10 +136,15 @@ impl TermMatch {
             skips_stop_words,
             stems,
         } = self.analysis;
-        let flags = [normalizes, folds_to_ascii, skips_stop_words, stems]
+        let language = stems.map_or(0, |language| {
+            1 + code(&Language::ALL.map(|(_, one)| one), &language)
+        });
+        let flags = [normalizes, folds_to_ascii, skips_stop_words]
             .into_iter()
             .zip(0..);
-        let flags = flags.fold(0, |flags, (is_set, bit)| flags | u8::from(is_set) << bit);
+        let flags = flags.fold(language << 3, |flags, (is_set, bit)| {
+            flags | u8::from(is_set) << bit
+        });
         out.extend([
             code(&TARGETS, &self.target),
             code(&TESTS, &self.test),
@@ -171,7 +176,7 @@ impl TermMatch {
                 .and_then(char::from_u32)
                 .map(Tokenizer::Delimiter),
         };
-        let (Some(&target), Some(&test), Some(&case), Some(tokenizer), ..16) = (
+        let (Some(&target), Some(&test), Some(&case), Some(tokenizer), ..0x80) = (
             TARGETS.get(usize::from(target)),
             TESTS.get(usize::from(test)),
             CASES.get(usize::from(case)),
@@ -182,8 +187,12 @@ impl TermMatch {
                 what: "unknown analysis in a condition on terms",
             });
         };
-        let [normalizes, folds_to_ascii, skips_stop_words, stems] =
-            [0, 1, 2, 3].map(|bit| flags >> bit & 1 == 1);
+        let language = usize::from(flags >> 3).checked_sub(1);
+        let stems = language
+            .and_then(|at| Language::ALL.get(at))
+            .map(|(_, language)| *language);
+        let [normalizes, folds_to_ascii, skips_stop_words] =
+            [0, 1, 2].map(|bit| flags >> bit & 1 == 1);
         let count = reader.count(1).or_truncated(WHAT)?;
         let operands = (0..count).map(|_| {
             reader

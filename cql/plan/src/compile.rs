@@ -1,6 +1,7 @@
 //! From the tree of a statement to its plan: names are looked up, types are checked, and what is wrong has its place in the
 //! text.
 
+mod access;
 mod assignment;
 mod cell_metadata;
 mod clustering;

@@ -13,6 +13,7 @@ mod constant;
 mod functions;
 mod label;
 mod markers;
+mod masked;
 mod number;
 mod overload;
 mod term;
@@ -31,6 +32,7 @@ pub(crate) use functions::{
 };
 pub(crate) use label::{Labels, is_constant, label};
 pub(crate) use markers::{Receiver, Variables};
+pub(crate) use masked::masked;
 pub(crate) use overload::call;
 pub(crate) use term::{Row, Term};
 pub(crate) use typed::Typed;

@@ -17,7 +17,7 @@ pub(crate) use condition::{ConditionTerm, ConditionTest, Conditions};
 pub(crate) use key_values::{TupleSet, TupleTerm, ValueSet};
 pub(crate) use projection::{Aggregated, Grouping, Item, Source};
 pub(crate) use restrictions::{
-    ClusteringRestriction, FilterTerm, FilterTest, PrefixPart, RangeBound, RangeOp, Restrictions,
-    TOKEN_NAME, TokenBound, TokenTerm,
+    ClusteringRestriction, FilterTerm, FilterTest, Like, PrefixPart, RangeBound, RangeOp,
+    Restrictions, TOKEN_NAME, TermsTest, TokenBound, TokenTerm,
 };
 pub(crate) use write::{Action, Index, JsonRow, ListEnd, Operation, Target};

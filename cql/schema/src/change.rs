@@ -308,6 +308,8 @@ pub struct CreateIndex {
     pub partition_key: Option<Vec<String>>,
     /// The indexed column.
     pub column: IndexedColumn,
+    /// `CREATE CUSTOM INDEX` was written.
+    pub is_custom: bool,
     /// The class of `USING`.
     pub class: Option<String>,
     /// The properties of `WITH`.

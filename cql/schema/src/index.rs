@@ -5,7 +5,7 @@ mod class;
 
 use std::sync::Arc;
 
-pub use analysis::{Analysis, Case, Tokenizer};
+pub use analysis::{Analysis, Case, Language, Tokenizer};
 pub(crate) use class::LEGACY_CLASS;
 pub use class::{IndexClass, SasiMode};
 use cql_types::{CqlType, TableId, quoted};

@@ -24,6 +24,7 @@ mod builder;
 mod column;
 mod derived;
 mod index;
+mod index_choice;
 mod keyspace;
 mod mask;
 mod options;
@@ -56,7 +57,10 @@ pub use describe::{
     describe_type, describe_virtual_table,
 };
 pub use error::{SchemaError, SchemaErrorKind};
-pub use index::{Analysis, Case, Index, IndexClass, IndexParts, IndexTarget, SasiMode, Tokenizer};
+pub use index::{
+    Analysis, Case, Index, IndexClass, IndexParts, IndexTarget, Language, SasiMode, Tokenizer,
+};
+pub use index_choice::{Lookup, choose_index};
 pub use keyspace::{Keyspace, KeyspaceKind, Tablets};
 pub use mask::Mask;
 pub use options::{

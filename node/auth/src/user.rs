@@ -104,6 +104,39 @@ impl User {
         Ok(())
     }
 
+    /// Whether it sees the values of a table's masked columns.
+    #[must_use]
+    pub fn may_unmask(&self, table: &Table) -> bool {
+        self.permissions(&table.into()).contains(Permission::Unmask)
+    }
+
+    /// Rejects conditions on masked columns, by which their values could be guessed, without SELECT_MASKED or UNMASK.
+    ///
+    /// # Errors
+    /// `UNAUTHORIZED`.
+    pub fn check_masked_tests<'a>(
+        &self,
+        table: &Table,
+        columns: impl Iterator<Item = &'a str>,
+    ) -> Result<(), AccessError> {
+        let columns = Vec::from_iter(columns);
+        if columns.is_empty()
+            || self.may_unmask(table)
+            || self
+                .permissions(&table.into())
+                .contains(Permission::SelectMasked)
+        {
+            return Ok(());
+        }
+        Err(AccessError::unauthorized(format!(
+            "User {} has no UNMASK nor SELECT_MASKED permission on table {}.{}, cannot query masked columns [{}]",
+            self.login.role,
+            table.keyspace,
+            table.name,
+            columns.join(", ")
+        )))
+    }
+
     pub(crate) fn permissions(&self, resource: &Resource) -> Permissions {
         if self.is_superuser || !self.login.needs_permissions {
             return Permissions::ALL;

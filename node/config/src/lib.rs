@@ -61,7 +61,8 @@ pub use options::{Live, OptionSpec, Options, TABLE, spec};
 pub use policy::{AuditLogging, AuditSinks, Categories, Levels, Limit, Names, Secret, Strategies};
 pub use problem::{ConfigError, Problem, Source};
 pub use value::{
-    Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, InternodeCompression,
-    InternodeEncryption, LogLevel, Partitioner, Restriction, RoleManager, Snitch,
+    Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex,
+    InternodeCompression, InternodeEncryption, LogLevel, Partitioner, Restriction, RoleManager,
+    Snitch,
 };
 pub use yaml::FILE_BYTES_MAX;

@@ -13,8 +13,8 @@ use crate::policy::{
     AuditLogging, AuditSinks, Categories, Levels, Limit, Names, Secret, Strategies,
 };
 use crate::value::{
-    Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, InternodeCompression, LogLevel,
-    OptionValue, Partitioner, Restriction, RoleManager, Snitch,
+    Authenticator, Authorizer, Bytes, CommitlogSync, DataDirectory, DefaultIndex,
+    InternodeCompression, LogLevel, OptionValue, Partitioner, Restriction, RoleManager, Snitch,
 };
 use crate::yaml::Node;
 
@@ -403,6 +403,8 @@ options! {
         twcs_max_window_count: Limit = Limit(None), Yes;
         /// Whether a `TimeWindowCompactionStrategy` table without a default TTL is allowed (`false`), triggers a warning (`warn`) or is rejected (`true`).
         restrict_twcs_without_default_ttl: Restriction = Restriction::No, Yes;
+        /// The class of `CREATE INDEX` without `USING`.
+        default_secondary_index: DefaultIndex = DefaultIndex::Legacy, Yes;
         /// Allows creating tables `WITH COMPACT STORAGE`.
         enable_create_table_with_compact_storage: bool = true, Yes;
         /// Maximum size of one write to a partition, in tables with `large_data_guardrails_enabled`.

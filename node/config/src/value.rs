@@ -345,6 +345,14 @@ choices! {
         Yes = "true",
     }
 
+    /// The class of an index whose definition names none.
+    DefaultIndex {
+        /// A global index, where the column allows one.
+        Legacy = "legacy_local_table",
+        /// A storage-attached index.
+        Sai = "sai",
+    }
+
     /// How the data center and rack of a node is known.
     Snitch {
         /// From the options `dc` and `rack`.

@@ -312,6 +312,11 @@ impl Coordinator {
         &self.schema_agreement
     }
 
+    /// Waits until this shard has a state of which `holds` is true.
+    pub async fn await_state(&self, holds: impl Fn(&node_cluster::ClusterState) -> bool) {
+        self.local.await_state(holds).await;
+    }
+
     /// Adds the verbs that other coordinators send to the handlers of this shard.
     #[must_use]
     pub fn register_handlers(&self, handlers: Handlers) -> Handlers {

@@ -5,6 +5,8 @@ node_env::counters! {
     pub struct CoordinatorCounters {
         /// Reads whose replicas had different digests.
         digest_mismatches: node_env::Counter = "messina_read_digest_mismatches_total",
+        /// Reads by an attached index that united the candidates of their replicas, because digests differed or could not decide.
+        index_reconciliations: node_env::Counter = "messina_read_index_reconciliations_total",
         /// Mutations sent to replicas by read repair.
         read_repairs: node_env::Counter = "messina_read_repairs_total",
         /// Reads that were sent to an additional replica because another was slow.

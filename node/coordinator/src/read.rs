@@ -4,17 +4,21 @@
 //!  read ─ a few rows on one shard ─► served inline, or by that shard
 //!       └ otherwise ─► paged ─ a part on this node ─► its shard
 //!                            └ a part on several ─► digest ─ equal ─► rows
-//!                                                          └ mismatch ─► read_repair
+//!                                                          └ mismatch ─► read_repair, or indexed
 //! ```
 //!
-//! `executor` chooses the replicas for the last two, and waits for enough of them.
+//! `executor` chooses the replicas for the last two, and waits for enough of them. `global_index` reads the entries of an
+//! index and then its base rows that way.
 //!
 //! # Cost
 //! A read whose replicas agree takes one round of calls, and the rows cross the network once at most.
 
 mod digest;
 mod executor;
+mod global_index;
+mod indexed;
 mod outcome;
+mod page_reader;
 mod paged;
 mod read_repair;
 mod speculation;

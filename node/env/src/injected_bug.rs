@@ -31,6 +31,10 @@ pub enum InjectedBug {
     AcceptStaleDataDirectory,
     /// Replicas that differ are reconciled without their partition tombstones.
     ReconcileWithoutTombstones,
+    /// The digest of a read by index leaves out the rows that only its driving condition accepts.
+    DigestWithoutRejected,
+    /// Replicas that differ name only the rows that satisfy all conditions there.
+    CandidatesByWholeFilter,
     /// A read responds without repairing the replicas that it has read.
     SkipReadRepair,
     /// The acknowledgement of one replica counts twice.

@@ -15,7 +15,9 @@ use tokio::sync::Mutex;
 
 use crate::audit::AuditTrail;
 use crate::failure;
-use crate::statement::{Group0Statement, Statement, StatementKind, UtilityKind, WriteStatement};
+use crate::statement::{
+    Group0Statement, Select, Statement, StatementKind, UtilityKind, WriteStatement,
+};
 
 /// A client with its rights and its terms, as of the newest state that its connection has seen.
 #[derive(Debug, Clone, Default)]
@@ -90,10 +92,14 @@ impl Caller {
         };
         let is_cached = match &statement.kind {
             _ if self.trail.is_some() => false,
-            StatementKind::Read(select) => was_allowed(Permission::Select, select.plan.table()),
+            StatementKind::Read(select) => {
+                was_allowed(Permission::Select, select.plan.table()) && select.masked.is_none()
+            }
             StatementKind::Write(WriteStatement::One(plan)) => {
                 was_allowed(Permission::Modify, plan.table())
-                    && (!plan.is_conditional() || was_allowed(Permission::Select, plan.table()))
+                    && (!plan.is_conditional()
+                        || (was_allowed(Permission::Select, plan.table())
+                            && plan.tested_masks().next().is_none()))
             }
             _ => false,
         };
@@ -127,7 +133,24 @@ impl Caller {
             .map_err(|error| failure::access(&error, &statement.text))
     }
 
-    /// Keeps the lists that a write must read from a role that may not select them.
+    /// Whether it sees masks instead of values in a table.
+    pub(crate) fn sees_masks(&self, table: &Table) -> bool {
+        self.user
+            .as_ref()
+            .is_some_and(|user| table.has_masks() && !user.may_unmask(table))
+    }
+
+    /// The form of a SELECT that it may run.
+    #[inline]
+    pub(crate) fn visible<'s>(&self, select: &'s Arc<Select>) -> &'s Arc<Select> {
+        select
+            .masked
+            .as_ref()
+            .filter(|_| self.sees_masks(select.plan.table()))
+            .unwrap_or(select)
+    }
+
+    /// Keeps the lists that a write must read from a role that may not select them, or sees masks.
     #[inline]
     pub(crate) fn conceal(
         &self,
@@ -135,7 +158,9 @@ impl Caller {
         text: &str,
     ) -> Result<(), ErrorBody> {
         for draft in drafts {
-            if self.check_table(Permission::Select, draft.table()).is_err() {
+            if self.check_table(Permission::Select, draft.table()).is_err()
+                || self.sees_masks(draft.table())
+            {
                 draft
                     .conceal()
                     .map_err(|error| failure::plan(&error, text))
@@ -149,13 +174,21 @@ impl Caller {
         let access = &state.access;
         match kind {
             StatementKind::Read(select) => {
-                self.check_table(Permission::Select, select.plan.table())
+                let table = select.plan.table();
+                self.check_table(Permission::Select, table)?;
+                self.check(|user| {
+                    user.check_masked_tests(
+                        table,
+                        select.plan.restricted_masks().iter().map(|name| &**name),
+                    )
+                })
             }
             StatementKind::Write(write) => write.plans().iter().try_for_each(|plan| {
                 self.check_table(Permission::Modify, plan.table())?;
                 // Its result shows the row.
                 if plan.is_conditional() {
-                    self.check_table(Permission::Select, plan.table())
+                    self.check_table(Permission::Select, plan.table())?;
+                    self.check(|user| user.check_masked_tests(plan.table(), plan.tested_masks()))
                 } else {
                     Ok(())
                 }

@@ -37,6 +37,8 @@ pub enum CertificateMapping {
 pub struct Policy {
     /// Who gets in.
     pub authentication: Authentication,
+    /// Whether `CREATE INDEX` without a class makes a storage-attached index.
+    pub defaults_to_sai: bool,
     /// What they may not do.
     pub guardrails: Arc<Guardrails>,
     /// What is written down.

@@ -68,6 +68,8 @@ pub(crate) struct Select {
     pub(crate) plan: ReadPlan,
     /// The columns of the result.
     pub(crate) columns: ColumnsMetadata,
+    /// The same for roles without UNMASK, if the table has masks.
+    pub(crate) masked: Option<Arc<Self>>,
 }
 
 /// An EXPLAIN; see [`ExplainPlan`].
@@ -251,8 +253,17 @@ impl StatementKind {
     ) -> Self {
         let text = Arc::clone(text);
         let kind = match kind {
-            PreparedKind::Read(plan) => {
+            PreparedKind::Read(mut plan) => {
+                let masked = plan.take_masked().map(|plan| {
+                    Arc::new(Select {
+                        text: Arc::clone(&text),
+                        plan,
+                        columns: columns.clone(),
+                        masked: None,
+                    })
+                });
                 return Self::Read(Arc::new(Select {
+                    masked,
                     text,
                     plan,
                     columns,

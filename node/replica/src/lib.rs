@@ -27,6 +27,7 @@ pub mod messages;
 mod paging;
 mod partition_locks;
 mod pending_tablets;
+mod prefetch;
 mod read_memory;
 mod read_routing;
 mod replica;

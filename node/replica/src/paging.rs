@@ -11,14 +11,16 @@ use std::time::Duration;
 use cql_mutation::{PageLimit, Position, ReadCommand, ReadResult, ReadStats};
 use cql_schema::Table;
 use cql_types::ShardId;
+use futures_util::future::join_all;
 use node_env::Deadline;
 use node_storage::{LogPosition, StorageError};
 use system_tables::system::{batchlog_v2, messina_hints};
 
 use crate::error::{FetchError, ReadCause, ReadError};
 use crate::local_shards::LocalShards;
+use crate::prefetch::Prefetch;
 use crate::read_memory::{PART_BYTES_MAX, ReadMemory, ReadPermit};
-use crate::read_routing::{ReadHosts, ReadTarget, RoutedParts, Scope, route_read};
+use crate::read_routing::{ReadHosts, ReadPart, ReadTarget, RoutedParts, Scope, route_read};
 use crate::request::{Read, ReplicaRequest};
 
 /// Rows and partitions that storage looks at before the coordinator looks at the time. Their response is encoded in one poll.
@@ -72,6 +74,19 @@ impl ReadPage {
         whole
     }
 
+    /// How many rows it has.
+    #[must_use]
+    pub fn row_count(&self) -> u64 {
+        self.parts.iter().map(ReadResult::row_count).sum()
+    }
+
+    /// Adds the rows and the cost of a page that follows it.
+    pub fn append(&mut self, mut next: Self) {
+        self.stats.add(next.stats);
+        self.depends_on = self.depends_on.max(next.depends_on);
+        self.parts.append(&mut next.parts);
+    }
+
     fn add(&mut self, part: ReadResult, depends_on: LogPosition) {
         self.stats.add(part.stats);
         self.depends_on = self.depends_on.max(depends_on);
@@ -121,7 +136,8 @@ impl ReadDeadline {
     }
 
     /// Whether a page that may end anywhere should end here, so that it arrives in time.
-    fn is_half_over(self) -> bool {
+    #[must_use]
+    pub fn is_half_over(self) -> bool {
         self.at.remaining() < self.timeout / 2
     }
 }
@@ -173,12 +189,31 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         let mut rows_left = command.rows_left();
         let mut left = Some(limit);
         let mut page = ReadPage::default();
+        let mut prefetch = Prefetch::of(table, &command);
         while let Some(routed) = parts.pop_front() {
             let (part, routing) = (routed.part, (routed.moves, routed.version));
             let Some(mut page_left) = left else {
                 page.more = page.behind_last_partition(limited.then_some(rows_left));
                 break;
             };
+            if let Some(prefetch) = prefetch.as_mut().filter(|_| part.resume.is_none()) {
+                if prefetch.responses.is_empty() {
+                    command.page = self.response_limit(page_left, &permit);
+                    command.row_limit = limited.then_some(rows_left);
+                    let wave = [(&part, routing)].into_iter().chain(
+                        parts
+                            .iter()
+                            .map(|next| (&next.part, (next.moves, next.version))),
+                    );
+                    Box::pin(self.read_wave(&command, wave, prefetch)).await;
+                }
+                if let Some((response, position)) = prefetch.next_within(page_left, rows_left) {
+                    left = page_left.remaining_after(&response);
+                    rows_left -= response.row_count();
+                    page.add(response, position);
+                    continue;
+                }
+            }
             command.partitions = part.partitions;
             command.row_limit = limited.then_some(rows_left);
             command.resume = part.resume;
@@ -202,6 +237,7 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                     let RoutedParts(mut again) =
                         route_read(&self.local.state(), table, &command, self.scope)?;
                     again.append(&mut parts);
+                    prefetch = None;
                     (parts, left) = (again, Some(page_left));
                     break;
                 }
@@ -247,6 +283,38 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         }
         page.permit = Some(permit);
         Ok(page)
+    }
+
+    /// Reads the next parts side by side. Together they get the bytes of one response.
+    async fn read_wave(
+        &self,
+        command: &ReadCommand,
+        parts: impl Iterator<Item = (&ReadPart, (u64, i64))>,
+        prefetch: &mut Prefetch,
+    ) {
+        let parts = Vec::from_iter(parts.take(prefetch.next_wave()));
+        if parts.len() < 2 {
+            return;
+        }
+        let share = |bytes: u64| bytes.div_ceil(parts.len() as u64);
+        let page = PageLimit {
+            bytes: share(command.page.bytes),
+            row_bytes: share(command.page.row_bytes),
+            ..command.page
+        };
+        let reads = parts.iter().map(async |(part, routing)| {
+            let command = ReadCommand {
+                partitions: part.partitions.clone(),
+                resume: None,
+                page,
+                ..command.clone()
+            };
+            self.read_part(&part.target, &command, *routing)
+                .await
+                .ok()?
+                .ok()
+        });
+        prefetch.responses = join_all(reads).await.into();
     }
 
     /// The limits of the next response: what is left of the page, as far as the permit allows.

@@ -60,6 +60,20 @@ impl ReadHosts {
     }
 }
 
+impl ReadTarget {
+    /// Whether one request serves both. The order of replicas differs from tablet to tablet, and means nothing to a read.
+    fn is_same(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Nodes(a), Self::Nodes(b)) => {
+                a.pending == b.pending
+                    && a.hosts.len() == b.hosts.len()
+                    && a.hosts.iter().all(|host| b.hosts.contains(host))
+            }
+            (Self::Shard(_), _) | (_, Self::Shard(_)) => self == other,
+        }
+    }
+}
+
 impl Scope {
     fn target(self, route: &Route, token: Token) -> Option<ReadTarget> {
         let shard = route.owner(token).map(ReadTarget::Shard);
@@ -112,7 +126,7 @@ pub(crate) fn split(
                         target: last,
                         partitions: Partitions::Keys(keys),
                         ..
-                    }) if *last == target => keys.push(key.clone()),
+                    }) if last.is_same(&target) => keys.push(key.clone()),
                     _ => parts.push(ReadPart {
                         target,
                         partitions: Partitions::Keys(vec![key.clone()]),
@@ -142,7 +156,7 @@ pub(crate) fn split(
                         target: last,
                         partitions: Partitions::Range { end, .. },
                         ..
-                    }) if *last == target => *end = high,
+                    }) if last.is_same(&target) => *end = high,
                     _ => parts.push(ReadPart {
                         target,
                         partitions: Partitions::Range {

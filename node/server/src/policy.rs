@@ -4,7 +4,9 @@ use std::sync::Arc;
 
 use cql_types::Consistency;
 use node_auth::{Guardrails, Strictness, Thresholds};
-use node_config::{AuditLogging, Authenticator, Authorizer, Levels, Options, Restriction};
+use node_config::{
+    AuditLogging, Authenticator, Authorizer, DefaultIndex, Levels, Options, Restriction,
+};
 use node_query::{Audit, Authentication, CertificateMapping, Policy, Selection};
 
 /// What these options say about clients.
@@ -23,6 +25,7 @@ pub fn policy(options: &Options) -> Policy {
             certificates,
             needs_permissions: options.authorizer == Authorizer::Cassandra,
         },
+        defaults_to_sai: options.default_secondary_index == DefaultIndex::Sai,
         guardrails: Arc::new(guardrails(options)),
         audit: audit(options).map(Arc::new),
         requests_max: options.max_concurrent_requests_per_shard.0,

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use cql_types::{PartitionKey, Seconds, TableId, Token, Uuid};
 
 use super::{
-    ColumnSet, Filter, FilterColumn, FilterRow, NamedRows, Narrowing, PageLimit, Position,
+    ColumnSet, Comparison, Filter, FilterColumn, FilterRow, NamedRows, Narrowing, PageLimit,
+    Position,
 };
 use crate::clustering::Slices;
 use crate::codec::{DecodeError, OrTruncated as _, Reader, put_bytes, put_signed, put_varint};
@@ -61,8 +62,8 @@ pub struct ReadCommand {
     pub narrowing: Option<Arc<Narrowing>>,
     /// For [`Partitions::Keys`]: slices that replace `slices` in some partitions; see [`ReadCommand::slices_of`].
     pub rows: Option<Arc<NamedRows>>,
-    /// For a comparison of replicas: the only comparison of the filter by which an index may skip rows. The rows that satisfy it
-    /// and fail another are part of the digest.
+    /// For a comparison of replicas: an index may skip rows only by this comparison of the filter and
+    /// [those with it](ReadCommand::comparisons_with). The rows that satisfy them and fail another are part of the digest.
     pub driving: Option<u16>,
 }
 
@@ -165,6 +166,28 @@ impl ReadCommand {
                 || !comparisons.any(|one| matches!(one.column, FilterColumn::Cell(_))))
     }
 
+    /// The comparisons that a replica can decide along with the one at `position`, whatever it has missed: that one, those on
+    /// the same cell, and those on the key.
+    pub fn comparisons_with<'a>(
+        &'a self,
+        table: &cql_schema::Table,
+        position: u16,
+    ) -> impl Iterator<Item = &'a Comparison> + use<'a> {
+        let all = self.filter.comparisons();
+        let column = all
+            .get(usize::from(position))
+            .and_then(|one| table.column_by_id(one.column));
+        let cell = column
+            .filter(|column| !column.ty.is_multi_cell())
+            .map(cql_schema::Column::id);
+        let chosen = all.iter().enumerate().filter(move |(at, one)| {
+            *at == usize::from(position)
+                || Some(one.column) == cell
+                || !matches!(one.column, FilterColumn::Cell(_))
+        });
+        chosen.map(|(_, one)| one)
+    }
+
     /// Whether a row passes the filter. One that satisfies only the driving comparison goes into the digest, with the comparison
     /// that rejects it: if all replicas fail the same one, so does the merged row.
     pub(super) fn passes(
@@ -177,8 +200,10 @@ impl ReadCommand {
         let Some(failed) = comparisons.iter().position(|one| !one.holds(table, row)) else {
             return true;
         };
-        let driving = self.driving.and_then(|at| comparisons.get(usize::from(at)));
-        if driving.is_some_and(|driving| driving.holds(table, row)) {
+        if self.driving.is_some_and(|at| {
+            self.comparisons_with(table, at)
+                .all(|one| one.holds(table, row))
+        }) {
             let mut name = Vec::new();
             put_varint(&mut name, failed as u64);
             put_bytes(&mut name, row.key.as_bytes());

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
-use cql_schema::{Analysis, Case, Tokenizer};
+use cql_schema::{Analysis, Case, Language, Tokenizer};
 use frostem::{Algorithm, Stemmer};
 use unicode_normalization::UnicodeNormalization as _;
 use unicode_normalization::char::is_combining_mark;
@@ -64,10 +64,30 @@ fn term<'t>(analysis: &Analysis, token: &'t str) -> Option<Cow<'t, str>> {
     if analysis.skips_stop_words && STOP_WORDS.contains(&*term) {
         return None;
     }
-    if analysis.stems {
-        term = Cow::Owned(Stemmer::new(Algorithm::English).stem(&term).into_owned());
+    if let Some(language) = analysis.stems {
+        term = Cow::Owned(Stemmer::new(algorithm(language)).stem(&term).into_owned());
     }
     Some(term)
+}
+
+const fn algorithm(language: Language) -> Algorithm {
+    match language {
+        Language::Danish => Algorithm::Danish,
+        Language::German => Algorithm::German,
+        Language::English => Algorithm::English,
+        Language::Spanish => Algorithm::Spanish,
+        Language::Finnish => Algorithm::Finnish,
+        Language::French => Algorithm::French,
+        Language::Hungarian => Algorithm::Hungarian,
+        Language::Italian => Algorithm::Italian,
+        Language::Dutch => Algorithm::Dutch,
+        Language::Norwegian => Algorithm::Norwegian,
+        Language::Portuguese => Algorithm::Portuguese,
+        Language::Romanian => Algorithm::Romanian,
+        Language::Russian => Algorithm::Russian,
+        Language::Swedish => Algorithm::Swedish,
+        Language::Turkish => Algorithm::Turkish,
+    }
 }
 
 /// Replaces the letters and punctuation that have an ASCII equivalent. Other scripts stay, so that they match no Latin text.
@@ -135,7 +155,7 @@ mod tests {
         normalizes: true,
         folds_to_ascii: true,
         skips_stop_words: false,
-        stems: false,
+        stems: None,
     };
 
     #[rstest]
@@ -144,7 +164,7 @@ mod tests {
     #[case(ASCII, "", &[""])]
     #[case(Analysis { tokenizer: Tokenizer::Delimiter('░'), ..Analysis::default() }, "░a=b░░C░", &["a=b", "C"])]
     #[case(
-        Analysis { tokenizer: Tokenizer::Words, skips_stop_words: true, stems: true, ..ASCII },
+        Analysis { tokenizer: Tokenizer::Words, skips_stop_words: true, stems: Some(Language::English), ..ASCII },
         "They argued, about distributed systems.",
         &["argu", "distribut", "system"]
     )]

@@ -1,5 +1,6 @@
 //! Reads over several replicas: their answer is that of one store with all that they have, and repairs make them equal.
 
+mod indexed;
 mod narrowed;
 
 use std::collections::BTreeMap;

@@ -54,6 +54,7 @@ impl FailureResult {
         table: &'r Table,
         update: &'r ConditionalUpdate,
         found: &'r ReadResult,
+        is_masked: bool,
     ) -> Option<FailureRows<'r>> {
         let rows = self.tested_rows(update, found);
         if rows.is_empty() {
@@ -73,7 +74,7 @@ impl FailureResult {
             let is_read = is_key || update.read.columns.contains(column.number);
             items.push(Item {
                 term: if is_read {
-                    Term::Column(projection.read(column))
+                    projection.shown(column, is_masked)
                 } else {
                     Term::Null
                 },

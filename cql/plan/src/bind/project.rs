@@ -92,7 +92,7 @@ impl Projection {
                 });
                 assert!(
                     emitted.is_ok(),
-                    "a column or constant cannot fail: {emitted:?}"
+                    "a column, its validated mask or a constant cannot fail: {emitted:?}"
                 );
             }
         }

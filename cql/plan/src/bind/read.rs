@@ -5,7 +5,7 @@ use std::ops::{self, RangeBounds as _};
 use bytes::Bytes;
 use cql_mutation::{
     Comparison, CrossPartitionOrder, Filter, Operator, PageLimit, Partitions, Position, Predicate,
-    ReadCommand, RowSelection, Slice, Slices,
+    ReadCommand, RowSelection, Slice, Slices, TermMatch, TermTest, is_prefix_pattern,
 };
 use cql_schema::Table;
 use cql_syntax as ast;
@@ -16,7 +16,7 @@ use crate::bind::project::{GroupLimits, Groups, RowContext};
 use crate::bind::token::token_range;
 use crate::error::{DiagnosticCode, PlanError, PlanErrorKind};
 use crate::expr::{BindContext, BindValues, Term};
-use crate::plan::{FilterTest, ReadPlan, Restrictions, ValueSet};
+use crate::plan::{FilterTest, Like, ReadPlan, Restrictions, TermsTest, ValueSet};
 
 /// The request's page size and paging state.
 #[derive(Debug, Clone, Copy)]
@@ -323,9 +323,58 @@ fn predicate<V: BindValues + ?Sized>(
             value: operand(value)?,
         },
         FilterTest::Like(pattern) => like(operand(pattern)?)?,
+        FilterTest::Prefix(pattern) => match operand(pattern)? {
+            pattern if is_prefix_pattern(&pattern) => like(pattern)?,
+            _ => {
+                return Err(needs_filtering(
+                    name,
+                    "an index serves only patterns of the form 'text%'",
+                ));
+            }
+        },
+        FilterTest::Terms(test) => {
+            Predicate::Terms(Box::new(terms(test, name, &operand(&test.operand)?)?))
+        }
         FilterTest::Not(test) => Predicate::Not(inner(test)?),
         FilterTest::Part(key, test) => Predicate::Part(operand(key)?, inner(test)?),
     })
+}
+
+fn needs_filtering(column: &str, why: &str) -> PlanError {
+    PlanError::invalid(format!(
+        "This LIKE on {column} needs ALLOW FILTERING: {why}"
+    ))
+    .with_code(DiagnosticCode::Filtering)
+}
+
+/// In the pattern of a SASI index, `%` is a wildcard at the ends only, and `_` is a letter.
+fn terms(test: &TermsTest, column: &str, operand: &[u8]) -> Result<TermMatch, PlanError> {
+    /// Each term of a row is compared with each of the operand.
+    const TERMS_MAX: usize = 256;
+    let text = String::from_utf8_lossy(operand);
+    let (kind, text) = match (test.like, text.strip_prefix('%'), text.strip_suffix('%')) {
+        (None, ..) | (_, None, None) => (TermTest::Equal, &*text),
+        (_, None, Some(prefix)) => (TermTest::Prefix, prefix),
+        (_, Some(suffix), None) => (TermTest::Suffix, suffix),
+        (_, Some(rest), Some(_)) => (TermTest::Substring, rest.strip_suffix('%').unwrap_or(rest)),
+    };
+    if test.like.is_some() && text.is_empty() {
+        return Err(PlanError::invalid("LIKE value can't be empty."));
+    }
+    if test.like == Some(Like::AtStart) && matches!(kind, TermTest::Suffix | TermTest::Substring) {
+        return Err(needs_filtering(
+            column,
+            "a leading % needs an index in mode CONTAINS",
+        ));
+    }
+    let terms = TermMatch::new(test.target, test.analysis, kind, text);
+    if terms.operands.len() > TERMS_MAX {
+        return Err(
+            PlanError::invalid(format!("a LIKE pattern is limited to {TERMS_MAX} terms"))
+                .with_code(DiagnosticCode::Limit),
+        );
+    }
+    Ok(terms)
 }
 
 fn like(pattern: Bytes) -> Result<Predicate, PlanError> {

@@ -113,6 +113,7 @@ fn index_or_view(
                         return Err(PlanError::invalid(
                             "Cannot use 'COMPACT STORAGE' when defining a materialized view",
                         )
+                        .kind(PlanErrorKind::Syntax)
                         .at(*span));
                     }
                 }
@@ -145,13 +146,9 @@ fn create_index(create: &ast::CreateIndex, scope: &Scope<'_>) -> Result<CreateIn
         (Some(own), _) => owned(own),
         (None, _) => scope.keyspace_of(&create.table)?,
     };
-    if create.custom && create.using.is_none() {
-        return refuse("CUSTOM index requires specifying the index class");
-    }
     let (partition_key, target) = match create.targets.as_slice() {
         [Written::Columns(key), target] => (Some(key.iter().map(owned).collect()), target),
         [target] => (None, target),
-        [] => return refuse("An index needs a target column"),
         _ => return refuse("An index has one target column; create one index for each column"),
     };
     let (name, target) = match target {
@@ -171,6 +168,7 @@ fn create_index(create: &ast::CreateIndex, scope: &Scope<'_>) -> Result<CreateIn
         table: owned(&create.table.name),
         name: create.name.as_ref().map(|name| owned(&name.name)),
         partition_key,
+        is_custom: create.custom,
         column: IndexedColumn {
             name: owned(name),
             target,

@@ -6,6 +6,7 @@ use cql_mutation::{ColumnSet, Order, Statics};
 use cql_schema::{Column, Table};
 use cql_types::CqlType;
 
+use crate::compile::access;
 use crate::error::PlanError;
 use crate::plan::{
     Action, ClusteringRestriction, Conditions, ExplainPlan, PrefixPart, PreparedKind, ReadPlan,
@@ -79,11 +80,16 @@ fn read(plan: &ReadPlan) -> Vec<String> {
     let table = &*plan.table;
     let restrictions = &plan.restrictions;
     let mut lines = vec![format!("read {}", name(table))];
+    let indexes = access::explain(restrictions, table, plan.order == Order::Forward);
+    let has_index = !indexes.is_empty();
+    lines.extend(indexes);
     lines.push(if restrictions.names_partitions() {
         format!(
             "partitions: {}",
             partitions(restrictions.partition.iter().flatten(), table)
         )
+    } else if has_index {
+        "partitions: those that the index names".to_owned()
     } else if restrictions.tokens.is_empty() {
         "partitions: all (full scan)".to_owned()
     } else {
@@ -110,6 +116,7 @@ fn read(plan: &ReadPlan) -> Vec<String> {
         lines.extend(
             restrictions
                 .suggested_key(table)
+                .filter(|_| !has_index)
                 .map(|key| format!("advice: a table with {key} needs no filter")),
         );
     }

@@ -1,11 +1,13 @@
 //! `MASKED WITH`.
 
+use std::sync::Arc;
+
 use cql_schema::Mask;
 use cql_syntax::ColumnMask;
 use cql_types::{Bound, CqlType};
 
 use crate::error::PlanError;
-use crate::expr::{Receiver, Term, Variables, constant};
+use crate::expr::{Receiver, Term, Variables, constant, masked};
 
 /// The mask of a column of type `ty`, with its arguments evaluated.
 pub(crate) fn definition(mask: &ColumnMask, column: &str, ty: &CqlType) -> Result<Mask, PlanError> {
@@ -42,8 +44,15 @@ pub(crate) fn definition(mask: &ColumnMask, column: &str, ty: &CqlType) -> Resul
             })
         })?);
     }
-    Ok(Mask {
+    let mask = Mask {
         function,
         arguments,
-    })
+    };
+    if matches!(ty, CqlType::Text | CqlType::Ascii | CqlType::Blob) {
+        // An argument that the function rejects would fail every read of the column.
+        let sample = masked(Term::Constant(Arc::from(&b"sample"[..])), ty, &mask);
+        constant(|values, ctx| sample.evaluate(values, ctx).map(drop))
+            .map_err(|error| PlanError::invalid(error.message).at(name.span()))?;
+    }
+    Ok(mask)
 }

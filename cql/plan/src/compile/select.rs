@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
-use cql_mutation::{Order, Statics};
+use cql_mutation::{ColumnSet, Order, Statics};
 use cql_schema::{Column, ColumnKind, Table};
 use cql_syntax::{OrderBy, OrderByColumn, Select};
 use cql_types::{ComponentOrder, CqlType};
 
+use crate::compile::access;
 use crate::compile::modify::UsingClause;
 use crate::compile::relation::Filtering;
 use crate::compile::resolve::{Scope, column};
+use crate::compile::selector::Masks;
 use crate::error::{DiagnosticCode, PlanError, WithCode as _};
 use crate::expr::{Receiver, Term, Variables};
 use crate::plan::{FilterTerm, Projection, ReadPlan, Restrictions, ResultColumn};
@@ -20,14 +22,34 @@ pub(crate) fn select(
     scope: &Scope<'_>,
     variables: &mut Variables,
 ) -> Result<(ReadPlan, Arc<[ResultColumn]>), PlanError> {
+    let mut unused = variables.clone();
+    let (mut clear, result) = plan(select, scope, variables, Masks::Ignore)?;
+    if clear.table.has_masks() {
+        clear.masked = Some(Box::new(plan(select, scope, &mut unused, Masks::Apply)?.0));
+    }
+    Ok((clear, result))
+}
+
+fn plan(
+    select: &Select,
+    scope: &Scope<'_>,
+    variables: &mut Variables,
+    masks: Masks,
+) -> Result<(ReadPlan, Arc<[ResultColumn]>), PlanError> {
     let (keyspace, table) = scope.table(&select.from)?;
     variables.enter(table);
     let filtering = match select.allow_filtering {
-        Some(_) => Filtering::Allowed,
-        None => Filtering::Forbidden,
+        None if table.indexes().is_empty() => Filtering::Forbidden,
+        Some(_) | None => Filtering::Allowed,
     };
-    let restrictions = Restrictions::compile(&select.relations, table, variables, filtering)?;
-    let projection = Projection::compile(select, &restrictions, table, keyspace, variables)
+    let mut restrictions = Restrictions::compile(&select.relations, table, variables, filtering)?;
+    access::use_indexes(
+        &mut restrictions,
+        table,
+        select.allow_filtering.is_some(),
+        select.from.span(),
+    );
+    let projection = Projection::compile(select, &restrictions, table, keyspace, variables, masks)
         .with_code(DiagnosticCode::Selection)?;
     let is_one_row = projection.is_aggregate() && projection.grouping.is_none();
     if select.distinct {
@@ -64,6 +86,37 @@ pub(crate) fn select(
         .as_ref()
         .map(|expr| Term::compile(expr, int("[limit]"), variables))
         .transpose()?;
+    let (columns, statics) = read_columns(&projection, &restrictions, table);
+    let warnings = warnings(&projection, &restrictions);
+    let result = projection.result_columns(table);
+    let plan = ReadPlan {
+        masked: None,
+        restricted_masks: restrictions
+            .columns(table)
+            .filter(|column| column.mask.is_some())
+            .map(|column| Arc::clone(&column.name))
+            .collect(),
+        table: Arc::clone(table),
+        restrictions,
+        projection,
+        columns,
+        statics,
+        distinct: select.distinct,
+        order,
+        ordered_across,
+        limit,
+        per_partition_limit,
+        timeout: UsingClause::compile(&select.using, variables)?.timeout,
+        warnings,
+    };
+    Ok((plan, result))
+}
+
+fn read_columns(
+    projection: &Projection,
+    restrictions: &Restrictions,
+    table: &Table,
+) -> (ColumnSet, Statics) {
     let mut columns = projection.columns();
     for filter in &restrictions.filters {
         match filter.column.kind {
@@ -84,23 +137,7 @@ pub(crate) fn select(
         (false, true) => Statics::Fetch,
         (false, false) => Statics::Skip,
     };
-    let warnings = warnings(&projection, &restrictions);
-    let result = projection.result_columns(table);
-    let plan = ReadPlan {
-        table: Arc::clone(table),
-        restrictions,
-        projection,
-        columns,
-        statics,
-        distinct: select.distinct,
-        order,
-        ordered_across,
-        limit,
-        per_partition_limit,
-        timeout: UsingClause::compile(&select.using, variables)?.timeout,
-        warnings,
-    };
-    Ok((plan, result))
+    (columns, statics)
 }
 
 fn warnings(projection: &Projection, restrictions: &Restrictions) -> Vec<String> {
@@ -205,7 +242,7 @@ fn check_restrictions(
 ) -> Result<(), PlanError> {
     let span = select.from.span();
     let whole = restrictions.names_partitions();
-    if select.allow_filtering.is_some() {
+    if select.allow_filtering.is_some() || access::is_served(restrictions, table) {
         return Ok(());
     }
     let unbounded_rows = !whole && !restrictions.clustering.is_empty();

@@ -25,6 +25,14 @@ pub(crate) struct Selection<'a> {
     labels: Labels,
     /// Whether the key of an element is being compiled, which is a term as in WHERE.
     is_in_key: bool,
+    pub(crate) masks: Masks,
+}
+
+/// Whether a selection sees masked values.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Masks {
+    Apply,
+    Ignore,
 }
 
 pub(crate) type TypedSelector = Typed<Source>;
@@ -42,6 +50,7 @@ impl Projection {
         table: &Table,
         keyspace: &Keyspace,
         variables: &mut Variables,
+        masks: Masks,
     ) -> Result<Self, PlanError> {
         let mut projection = Self::empty();
         let names = &mut Selection {
@@ -50,15 +59,18 @@ impl Projection {
             keyspace,
             labels: Labels::default(),
             is_in_key: false,
+            masks,
         };
         let mut compiler = Compiler { names, variables };
         let mut items = match &select.selectors {
-            Selectors::All(_) => compiler.names.projection.all(table),
+            Selectors::All(_) => compiler.names.projection.all(table, masks == Masks::Apply),
             Selectors::List(list) => list
                 .iter()
                 .map(|selector| item(&mut compiler, selector))
                 .collect::<Result<_, _>>()?,
         };
+        // Rows are grouped by their keys as they are stored.
+        compiler.names.masks = Masks::Ignore;
         let by = select
             .group_by
             .iter()
@@ -113,18 +125,32 @@ impl Names for Selection<'_> {
         match &expr.kind {
             ExprKind::Column(name) => {
                 let Selection {
-                    projection, table, ..
+                    projection,
+                    table,
+                    masks,
+                    ..
                 } = &mut *compiler.names;
                 let column = column(table, name)?;
                 Ok(Typed {
-                    term: Term::Column(projection.read(column)),
+                    term: projection.shown(column, *masks == Masks::Apply),
                     ty: column.ty.clone(),
                 })
             }
             ExprKind::Field { base, field } => field_of(compiler, base, field, expr.span),
             ExprKind::CountRows => Ok(compiler.names.aggregate(Aggregate::Count, rows())),
             ExprKind::CellMetadata { metadata, of } => {
-                cell_metadata(compiler, *metadata, of, expr.span)
+                // The parts of a masked collection would tell its keys.
+                let is_whole = matches!(of.kind, ExprKind::Column(_));
+                let (masks, metadata) = (compiler.names.masks, *metadata);
+                let hides =
+                    masks == Masks::Apply && !is_whole && has_mask(compiler.names.table, of);
+                compiler.names.masks = Masks::Ignore;
+                let typed = cell_metadata(compiler, metadata, of, expr.span);
+                compiler.names.masks = masks;
+                typed.map(|Typed { term, ty }| Typed {
+                    term: if hides { Term::Null } else { term },
+                    ty,
+                })
             }
             ExprKind::Token(arguments) => token(compiler, arguments, expr.span),
             ExprKind::Cast { value, to } => {
@@ -249,6 +275,19 @@ impl Selection<'_> {
     }
 }
 
+/// Whether an element, slice or field belongs to a masked column.
+fn has_mask(table: &Table, part: &Expr) -> bool {
+    match &part.kind {
+        ExprKind::Column(name) => table
+            .column(name.as_str())
+            .is_some_and(|column| column.mask.is_some()),
+        ExprKind::Field { base, .. }
+        | ExprKind::Element { base, .. }
+        | ExprKind::Slice { base, .. } => has_mask(table, base),
+        _ => false,
+    }
+}
+
 /// What `count(*)` counts: something that is never null.
 fn rows() -> TypedSelector {
     Typed {
@@ -317,7 +356,9 @@ fn token(
     let is_key = arguments.iter().zip(keys).all(|(argument, key)| {
         matches!(&argument.kind, ExprKind::Column(name) if name.as_str() == &*key.name)
     });
-    if is_key {
+    let is_masked =
+        compiler.names.masks == Masks::Apply && keys.iter().any(|key| key.mask.is_some());
+    if is_key && !is_masked {
         return Ok(Typed {
             term: Term::Column(Source::Token),
             ty: CqlType::BigInt,

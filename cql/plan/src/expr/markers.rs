@@ -47,7 +47,7 @@ pub fn check_count(markers: &[Variable], values: usize) -> Result<(), PlanError>
 }
 
 /// Collects the markers while a statement is compiled.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(crate) struct Variables {
     slots: Vec<Option<Variable>>,
     /// The table to which the markers belong.

@@ -8,7 +8,7 @@ use cql_mutation::ColumnSet;
 use cql_schema::{Column, ColumnKind, ColumnNumber, Table};
 use cql_types::{CqlType, is_lossless};
 
-use crate::expr::{Aggregate, ELEMENT, Term};
+use crate::expr::{Aggregate, ELEMENT, Term, masked};
 
 /// How rows become result rows.
 #[derive(Debug)]
@@ -87,16 +87,25 @@ impl Source {
 
 impl Projection {
     /// `*`, in the order in which the ecosystem shows them: keys, statics, regulars.
-    pub(crate) fn all(&mut self, table: &Table) -> Vec<Item> {
+    pub(crate) fn all(&mut self, table: &Table, is_masked: bool) -> Vec<Item> {
         table
             .columns()
             .iter()
             .map(|column| Item {
-                term: Term::Column(self.read(column)),
+                term: self.shown(column, is_masked),
                 name: Arc::clone(&column.name),
                 ty: column.ty.clone(),
             })
             .collect()
+    }
+
+    /// The value of a column, or its mask.
+    pub(crate) fn shown(&mut self, column: &Column, is_masked: bool) -> Term<Source> {
+        let value = Term::Column(self.read(column));
+        match column.mask.as_ref().filter(|_| is_masked) {
+            Some(mask) => masked(value, &column.ty, mask),
+            None => value,
+        }
     }
 
     pub(crate) fn empty() -> Self {

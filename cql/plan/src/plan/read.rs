@@ -25,6 +25,9 @@ pub struct ReadPlan {
     pub(crate) per_partition_limit: Option<Term>,
     pub(crate) timeout: Option<Term>,
     pub(crate) warnings: Vec<String>,
+    /// The same read with masked values, if the table has masks.
+    pub(crate) masked: Option<Box<Self>>,
+    pub(crate) restricted_masks: Vec<Arc<str>>,
 }
 
 impl ReadPlan {
@@ -32,6 +35,17 @@ impl ReadPlan {
     #[must_use]
     pub fn table(&self) -> &Arc<Table> {
         &self.table
+    }
+
+    /// Takes the plan for roles without UNMASK; `None` if the table has no masks.
+    pub fn take_masked(&mut self) -> Option<Self> {
+        self.masked.take().map(|plan| *plan)
+    }
+
+    /// The masked columns that its WHERE clause tests, and so could reveal.
+    #[must_use]
+    pub fn restricted_masks(&self) -> &[Arc<str>] {
+        &self.restricted_masks
     }
 
     /// How rows become result rows.

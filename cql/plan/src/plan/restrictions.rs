@@ -1,6 +1,6 @@
 //! The WHERE clause: which relations name the partition, which the rows in it, and which must be filtered.
 
-use cql_schema::{Column, ColumnKind, Table};
+use cql_schema::{Analysis, Column, ColumnKind, IndexTarget, Table};
 use cql_syntax::{ComparisonOperator, Span};
 use cql_types::quoted;
 
@@ -43,6 +43,23 @@ impl Restrictions {
     pub(crate) fn has_partition_in(&self) -> bool {
         let mut choices = self.partition.iter().flatten();
         choices.any(|choice| !choice.is_single_valued())
+    }
+
+    /// The columns whose values the relations test.
+    pub(crate) fn columns<'a>(&'a self, table: &'a Table) -> impl Iterator<Item = &'a Column> {
+        let keys = table.partition_key().iter().zip(&self.partition);
+        let keys = keys.filter(|(_, choice)| choice.is_some() || !self.tokens.is_empty());
+        let ranges = self.clustering.ranges.iter().map(|range| range.width);
+        let beyond = ranges
+            .chain(self.clustering.exclusions.iter().map(PrefixPart::width))
+            .max();
+        let clustering = table
+            .clustering()
+            .iter()
+            .take(self.clustering.prefix_len() + beyond.unwrap_or(0));
+        keys.map(|(column, _)| column)
+            .chain(clustering)
+            .chain(self.filters.iter().map(|filter| &filter.column))
     }
 
     /// Whether a column is restricted to one value.
@@ -157,10 +174,33 @@ pub(crate) enum FilterTest {
     Entry(Term, Term),
     /// `LIKE`.
     Like(Term),
+    /// `LIKE` without ALLOW FILTERING, whose pattern must be a prefix for an index to serve it.
+    Prefix(Term),
+    /// `=`, `CONTAINS` or `LIKE` on text that an index analyzes.
+    Terms(TermsTest),
     /// `NOT IN` and `NOT CONTAINS`.
     Not(Box<FilterTest>),
     /// Of the part that has this key, or this index among elements or fields.
     Part(Term, Box<FilterTest>),
+}
+
+/// A test of the terms of a text.
+#[derive(Debug)]
+pub(crate) struct TermsTest {
+    pub(crate) target: IndexTarget,
+    pub(crate) analysis: Analysis,
+    /// `None` for equality.
+    pub(crate) like: Option<Like>,
+    pub(crate) operand: Term,
+}
+
+/// Where the pattern of a `LIKE` on a SASI index may match.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Like {
+    /// Only at the start of a term.
+    AtStart,
+    /// Also in its middle or at its end.
+    Anywhere,
 }
 
 /// The restrictions of the clustering columns.

@@ -63,6 +63,18 @@ pub(crate) enum Target {
 }
 
 impl WritePlan {
+    /// The masked columns that its conditions test, and so could reveal.
+    pub fn tested_masks(&self) -> impl Iterator<Item = &str> {
+        let columns = self
+            .conditions
+            .iter()
+            .flat_map(Conditions::terms)
+            .map(|term| &term.column);
+        columns
+            .filter(|column| column.mask.is_some())
+            .map(|column| &*column.name)
+    }
+
     /// The table written to.
     #[must_use]
     pub fn table(&self) -> &Arc<Table> {

@@ -127,6 +127,12 @@ fn custom_options(create: &CreateIndex) -> Result<OptionMap, SchemaError> {
                 .help("name only the column"));
         }
         Some(class) => options.extend([(CLASS_NAME.to_owned(), class.clone())]),
+        None if create.is_custom => {
+            return Err(
+                SchemaError::config("A CUSTOM index requires an index class")
+                    .help("add USING 'sai'"),
+            );
+        }
         None if create.properties.is_empty() => {}
         None => {
             return Err(

@@ -13,8 +13,8 @@ pub struct Analysis {
     pub folds_to_ascii: bool,
     /// Whether English stop words are skipped.
     pub skips_stop_words: bool,
-    /// Whether English words are reduced to their stems.
-    pub stems: bool,
+    /// The language whose words are reduced to their stems, if any.
+    pub stems: Option<Language>,
 }
 
 impl Analysis {
@@ -47,4 +47,46 @@ pub enum Case {
     Lower,
     /// Upper case.
     Upper,
+}
+
+/// A language that has a stemmer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[expect(missing_docs, reason = "each variant is named after its language")]
+pub enum Language {
+    Danish,
+    German,
+    English,
+    Spanish,
+    Finnish,
+    French,
+    Hungarian,
+    Italian,
+    Dutch,
+    Norwegian,
+    Portuguese,
+    Romanian,
+    Russian,
+    Swedish,
+    Turkish,
+}
+
+impl Language {
+    /// All, with their ISO 639-1 codes. Other nodes know a language by its position here.
+    pub const ALL: [(&str, Self); 15] = [
+        ("da", Self::Danish),
+        ("de", Self::German),
+        ("en", Self::English),
+        ("es", Self::Spanish),
+        ("fi", Self::Finnish),
+        ("fr", Self::French),
+        ("hu", Self::Hungarian),
+        ("it", Self::Italian),
+        ("nl", Self::Dutch),
+        ("no", Self::Norwegian),
+        ("pt", Self::Portuguese),
+        ("ro", Self::Romanian),
+        ("ru", Self::Russian),
+        ("sv", Self::Swedish),
+        ("tr", Self::Turkish),
+    ];
 }

@@ -4,7 +4,7 @@ use cql_types::CqlType;
 
 use crate::column::{Column, ColumnKind};
 use crate::error::SchemaError;
-use crate::index::analysis::{Analysis, Case, Tokenizer};
+use crate::index::analysis::{Analysis, Case, Language, Tokenizer};
 use crate::options::OptionMap;
 
 const SASI_PACKAGE: &str = "org.apache.cassandra.index.sasi.";
@@ -269,7 +269,33 @@ fn both_cases() -> SchemaError {
 
 fn standard_analysis(options: &OptionMap) -> Result<Analysis, SchemaError> {
     let is_on = |name| flag(options, name) == Some(true);
-    let analysis = Analysis {
+    let locale = options
+        .get("tokenization_locale")
+        .map_or("en", String::as_str);
+    let code = locale.split(['_', '-']).next().unwrap_or(locale);
+    let language = Language::ALL
+        .into_iter()
+        .find(|(known, _)| code.eq_ignore_ascii_case(known))
+        .map(|(_, language)| language);
+    let (stems, skips_stop_words) = (
+        is_on("tokenization_enable_stemming"),
+        is_on("tokenization_skip_stop_words"),
+    );
+    if stems && language.is_none() {
+        return Err(
+            SchemaError::config(format!("there is no stemmer for locale '{locale}'"))
+                .at("tokenization_locale")
+                .one_of(code, Language::ALL.map(|(code, _)| code)),
+        );
+    }
+    if skips_stop_words && language != Some(Language::English) {
+        return Err(
+            SchemaError::config(format!("there are no stop words for locale '{locale}'"))
+                .at("tokenization_locale")
+                .help("use 'en', or turn tokenization_skip_stop_words off"),
+        );
+    }
+    Ok(Analysis {
         tokenizer: Tokenizer::Words,
         case: match (
             is_on("tokenization_normalize_lowercase"),
@@ -280,21 +306,8 @@ fn standard_analysis(options: &OptionMap) -> Result<Analysis, SchemaError> {
             (false, true) => Case::Upper,
             (false, false) => Case::Keep,
         },
-        skips_stop_words: is_on("tokenization_skip_stop_words"),
-        stems: is_on("tokenization_enable_stemming"),
+        skips_stop_words,
+        stems: language.filter(|_| stems),
         ..Analysis::default()
-    };
-    match options.get("tokenization_locale") {
-        Some(locale)
-            if (analysis.stems || analysis.skips_stop_words)
-                && !locale.to_ascii_lowercase().starts_with("en") =>
-        {
-            Err(SchemaError::config(format!(
-                "stemming and stop words are not supported for locale '{locale}'"
-            ))
-            .at("tokenization_locale")
-            .help("use 'en', or turn both off"))
-        }
-        Some(_) | None => Ok(analysis),
-    }
+    })
 }

@@ -23,7 +23,7 @@ pub(crate) enum Command {
     Columns(String, String),
     /// A schema change: the words of the CQL statement up to its name and `if [not] exists`, then one
     /// indented line for each `column`, `field`, key, order, name, `a -> b` or `property = value`.
-    Change(Change),
+    Change(Box<Change>),
 }
 
 impl Command {
@@ -109,7 +109,7 @@ impl Command {
             }),
             _ => panic!("unknown command: {head}"),
         };
-        Self::Change(change)
+        Self::Change(Box::new(change))
     }
 }
 

@@ -76,7 +76,7 @@ impl Display for Expr {
             }
             ExprKind::CellMetadata { metadata, of } => write!(f, "{}({of})", metadata.name()),
             ExprKind::Cast { value, to } => write!(f, "CAST({value} AS {to})"),
-            ExprKind::TypeHint { ty, value } => write!(f, "({ty}) {value}"),
+            ExprKind::TypeHint { ty, value } => write!(f, "({ty}){value}"),
             ExprKind::Binary { op, left, right } => {
                 write!(f, "{left} {} {right}", op.node.symbol())
             }

@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use cql_mutation::{Partitions, ReadCommand, ReadResult};
-use cql_schema::Table;
+use cql_mutation::{IndexedCondition, Partitions, ReadCommand, ReadResult};
+use cql_schema::{Index, Table};
 use cql_types::{Consistency, HostId};
 use node_env::{Deadline, injected_bug};
 use node_replica::{ReadCause, ReadError, ReadHosts, ReadMode};
@@ -35,19 +35,44 @@ impl ReplicatedReader {
         let hold = self.local.replica().hold_version();
         let version = hold.version();
         let read = self.plan(hosts, table, command, level, mode, (version, deadline))?;
-        let digests_suffice = read.quorum.is_one_response()
-            || command.digests_suffice() && verb_supported(&self.local.state(), &verb::DIGEST);
+        let is_one_response = read.quorum.is_one_response();
+        let condition = match is_one_response || table.indexes().is_empty() {
+            true => None,
+            false => IndexedCondition::of(table, command, Index::is_attached),
+        };
+        let driven = condition
+            .filter(|condition| condition.digests_suffice(table, command))
+            .map(|condition| {
+                let position = if injected_bug!(self.bugs, DigestWithoutRejected) {
+                    u16::MAX
+                } else {
+                    condition.position
+                };
+                Box::new(ReadCommand {
+                    driving: Some(position),
+                    ..command.clone()
+                })
+            });
+        let digested = driven.as_deref().unwrap_or(command);
+        let digests_suffice = is_one_response
+            || digested.digests_suffice() && verb_supported(&self.local.state(), &verb::DIGEST);
         let matched = if digests_suffice {
-            self.read_and_match_digests(&read, command).await
+            self.read_and_match_digests(&read, digested).await
         } else {
             Ok(None)
         };
-        let rows = match matched.transpose() {
-            Some(rows) => rows,
-            // Rare, and large: other reads need not carry it in their futures.
-            None => Box::pin(deadline.run(self.read_and_repair(read, command)))
+        let late = |_| ReadError::Timeout(ReadCause::RepairTimedOut);
+        // Mismatches are rare, and their futures large: other reads need not carry them.
+        let rows = match (matched.transpose(), condition) {
+            (Some(rows), _) => rows,
+            (None, Some(condition)) => {
+                Box::pin(deadline.run(self.read_candidates(read, command, condition)))
+                    .await
+                    .map_err(late)?
+            }
+            (None, None) => Box::pin(deadline.run(self.read_and_repair(read, command)))
                 .await
-                .map_err(|_| ReadError::Timeout(ReadCause::RepairTimedOut))?,
+                .map_err(late)?,
         };
         drop(hold);
         if rows.as_ref().is_err_and(ReadError::is_stale) {

@@ -9,12 +9,14 @@ use cql_schema::Table;
 use cql_types::{Consistency, Token};
 use node_env::{Deadline, Setting};
 use node_replica::{
-    LocalShards, LogPosition, Pager, ReadCause, ReadDeadline, ReadError, ReadHosts, ReadMemory,
-    ReadMode, ReadPage, Scope, ShardView, check_tombstones, route_read,
+    LocalShards, LogPosition, ReadCause, ReadDeadline, ReadError, ReadHosts, ReadMemory, ReadMode,
+    ReadPage, Scope, ShardView, check_tombstones, route_read,
 };
 
 use super::executor::ReplicatedReader;
+use super::global_index::IndexLookup;
 use super::outcome::PendingRead;
+use super::page_reader::PageReader;
 use crate::options::{CoordinatorOptions, RequestOptions};
 use crate::quorum::{check_single_replica, needs_one_replica};
 use crate::system_tables::{SystemRead, SystemTableReader};
@@ -68,6 +70,7 @@ impl PagedReader {
                 Scope::Several
             };
             let parts = route_read(&state, &table, &command, scope)?;
+            let lookup = IndexLookup::of(&state, &table, &command);
             // A read may take long, and the state is large.
             drop(state);
             let deadline = ReadDeadline::after(reader.page_timeout(&command, options));
@@ -76,24 +79,28 @@ impl PagedReader {
                 .admit(scheduler, command.page.bytes, deadline.at)
                 .await?;
             let permit = memory.acquire(command.page.bytes, deadline.at).await?;
-            let pager = Pager {
+            let pages = PageReader {
                 local,
-                read_replicas: async |hosts: &ReadHosts, part: &ReadCommand| {
-                    replicated
-                        .read(hosts, &table, part, level, ReadMode::Paged, deadline.at)
-                        .await
-                },
+                replicated,
                 memory,
-                table: &table,
+                level,
                 scope,
-                // Without a limit of rows nobody could resume, so the response is whole.
-                may_end: command.page.rows != u64::MAX,
                 deadline,
             };
-            let page = deadline
-                .at
-                .run(pager.read_page(command, parts, permit))
-                .await;
+            let page = match lookup {
+                Some(lookup) => {
+                    deadline
+                        .at
+                        .run(Box::pin(lookup.read_page(&pages, &table, command, permit)))
+                        .await
+                }
+                None => {
+                    deadline
+                        .at
+                        .run(pages.read_parts(&table, command, parts, permit))
+                        .await
+                }
+            };
             page.map_err(|_| deadline.timed_out())?
         })
     }

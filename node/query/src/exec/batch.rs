@@ -174,7 +174,7 @@ impl BatchBinder {
             ));
         };
         if index >= self.admitted {
-            caller.admit(statement, self.writing.reply.terms.level, &state)?;
+            caller.admit(statement, self.writing.reply.terms.level, state)?;
         }
         let failed = |error| failure::plan(&error, &statement.text);
         self.contents
@@ -188,6 +188,7 @@ impl BatchBinder {
             self.conditional = Some(Box::new(ConditionalBinder::for_batch()));
             (self.writes, self.drafts) = Default::default();
             (self.admitted, self.writing.reply.terms.timeout) = (index + 1, caller.timeout);
+            self.writing.reply.is_masked = caller.sees_masks(plan.table());
             return Ok(Added::Restart);
         }
         let values = MarkerValues::new(&one.values, &statement.markers).map_err(failed)?;

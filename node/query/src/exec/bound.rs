@@ -34,6 +34,7 @@ impl Execution<'_> {
     ) -> Result<Option<Bound>, ErrorBody> {
         Ok(Some(match kind {
             StatementKind::Read(select) => {
+                let select = self.caller.visible(select);
                 let command = self
                     .command(select, limits)
                     .map_err(|error| failure::plan(&error, &select.text))?;

@@ -186,7 +186,8 @@ impl ConditionalReply {
             }
             ConditionalResult::NotApplied(found) => {
                 self.shared.counters.lwt_not_applied.add(1);
-                self.failure.rows(&self.table, &self.update, found)
+                self.failure
+                    .rows(&self.table, &self.update, found, self.reply.is_masked)
             }
         };
         let columns = match &rows {

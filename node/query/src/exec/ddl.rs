@@ -7,8 +7,11 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use cql_protocol::ErrorBody;
+use cql_schema::{Change, CreateIndex, SchemaChange};
 use cql_types::HostId;
+use node_cluster::ClusterState;
 use node_coordinator::Coordinator;
+use node_env::Deadline;
 use node_group0::{Author, ChangeOutcome, Group0Handle};
 
 use crate::authorization::Requester;
@@ -20,6 +23,9 @@ use crate::failure;
 use crate::responder::Responder;
 use crate::response::{Response, SyncWait};
 use crate::statement::{Group0Statement, Utility};
+
+/// How long CREATE waits for a build.
+const SHORT_BUILD: Duration = Duration::from_secs(1);
 
 /// Executes one statement that goes through group 0.
 pub(super) struct DdlExecutor {
@@ -73,9 +79,24 @@ impl DdlExecutor {
             return Err(failure::clock(node_coordinator::ClockOutvoted));
         }
         let is_about_access = matches!(statement, Group0Statement::Access(_));
+        let starts_build = matches!(
+            statement,
+            Group0Statement::Schema(Change::CreateIndex(_) | Change::CreateView(_))
+        );
         let log = DdlLog::begin(&statement, login.as_ref(), description);
         let mut outcome = match statement {
-            Group0Statement::Schema(change) => {
+            Group0Statement::Schema(mut change) => {
+                if let Change::CreateIndex(
+                    create @ CreateIndex {
+                        partition_key: None,
+                        is_custom: false,
+                        ..
+                    },
+                ) = &mut change
+                    && self.clients.policy.load().defaults_to_sai
+                {
+                    create.class.get_or_insert_with(|| "sai".to_owned());
+                }
                 let author = Author {
                     login,
                     guardrails: Arc::clone(&self.clients.policy.load().guardrails),
@@ -128,7 +149,32 @@ impl DdlExecutor {
                 "the change is committed, but some nodes have not confirmed it ({nodes}); they use the previous {subject} until they catch up"
             ));
         }
+        if let Some(done) = outcome.done.as_ref().filter(|_| starts_build) {
+            self.await_short_build(done).await;
+        }
         Ok(outcome)
+    }
+
+    /// Gives a new view or global index a moment, so that on a small table it is complete when the client uses it.
+    async fn await_short_build(&self, done: &SchemaChange) {
+        let is_built = |state: &ClusterState| {
+            let table = done
+                .name
+                .as_ref()
+                .and_then(|name| state.schema.table(&done.keyspace, name));
+            table.is_none_or(|table| match table.view {
+                Some(_) => state.is_view_built(table.id),
+                None => table
+                    .indexes()
+                    .iter()
+                    .filter_map(|index| index.table)
+                    .all(|id| state.is_view_built(id)),
+            })
+        };
+        // A longer build goes on, and reads warn until it ends.
+        _ = Deadline::after(SHORT_BUILD)
+            .run(self.coordinator.await_state(is_built))
+            .await;
     }
 
     /// For how long nodes have been down. Without a leader this node may be the one that is cut off, and cannot tell.

@@ -58,7 +58,7 @@ impl<'r> Execution<'r> {
         parameters: &'r QueryParameters<'r>,
         context: BindContext,
     ) -> Result<Self, ErrorBody> {
-        caller.admit(statement, parameters.consistency, &state)?;
+        caller.admit(statement, parameters.consistency, state)?;
         let values = MarkerValues::new(&parameters.values, &statement.markers)
             .map_err(|error| failure::plan(&error, &statement.text))?;
         Ok(Self {

@@ -219,7 +219,10 @@ impl Executor {
         self.coordinator
             .note(|| "Executing the statement".to_owned());
         match &execution.statement.kind {
-            StatementKind::Read(select) => self.read(state, execution, select, out),
+            StatementKind::Read(select) => {
+                let select = execution.caller.visible(select);
+                self.read(state, execution, select, out)
+            }
             StatementKind::Write(statement) => self.write(state, execution, statement, out),
             StatementKind::Use(name) => {
                 let Responder {

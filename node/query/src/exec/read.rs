@@ -3,9 +3,10 @@
 use std::rc::Rc;
 
 use bytes::BytesMut;
-use cql_mutation::{Partitions, ReadCommand};
+use cql_mutation::{IndexedCondition, Partitions, ReadCommand};
 use cql_plan::PlanError;
 use cql_protocol::{ErrorBody, RateLimitedOperation};
+use cql_schema::Table;
 use node_coordinator::{Coordinator, ReadError, ReadOutcome, ReadPage, ShardView};
 
 use crate::exec::aggregate::Aggregation;
@@ -65,6 +66,10 @@ pub(super) fn fetch(
             coordinator.clock(),
         )?;
     }
+    let table = reply.select.plan.table();
+    if table.view.is_some() || !table.views().is_empty() {
+        reply.unbuilt = unbuilt_warning(&state, table, command);
+    }
     if let Some(groups) = reply.groups.take() {
         let (coordinator, offload) = (Rc::clone(coordinator), Rc::clone(offload));
         let pages = Aggregation::new(coordinator, offload, command.clone(), reply);
@@ -73,6 +78,27 @@ pub(super) fn fetch(
     let table = reply.select.plan.table();
     let read = coordinator.read(&state, table, command, reply.terms);
     reply_with(read, reply, offload, out)
+}
+
+#[cold]
+fn unbuilt_warning(state: &ShardView, table: &Table, command: &ReadCommand) -> Option<String> {
+    if table.view.is_some() {
+        let warning = || {
+            format!(
+                "The materialized view {}.{} is still being built, and may lack rows",
+                table.keyspace, table.name
+            )
+        };
+        return (!state.is_view_built(table.id)).then(warning);
+    }
+    let index = IndexedCondition::of(table, command, |_| true)?.index;
+    let warning = || {
+        format!(
+            "The index {}.{} is still being built, so this query did not use it",
+            table.keyspace, index.name
+        )
+    };
+    (!state.is_view_built(index.table?)).then(warning)
 }
 
 /// Answers with what became of a read.

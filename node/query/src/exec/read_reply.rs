@@ -29,6 +29,8 @@ pub(crate) struct RowsReply {
     pub(super) responder: Responder,
     pub(super) select: Arc<Select>,
     pub(super) terms: RequestOptions,
+    /// Says that a view or an index that the read needs is still being built.
+    pub(super) unbuilt: Option<String>,
     /// For a driver that has asked the wrong shard.
     pub(super) routing: Option<Routing>,
     /// The context for computing the result's cells.
@@ -92,6 +94,7 @@ impl RowsReply {
                     .or(execution.caller.timeout),
             },
             routing: None,
+            unbuilt: None,
             context: select.plan.row_context(values, context),
             across: select
                 .plan
@@ -263,6 +266,7 @@ impl RowsReply {
         }
         let plan = &self.select.plan;
         let mut warnings = plan.warnings().to_vec();
+        warnings.extend(self.unbuilt.clone());
         if response.stats.tombstones > self.tombstone_warn {
             warnings.push(format!(
                 "Read {} live rows and {} tombstone cells for a query on {}.{}",

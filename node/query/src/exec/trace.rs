@@ -8,6 +8,7 @@ use std::rc::Rc;
 
 use bytes::BytesMut;
 use cql_protocol::{Frame, Opcode, Request, StatementSource};
+use cql_schema::Schema;
 use node_coordinator::{Coordinator, Recording, Trace, TracedRequest};
 use node_env::Sampling;
 
@@ -117,6 +118,14 @@ impl TracedExecution {
                 // All may read traces, and nobody can tell where the password is in what does not parse.
                 request.parameters.remove("query");
             }
+            let schema = &completer.coordinator.state().schema.clone();
+            if request
+                .parameters
+                .get("query")
+                .is_some_and(|text| names_masked_table(text, schema))
+            {
+                request.parameters.remove("query");
+            }
             match reason {
                 Reason::Requested => responder.encoder.name_trace(
                     &mut response.bytes,
@@ -179,4 +188,16 @@ fn record_parameters(
             .into_iter()
             .filter_map(|(name, value)| Some((name.to_owned(), value?))),
     );
+}
+
+/// Whether a statement may hold values of masked columns, which all could then read in its trace. It goes by words, since a
+/// statement that fails has no table.
+fn names_masked_table(text: &str, schema: &Schema) -> bool {
+    let words = text.split(|letter: char| !letter.is_ascii_alphanumeric() && letter != '_');
+    let mut masked = schema.tables().filter(|table| table.has_masks());
+    masked.any(|table| {
+        words
+            .clone()
+            .any(|word| word.eq_ignore_ascii_case(&table.name))
+    })
 }

@@ -109,6 +109,10 @@ impl Execution<'_> {
         let mut reply =
             WriteReply::new(self.responder, self.parameters.consistency, WriteType::Cas);
         reply.terms.timeout = self.caller.timeout;
+        reply.is_masked = statement
+            .plans()
+            .iter()
+            .any(|plan| self.caller.sees_masks(plan.table()));
         Ok((
             reply,
             bound.map_err(|error| failure::plan(&error, &self.statement.text))?,

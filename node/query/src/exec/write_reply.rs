@@ -26,6 +26,8 @@ pub(crate) struct WriteReply {
     pub(super) is_limited: bool,
     /// Whether the mutations are counter updates.
     pub(super) is_counter: bool,
+    /// Whether the result of a condition shows masks instead of values.
+    pub(super) is_masked: bool,
     /// Where these are counted.
     pub(super) counters: Option<Arc<RequestCounters>>,
 }
@@ -40,6 +42,7 @@ impl WriteReply {
             warnings: Vec::new(),
             is_limited: false,
             is_counter: false,
+            is_masked: false,
             counters: None,
         }
     }

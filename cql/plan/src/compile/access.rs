@@ -1,0 +1,284 @@
+//! What the indexes of a table mean for a SELECT: text is compared as they analyze it, and what they serve needs no ALLOW FILTERING.
+
+use cql_schema::{
+    Column, ColumnId, Index, IndexClass, IndexTarget, Lookup, SasiMode, Table, Tokenizer,
+    choose_index,
+};
+use cql_syntax::{ComparisonOperator, Span};
+
+use crate::plan::{
+    FilterTerm, FilterTest, Like, PrefixPart, Restrictions, TermsTest, TupleTerm, ValueSet,
+};
+
+/// Adapts the restrictions of a SELECT to the indexes of its table. `span` is that of the table's name.
+pub(crate) fn use_indexes(
+    restrictions: &mut Restrictions,
+    table: &Table,
+    allows_filtering: bool,
+    span: Span,
+) {
+    if table.indexes().is_empty() {
+        return;
+    }
+    if !restrictions.names_partitions() {
+        restrictions
+            .filters
+            .extend(indexed_clustering(restrictions, table, span));
+    }
+    for filter in &mut restrictions.filters {
+        if let Some(test) = analyzed(filter, table, allows_filtering) {
+            filter.test = test;
+        }
+    }
+}
+
+/// The restrictions of indexed clustering columns as filters too, since an index is chosen by the filter.
+fn indexed_clustering(restrictions: &Restrictions, table: &Table, span: Span) -> Vec<FilterTerm> {
+    let clustering = &restrictions.clustering;
+    let (mut tests, mut position) = (Vec::new(), 0);
+    for part in &clustering.prefix {
+        if let PrefixPart::Single(values) = part {
+            tests.push((position, FilterTest::In(values.clone())));
+        }
+        position += part.width();
+    }
+    for range in &clustering.ranges {
+        if let TupleTerm::Terms(terms) = &range.tuple
+            && let [term] = &terms[..]
+        {
+            tests.push((
+                position,
+                FilterTest::Compare(range.op.comparison(), term.clone()),
+            ));
+        }
+    }
+    let filters = tests.into_iter().filter_map(|(position, test)| {
+        Some(FilterTerm {
+            column: table.clustering().get(position)?.clone(),
+            test,
+            span,
+        })
+    });
+    filters
+        .filter(|filter| {
+            serving(table, &filter.column, lookup(&filter.test))
+                .next()
+                .is_some()
+        })
+        .collect()
+}
+
+/// The test of a filter on text, as an index of its column defines it.
+fn analyzed(filter: &FilterTerm, table: &Table, allows_filtering: bool) -> Option<FilterTest> {
+    let mut indexes = table
+        .indexes()
+        .iter()
+        .filter(|index| index.column == filter.column.id());
+    let (target, operand) = match &filter.test {
+        FilterTest::Like(pattern) => {
+            let mut sasi = indexes.clone().filter_map(|index| match index.class {
+                IndexClass::Sasi(mode) => Some((mode, index.analysis)),
+                IndexClass::Plain | IndexClass::Local | IndexClass::Sai => None,
+            });
+            let best = sasi
+                .clone()
+                .find(|(mode, _)| *mode == SasiMode::Contains)
+                .or_else(|| sasi.next());
+            return match best {
+                Some((mode, analysis)) => Some(FilterTest::Terms(TermsTest {
+                    target: IndexTarget::Whole,
+                    analysis,
+                    like: Some(if mode == SasiMode::Contains || allows_filtering {
+                        Like::Anywhere
+                    } else {
+                        Like::AtStart
+                    }),
+                    operand: pattern.clone(),
+                })),
+                None => (!allows_filtering).then(|| FilterTest::Prefix(pattern.clone())),
+            };
+        }
+        FilterTest::Compare(ComparisonOperator::Equal, term) => (IndexTarget::Whole, term),
+        FilterTest::In(ValueSet::Many(terms)) if terms.len() == 1 => {
+            (IndexTarget::Whole, terms.first()?)
+        }
+        FilterTest::Contains(term) => (IndexTarget::Values, term),
+        FilterTest::ContainsKey(term) => (IndexTarget::Keys, term),
+        _ => return None,
+    };
+    // As in Cassandra, a plain index wins over an analyzing one, and `=` never means "has this word".
+    if indexes
+        .clone()
+        .any(|index| index.target == target && index.class == IndexClass::Plain)
+    {
+        return None;
+    }
+    let index = indexes.find(|index| {
+        index.target == target
+            && !index.analysis.is_identity()
+            && index.analysis.tokenizer == Tokenizer::None
+    })?;
+    Some(FilterTest::Terms(TermsTest {
+        target,
+        analysis: index.analysis,
+        like: None,
+        operand: operand.clone(),
+    }))
+}
+
+fn lookup(test: &FilterTest) -> Option<Lookup> {
+    Some(match test {
+        FilterTest::Compare(ComparisonOperator::Equal, _) => Lookup::Equal(IndexTarget::Whole),
+        FilterTest::Compare(..) => Lookup::Range,
+        FilterTest::In(values) if values.is_single_valued() => Lookup::Equal(IndexTarget::Whole),
+        FilterTest::In(_) => Lookup::AnyOf,
+        FilterTest::Contains(_) => Lookup::Equal(IndexTarget::Values),
+        FilterTest::ContainsKey(_) => Lookup::Equal(IndexTarget::Keys),
+        FilterTest::Entry(..) => Lookup::Equal(IndexTarget::Entries),
+        FilterTest::Terms(terms) => Lookup::Terms(terms.target, terms.analysis),
+        FilterTest::Prefix(_) => Lookup::Prefix,
+        FilterTest::Like(_) | FilterTest::Not(_) | FilterTest::Part(..) => return None,
+    })
+}
+
+fn serving<'t>(
+    table: &'t Table,
+    column: &Column,
+    lookup: Option<Lookup>,
+) -> impl Iterator<Item = &'t Index> + use<'t> {
+    let column = column.id();
+    table
+        .indexes()
+        .iter()
+        .filter(move |index| lookup.is_some_and(|lookup| index.serves(column, lookup)))
+}
+
+/// The conditions that rows are tested for, in the order in which they are bound.
+fn conditions<'a>(
+    restrictions: &'a Restrictions,
+    table: &'a Table,
+) -> impl Iterator<Item = (&'a Column, Option<Lookup>)> + Clone {
+    let keys = restrictions
+        .partition
+        .iter()
+        .zip(table.partition_key())
+        .filter(|_| !restrictions.names_partitions());
+    let keys = keys.filter_map(|(values, column)| {
+        let is_single = values.as_ref()?.is_single_valued();
+        Some((
+            column,
+            Some(if is_single {
+                Lookup::Equal(IndexTarget::Whole)
+            } else {
+                Lookup::AnyOf
+            }),
+        ))
+    });
+    keys.chain(
+        restrictions
+            .filters
+            .iter()
+            .map(|filter| (&filter.column, lookup(&filter.test))),
+    )
+}
+
+/// Whether indexes find the rows without reading many others: one serves the only condition, or those that can be intersected
+/// serve all.
+pub(crate) fn is_served(restrictions: &Restrictions, table: &Table) -> bool {
+    let mut conditions = conditions(restrictions, table);
+    match conditions.clone().count() {
+        0 => false,
+        1 => conditions.all(|(column, lookup)| serving(table, column, lookup).next().is_some()),
+        _ => {
+            let is_attached = |(column, lookup): &(&Column, _)| {
+                serving(table, column, *lookup).any(Index::is_attached)
+            };
+            // As in Cassandra, a second condition on a collection goes with one that is served.
+            let served = Vec::from_iter(
+                conditions
+                    .clone()
+                    .filter(is_attached)
+                    .map(|(column, _)| column),
+            );
+            conditions.all(|one| {
+                is_attached(&one) || (one.0.ty.is_multi_cell() && served.contains(&one.0))
+            })
+        }
+    }
+}
+
+/// The lines of EXPLAIN about indexes; `is_ordered` says whether rows are wanted in the order of the table.
+pub(crate) fn explain(restrictions: &Restrictions, table: &Table, is_ordered: bool) -> Vec<String> {
+    if restrictions.names_partitions()
+        && restrictions.clustering.prefix_len() == table.clustering().len()
+    {
+        return Vec::new();
+    }
+    let conditions = Vec::from_iter(conditions(restrictions, table));
+    let takes_global =
+        is_ordered && (!restrictions.names_partitions() || restrictions.names_one_partition());
+    let usable = table
+        .indexes()
+        .iter()
+        .filter(|index| index.is_attached() || takes_global);
+    let chosen = choose_index(
+        usable.clone(),
+        conditions
+            .iter()
+            .map(|(column, lookup)| (column.id(), *lookup)),
+    );
+    let Some(((column, lookup), index)) =
+        chosen.and_then(|(at, index)| Some((conditions.get(at)?, index)))
+    else {
+        return Vec::new();
+    };
+    let is_other = |other: &&Index| {
+        other.number != index.number
+            && conditions.iter().any(|(column, lookup)| {
+                lookup.is_some_and(|lookup| other.serves(column.id(), lookup))
+            })
+    };
+    let (intersected, unused): (Vec<&Index>, Vec<&Index>) = usable
+        .filter(is_other)
+        .partition(|other| index.is_attached() && other.is_attached());
+    let kind = match lookup {
+        Some(Lookup::Equal(_)) => "the equality",
+        Some(Lookup::Terms(..)) => "the text match",
+        Some(Lookup::AnyOf) => "the IN",
+        Some(Lookup::Prefix) => "the prefix",
+        Some(Lookup::Range) | None => "the range",
+    };
+    let why = match (intersected.is_empty() && unused.is_empty(), column.id()) {
+        (true, _) => "no other index applies",
+        (false, ColumnId::Cell(_)) => {
+            "it is likely the most selective: equality comes before text, IN, prefixes and ranges, attached before global"
+        }
+        (false, ColumnId::PartitionKey(_) | ColumnId::Clustering(_)) => {
+            "it is likely the most selective on a key column"
+        }
+    };
+    let names =
+        |indexes: &[&Index]| Vec::from_iter(indexes.iter().map(|index| &*index.name)).join(", ");
+    let placement = if index.is_attached() {
+        "attached"
+    } else {
+        "global"
+    };
+    let mut lines = vec![format!(
+        "index: {} ({placement}) serves {kind} on {}; {why}",
+        index.name, column.name
+    )];
+    lines.extend((!intersected.is_empty()).then(|| {
+        format!(
+            "intersected with: {} (when one replica answers)",
+            names(&intersected)
+        )
+    }));
+    lines.extend((!unused.is_empty()).then(|| {
+        format!(
+            "not used: {} (a global index cannot be intersected)",
+            names(&unused)
+        )
+    }));
+    lines
+}
