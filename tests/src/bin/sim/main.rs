@@ -23,6 +23,7 @@ mod counter;
 mod ddl;
 mod faults;
 mod hints;
+mod index;
 mod list;
 mod purge;
 mod register;
@@ -46,13 +47,13 @@ use world::Counts;
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const WORKLOADS: [&str; 12] = [
+const WORKLOADS: [&str; 14] = [
     "join", "ddl", "register", "list", "batch", "hints", "truncate", "roles", "voters", "cas",
-    "cas-list", "counter",
+    "cas-list", "counter", "index", "view",
 ];
 
 /// Workloads while nodes come and go, and tablets move. [`CHURN`] stands for all of them.
-const CHURN_WORKLOADS: [&str; 9] = [
+const CHURN_WORKLOADS: [&str; 11] = [
     "churn-register",
     "churn-list",
     "churn-batch",
@@ -62,6 +63,8 @@ const CHURN_WORKLOADS: [&str; 9] = [
     "churn-cas",
     "churn-cas-list",
     "churn-counter",
+    "churn-index",
+    "churn-view",
 ];
 
 const CHURN: &str = "churn";
@@ -130,6 +133,8 @@ fn run(workload: &str, config: &ScenarioConfig) -> Result<Counts, String> {
         "cas" => run_scenario::<cas::CasRegisters>(config),
         "cas-list" => run_scenario::<cas_list::CasLists>(config),
         "counter" => run_scenario::<counter::Counters>(config),
+        "index" => run_scenario::<index::Indexes<false>>(config),
+        "view" => run_scenario::<index::Indexes<true>>(config),
         "join" => run_scenario::<scenario::Idle<4>>(config),
         _ => run_scenario::<scenario::Idle<0>>(config),
     };
@@ -256,7 +261,9 @@ mod tests {
     }
 
     #[rstest]
-    fn updates_keep_their_guarantees(#[values("cas", "cas-list", "counter")] workload: &str) {
+    fn updates_keep_their_guarantees(
+        #[values("cas", "cas-list", "counter", "index", "view")] workload: &str,
+    ) {
         const SEEDS: u64 = 12;
         let responses = (0..SEEDS).map(|seed| {
             run(workload, &config_of(workload, seed)).unwrap_or_else(|why| panic!("{why}"))
