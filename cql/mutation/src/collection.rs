@@ -84,6 +84,11 @@ pub fn element_cells<'v>(
         .chain(name)
 }
 
+/// Whether the cell of a map at `path` only keeps how a key of this type was written.
+pub(crate) fn is_written_key(key: &CqlType, path: &[u8]) -> bool {
+    path.first() == Some(&AS_WRITTEN) && has_scale(key)
+}
+
 /// Whether equal values of a type can look different: decimals, and what holds them.
 fn has_scale(ty: &CqlType) -> bool {
     match ty {

@@ -42,6 +42,7 @@ mod update;
 mod collection;
 mod global_index;
 mod list_equality;
+mod postings;
 mod read;
 mod terms;
 
@@ -74,6 +75,9 @@ pub use list_equality::ListEquality;
 pub use merge::{Shadowed, merge};
 pub use mutation::{MUTATION_FORMAT, Mutation, MutationHeader, MutationsByPartition};
 pub use owned::{Cell, Column, Row, Value};
+pub use postings::{
+    ANALYSIS_VERSION, IndexedRow, Lookup, Posting, Postings, TermSet, lookups, prefix_end,
+};
 pub use purge::{PurgePolicy, Purged, purge_dropped};
 pub use range::{
     RANGE_CHUNK_FORMAT, RangeTombstone, RangeTombstoneRef, RangeTombstoneRuns, RangeTombstones,

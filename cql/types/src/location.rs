@@ -34,13 +34,15 @@ impl Space {
     pub const STORE: Self = Self(0);
     /// The first number that is handed out; those below are fixed, for tables that every node has.
     pub const FIRST_DYNAMIC: Self = Self(1024);
+    /// The postings of attached indexes.
+    pub const POSTINGS: Self = Self(u32::MAX - 2);
     /// Values that could not be decoded, as they were found, under their keys.
     pub const DAMAGED: Self = Self(u32::MAX - 1);
     /// The clean-up index.
     pub const CLEANUP: Self = Self(u32::MAX);
 
-    /// Numbers that are handed out stay below this one, so that their companions stay below [`Space::DAMAGED`].
-    pub const DYNAMIC_END: Self = Self(Self::DAMAGED.0 & !Self::COMPANION_BIT);
+    /// Numbers that are handed out stay below this one, so that their companions stay below [`Space::POSTINGS`].
+    pub const DYNAMIC_END: Self = Self(Self::POSTINGS.0 & !Self::COMPANION_BIT);
 
     const COMPANION_BIT: u32 = 1 << 31;
 
@@ -63,7 +65,7 @@ impl Space {
     /// Whether rows may be written to it.
     #[must_use]
     pub const fn is_for_data(self) -> bool {
-        self.0 != Self::STORE.0 && self.0 < Self::DAMAGED.0
+        self.0 != Self::STORE.0 && self.0 < Self::POSTINGS.0
     }
 }
 

@@ -47,6 +47,14 @@ pub enum InjectedBug {
     ConcurrentFlushes,
     /// Tombstones above the purge watermark are purged, so a replay resurrects deleted data.
     IgnorePurgeWatermark,
+    /// The postings of a flush are ingested after its rows, not with them.
+    PostingsInSecondIngest,
+    /// The postings of equal elements of a collection share one key.
+    PostingWithoutPath,
+    /// The rows that an index proposes are returned without being filtered.
+    TrustPostings,
+    /// The conditions of a read are intersected in memtables and in the engine separately.
+    IntersectBeforeUnion,
     /// A shard serves an arriving tablet before it can read the previous owner's unflushed rows.
     SkipMigrationWait,
     /// An acceptor responds before its promise or accepted value is durable.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fmt;
+use std::sync::Arc;
 
 use cql_types::{Space, TableId, Token};
 use node_cluster::ClusterState;
@@ -55,14 +56,18 @@ impl SpaceAllocator {
         self.storage.is_dead(space, token)
     }
 
-    /// Tells storage how long the tombstones of some tables are kept, and which columns they have dropped.
+    /// Tells storage which indexes some tables have, how long their tombstones are kept, and which columns they have dropped.
     ///
-    /// It is told nothing of a pending space, so it purges nothing there: the stream may yet bring what a tombstone covers.
+    /// Of a pending space it learns only the indexes, so it purges nothing there: the stream may yet bring what a tombstone covers.
     pub fn configure(&self, state: &ClusterState, tables: &BTreeSet<TableId>, bugs: InjectedBugs) {
         let tables = tables.iter().filter_map(|id| {
             let table = state.schema.table_by_id(*id)?;
             Some((state.space_assignments(*id)?, table))
         });
+        let indexed = tables.clone().flat_map(|(places, table)| {
+            places.iter().map(|place| (place.space, Arc::clone(table)))
+        });
+        self.storage.set_indexes(indexed);
         let options = tables.flat_map(|(places, table)| {
             let dropped = table
                 .dropped

@@ -10,9 +10,12 @@
 //! Both have a file that says this. The identity is random and stands in every segment of the log too, so data never meets
 //! the log of another node. The directory of the logs gets its file first: where the data has one, the logs must have the
 //! same, or acknowledged writes would be missing without a word.
+//!
+//! The first attached index makes the version 4, since an older program would flush rows without their postings.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use backend::Factory;
 use node_env::files::{Access, FileLock, read_all};
@@ -54,16 +57,28 @@ const LSM_WAS: &str = "fjall";
 enum Format {
     /// That the directory is ours.
     First,
-    /// Also whose it is, and which engine made it.
-    Named { id: DirectoryId, engine: String },
+    /// Also whose it is, which engine made it, and whether it may have attached indexes.
+    Named {
+        id: DirectoryId,
+        engine: String,
+        has_indexes: bool,
+    },
 }
 
 impl fmt::Display for Format {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::First => f.write_str(FIRST_FORMAT),
-            Self::Named { id, engine } => {
-                write!(f, "messina data 3\nidentity {id}\nengine {engine}\n")
+            Self::Named {
+                id,
+                engine,
+                has_indexes,
+            } => {
+                let version = if *has_indexes { 4 } else { 3 };
+                write!(
+                    f,
+                    "messina data {version}\nidentity {id}\nengine {engine}\n"
+                )
             }
         }
     }
@@ -80,13 +95,14 @@ impl Format {
         let engine = rest.strip_prefix("engine ")?.strip_suffix('\n')?;
         let engine = match (version, engine) {
             ("2", LSM_WAS) => LSM,
-            ("2" | "3", engine) => engine,
+            ("2" | "3" | "4", engine) => engine,
             _ => return None,
         };
         let number = DirectoryId::parse(id)?;
         (number.to_string() == id && !engine.contains('\n')).then(|| Self::Named {
             id: number,
             engine: engine.to_owned(),
+            has_indexes: version == "4",
         })
     }
 }
@@ -156,12 +172,73 @@ pub(crate) fn claim(
     let format = Format::Named {
         id,
         engine: factory.name().to_owned(),
+        has_indexes: false,
     };
-    write_format(files, logs, &format)?;
-    if logs != directory {
-        write_format(files, directory, &format)?;
-    }
+    write_formats(files, directory, logs, &format)?;
     Ok(Directories { id, locks })
+}
+
+/// Raises the version of claimed directories when they need it.
+pub(crate) struct FormatUpgrade {
+    files: Arc<dyn Files>,
+    /// Of the data and of the logs; `None` once they have the version.
+    directories: Option<(PathBuf, PathBuf)>,
+}
+
+impl FormatUpgrade {
+    pub(crate) fn new(files: &Arc<dyn Files>, options: &StorageOptions) -> Self {
+        Self {
+            files: Arc::clone(files),
+            directories: Some((options.directory.clone(), options.log_directory.clone())),
+        }
+    }
+
+    /// Comes before the first mark of an attached index. Blocks.
+    pub(crate) fn allow_indexes(&mut self) -> Result<(), StorageError> {
+        let Some((directory, logs)) = &self.directories else {
+            return Ok(());
+        };
+        let files = &*self.files;
+        match read_format(files, directory)? {
+            // An earlier try may have failed before the name was durable.
+            Some(Format::Named {
+                has_indexes: true, ..
+            }) => files.sync_dir(directory, SYNC_FORMAT_NAME)?,
+            Some(Format::Named { id, engine, .. }) => {
+                write_formats(
+                    files,
+                    directory,
+                    logs,
+                    &Format::Named {
+                        id,
+                        engine,
+                        has_indexes: true,
+                    },
+                )?;
+            }
+            Some(Format::First) | None => {
+                return Err(StorageError::Format {
+                    file: directory.join(FORMAT_FILE),
+                    found: "nothing of its identity".to_owned(),
+                });
+            }
+        }
+        self.directories = None;
+        Ok(())
+    }
+}
+
+fn write_formats(
+    files: &dyn Files,
+    directory: &Path,
+    logs: &Path,
+    format: &Format,
+) -> Result<(), StorageError> {
+    write_format(files, logs, format)?;
+    if logs != directory {
+        write_format(files, directory, format)?;
+    }
+    Ok(())
 }
 
 /// Whose the directories are; an error if they are not ours, or not one node's.
@@ -171,7 +248,7 @@ fn owner(files: &dyn Files, directory: &Path, logs: &Path) -> Result<Owner, Stor
         logs: logs.to_owned(),
     };
     match (read_format(files, directory)?, read_format(files, logs)?) {
-        (Some(Format::Named { id, engine }), Some(Format::Named { id: same, .. }))
+        (Some(Format::Named { id, engine, .. }), Some(Format::Named { id: same, .. }))
             if id == same =>
         {
             Ok(Owner::Named { id, engine })
@@ -305,6 +382,7 @@ mod tests {
         let named = |engine: &str| Format::Named {
             id: DirectoryId::parse("f1e").unwrap(),
             engine: engine.to_owned(),
+            has_indexes: false,
         };
         let text = named("lsm").to_string();
         assert_eq!(
@@ -328,7 +406,7 @@ mod tests {
             "",
             "messina data 2\n",
             "messina data 3\n",
-            &text.replace("data 3", "data 4"),
+            &text.replace("data 3", "data 5"),
             &text.replace("f1e", "F1E"),
             &text.replace("lsm", "lsm\nmore"),
             &text[..text.len() - 1],

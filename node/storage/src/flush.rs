@@ -4,7 +4,7 @@
 //!  shards, oldest sealed memtable first ─┐
 //!  local store ──────────────────────────┤        one job at a time        Ingest: rows, headers, chunks,
 //!  imports (streams, repair) ────────────┼─► queue ─► read older, merge ─►  index and flushed position
-//!  tombstone GC ─────────────────────────┤            shadow, purge         in one atomic, durable batch
+//!  tombstone GC, index builds ───────────┤            shadow, purge         in one atomic, durable batch
 //!  metadata: dead spaces, numbers ───────┘
 //! ```
 //!
@@ -20,10 +20,12 @@
 //! A step handles a few hundred rows, so that other work gets its share.
 
 mod copy;
+mod index_build;
 mod large_row;
 mod memtable;
 mod metadata;
 mod partition;
+mod postings;
 mod shadow;
 mod sink;
 mod tombstone_gc;
@@ -43,7 +45,9 @@ use node_env::{InjectedBugs, NodeClock, Waker};
 
 use crate::backpressure::CompactionBacklog;
 use crate::commitlog::{LogPosition, SharedLog};
+use crate::directories::FormatUpgrade;
 use crate::error::StorageError;
+use crate::index::catalog::IndexCatalog;
 use crate::layout::metadata_keys::MetadataKey;
 use crate::purge::rules::PurgeRules;
 use crate::purge::watermark::PurgeWatermarks;
@@ -95,6 +99,8 @@ pub(crate) struct FlushContext {
     pub(crate) backlog: Arc<CompactionBacklog>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) spaces: Arc<PurgeRules>,
+    pub(crate) indexes: Arc<IndexCatalog>,
+    pub(crate) format: FormatUpgrade,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) counters: Arc<NodeCounters>,
     /// Compaction is due after every ingest.
@@ -110,6 +116,13 @@ pub(crate) struct FlushContext {
 }
 
 impl FlushContext {
+    /// Whether background work lets compactions go first.
+    fn is_compaction_behind(&self) -> bool {
+        /// In permille of the runs that make flushes wait.
+        const BACKLOG_MAX: u64 = 250;
+        self.backlog.permille() >= BACKLOG_MAX
+    }
+
     /// Up to where the log of the local store is durable, as an entry of the store. It goes into the engine with everything
     /// that may depend on a definition in that log, so that the end of the log cannot be lost unnoticed.
     fn schema_log_position(&self) -> Option<(Vec<u8>, u64)> {

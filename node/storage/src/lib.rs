@@ -20,6 +20,7 @@
 //! | `memtable`, `backpressure` | rows in memory, and their memory budget |
 //! | `flush` | the flush worker, which writes memtables to the engine (`flush/memtable.rs`) and runs tombstone GC |
 //! | `compaction`, `purge` | the compaction thread, and the rules for dropping tombstones and expired data |
+//! | `index` | attached indexes: postings, their marks, and the search for candidates |
 //! | `read`, `layout` | merging memtables with the engine; keys and values in the engine |
 //!
 //! The engine is never written on the path of a request: a write costs a copy into the commit log's buffer and a search in a map.
@@ -50,6 +51,7 @@ mod estimate;
 mod export;
 mod flush;
 mod import;
+mod index;
 mod last_error;
 mod layout;
 mod memtable;
@@ -79,6 +81,7 @@ pub use error::{StorageError, WriteError};
 pub use estimate::{Estimate, Sample};
 pub use export::{ExportChunk, ExportCursor, SmallRows};
 pub use import::ImportBatch;
+pub use index::catalog::IndexStatus;
 pub use options::{LOCAL_SEGMENT_BYTES, StorageOptions};
 pub use purge::rules::SpaceOptions;
 pub use purge::watermark;

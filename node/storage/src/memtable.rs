@@ -27,6 +27,8 @@ pub(crate) use row::{Row, large_row_bytes};
 
 use crate::commitlog::{LogId, LogPosition};
 use crate::error::StorageError;
+use crate::index::catalog::IndexCatalog;
+use crate::index::memtable::MemtablePostings;
 use crate::layout::key::SpaceToken;
 use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::MetadataKey;
@@ -54,6 +56,7 @@ pub(crate) struct Memtable {
     assigned: WriteTime,
     watermarks: Arc<PurgeWatermarks>,
     pins: BTreeMap<Space, WatermarkPin>,
+    postings: MemtablePostings,
     /// How long the parts of large rows are.
     part_bytes: usize,
     origin: Origin,
@@ -99,9 +102,20 @@ impl Memtable {
             assigned: WriteTime::MIN,
             watermarks,
             pins: BTreeMap::new(),
+            postings: MemtablePostings::default(),
             part_bytes,
             origin,
         }
+    }
+
+    /// Lets an empty memtable keep the postings of its updates, for reads.
+    pub(crate) fn with_postings(mut self, catalog: &Arc<IndexCatalog>) -> Self {
+        self.postings = MemtablePostings::new(Arc::clone(catalog));
+        self
+    }
+
+    pub(crate) const fn postings(&self) -> &MemtablePostings {
+        &self.postings
     }
 
     /// Merges an update in; it becomes visible at once. The change in bytes can be read from [`Memtable::bytes`].
@@ -134,8 +148,12 @@ impl Memtable {
                 Some(pin) => pin.lower(oldest),
                 None => {
                     self.pins.insert(space, self.watermarks.pin(space, oldest));
+                    self.postings.begin_space(space);
                 }
             }
+        }
+        if self.postings.has_indexes() {
+            self.bytes += self.postings.add((space, token, &key), &update, &long);
         }
         debug_assert!(
             self.last <= position,

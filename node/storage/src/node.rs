@@ -17,12 +17,14 @@ use crate::commitlog::reader::{
 };
 use crate::commitlog::{LogId, LogLocation, SYNC_LOG_REMOVALS, SegmentAllocator};
 use crate::compaction::Compactor;
-use crate::directories::{self, Directories};
+use crate::directories::{self, Directories, FormatUpgrade};
 use crate::directory_id::DirectoryId;
 use crate::error::StorageError;
 use crate::flush::{
     FlushContext, FlushLoop, FlushWorker, LocalLog, MetadataChange, TombstoneGcState,
 };
+use crate::index::catalog::IndexCatalog;
+use crate::index::mark::Mark;
 use crate::layout::long_keys::Reader;
 use crate::layout::metadata_keys::{MetadataKey, RETIRED};
 use crate::layout::value::decode_number;
@@ -46,6 +48,7 @@ pub(crate) struct Node {
     pub(crate) backlog: Arc<CompactionBacklog>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) spaces: Arc<PurgeRules>,
+    pub(crate) indexes: Arc<IndexCatalog>,
     pub(crate) counters: Arc<NodeCounters>,
     pub(crate) flush_worker: FlushWorker,
     pub(crate) flush_loop: LoopHandle,
@@ -99,23 +102,18 @@ impl Node {
         let engine = catch_panic(|| factory.open(&engine_options, Arc::clone(&hooks) as Arc<_>))?;
         let engine: Arc<dyn Engine> = Arc::new(PanicSafeEngine(engine));
         let found = read_entries(&Reader::new(&*engine))?;
-        let logs = list_logs(&*env.files, &options.log_directory)?;
-        let aside = list_logs_aside(&*env.files, &options.log_directory)?;
-        let stale = found.check_logs(&logs, &aside, &options)?;
-        if !stale.is_empty() {
-            // Their entries go soon; from here on the files must not come back.
-            env.files
-                .sync_dir(&options.log_directory, SYNC_LOG_REMOVALS)?;
-        }
-        let known = logs.iter().chain(&aside).chain(found.logs.keys());
-        let generation = known.map(|log| log.generation).max().unwrap_or(0) + 1;
-        let known = |log: &LogId| found.logs.get(log).copied().unwrap_or_default();
-        let old_logs = logs.iter().map(|log| (*log, known(log))).collect();
+        let FoundLogs {
+            generation,
+            old_logs,
+            stale,
+        } = found.find_logs(env, &options)?;
 
         // The clock of an earlier run may have been ahead.
         let began = env.clock.expiry_seconds().max(found.assigned.seconds());
         let watermarks = Arc::new(PurgeWatermarks::before_replay());
         let spaces = Arc::new(PurgeRules::new(began));
+        let marks = Mark::read_all(&Reader::for_flush(&*engine))?;
+        let indexes = Arc::new(IndexCatalog::new(marks, options.postings_bytes()));
         let counters = Arc::new(NodeCounters::default());
         for range in &found.dead {
             spaces.mark_dead(*range);
@@ -123,6 +121,7 @@ impl Node {
         }
         hooks.set(FilterContext {
             spaces: Arc::clone(&spaces),
+            indexes: Arc::clone(&indexes),
             watermarks: Arc::clone(&watermarks),
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
@@ -142,6 +141,8 @@ impl Node {
             backlog: Arc::clone(&backlog),
             watermarks: Arc::clone(&watermarks),
             spaces: Arc::clone(&spaces),
+            indexes: Arc::clone(&indexes),
+            format: FormatUpgrade::new(&env.files, &options),
             clock: Arc::clone(&env.clock),
             counters: Arc::clone(&counters),
             compactor: compactor.thread().waker(),
@@ -164,6 +165,7 @@ impl Node {
             backlog,
             watermarks,
             spaces,
+            indexes,
             counters,
             flush_worker,
             flush_loop,
@@ -197,11 +199,15 @@ impl Node {
 
     /// An empty memtable.
     pub(crate) fn memtable(&self, origin: Origin) -> Memtable {
-        Memtable::new(
+        let memtable = Memtable::new(
             Arc::clone(&self.watermarks),
             self.options.part_bytes,
             origin,
-        )
+        );
+        match origin {
+            Origin::Log(_) | Origin::Replay => memtable.with_postings(&self.indexes),
+            Origin::Import => memtable,
+        }
     }
 
     /// Where a log of this node lives.
@@ -275,12 +281,16 @@ impl Node {
                 .map(|range| (MetadataKey::Dead(*range), Some(0)))
                 .collect(),
         );
-        let marked = ranges.clone();
-        self.flush_worker
-            .store(
-                change.then(move || marked.into_iter().for_each(|range| spaces.mark_dead(range))),
-            )
-            .await?;
+        let (marked, indexes) = (ranges.clone(), Arc::clone(&self.indexes));
+        let mark = move || {
+            for range in marked {
+                spaces.mark_dead(range);
+                if range == SpaceRange::whole(range.space) {
+                    indexes.drop_space(range.space);
+                }
+            }
+        };
+        self.flush_worker.store(change.then(mark)).await?;
         let engine = Arc::clone(&self.engine);
         offload(&self.env.spawn, "discard a dead range", move || {
             ranges
@@ -352,7 +362,34 @@ fn forget_logs(env: &Env, options: &StorageOptions, engine: &str) -> Result<(), 
     Ok(remove_logs(&*env.files, &options.log_directory, &logs)?)
 }
 
+/// The logs of earlier runs; see the fields of [`Node`].
+struct FoundLogs {
+    generation: u32,
+    old_logs: BTreeMap<LogId, KnownLog>,
+    stale: Vec<LogId>,
+}
+
 impl StoredEntries {
+    fn find_logs(&self, env: &Env, options: &StorageOptions) -> Result<FoundLogs, StorageError> {
+        let logs = list_logs(&*env.files, &options.log_directory)?;
+        let aside = list_logs_aside(&*env.files, &options.log_directory)?;
+        let stale = self.check_logs(&logs, &aside, options)?;
+        if !stale.is_empty() {
+            // Their entries go soon; from here on the files must not come back.
+            env.files
+                .sync_dir(&options.log_directory, SYNC_LOG_REMOVALS)?;
+        }
+        let known = logs.iter().chain(&aside).chain(self.logs.keys());
+        let generation = known.map(|log| log.generation).max().unwrap_or(0) + 1;
+        let known = |log: &LogId| self.logs.get(log).copied().unwrap_or_default();
+        let old_logs = logs.iter().map(|log| (*log, known(log))).collect();
+        Ok(FoundLogs {
+            generation,
+            old_logs,
+            stale,
+        })
+    }
+
     /// Checks that engine and logs are complete, as far as each knows of the other. The logs that are gone and done with.
     fn check_logs(
         &self,

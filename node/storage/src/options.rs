@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use cql_mutation::PART_BYTES;
+use cql_types::length_usize;
 
 use crate::commitlog::{LogId, LogOptions, SyncMode};
 
@@ -55,6 +56,11 @@ impl StorageOptions {
     /// The engine's directory.
     pub(crate) fn engine_directory(&self) -> PathBuf {
         self.directory.join("engine")
+    }
+
+    /// The bytes that postings may take in one memtable or merge. A sealed memtable has half as many at most.
+    pub(crate) fn postings_bytes(&self) -> usize {
+        length_usize((self.memtable_bytes / 2).clamp(1 << 10, 1 << 30))
     }
 
     /// The log of the local store: always synced before responses leave.

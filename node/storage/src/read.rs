@@ -17,6 +17,7 @@
 //! A read of single rows of a few partitions copies nothing and is done in its turn (single).
 
 mod bare_row;
+mod candidates;
 mod copy;
 mod range_tombstones;
 mod scan;
@@ -30,7 +31,8 @@ use cql_types::{Space, Token};
 
 pub use bare_row::BareRow;
 pub(crate) use bare_row::read_bare_row;
-pub(crate) use copy::{CopyBudget, copy};
+pub(crate) use candidates::{Candidate, Candidates, CandidatesEnd};
+pub(crate) use copy::{CopyBudget, copy, copy_candidates};
 pub(crate) use scan::{MergeScan, ScanOutput, ScanPoll};
 pub(crate) use single::{keys_of_single_rows, read_single_rows};
 
@@ -47,7 +49,7 @@ pub struct ReadOutput {
 }
 
 /// The space that holds a token, in a list of disjoint ranges; fast if they ascend.
-fn space_of(owned_ranges: &[SpaceRange], token: Token) -> Option<Space> {
+pub(crate) fn space_of(owned_ranges: &[SpaceRange], token: Token) -> Option<Space> {
     let holds = |range: &&SpaceRange| range.first <= token && token <= range.last;
     let likely = owned_ranges.get(owned_ranges.partition_point(|range| range.last < token));
     let range = likely

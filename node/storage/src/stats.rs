@@ -20,6 +20,12 @@ counters! {
         inline_reads: Counter = "messina_reads_at_once_total",
         /// Rows scanned by reads, live or dead.
         rows_visited: Counter = "messina_rows_visited_total",
+        /// Searches of attached indexes for the next candidates of a read.
+        index_searches: Counter = "messina_index_searches_total",
+        /// Postings read by searches; a seek counts as 32.
+        postings_visited: Counter = "messina_index_postings_visited_total",
+        /// Reads that scanned although an attached index covers a condition: it was not built yet, or a scan was cheaper.
+        index_scans: Counter = "messina_index_scans_total",
         /// Memtables sealed for flushing.
         seals: Counter = "messina_memtable_seals_total",
         /// Memtables flushed.
@@ -72,6 +78,12 @@ counters! {
         bytes_written: Counter = "messina_merger_written_bytes_total",
         /// Partitions not flushed because their table was dropped or truncated.
         flush_skipped_dead: Counter = "messina_merger_skipped_dead_total",
+        /// Postings of attached indexes written.
+        postings_written: Counter = "messina_index_postings_written_total",
+        /// Postings deleted because their cells were overwritten or deleted.
+        postings_deleted: Counter = "messina_index_postings_deleted_total",
+        /// Stored rows read by builds of attached indexes.
+        index_build_rows: Counter = "messina_index_build_rows_total",
         /// Compaction steps.
         compactions: Counter = "messina_compaction_steps_total",
         /// Compaction steps that failed and were retried.

@@ -5,15 +5,17 @@ use std::sync::atomic::Ordering;
 
 use backend::{Engine, Factory};
 use cql_mutation::Mutation;
+use cql_schema::Table;
 use cql_types::{ShardId, Space, TableId, Token, WriteTime};
 use node_env::spawn::LoopEnd;
-use node_env::{Deadline, Env, Metric};
+use node_env::{Deadline, Env, Metric, metrics};
 
 use crate::commitlog::LogId;
 use crate::error::StorageError;
 use crate::estimate::{Sample, sample};
 use crate::export::{ExportChunk, ExportCursor, SmallRows, export};
 use crate::import::ImportBatch;
+use crate::index::catalog::IndexStatus;
 use crate::node::Node;
 use crate::options::StorageOptions;
 use crate::purge::rules::SpaceOptions;
@@ -155,6 +157,28 @@ impl Storage {
         self.node.spaces.set_options(options);
     }
 
+    /// Says which attached indexes some spaces have. New ones are built and dropped ones removed, in the background.
+    ///
+    /// Call it before [`Storage::replay`]: an index whose rows are flushed while it is not known must be built again.
+    pub fn set_indexes(&self, tables: impl IntoIterator<Item = (Space, Arc<Table>)>) {
+        self.node.indexes.define(tables);
+        if self.node.indexes.is_changed() {
+            self.node.flush_worker.wake();
+        }
+    }
+
+    /// How far the attached index with this number is built, over all spaces of its table.
+    #[must_use]
+    pub fn index_status(&self, table: TableId, index: u32) -> IndexStatus {
+        self.node.indexes.load().status(table, index)
+    }
+
+    /// Builds an attached index again, in the background, and then deletes its surplus postings. Reads scan until it is built.
+    pub fn rebuild_index(&self, table: TableId, index: u32) {
+        self.node.indexes.rebuild(table, index);
+        self.node.flush_worker.wake();
+    }
+
     /// Where others pin the purge watermark, for writes that they hold back.
     #[must_use]
     pub fn watermarks(&self) -> &Arc<PurgeWatermarks> {
@@ -254,7 +278,16 @@ impl Storage {
     /// The metrics of the storage that all shards share.
     #[must_use]
     pub fn metrics(&self) -> Vec<Metric> {
-        [engine_metrics(&*self.node.engine), self.counters().counts()].concat()
+        let indexes = metrics! {
+            /// Attached indexes that are not built yet, counted once for each space of their table.
+            Gauge "messina_index_builds_pending" = self.node.indexes.load().unbuilt(),
+        };
+        [
+            engine_metrics(&*self.node.engine),
+            indexes,
+            self.counters().counts(),
+        ]
+        .concat()
     }
 
     /// The engine, for statistics, checkpoints and verification. Only the flush worker writes it.

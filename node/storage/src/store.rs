@@ -9,6 +9,7 @@
 //! The local store of a node is the same thing with a log of its own.
 
 mod flush;
+mod index_read;
 mod maintenance;
 mod migration;
 mod shard;
@@ -43,6 +44,7 @@ use crate::replay::Replayed;
 use crate::space::SpaceRange;
 use crate::stats::{LogCounters, ShardCounters};
 use crate::yield_now::yield_now;
+use index_read::IndexRead;
 use shard::{Sealed, Shard};
 
 /// The time that is kept for a last sync when a flush has used up the deadline.
@@ -320,7 +322,7 @@ impl ShardStore {
     }
 
     /// Answers a read, a page at most. The rows of a partition in one turn are one state; a page may take several turns if
-    /// it is large or filters much away.
+    /// it is large or filters much away. Attached indexes make it faster, and change nothing about its rows.
     ///
     /// # Errors
     /// As [`ShardStore::read_now`].
@@ -341,12 +343,27 @@ impl ShardStore {
         let mut round = 0;
         let mut parts = Vec::with_capacity(1);
         let mut depends_on = LogPosition::NONE;
+        let mut indexed = IndexRead::new(table, &command);
         loop {
+            if let Some(indexed) = &mut indexed {
+                // On the heap, so that other reads do not carry it.
+                Box::pin(indexed.advance(&self.shard, table, &mut command, owned_ranges)).await?;
+            }
+            let candidates = indexed
+                .as_ref()
+                .and_then(|indexed| indexed.candidates.as_ref());
             let (end, position) = self
                 .shard
-                .read_round(table, &command, owned_ranges, round)
+                .read_round(table, &command, owned_ranges, round, candidates)
                 .await?;
-            let ScanOutput { result, again } = end;
+            let ScanOutput {
+                mut result,
+                mut again,
+            } = end;
+            if let Some(indexed) = &mut indexed {
+                result.stats.is_index_building = indexed.is_building;
+                again = again.and_then(|(position, page)| Some((position, indexed.charge(page)?)));
+            }
             self.shard
                 .counters
                 .rows_visited

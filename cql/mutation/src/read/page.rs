@@ -74,7 +74,7 @@ mod tests {
                 partitions: 1,
                 rows_scanned,
                 tombstones: 2,
-                rejected: 0,
+                ..ReadStats::default()
             },
             ..ReadResult::default()
         };

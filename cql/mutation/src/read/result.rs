@@ -27,6 +27,10 @@ const RESULT_FORMAT: u8 = 1;
 /// Followed by the digest of rejected rows, which only the reads of an index have.
 const RESULT_FORMAT_REJECTED: u8 = 2;
 
+const FLAG_MORE: u8 = 0x01;
+/// Only nodes that know indexes read a table that has one.
+const FLAG_INDEX_BUILDING: u8 = 0x02;
+
 /// The answer of a read.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ReadResult {
@@ -49,6 +53,8 @@ pub struct ReadStats {
     pub tombstones: u64,
     /// The sum of the hashes of the rows that only the [driving](super::ReadCommand::driving) comparison accepted.
     pub rejected: u128,
+    /// Whether rows were scanned because an index that would have served the read is not built yet.
+    pub is_index_building: bool,
 }
 
 impl ReadStats {
@@ -64,6 +70,7 @@ impl ReadStats {
         self.rows_scanned += other.rows_scanned;
         self.tombstones += other.tombstones;
         self.rejected = self.rejected.wrapping_add(other.rejected);
+        self.is_index_building |= other.is_index_building;
     }
 }
 
@@ -171,12 +178,13 @@ impl ReadResult {
                 out.extend(rejected.to_le_bytes());
             }
         }
-        match &self.more {
-            None => out.push(0),
-            Some(position) => {
-                out.push(1);
-                put_bytes(out, &position.encode());
-            }
+        let flag = |set: bool, flag: u8| if set { flag } else { 0 };
+        out.push(
+            flag(self.more.is_some(), FLAG_MORE)
+                | flag(self.stats.is_index_building, FLAG_INDEX_BUILDING),
+        );
+        if let Some(position) = &self.more {
+            put_bytes(out, &position.encode());
         }
         for number in [
             self.rows,
@@ -201,9 +209,10 @@ impl ReadResult {
             RESULT_FORMAT_REJECTED => u128::from_le_bytes(reader.array().or_truncated(WHAT)?),
             found => return Err(DecodeError::UnknownFormat { what: WHAT, found }),
         };
-        let more = match reader.byte().or_truncated(WHAT)? {
+        let flags = reader.byte().or_truncated(WHAT)?;
+        let more = match flags & !FLAG_INDEX_BUILDING {
             0 => None,
-            1 => Some(Position::decode(reader.bytes().or_truncated(WHAT)?)?.into()),
+            FLAG_MORE => Some(Position::decode(reader.bytes().or_truncated(WHAT)?)?.into()),
             _ => {
                 return Err(DecodeError::Invalid {
                     what: "unknown end marker in a read result",
@@ -217,6 +226,7 @@ impl ReadResult {
             rows_scanned: number()?,
             tombstones: number()?,
             rejected,
+            is_index_building: flags & FLAG_INDEX_BUILDING != 0,
         };
         let items = reader.bytes().or_truncated(WHAT)?;
         reader.finish(WHAT)?;

@@ -134,6 +134,21 @@ impl<'a> ClusteringDecoder<'a> {
         }
         Ok(true)
     }
+
+    /// Passes the remaining columns and the end of the key, and returns what follows. The key of a table without clustering
+    /// columns may be empty.
+    ///
+    /// # Errors
+    /// [`KeyError::Malformed`].
+    pub fn skip_key(mut self) -> Result<&'a [u8], KeyError> {
+        let mut value = Vec::new();
+        while self.types.len() > 0 {
+            value.clear();
+            self.next_into(&mut value)?;
+        }
+        let rest = self.reader.rest();
+        Ok(rest.strip_prefix(&[TERMINATOR]).unwrap_or(rest))
+    }
 }
 
 pub(super) const fn malformed(what: &'static str) -> KeyError {

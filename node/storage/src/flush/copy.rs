@@ -165,7 +165,7 @@ impl FlushJob for RowCopy {
             if needs_parts(stored, newer, context.part_bytes) {
                 add_to(large, *space, row)?;
             } else if older.is_none() {
-                self.sink.put(&key, row.value)?;
+                self.sink.replace(&key, None, Some(row.value))?;
             } else {
                 let change = RowChange {
                     key: &key,

@@ -126,9 +126,9 @@ pub(super) fn shadow_entry(
             if shadowed == Shadowed::Untouched {
                 return Ok(false);
             }
-            sink.put(key, rest.as_bytes())?;
+            sink.replace(key, Some(value), Some(rest.as_bytes()))?;
         }
-        Some(_) | None => sink.delete(key)?,
+        Some(_) | None => sink.replace(key, Some(value), None)?,
     }
     sink.stats.shadowed += 1;
     Ok(true)

@@ -1,7 +1,7 @@
 //! Where a merge writes: rows are merged with their older version, shadowed, purged, and put, deleted or left alone.
 //!
 //! Everything goes into the engine's ingest at once, which lives from the first entry to the end of the merge: nothing
-//! waits in memory but entries of the index, and nothing is visible before [`Sink::finish`].
+//! waits in memory but postings and entries of the tombstone GC index, and nothing is visible before [`Sink::finish`].
 //!
 //! What is damaged in the engine counts as absent here: the merge says so in the log and goes on, since new rows must not
 //! wait for old ones that nobody can read. Bytes that were read and make no sense are set aside, in a space of their own.
@@ -13,8 +13,10 @@ use backend::Engine;
 use bytes::Bytes;
 use cql_mutation::{Deletion, PurgePolicy, Purged, RowBuf, RowRef, Shadowed, merge, purge, shadow};
 use cql_types::{Space, WriteTime};
+use node_env::injected_bug;
 
 use super::FlushContext;
+use super::postings::PostingsBuffer;
 use crate::error::StorageError;
 use crate::layout::VALUE_MAX;
 use crate::layout::long_keys::{Reader, Writer};
@@ -29,6 +31,7 @@ pub(super) struct Sink {
     engine: Arc<dyn Engine>,
     /// Begun with the first entry.
     writer: Option<Writer>,
+    pub(super) postings: PostingsBuffer,
     /// What lies behind all partitions in key order: values, or nothing to delete an entry.
     last: BTreeMap<Vec<u8>, Option<Vec<u8>>>,
     /// For each space the largest write time of anything that was purged.
@@ -83,6 +86,7 @@ impl Sink {
             reader: Reader::for_flush(&*context.engine),
             engine: Arc::clone(&context.engine),
             writer: None,
+            postings: PostingsBuffer::new(&context.indexes, context.bugs),
             last: BTreeMap::new(),
             purged: BTreeMap::new(),
             stats: MergeStats::default(),
@@ -154,29 +158,30 @@ impl Sink {
         written
     }
 
-    /// Adds a value; keys ascend.
+    /// Adds a value that has no postings; keys ascend.
     pub(super) fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
         self.write(key, Some(value))
     }
 
-    /// Removes a key; keys ascend.
+    /// Removes a key that has no postings; keys ascend.
     pub(super) fn delete(&mut self, key: &[u8]) -> Result<(), StorageError> {
         self.write(key, None)
     }
 
-    /// Puts, deletes, or leaves a value as it is.
+    /// Puts, deletes, or leaves a value as it is, and its postings with it.
     pub(super) fn replace(
         &mut self,
         key: &[u8],
         older: Option<&[u8]>,
         newer: Option<&[u8]>,
     ) -> Result<(), StorageError> {
-        match (older, newer) {
-            (Some(old), Some(new)) if old == new => Ok(()),
-            (_, Some(new)) => self.put(key, new),
-            (Some(_), None) => self.delete(key),
-            (None, None) => Ok(()),
+        if older == newer {
+            return Ok(());
         }
+        if newer.is_none_or(|newer| newer.len() <= VALUE_MAX) {
+            self.postings.replace(key, older, newer);
+        }
+        self.write(key, newer)
     }
 
     /// Merges a row, takes away what the deletion shadows and what the policy allows, and writes what is left.
@@ -270,15 +275,27 @@ impl Sink {
 
     /// Installs everything: atomic, durable, visible. Without an entry there is nothing to install.
     pub(super) fn finish(&mut self, context: &FlushContext) -> Result<(), StorageError> {
+        let none = PostingsBuffer::new(&context.indexes, context.bugs);
+        let mut postings = std::mem::replace(&mut self.postings, none);
+        if injected_bug!(context.bugs, PostingsInSecondIngest) {
+            self.install(context)?;
+        }
+        postings.write(&mut |key, value| self.write(key, value))?;
         for (key, value) in std::mem::take(&mut self.last) {
             self.write(&key, value.as_deref())?;
         }
+        self.install(context)?;
+        postings.installed(&context.counters);
+        std::mem::take(&mut self.stats).count(&context.counters);
+        Ok(())
+    }
+
+    fn install(&mut self, context: &FlushContext) -> Result<(), StorageError> {
         if let Some(writer) = self.writer.take() {
             writer.finish()?;
             context.backlog.update(&*context.engine);
             context.compactor.wake();
         }
-        std::mem::take(&mut self.stats).count(&context.counters);
         Ok(())
     }
 }

@@ -37,10 +37,7 @@ use crate::error::StorageError;
 /// How often the index is looked at while nothing is due.
 const ROUND_EVERY: Duration = Duration::from_secs(60);
 
-/// With more runs than this, in permille of what makes flushes wait, tombstone GC lets compactions go first.
-const BACKLOG_MAX: u64 = 250;
-
-/// How long it waits for them before it looks again.
+/// How long it waits for compactions before it looks again.
 const COMPACTION_WAIT: Duration = Duration::from_secs(1);
 
 /// Tombstone GC of a node.
@@ -94,7 +91,7 @@ impl TombstoneGc {
     pub(super) fn is_behind_flushes(&self, context: &FlushContext) -> bool {
         context.tombstone_gc.merged_rows >= WorkBudget::GC_BATCH.rows as u64
             && self.sleeps_for(context).is_zero()
-            && !is_compaction_behind(context)
+            && !context.is_compaction_behind()
     }
 
     /// Gives up the batch in progress: the node stops.
@@ -117,7 +114,7 @@ impl TombstoneGc {
         if !early.is_zero() {
             return LoopPoll::IdleFor(early);
         }
-        if self.batch.is_none() && is_compaction_behind(context) {
+        if self.batch.is_none() && context.is_compaction_behind() {
             return LoopPoll::IdleFor(COMPACTION_WAIT);
         }
         match self.step(context) {
@@ -189,8 +186,4 @@ impl TombstoneGc {
         batch.share_among(self.page.len());
         Ok(batch)
     }
-}
-
-fn is_compaction_behind(context: &FlushContext) -> bool {
-    context.backlog.permille() >= BACKLOG_MAX
 }

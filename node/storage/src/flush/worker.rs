@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
 
 use super::copy::{CopiedRows, RowCopy};
+use super::index_build::IndexBuilder;
 use super::memtable::MemtableFlush;
 use super::metadata::MetadataChange;
 use super::tombstone_gc::TombstoneGc;
@@ -83,6 +84,11 @@ impl FlushWorker {
         self.run(Job::TombstoneGc).await
     }
 
+    /// The catalog of indexes has changed.
+    pub(crate) fn wake(&self) {
+        self.waker.wake();
+    }
+
     async fn run(&self, job: Job) -> Result<(), StorageError> {
         let permit = Arc::clone(&self.permits).acquire_owned().await;
         let (sender, result) = oneshot::channel();
@@ -111,6 +117,8 @@ pub(crate) struct FlushLoop {
     slots: usize,
     /// Merges when no job does.
     tombstone_gc: TombstoneGc,
+    /// Merges when neither does.
+    index_builder: IndexBuilder,
 }
 
 impl FlushLoop {
@@ -125,6 +133,7 @@ impl FlushLoop {
         };
         let body = Self {
             tombstone_gc: TombstoneGc::new(&context),
+            index_builder: IndexBuilder::default(),
             context,
             queue,
             active: VecDeque::new(),
@@ -139,10 +148,15 @@ impl FlushLoop {
 
     /// Merges that have begun.
     fn in_flight(&self) -> usize {
-        self.active.len() + usize::from(self.tombstone_gc.is_merging())
+        self.active.len()
+            + usize::from(self.tombstone_gc.is_merging())
+            + usize::from(self.index_builder.is_merging())
     }
 
     fn begin_jobs(&mut self, phase: Phase) {
+        if self.in_flight() == 0 && phase == Phase::Running && self.index_builder.is_starved() {
+            self.index_builder.begin(&mut self.context);
+        }
         let is_free = self.in_flight() == 0;
         if is_free && phase == Phase::Running && self.tombstone_gc.is_behind_flushes(&self.context)
         {
@@ -161,6 +175,23 @@ impl FlushLoop {
                 }
             };
             self.active.push_back((job, done));
+            self.index_builder.jobs += 1;
+        }
+    }
+
+    /// Does a bit of background work, or says when to come again.
+    fn poll_background(&mut self) -> LoopPoll {
+        if self.index_builder.is_merging() {
+            self.index_builder.step(&self.context);
+            return LoopPoll::Again;
+        }
+        let sleep = match self.tombstone_gc.poll(&mut self.context) {
+            LoopPoll::IdleFor(sleep) => sleep,
+            busy => return busy,
+        };
+        match self.index_builder.begin(&mut self.context) {
+            _ if self.index_builder.is_merging() => LoopPoll::Again,
+            wait => LoopPoll::IdleFor(wait.map_or(sleep, |wait| wait.min(sleep))),
         }
     }
 }
@@ -169,6 +200,7 @@ impl Loop for FlushLoop {
     fn poll(&mut self, phase: Phase) -> LoopPoll {
         if phase == Phase::Stopping {
             self.tombstone_gc.stop();
+            self.index_builder.stop();
         }
         self.begin_jobs(phase);
         match (self.active.pop_front(), phase) {
@@ -177,7 +209,7 @@ impl Loop for FlushLoop {
                 Ok(Step::Finished) => done.complete(Ok(())),
                 Err(error) => done.complete(Err(error)),
             },
-            (None, Phase::Running) => return self.tombstone_gc.poll(&mut self.context),
+            (None, Phase::Running) => return self.poll_background(),
             (None, Phase::Stopping) => return LoopPoll::Idle,
         }
         LoopPoll::Again

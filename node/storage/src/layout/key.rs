@@ -9,7 +9,7 @@ use smallvec::SmallVec;
 pub(crate) const SUB_ROW: u8 = 0;
 
 /// The byte after the clustering of a part of a large row; the place where the part begins follows.
-const SUB_PART: u8 = 1;
+pub(crate) const SUB_PART: u8 = 1;
 
 /// The byte after the clustering of a piece of a long value; the length of its cell's place, the place and the number
 /// of the piece follow.

@@ -8,6 +8,7 @@
 //!
 //! A compaction may show the header of a partition as it was before tombstone GC took its deletion away, beside rows that
 //! came later and are older than that deletion. So a deletion takes rows along only while nobody can have purged it yet.
+//! In a space with postings it takes none: tombstone GC removes their postings with them.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -20,10 +21,12 @@ use cql_mutation::{
 use cql_types::{Seconds, Space};
 use node_env::NodeClock;
 
+use crate::index::catalog::{IndexCatalog, Indexes};
+use crate::index::layout::{IndexId, StoredPosting};
 use crate::layout::key::{Kind, parse_space_token, prefix_len};
 use crate::layout::long_keys::CUT_KEY_BYTES;
 use crate::layout::value::CUT_LIST;
-use crate::purge::rules::{PurgeRules, SpaceRules};
+use crate::purge::rules::{OLDEST_READ_S, PurgeRules, SpaceRules};
 use crate::purge::watermark::PurgeWatermarks;
 use crate::stats::NodeCounters;
 
@@ -36,6 +39,7 @@ pub(crate) struct CompactionFilter {
 #[derive(Clone)]
 pub(crate) struct FilterContext {
     pub(crate) spaces: Arc<PurgeRules>,
+    pub(crate) indexes: Arc<IndexCatalog>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) clock: Arc<NodeClock>,
     pub(crate) counters: Arc<NodeCounters>,
@@ -54,6 +58,7 @@ impl GcHooks for CompactionFilter {
             None => Box::new(backend::KeepAll),
             Some(parts) => Box::new(Run {
                 rules: parts.spaces.rules(),
+                indexes: parts.indexes.load(),
                 now: parts.clock.purge_seconds(),
                 parts: parts.clone(),
                 policies: BTreeMap::new(),
@@ -66,6 +71,7 @@ impl GcHooks for CompactionFilter {
 struct Run {
     parts: FilterContext,
     rules: Arc<SpaceRules>,
+    indexes: Arc<Indexes>,
     now: Seconds,
     policies: BTreeMap<Space, PurgePolicy>,
     /// The last partition with a deletion that stands: the front of its keys, and the deletion.
@@ -98,6 +104,30 @@ impl Run {
         }
     }
 
+    /// A posting goes when its cell has expired for every read, or its index or row is dropped.
+    fn posting(&self, key: &[u8], value: &[u8]) -> Gc {
+        let Some(id) = IndexId::of_key(key) else {
+            return Gc::Keep;
+        };
+        let stored = StoredPosting::parse(key, value);
+        let token = stored.and_then(|stored| stored.token());
+        if self.indexes.is_dropped(id)
+            || token.map_or_else(
+                || self.rules.is_dropped(id.space),
+                |token| self.rules.is_dead(id.space, token),
+            )
+        {
+            self.parts.counters.reclaimed_entries.add(1);
+            return Gc::Remove;
+        }
+        match stored {
+            Some(stored) if stored.posting.expires_at <= self.now.before(OLDEST_READ_S) => {
+                Gc::Remove
+            }
+            Some(_) | None => Gc::Keep,
+        }
+    }
+
     fn header(&mut self, space: Space, prefix: &[u8], value: &[u8]) -> Gc {
         // A damaged one is for those who read it.
         let Ok(header) = PartitionHeader::decode(value) else {
@@ -106,6 +136,7 @@ impl Run {
         let unpurgeable = header.deletion.filter(|deletion| {
             self.rules
                 .is_unpurgeable(space, deletion.deleted_at, self.now)
+                && !self.parts.indexes.load().has_postings(space)
         });
         self.deleted = unpurgeable.map(|deletion| (prefix.to_vec(), deletion));
         let Some(row) = header.static_row else {
@@ -168,6 +199,9 @@ impl GcRun for Run {
         let Some((space, token)) = parse_space_token(key) else {
             return Gc::Keep;
         };
+        if space == Space::POSTINGS {
+            return self.posting(key, value);
+        }
         if !space.is_for_data() {
             return Gc::Keep;
         }

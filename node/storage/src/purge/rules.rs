@@ -14,7 +14,7 @@ use crate::layout::key::{SpaceToken, first_key};
 use crate::space::SpaceRange;
 
 /// A read that began this many seconds ago still sees what had not expired then.
-const OLDEST_READ_S: u32 = 60;
+pub(super) const OLDEST_READ_S: u32 = 60;
 
 /// The options of a space's table that purging depends on.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -72,6 +72,13 @@ impl SpaceRules {
             let index = ranges.partition_point(|(_, last)| *last < token);
             ranges.get(index).is_some_and(|(first, _)| *first <= token)
         })
+    }
+
+    /// Whether a space is dead as a whole.
+    pub(crate) fn is_dropped(&self, space: Space) -> bool {
+        self.dead
+            .get(&space)
+            .is_some_and(|ranges| ranges.contains(&(Token::MIN, Token::MAX)))
     }
 
     pub(crate) fn dead_ranges(&self) -> impl Iterator<Item = SpaceRange> {

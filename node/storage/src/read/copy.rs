@@ -2,12 +2,12 @@
 
 use cql_mutation::{
     ClusteringKey, Order, PARTITION_END, PARTITION_START, PartitionHead, Partitions, ReadCommand,
-    RowCopies, Slice,
+    RowBuilder, RowCopies, Slice,
 };
 use cql_schema::Table;
 use cql_types::{PartitionKey, Space, Token, length_usize};
 
-use super::{space_of, wanted_ranges};
+use super::{Candidate, Candidates, CandidatesEnd, space_of, wanted_ranges};
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
 use crate::layout::key::{PartitionPrefix, SpaceToken};
@@ -22,6 +22,8 @@ const BYTES_MAX: usize = 1 << 20;
 const ROWS_EXPECTED: usize = 128;
 /// Partitions that one turn looks at; each costs a microsecond or two, mostly for allocations.
 const PARTITIONS_MAX: usize = 256;
+/// Candidates of one partition that one turn looks up.
+const CANDIDATES_MAX: usize = 256;
 /// About what a copied partition takes beside its rows.
 const PARTITION_BYTES: usize = size_of::<CopiedPartition>() + size_of::<CopiedRows>() + 128;
 
@@ -72,6 +74,8 @@ pub(crate) struct CopiedPartition {
     pub(crate) head: PartitionHead,
     /// Rows in reading order, one list for each memtable that has some.
     pub(crate) rows: Vec<CopiedRows>,
+    /// The only rows that are read, in reverse reading order; `None` for all in the slices.
+    pub(crate) candidates: Option<Vec<ClusteringKey>>,
 }
 
 /// Rows of one memtable.
@@ -94,8 +98,8 @@ pub(crate) enum Extent {
 pub(crate) struct Copied {
     /// In the order of the command.
     pub(crate) partitions: Vec<CopiedPartition>,
-    /// Where the engine is to be scanned; only for token ranges.
-    pub(crate) ranges: Vec<SpaceRange>,
+    /// Where the engine is to be scanned for further partitions; `None` if the list has all that are read.
+    pub(crate) ranges: Option<Vec<SpaceRange>>,
     /// The read must not go past the last partition of the list.
     pub(crate) extent: Extent,
     pub(crate) depends_on: LogPosition,
@@ -119,12 +123,12 @@ pub(crate) fn copy(
     let (partitions, ranges, extent) = match &command.partitions {
         Partitions::Keys(keys) => {
             let (partitions, extent) = copier.keys(keys, owned_ranges)?;
-            (partitions, Vec::new(), extent)
+            (partitions, None, extent)
         }
         Partitions::Range { .. } => {
             let ranges = wanted_ranges(command, owned_ranges);
             let (partitions, extent) = copier.ranges(&ranges);
-            (partitions, ranges, extent)
+            (partitions, Some(ranges), extent)
         }
     };
     Ok(Copied {
@@ -135,6 +139,39 @@ pub(crate) fn copy(
     })
 }
 
+/// As [`copy`], of nothing but some candidates.
+pub(crate) fn copy_candidates(
+    table: &Table,
+    command: &ReadCommand,
+    candidates: &Candidates,
+    memtables: &[&Memtable],
+    budget: CopyBudget,
+) -> Copied {
+    let mut copier = Copier {
+        table,
+        command,
+        memtables,
+        budget,
+        depends_on: LogPosition::NONE,
+    };
+    let count = candidates.partitions.len();
+    let mut partitions = Vec::with_capacity(count.min(PARTITIONS_MAX));
+    for candidate in &candidates.partitions {
+        let is_cut = candidates.end == CandidatesEnd::Row && partitions.len() + 1 == count;
+        partitions.push(copier.candidate(candidate, is_cut));
+        if copier.budget.is_used_up() {
+            break;
+        }
+    }
+    let is_all = candidates.end == CandidatesEnd::Complete && partitions.len() == count;
+    Copied {
+        partitions,
+        ranges: None,
+        extent: if is_all { Extent::All } else { Extent::Cut },
+        depends_on: copier.depends_on,
+    }
+}
+
 struct Copier<'a> {
     table: &'a Table,
     command: &'a ReadCommand,
@@ -143,7 +180,65 @@ struct Copier<'a> {
     depends_on: LogPosition,
 }
 
-impl Copier<'_> {
+impl<'a> Copier<'a> {
+    /// The versions of a partition.
+    fn find(&mut self, space: Space, token: Token, key: &PartitionKey) -> Vec<&'a Partition> {
+        let found = self.memtables.iter().filter_map(|memtable| {
+            let partition = memtable.partition(space, token, key)?;
+            self.depends_on = memtable.depends_on(partition).max(self.depends_on);
+            Some(partition)
+        });
+        found.collect()
+    }
+
+    /// `is_cut` says that the partition may have candidates behind these.
+    fn candidate(&mut self, candidate: &Candidate, is_cut: bool) -> CopiedPartition {
+        let Candidate {
+            space,
+            token,
+            key,
+            rows,
+        } = candidate;
+        let (found, slices) = (
+            self.find(*space, *token, key),
+            slices_left(self.command, key),
+        );
+        let Some(all) = rows else {
+            return self.partition(*space, *token, key, &found, &slices);
+        };
+        let mut left = all.iter().filter(|row| {
+            let at = slices.partition_point(|slice| slice.end <= **row);
+            slices.get(at).is_some_and(|slice| slice.contains(row))
+        });
+        let order = self.command.order;
+        let mut next = || match order {
+            Order::Forward => left.next(),
+            Order::Reverse => left.next_back(),
+        };
+        let mut rows = Vec::from_iter(std::iter::from_fn(&mut next).take(CANDIDATES_MAX).cloned());
+        let last = match next() {
+            Some(_) => rows.last().cloned(),
+            None => all.last().filter(|_| is_cut).cloned(),
+        };
+        rows.reverse();
+        let mut slices = Vec::from_iter(rows.iter().map(|row| Slice::row(row)));
+        if order == Order::Forward {
+            slices.reverse();
+        }
+        let mut copied = self.partition(*space, *token, key, &found, &slices);
+        if let Some(last) = last {
+            // A source that ends with an empty version of the last row stops the read there, whoever else has that row.
+            let mut end = RowCopies::default();
+            end.push(&last, RowBuilder::new().finish().as_ref());
+            copied.rows.push(CopiedRows {
+                rows: end,
+                extent: Extent::Cut,
+            });
+        }
+        copied.candidates = Some(rows);
+        copied
+    }
+
     fn keys(
         &mut self,
         keys: &[PartitionKey],
@@ -159,14 +254,8 @@ impl Copier<'_> {
             let token = self.table.token(key);
             let space =
                 space_of(owned_ranges, token).ok_or(StorageError::TokenNotOwned { token })?;
-            let depends_on = &mut self.depends_on;
-            let found = self.memtables.iter().filter_map(|memtable| {
-                let partition = memtable.partition(space, token, key)?;
-                *depends_on = memtable.depends_on(partition).max(*depends_on);
-                Some(partition)
-            });
-            let found: Vec<&Partition> = found.collect();
-            partitions.push(self.partition(space, token, key, &found));
+            let (found, slices) = (self.find(space, token, key), slices_left(self.command, key));
+            partitions.push(self.partition(space, token, key, &found, &slices));
         }
         Ok((partitions, Extent::All))
     }
@@ -208,7 +297,14 @@ impl Copier<'_> {
                 if self.is_done(space_token.token(), &key) {
                     continue;
                 }
-                partitions.push(self.partition(range.space, space_token.token(), &key, &found));
+                let slices = slices_left(self.command, &key);
+                partitions.push(self.partition(
+                    range.space,
+                    space_token.token(),
+                    &key,
+                    &found,
+                    &slices,
+                ));
                 if self.budget.is_used_up() {
                     return (partitions, Extent::Cut);
                 }
@@ -231,6 +327,7 @@ impl Copier<'_> {
         token: Token,
         key: &PartitionKey,
         found: &[&Partition],
+        slices: &[Slice],
     ) -> CopiedPartition {
         self.budget.partitions = self.budget.partitions.saturating_sub(1);
         self.budget.bytes = self.budget.bytes.saturating_sub(PARTITION_BYTES);
@@ -240,8 +337,8 @@ impl Copier<'_> {
             prefix: PartitionPrefix::new(space, token, key),
             head: PartitionHead::default(),
             rows: Vec::new(),
+            candidates: None,
         };
-        let slices = slices_left(self.command, key);
         for (at, partition) in found.iter().enumerate() {
             if let Some(extras) = partition.extras() {
                 extras.add_to(&mut copied.head);
@@ -250,7 +347,7 @@ impl Copier<'_> {
                 }
             }
             let share = self.budget.share(found.len() - at);
-            if let Some(rows) = self.rows(partition, &slices, share) {
+            if let Some(rows) = self.rows(partition, slices, share) {
                 copied.rows.push(rows);
             }
         }

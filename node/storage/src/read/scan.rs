@@ -6,9 +6,10 @@ use std::borrow::Cow;
 use std::collections::VecDeque;
 
 use backend::Direction;
+use bytes::Bytes;
 use cql_mutation::{
-    Order, PageLimit, PartitionAction, PartitionHead, Partitions, Position, Progress, RangeChunks,
-    ReadCommand, ReadResult, Reconciler, ReplicaRows, SortedRows,
+    ClusteringKey, Order, PageLimit, PartitionAction, PartitionHead, Position, Progress,
+    RangeChunks, ReadCommand, ReadResult, Reconciler, ReplicaRows, SortedRows,
 };
 use cql_types::{PartitionKey, Token};
 
@@ -34,6 +35,8 @@ pub(crate) struct MergeScan<'c> {
     reader: Reader,
     copied: VecDeque<CopiedPartition>,
     ranges: VecDeque<(Vec<u8>, Vec<u8>)>,
+    /// Whether the copies name all partitions that are read.
+    is_listed: bool,
     /// Over the range that is being read; only for token ranges.
     cursor: Option<Cursor>,
     /// A partition whose large static row is being read.
@@ -51,6 +54,7 @@ struct Opening {
     prefix: PartitionPrefix,
     head: PartitionHead,
     rows: Vec<CopiedRows>,
+    candidates: Option<Vec<ClusteringKey>>,
     /// Of the static row, if it is large.
     static_parts: Option<StoredParts>,
 }
@@ -115,7 +119,7 @@ impl<'c> MergeScan<'c> {
             Extent::Cut => copied.partitions.last().map(|last| last.prefix.end()),
         };
         let mut ranges = VecDeque::new();
-        for range in copied.ranges {
+        for range in copied.ranges.iter().flatten() {
             let start = first_key(SpaceToken::new(range.space, range.first));
             let end = first_key(match range.last.next() {
                 Some(next) => SpaceToken::new(range.space, next),
@@ -135,6 +139,7 @@ impl<'c> MergeScan<'c> {
             reader,
             copied: copied.partitions.into(),
             ranges,
+            is_listed: copied.ranges.is_none(),
             cursor: None,
             opening: None,
             open: None,
@@ -213,9 +218,10 @@ impl<'c> MergeScan<'c> {
 
     fn next_partition(&mut self, work: u64) -> Result<ScanPoll, StorageError> {
         self.partitions_opened += 1;
-        let next = match &self.command.partitions {
-            Partitions::Keys(_) => self.copied.pop_front().map(Next::copied),
-            Partitions::Range { .. } => self.next_in_ranges()?,
+        let next = if self.is_listed {
+            self.copied.pop_front().map(Next::copied)
+        } else {
+            self.next_in_ranges()?
         };
         let Some(next) = next else {
             return Ok(ScanPoll::Done);
@@ -226,9 +232,9 @@ impl<'c> MergeScan<'c> {
             prefix,
             copied,
         } = next;
-        let (mut head, rows) = match copied {
-            Some(copied) => (copied.head, copied.rows),
-            None => (PartitionHead::default(), Vec::new()),
+        let (mut head, rows, candidates) = match copied {
+            Some(copied) => (copied.head, copied.rows, copied.candidates),
+            None => (PartitionHead::default(), Vec::new(), None),
         };
         self.read_head(&prefix, &mut head)?;
         let static_parts = head
@@ -240,6 +246,7 @@ impl<'c> MergeScan<'c> {
             prefix,
             head,
             rows,
+            candidates,
             static_parts,
         };
         self.open_partition(Box::new(opening), work)
@@ -274,6 +281,7 @@ impl<'c> MergeScan<'c> {
             prefix,
             head,
             rows,
+            candidates,
             ..
         } = *opening;
         let stored_ranges = head.stored_ranges;
@@ -292,7 +300,7 @@ impl<'c> MergeScan<'c> {
                 Extent::Cut => SortedRows::cut(rows.rows),
             })
         }));
-        if let Some(rows) = self.engine_rows(&prefix, stored_ranges)? {
+        if let Some(rows) = self.engine_rows(&prefix, stored_ranges, candidates)? {
             sources.push(Source::Engine(Box::new(rows)));
         }
         self.open = Some(Open { sources, prefix });
@@ -323,6 +331,7 @@ impl<'c> MergeScan<'c> {
         &mut self,
         prefix: &PartitionPrefix,
         stored_ranges: RangeChunks,
+        candidates: Option<Vec<ClusteringKey>>,
     ) -> Result<Option<EngineRows>, StorageError> {
         let Some((start, end)) = hull(self.reconciler.slices()) else {
             return Ok(None);
@@ -331,6 +340,15 @@ impl<'c> MergeScan<'c> {
             RangeChunks::Absent => None,
             RangeChunks::Present => Some(StoredRanges::new(self.reader.clone(), prefix.clone())),
         };
+        let direction = match self.command.order {
+            Order::Forward => Direction::Forward,
+            Order::Reverse => Direction::Reverse,
+        };
+        if let Some(rows) = candidates {
+            let keys = rows.iter().map(|row| Bytes::from(prefix.row_position(row)));
+            let cursor = Cursor::of_keys(&self.reader, keys.collect(), direction)?;
+            return Ok(Some(EngineRows::new(cursor, prefix.clone(), ranges)));
+        }
         if let (Some(mut cursor), Order::Forward) = (self.cursor.take(), self.command.order) {
             let from = prefix.row_position(start);
             cursor.seek(&from)?;
@@ -341,10 +359,6 @@ impl<'c> MergeScan<'c> {
         } else {
             prefix.rows_between(start, Some(end))
         };
-        let direction = match self.command.order {
-            Order::Forward => Direction::Forward,
-            Order::Reverse => Direction::Reverse,
-        };
         let cursor = Cursor::open(&self.reader, start, end, direction)?;
         Ok(Some(EngineRows::new(cursor, prefix.clone(), ranges)))
     }
@@ -354,7 +368,7 @@ impl<'c> MergeScan<'c> {
         let Some(Open { sources, prefix }) = self.open.take() else {
             return Ok(());
         };
-        if matches!(self.command.partitions, Partitions::Keys(_)) {
+        if self.is_listed {
             return Ok(());
         }
         if self.command.order == Order::Forward {

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use backend::{Direction, Entry};
+use bytes::Bytes;
 use cql_mutation::{
     Deletion, FirstRanges, Order, RowPart, RowRef, RowSource, Slice, SortedRows, SourceEnd,
 };
@@ -19,11 +20,20 @@ const STEPS_MAX: usize = 16;
 /// A scan with one entry of look-ahead, that can go forward to a key.
 pub(super) struct Cursor {
     reader: Reader,
-    scan: KeyScan,
+    entries: Entries,
     current: Option<Entry>,
-    start: Vec<u8>,
-    end: Vec<u8>,
     direction: Direction,
+}
+
+/// Where a cursor gets its entries.
+enum Entries {
+    Range {
+        scan: KeyScan,
+        start: Vec<u8>,
+        end: Vec<u8>,
+    },
+    /// Lookups, which filters spare most runs of the engine; the next key is the last.
+    Keys(Vec<Bytes>),
 }
 
 impl Cursor {
@@ -37,12 +47,26 @@ impl Cursor {
         let current = scan.next()?;
         Ok(Self {
             reader: reader.clone(),
-            scan,
+            entries: Entries::Range { scan, start, end },
             current,
-            start,
-            end,
             direction,
         })
+    }
+
+    /// Over the entries with these keys, from the last to the first.
+    pub(super) fn of_keys(
+        reader: &Reader,
+        keys: Vec<Bytes>,
+        direction: Direction,
+    ) -> Result<Self, StorageError> {
+        let mut cursor = Self {
+            reader: reader.clone(),
+            entries: Entries::Keys(keys),
+            current: None,
+            direction,
+        };
+        cursor.advance()?;
+        Ok(cursor)
     }
 
     pub(super) fn current(&self) -> Option<&Entry> {
@@ -50,32 +74,49 @@ impl Cursor {
     }
 
     pub(super) fn advance(&mut self) -> Result<(), StorageError> {
-        self.current = self.scan.next()?;
+        match &mut self.entries {
+            Entries::Range { scan, .. } => self.current = scan.next()?,
+            Entries::Keys(keys) => {
+                self.current = None;
+                while self.current.is_none()
+                    && let Some(key) = keys.pop()
+                {
+                    self.current = self.reader.get(&key)?.map(|value| (key, value));
+                }
+            }
+        }
         Ok(())
     }
 
     /// Goes to the first entry at or behind `key` in the direction of the scan: in reverse, before it.
     pub(super) fn seek(&mut self, key: &[u8]) -> Result<(), StorageError> {
-        for _ in 0..STEPS_MAX {
-            let Some((found, _)) = &self.current else {
-                return Ok(());
-            };
-            let reached = match self.direction {
-                Direction::Forward => &found[..] >= key,
-                Direction::Reverse => &found[..] < key,
-            };
-            if reached {
+        let direction = self.direction;
+        let is_reached = |found: &[u8]| match direction {
+            Direction::Forward => found >= key,
+            Direction::Reverse => found < key,
+        };
+        for step in 0..=STEPS_MAX {
+            if self
+                .current
+                .as_ref()
+                .is_none_or(|(found, _)| is_reached(found))
+            {
                 return Ok(());
             }
-            self.advance()?;
+            if step < STEPS_MAX {
+                self.advance()?;
+            }
         }
-        match self.direction {
-            Direction::Forward => self.start = key.to_vec(),
-            Direction::Reverse => self.end = key.to_vec(),
+        match &mut self.entries {
+            Entries::Range { scan, start, end } => {
+                match direction {
+                    Direction::Forward => *start = key.to_vec(),
+                    Direction::Reverse => *end = key.to_vec(),
+                }
+                *scan = self.reader.scan(start.clone(), end.clone(), direction)?;
+            }
+            Entries::Keys(keys) => keys.retain(|found| is_reached(found)),
         }
-        self.scan = self
-            .reader
-            .scan(self.start.clone(), self.end.clone(), self.direction)?;
         self.advance()
     }
 }

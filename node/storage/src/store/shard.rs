@@ -14,10 +14,12 @@ use crate::backpressure::{Admission, MemtableBudget};
 use crate::batch::WriteBatch;
 use crate::commitlog::{LogError, LogPosition, SharedLog, SyncMode, Waiters};
 use crate::error::{StorageError, WriteError};
+use crate::index::catalog::attached;
+use crate::index::layout::IndexId;
 use crate::layout::long_keys::Reader;
 use crate::memtable::{Memtable, large_row_bytes};
 use crate::node::{Node, ReplayGroup};
-use crate::read::{self, CopyBudget, MergeScan, ScanOutput, ScanPoll};
+use crate::read::{self, Candidates, CopyBudget, MergeScan, ScanOutput, ScanPoll};
 use crate::space::SpaceRange;
 use crate::stats::{LogCounters, ShardCounters};
 use crate::yield_now::yield_now;
@@ -126,6 +128,25 @@ impl Shard {
         });
         self.counters.seals.add(1);
         self.to_flush.notify_one();
+    }
+
+    /// Seals the active memtable if it lacks the postings of an index, so that reads need not scan until it is full.
+    pub(super) fn seal_if_older_than_index(&self, table: &Table, owned_ranges: &[SpaceRange]) {
+        let indexes = self.node.indexes.load();
+        let is_older = owned_ranges.iter().any(|range| {
+            let active = self.active.borrow();
+            let mut ids = attached(table).map(|index| IndexId {
+                space: range.space,
+                number: index.number,
+            });
+            active.has_some_of(&[*range])
+                && ids.any(|id| {
+                    indexes.definition(id).is_some() && active.postings().set(id).is_none()
+                })
+        });
+        if is_older {
+            self.seal();
+        }
     }
 
     pub(super) fn unflushed_bytes(&self) -> u64 {
@@ -254,14 +275,15 @@ impl Shard {
         command: &ReadCommand,
         owned_ranges: &[SpaceRange],
         round: u32,
+        candidates: Option<&Candidates>,
     ) -> Result<(ScanOutput, LogPosition), StorageError> {
         let reconciler = Reconciler::new(command, table);
-        let scan = self.scan(table, command, owned_ranges, round, reconciler);
+        let scan = self.scan(table, command, owned_ranges, round, candidates, reconciler);
         let (scan, depends_on) = scan.await?;
         Ok((scan.finish(), depends_on))
     }
 
-    /// The same, with all that is dead.
+    /// The same, with all that is dead. It skips no row for an index: another replica may have the cell that matches.
     pub(super) async fn read_rows(
         &self,
         table: &Table,
@@ -269,7 +291,7 @@ impl Shard {
         owned_ranges: &[SpaceRange],
     ) -> Result<(ReplicaRows, LogPosition), StorageError> {
         let reconciler = Reconciler::retaining(command, table);
-        let scan = self.scan(table, command, owned_ranges, 0, reconciler);
+        let scan = self.scan(table, command, owned_ranges, 0, None, reconciler);
         let (scan, depends_on) = scan.await?;
         Ok((scan.finish_rows(), depends_on))
     }
@@ -280,14 +302,18 @@ impl Shard {
         command: &'c ReadCommand,
         owned_ranges: &[SpaceRange],
         round: u32,
+        candidates: Option<&Candidates>,
         reconciler: Reconciler<'c>,
     ) -> Result<(MergeScan<'c>, LogPosition), StorageError> {
         let budget = CopyBudget::for_round(command, round);
         let (copied, reader) = self.with_memtables(|memtables, reader| {
-            Ok((
-                read::copy(table, command, owned_ranges, memtables, budget)?,
-                reader,
-            ))
+            let copied = match candidates {
+                Some(candidates) => {
+                    read::copy_candidates(table, command, candidates, memtables, budget)
+                }
+                None => read::copy(table, command, owned_ranges, memtables, budget)?,
+            };
+            Ok((copied, reader))
         })?;
         let depends_on = copied.depends_on;
         let mut scan = MergeScan::new(command, reconciler, copied, reader);

@@ -110,6 +110,7 @@ impl World {
         env.bugs = self.bugs;
         let factory = MemoryFactory::new(self.disk.clone());
         let storage = Storage::open(&env, options, &factory)?;
+        storage.set_indexes([(SPACE, Arc::clone(&self.table))]);
         storage.set_space_options([(SPACE, SpaceOptions::with_grace(self.gc_grace_s))]);
         let tasks = TaskGroup::new("storage");
         let (local, _) = storage.open_local().await?;

@@ -87,6 +87,7 @@ impl GcBatch {
             let reader = &self.sink.reader;
             if range == SpaceRange::whole(range.space)
                 && !context.watermarks.is_pinned(range.space)
+                && !self.sink.postings.indexes.has_postings(range.space)
                 && reader
                     .scan(start, end, Direction::Forward)?
                     .next()?

@@ -1,0 +1,290 @@
+//! The postings that a merge changes. They sort behind all rows, so they wait in memory until the end of its ingest.
+//!
+//! The postings of an entry follow from its key and value alone; a merge puts those that only the newer value has, and deletes
+//! those that only the older one has. A cell that moves to another part of its row is both put and deleted, and the put wins.
+//!
+//! Memory is bounded. A merge without room for a put moves the mark back to that entry, and one without room for a delete
+//! asks for a sweep; [`index_build`](super::index_build) then does what was left out.
+
+use std::cmp::Ordering;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cql_mutation::{Posting, Postings};
+use cql_schema::{Index, Table};
+use cql_types::{Space, length_u32};
+use node_env::{InjectedBugs, injected_bug};
+
+use crate::error::StorageError;
+use crate::index::catalog::{IndexCatalog, Indexes, attached};
+use crate::index::layout::{ENTRY_POSTINGS_BYTES_MAX, IndexId, PREFIX_BYTES, PostingValue, RowKey};
+use crate::index::mark::Mark;
+use crate::layout::key::parse_space_token;
+use crate::stats::NodeCounters;
+
+/// A put or delete that waits.
+struct Change {
+    /// The first bytes of its key, which decide most comparisons.
+    front: u64,
+    /// Where its key lies, without the prefix of the index.
+    start: u32,
+    end: u32,
+    value: Option<PostingValue>,
+}
+
+/// The changes of one index.
+#[derive(Default)]
+struct Changes {
+    keys: Vec<u8>,
+    changes: Vec<Change>,
+}
+
+impl Changes {
+    /// Returns the bytes that it takes.
+    fn push(&mut self, key: [&[u8]; 5], value: Option<PostingValue>) -> usize {
+        let start = self.keys.len();
+        key.iter()
+            .for_each(|part| self.keys.extend_from_slice(part));
+        let front = self.keys.get(start..).and_then(<[u8]>::first_chunk);
+        self.changes.push(Change {
+            front: front.map_or(0, |front| u64::from_be_bytes(*front)),
+            start: length_u32(start),
+            end: length_u32(self.keys.len()),
+            value,
+        });
+        self.keys.len() - start + size_of::<Change>()
+    }
+
+    fn write(mut self, id: IndexId, write: &mut WriteEntry<'_>) -> Result<(), StorageError> {
+        let key_of = |change: &Change| {
+            self.keys
+                .get(change.start as usize..change.end as usize)
+                .unwrap_or_default()
+        };
+        self.changes.sort_unstable_by(|a, b| {
+            let by_key = a.front.cmp(&b.front).then_with(|| key_of(a).cmp(key_of(b)));
+            by_key.then_with(|| a.value.is_none().cmp(&b.value.is_none()))
+        });
+        self.changes
+            .dedup_by(|a, b| a.front == b.front && key_of(a) == key_of(b));
+        let (mut key, mut value) = (id.key(&[]), Vec::new());
+        for change in &self.changes {
+            key.truncate(PREFIX_BYTES);
+            key.extend_from_slice(key_of(change));
+            value.clear();
+            change
+                .value
+                .iter()
+                .for_each(|posting| posting.encode(&mut value));
+            write(&key, change.value.map(|_| value.as_slice()))?;
+        }
+        Ok(())
+    }
+}
+
+/// Puts a value or deletes a key; keys ascend.
+type WriteEntry<'a> = dyn FnMut(&[u8], Option<&[u8]>) -> Result<(), StorageError> + 'a;
+
+/// The changes to postings and marks in one merge.
+pub(super) struct PostingsBuffer {
+    catalog: Arc<IndexCatalog>,
+    /// As of the beginning of the merge.
+    pub(super) indexes: Arc<Indexes>,
+    /// The marks that change; `None` removes one.
+    marks: BTreeMap<IndexId, Option<Mark>>,
+    /// The requested rebuilds that begin with this merge.
+    pub(super) restarted: Vec<IndexId>,
+    changes: BTreeMap<IndexId, Changes>,
+    /// The space of the last entry, and its table if it has postings.
+    space: (Space, Option<Arc<Table>>),
+    put_bytes: usize,
+    deleted_bytes: usize,
+    /// Postings put and deleted.
+    counts: (u64, u64),
+    older: Postings,
+    newer: Postings,
+    bugs: InjectedBugs,
+}
+
+impl PostingsBuffer {
+    pub(super) fn new(catalog: &Arc<IndexCatalog>, bugs: InjectedBugs) -> Self {
+        Self {
+            indexes: catalog.load(),
+            catalog: Arc::clone(catalog),
+            marks: BTreeMap::new(),
+            restarted: Vec::new(),
+            changes: BTreeMap::new(),
+            space: (Space::STORE, None),
+            put_bytes: 0,
+            deleted_bytes: 0,
+            counts: (0, 0),
+            older: Postings::default(),
+            newer: Postings::default(),
+            bugs,
+        }
+    }
+
+    /// The mark as this merge leaves it.
+    pub(super) fn mark(&self, id: IndexId) -> Option<&Mark> {
+        match self.marks.get(&id) {
+            Some(changed) => changed.as_ref(),
+            None => self.indexes.marks().get(&id),
+        }
+    }
+
+    pub(super) fn set_mark(&mut self, id: IndexId, mark: Option<Mark>) {
+        if self.mark(id) != mark.as_ref() {
+            self.marks.insert(id, mark);
+        }
+    }
+
+    /// Whether a build has gathered enough for one ingest.
+    pub(super) fn is_half_full(&self) -> bool {
+        self.put_bytes + self.deleted_bytes >= self.catalog.buffer_bytes / 2
+    }
+
+    /// An entry of a table gets another value.
+    #[inline]
+    pub(super) fn replace(&mut self, key: &[u8], older: Option<&[u8]>, newer: Option<&[u8]>) {
+        if !self.indexes.marks().is_empty() {
+            self.replace_indexed(key, older, newer);
+        }
+    }
+
+    fn replace_indexed(&mut self, key: &[u8], older: Option<&[u8]>, newer: Option<&[u8]>) {
+        let Some((space, _)) = parse_space_token(key) else {
+            return;
+        };
+        if space != self.space.0 {
+            self.enter(space);
+        }
+        let Some(table) = self.space.1.take() else {
+            return;
+        };
+        if let Some(row) = RowKey::of_entry(&table, key) {
+            for index in attached(&table) {
+                let id = IndexId {
+                    space,
+                    number: index.number,
+                };
+                if !self.mark(id).is_some_and(|mark| mark.covers(key)) {
+                    continue;
+                }
+                if self.put_bytes > self.catalog.buffer_bytes {
+                    self.set_mark(id, Some(Mark::stale_from(key)));
+                } else {
+                    self.add(id, (&table, index), &row, older, newer);
+                }
+            }
+        }
+        self.space.1 = Some(table);
+    }
+
+    /// The merge comes to another space. An index whose postings it cannot compute must be built again.
+    fn enter(&mut self, space: Space) {
+        let indexes = Arc::clone(&self.indexes);
+        for (&id, mark) in indexes.marks_of(space) {
+            if !mark.is_current() || indexes.definition(id).is_none() {
+                self.set_mark(id, Some(Mark::stale()));
+            }
+        }
+        self.space = (
+            space,
+            indexes
+                .table(space)
+                .filter(|_| indexes.has_postings(space))
+                .cloned(),
+        );
+    }
+
+    /// Adds the difference between the postings of two values of an entry.
+    pub(super) fn add(
+        &mut self,
+        id: IndexId,
+        (table, index): (&Table, &Index),
+        row: &RowKey<'_>,
+        older: Option<&[u8]>,
+        newer: Option<&[u8]>,
+    ) {
+        for (postings, value) in [(&mut self.older, older), (&mut self.newer, newer)] {
+            match value.and_then(|value| row.with_value(value)) {
+                Some(row) => postings.set(table, index, &row, ENTRY_POSTINGS_BYTES_MAX),
+                None => postings.clear(),
+            }
+        }
+        let changes = self.changes.entry(id).or_default();
+        let [partition, kind, clustering] = row.position();
+        let mut push = |mut posting: Posting<'_>, is_put: bool| {
+            if injected_bug!(self.bugs, PostingWithoutPath) {
+                posting.path = &[];
+            }
+            changes.push(
+                [posting.term, partition, kind, clustering, posting.path],
+                is_put.then(|| PostingValue::of(&posting)),
+            )
+        };
+        let mut leaves_surplus = false;
+        {
+            let (mut older, mut newer) =
+                (self.older.iter().peekable(), self.newer.iter().peekable());
+            loop {
+                let order = match (older.peek(), newer.peek()) {
+                    (None, None) => break,
+                    (Some(_), None) => Ordering::Less,
+                    (None, Some(_)) => Ordering::Greater,
+                    (Some(old), Some(new)) => (old.term, old.path).cmp(&(new.term, new.path)),
+                };
+                match (
+                    older.next_if(|_| order.is_le()),
+                    newer.next_if(|_| order.is_ge()),
+                ) {
+                    (old, Some(new)) if old != Some(new) => self.put_bytes += push(new, true),
+                    (Some(_), None) if self.deleted_bytes > self.catalog.buffer_bytes / 2 => {
+                        leaves_surplus = true
+                    }
+                    (Some(old), None) => self.deleted_bytes += push(old, false),
+                    _ => {}
+                }
+            }
+        }
+        if leaves_surplus {
+            let mark = self.mark(id).map(Mark::with_surplus);
+            self.set_mark(id, mark);
+        }
+    }
+
+    /// Deletes a posting by its key.
+    pub(super) fn delete(&mut self, id: IndexId, key: &[u8]) {
+        let key = key.get(PREFIX_BYTES..).unwrap_or_default();
+        self.deleted_bytes += self
+            .changes
+            .entry(id)
+            .or_default()
+            .push([key, &[], &[], &[], &[]], None);
+    }
+
+    /// Writes everything, in key order.
+    pub(super) fn write(&mut self, write: &mut WriteEntry<'_>) -> Result<(), StorageError> {
+        for (id, mark) in &self.marks {
+            write(&Mark::key(*id), mark.as_ref().map(Mark::encode).as_deref())?;
+        }
+        for (id, changes) in std::mem::take(&mut self.changes) {
+            changes.write(id, &mut |key, value| {
+                *if value.is_some() {
+                    &mut self.counts.0
+                } else {
+                    &mut self.counts.1
+                } += 1;
+                write(key, value)
+            })?;
+        }
+        Ok(())
+    }
+
+    /// What was written is in the engine.
+    pub(super) fn installed(self, counters: &NodeCounters) {
+        counters.postings_written.add(self.counts.0);
+        counters.postings_deleted.add(self.counts.1);
+        self.catalog.installed(self.marks, &self.restarted);
+    }
+}

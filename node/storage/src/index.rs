@@ -1,0 +1,24 @@
+//! Attached indexes: postings beside the rows, which let a read skip the rows that cannot satisfy it.
+//!
+//! ```text
+//!  write   update ─► the memtable's posting sets (memtable)
+//!  flush   older and newer entry ─► postings to put and delete, in the ingest of the rows (flush/postings.rs)
+//!  build   stored rows ─► postings and the mark, slice by slice (flush/index_build.rs)
+//!  read    lookups ─► for each, memtables ∪ engine (cursor, range) ─► intersection (search) ─► rows, filtered as in a scan
+//! ```
+//!
+//! # Invariants
+//! * Every live cell of an entry before its index's [mark](mark) has a posting, in the same snapshot.
+//! * A posting only proposes a row; the filter decides. So a surplus posting costs time, and only a missing one is a bug.
+//! * A read that cannot rely on the mark, or on the posting set of a memtable, scans.
+
+pub(crate) mod catalog;
+mod cursor;
+pub(crate) mod layout;
+pub(crate) mod mark;
+pub(crate) mod memtable;
+mod range;
+pub(crate) mod search;
+pub(crate) mod segment;
+
+pub(crate) use cursor::POSTINGS_PER_ROW;

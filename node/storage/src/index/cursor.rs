@@ -1,0 +1,261 @@
+//! Cursors over the positions that a lookup finds, in the order of the table.
+
+use std::collections::BTreeSet;
+use std::ops::Bound;
+
+use backend::Direction;
+use cql_mutation::{Lookup, prefix_end};
+
+use super::layout::{IndexId, RowKey, ShortKey, StoredPosting, damaged_posting, partition_of};
+use super::memtable::PostingSet;
+use super::segment::Segment;
+use crate::error::StorageError;
+use crate::layout::long_keys::{KeyScan, Reader};
+use crate::yield_now::yield_now;
+
+/// Opening a scan is as much work as so many postings, so a seek steps over as many before it opens another.
+pub(super) const SEEK_WORK: u64 = 32;
+
+/// Postings that are as much work as one row.
+pub(crate) const POSTINGS_PER_ROW: u64 = 8;
+
+/// The work of one turn of the shard.
+const TURN_WORK: u64 = 128 * POSTINGS_PER_ROW;
+
+/// Counts the work of a search, in postings, and divides it into turns.
+#[derive(Debug, Default)]
+pub(crate) struct Meter {
+    pub(crate) work: u64,
+    turn_start: u64,
+}
+
+impl Meter {
+    pub(super) async fn yield_if_due(&mut self) {
+        if self.work - self.turn_start >= TURN_WORK {
+            yield_now().await;
+            self.turn_start = self.work;
+        }
+    }
+}
+
+/// Where a cursor gets its positions.
+enum Source {
+    Stored(StoredTerm),
+    /// The postings of one term in a memtable.
+    Unflushed {
+        set: PostingSet,
+        term: Vec<u8>,
+    },
+    /// Positions that were gathered from many terms.
+    Sorted(BTreeSet<ShortKey>),
+}
+
+struct Cursor {
+    source: Source,
+    /// Empty before the first seek.
+    position: Vec<u8>,
+}
+
+impl Cursor {
+    /// Goes to the first position at or behind `target`; `false` if the segment has none.
+    fn seek(
+        &mut self,
+        target: &[u8],
+        segment: &Segment,
+        reader: &Reader,
+        meter: &mut Meter,
+    ) -> Result<bool, StorageError> {
+        if self.position.as_slice() >= target {
+            return Ok(true);
+        }
+        self.position.clear();
+        match &mut self.source {
+            Source::Stored(stored) => {
+                stored.seek(target, segment, reader, meter, &mut self.position)?
+            }
+            Source::Unflushed { set, term } => {
+                meter.work += 2;
+                let from: ShortKey = term.iter().chain(target).copied().collect();
+                let set = set.lock();
+                let found = set
+                    .range(from..)
+                    .next()
+                    .and_then(|(key, _)| key.strip_prefix(term.as_slice()));
+                self.position.extend(
+                    found
+                        .filter(|found| !segment.is_behind(found))
+                        .unwrap_or_default(),
+                );
+            }
+            Source::Sorted(positions) => {
+                meter.work += 1;
+                let found = positions
+                    .range::<[u8], _>((Bound::Included(target), Bound::Unbounded))
+                    .next();
+                self.position.extend(found.into_iter().flatten());
+            }
+        }
+        Ok(!self.position.is_empty())
+    }
+}
+
+/// The postings of one term in the engine.
+struct StoredTerm {
+    id: IndexId,
+    term: Vec<u8>,
+    scan: Option<KeyScan>,
+}
+
+impl StoredTerm {
+    /// Appends the first position at or behind `target`, if there is one.
+    fn seek(
+        &mut self,
+        target: &[u8],
+        segment: &Segment,
+        reader: &Reader,
+        meter: &mut Meter,
+        out: &mut Vec<u8>,
+    ) -> Result<(), StorageError> {
+        let open = |from: &[u8]| {
+            let end = match &segment.end {
+                Some(end) => self.id.key(&[&self.term, end]),
+                None => prefix_end(&self.id.key(&[&self.term])),
+            };
+            reader.scan(self.id.key(&[&self.term, from]), end, Direction::Forward)
+        };
+        let scan = match &mut self.scan {
+            Some(scan) => scan,
+            none => {
+                meter.work += SEEK_WORK;
+                none.insert(open(target)?)
+            }
+        };
+        let mut steps = 0;
+        while let Some((key, value)) = scan.next()? {
+            meter.work += 1;
+            let position = StoredPosting::parse(&key, &value)
+                .ok_or_else(damaged_posting)?
+                .position;
+            if position >= target {
+                out.extend_from_slice(position);
+                break;
+            }
+            steps += 1;
+            if steps == SEEK_WORK {
+                (steps, meter.work) = (0, meter.work + SEEK_WORK);
+                // The postings of this row may sort behind the target by their paths.
+                let behind = prefix_end(
+                    RowKey::of_position(position)
+                        .map(|_| position)
+                        .ok_or_else(damaged_posting)?,
+                );
+                *scan = open(target.max(&behind))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// The union of all postings of one lookup, in memtables and in the engine.
+pub(super) struct Union {
+    cursors: Vec<Cursor>,
+    pub(super) is_per_partition: bool,
+    /// The last position that it has, if there were too many to hold.
+    pub(super) horizon: Option<ShortKey>,
+}
+
+impl Union {
+    fn new(
+        lookup: &Lookup,
+        sources: impl Iterator<Item = Source>,
+        horizon: Option<ShortKey>,
+    ) -> Self {
+        Self {
+            cursors: sources
+                .map(|source| Cursor {
+                    source,
+                    position: Vec::new(),
+                })
+                .collect(),
+            is_per_partition: lookup.is_per_partition,
+            horizon,
+        }
+    }
+
+    /// Reads nothing yet.
+    pub(super) fn of_terms(lookup: &Lookup, terms: &[Vec<u8>], segment: &Segment) -> Self {
+        let sources = terms.iter().flat_map(|term| {
+            let stored = StoredTerm {
+                id: segment.index(lookup),
+                term: term.clone(),
+                scan: None,
+            };
+            let unflushed = segment.sets(lookup).map(|set| Source::Unflushed {
+                set: PostingSet::clone(set),
+                term: term.clone(),
+            });
+            unflushed.chain([Source::Stored(stored)])
+        });
+        Self::new(lookup, sources, None)
+    }
+
+    pub(super) fn of_positions(
+        lookup: &Lookup,
+        positions: BTreeSet<ShortKey>,
+        is_cut: bool,
+    ) -> Self {
+        let horizon = positions.last().filter(|_| is_cut).cloned();
+        Self::new(lookup, std::iter::once(Source::Sorted(positions)), horizon)
+    }
+
+    /// The first position at or behind `target` that it has. Of a lookup per partition that is `target` itself if its partition
+    /// has a posting, and else the beginning of the next such partition. Targets ascend.
+    pub(super) fn seek<'a>(
+        &'a mut self,
+        target: &'a [u8],
+        segment: &Segment,
+        reader: &Reader,
+        meter: &mut Meter,
+    ) -> Result<Option<&'a [u8]>, StorageError> {
+        let from = if self.is_per_partition {
+            partition_of(target).unwrap_or(target)
+        } else {
+            target
+        };
+        let mut at = 0;
+        while let Some(cursor) = self.cursors.get_mut(at) {
+            if cursor.seek(from, segment, reader, meter)? {
+                at += 1;
+            } else {
+                self.cursors.swap_remove(at);
+            }
+        }
+        match self
+            .cursors
+            .iter()
+            .map(|cursor| cursor.position.as_slice())
+            .min()
+        {
+            Some(found) if self.is_per_partition => Ok(Some(
+                partition_of(found).ok_or_else(damaged_posting)?.max(target),
+            )),
+            found => Ok(found),
+        }
+    }
+
+    /// Whether a memtable has this position, and whether the engine has it, after a seek to it.
+    pub(super) fn holders(&self, position: &[u8]) -> [bool; 2] {
+        let here = self
+            .cursors
+            .iter()
+            .filter(|cursor| cursor.position == position);
+        here.fold(
+            [self.is_per_partition; 2],
+            |[unflushed, stored], cursor| match cursor.source {
+                Source::Unflushed { .. } => [true, stored],
+                Source::Stored(_) => [unflushed, true],
+                Source::Sorted(_) => [true; 2],
+            },
+        )
+    }
+}

@@ -1,0 +1,120 @@
+//! The postings of a memtable: for each index, the terms of every update that it took. Nothing is ever removed from them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cql_mutation::{LongCell, PartitionUpdate, Postings, RowRef};
+use cql_schema::Table;
+use cql_types::{PartitionKey, Space, Token, encode_partition_key, encode_token};
+use parking_lot::Mutex;
+
+use super::catalog::{IndexCatalog, attached};
+use super::layout::{ENTRY_POSTINGS_BYTES_MAX, IndexId, RowKey, ShortKey};
+
+/// About what an entry of a set takes, with its share of a node that is two thirds full.
+const ENTRY_BYTES: usize = (size_of::<ShortKey>() + size_of::<usize>()) * 3 / 2;
+
+/// Term and position of each posting, with the length of the term. A read keeps it across turns, while the memtable grows or
+/// is flushed.
+pub(crate) type PostingSet = Arc<Mutex<BTreeMap<ShortKey, usize>>>;
+
+/// The posting sets of one memtable.
+#[derive(Debug, Default)]
+pub(crate) struct MemtablePostings {
+    /// `None` in a memtable that nobody reads.
+    catalog: Option<Arc<IndexCatalog>>,
+    /// For each space the table as of its first write, and a set for each of its attached indexes.
+    spaces: BTreeMap<Space, (Arc<Table>, Vec<PostingSet>)>,
+    bytes: usize,
+    partition: Vec<u8>,
+    postings: Postings,
+}
+
+impl MemtablePostings {
+    pub(crate) fn new(catalog: Arc<IndexCatalog>) -> Self {
+        Self {
+            catalog: Some(catalog),
+            ..Self::default()
+        }
+    }
+
+    /// Comes before the first cell of a space. An index that is created later has no set in this memtable.
+    pub(crate) fn begin_space(&mut self, space: Space) {
+        let indexes = self.catalog.as_ref().map(|catalog| catalog.load());
+        let Some(table) = indexes.as_ref().and_then(|indexes| indexes.table(space)) else {
+            return;
+        };
+        let sets = Vec::from_iter(attached(table).map(|_| PostingSet::default()));
+        if !sets.is_empty() {
+            self.spaces.insert(space, (Arc::clone(table), sets));
+        }
+    }
+
+    #[inline]
+    pub(crate) fn has_indexes(&self) -> bool {
+        !self.spaces.is_empty()
+    }
+
+    pub(crate) fn set(&self, id: IndexId) -> Option<&PostingSet> {
+        let (table, sets) = self.spaces.get(&id.space)?;
+        let (_, set) = attached(table)
+            .zip(sets)
+            .find(|(index, _)| index.number == id.number)?;
+        Some(set)
+    }
+
+    /// Adds the postings of an update; returns the bytes that they take.
+    pub(crate) fn add(
+        &mut self,
+        (space, token, key): (Space, Token, &PartitionKey),
+        update: &PartitionUpdate,
+        long: &[LongCell],
+    ) -> usize {
+        let (Some((table, sets)), Some(catalog)) = (self.spaces.get(&space), &self.catalog) else {
+            return 0;
+        };
+        self.partition.clear();
+        self.partition.extend(encode_token(token));
+        encode_partition_key(key.as_bytes(), &mut self.partition);
+        let rows = update
+            .rows
+            .iter()
+            .map(|(clustering, row)| (Some(clustering.as_bytes()), row.as_ref()));
+        let static_row = update.static_row.iter().map(|row| (None, row.as_ref()));
+        let long = long
+            .iter()
+            .map(|long| (long.clustering.as_deref(), RowRef::trusted(&long.cell)));
+        let before = self.bytes;
+        for (clustering, row) in rows.chain(static_row).chain(long) {
+            let key = RowKey {
+                partition: &self.partition,
+                clustering,
+                part: None,
+            };
+            for (index, set) in attached(table).zip(sets) {
+                // One batch of long texts must not multiply the memtable: without room, rows get overflow postings.
+                let room = catalog
+                    .buffer_bytes
+                    .saturating_sub(self.bytes)
+                    .min(ENTRY_POSTINGS_BYTES_MAX);
+                self.postings.set(table, index, &key.with_row(row), room);
+                let mut set = set.lock();
+                for posting in self.postings.iter() {
+                    let position = key.position();
+                    let mut entry = ShortKey::with_capacity(
+                        posting.term.len() + position.iter().map(|part| part.len()).sum::<usize>(),
+                    );
+                    entry.extend_from_slice(posting.term);
+                    position
+                        .iter()
+                        .for_each(|part| entry.extend_from_slice(part));
+                    let bytes = ENTRY_BYTES + if entry.spilled() { entry.capacity() } else { 0 };
+                    if set.insert(entry, posting.term.len()).is_none() {
+                        self.bytes += bytes;
+                    }
+                }
+            }
+        }
+        self.bytes - before
+    }
+}

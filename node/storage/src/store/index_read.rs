@@ -1,0 +1,150 @@
+//! A read that attached indexes may serve: it searches for candidates whenever it has none left.
+//!
+//! Candidates may be older than the rows that are read for them. A row that begins to match in between is missed, as it is by
+//! a scan that has passed it.
+
+use cql_mutation::{Filter, Lookup, PageLimit, ReadCommand, lookups};
+use cql_schema::Table;
+use node_env::injected_bug;
+
+use super::shard::Shard;
+use crate::error::StorageError;
+use crate::index::POSTINGS_PER_ROW;
+use crate::index::layout::IndexId;
+use crate::index::search::Search;
+use crate::index::segment::IndexSnapshot;
+use crate::read::Candidates;
+use crate::space::SpaceRange;
+
+/// The state of such a read between its rounds.
+pub(super) struct IndexRead {
+    /// Empty once it has turned to a scan.
+    lookups: Vec<Lookup>,
+    /// What the next round reads; `None` for all rows.
+    pub(super) candidates: Option<Candidates>,
+    searches: u32,
+    /// Postings that were not charged to the page yet.
+    work: u64,
+    /// It scans because an index is not built yet.
+    pub(super) is_building: bool,
+}
+
+impl IndexRead {
+    /// `None` if no index can serve the command.
+    #[inline]
+    pub(super) fn new(table: &Table, command: &ReadCommand) -> Option<Box<Self>> {
+        if table.indexes().is_empty() {
+            return None;
+        }
+        let lookups = lookups(table, command);
+        (!lookups.is_empty()).then(|| {
+            Box::new(Self {
+                lookups,
+                candidates: None,
+                searches: 0,
+                work: 0,
+                is_building: false,
+            })
+        })
+    }
+
+    /// Prepares the next round.
+    pub(super) async fn advance(
+        &mut self,
+        shard: &Shard,
+        table: &Table,
+        command: &mut ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<(), StorageError> {
+        let needs_more = match (&mut self.candidates, &command.resume) {
+            (Some(candidates), Some(position)) => candidates.skip_to(position),
+            _ => !self.lookups.is_empty(),
+        };
+        if !needs_more {
+            return Ok(());
+        }
+        self.candidates = match self.search(shard, table, command, owned_ranges).await {
+            Err(error)
+                if error.is_damage()
+                    || matches!(error, StorageError::Engine(backend::Error::Lost { .. })) =>
+            {
+                self.report_damage(shard, table, owned_ranges, &error);
+                None
+            }
+            found => found?,
+        };
+        if self.candidates.is_none() {
+            shard.counters.index_scans.add(1);
+            self.lookups.clear();
+        } else if injected_bug!(shard.node.env.bugs, TrustPostings) {
+            command.filter = Filter::default();
+        }
+        Ok(())
+    }
+
+    async fn search(
+        &mut self,
+        shard: &Shard,
+        table: &Table,
+        command: &ReadCommand,
+        owned_ranges: &[SpaceRange],
+    ) -> Result<Option<Candidates>, StorageError> {
+        let snapshot = shard.with_memtables(|memtables, reader| {
+            let indexes = shard.node.indexes.load();
+            IndexSnapshot::new(
+                (table, command, owned_ranges),
+                &self.lookups,
+                (memtables, reader),
+                &indexes,
+            )
+        })?;
+        if snapshot.needs_flush {
+            shard.seal_if_older_than_index(table, owned_ranges);
+        }
+        if !snapshot.has_lookups() {
+            self.is_building = snapshot.is_building;
+            return Ok(None);
+        }
+        let (candidates, work) =
+            Search::new(&snapshot, command, self.searches, shard.node.env.bugs)
+                .run()
+                .await?;
+        self.searches += 1;
+        self.work += work;
+        shard.counters.index_searches.add(1);
+        shard.counters.postings_visited.add(work);
+        Ok(candidates)
+    }
+
+    fn report_damage(
+        &self,
+        shard: &Shard,
+        table: &Table,
+        owned_ranges: &[SpaceRange],
+        error: &StorageError,
+    ) {
+        let spaces = owned_ranges.iter().map(|range| range.space);
+        let ids = spaces.flat_map(|space| {
+            self.lookups.iter().map(move |lookup| IndexId {
+                space,
+                number: lookup.index,
+            })
+        });
+        if ids
+            .filter(|id| shard.node.indexes.report_damage(*id))
+            .count()
+            > 0
+        {
+            tracing::error!(keyspace = %table.keyspace, table = %table.name, %error, "an index cannot be read; rebuilding it, and scanning meanwhile");
+            shard.node.flush_worker.wake();
+        }
+    }
+
+    /// What is left of a page after the searches so far; `None` if they have used it up.
+    pub(super) fn charge(&mut self, page: PageLimit) -> Option<PageLimit> {
+        let visits = page
+            .visits
+            .saturating_sub(std::mem::take(&mut self.work) / POSTINGS_PER_ROW);
+        (visits > 0).then_some(PageLimit { visits, ..page })
+    }
+}

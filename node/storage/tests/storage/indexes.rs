@@ -1,0 +1,317 @@
+//! What attached indexes save, and how they come and go.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_mutation::{
+    Comparison, Mutation, Operator, PageLimit, PartitionUpdate, Partitions, Predicate, ReadCommand,
+    ReadResult, RowBuilder,
+};
+use cql_types::{Seconds, Space, Token, WriteTime};
+use node_env::files::{Access, read_all as read_file};
+use node_env::simulation::run;
+use node_storage::{SpaceRange, WriteBatch};
+
+use crate::index_model::{alter, await_builds, postings};
+use crate::indexed_table::{
+    clustering, comparison, int, key, number, plain_table, read_all, with_new_indexes,
+};
+use crate::world::{Instance, SPACE, World};
+
+const ROWS: u64 = 3_000;
+
+/// `v` is the number of the row modulo 100, and `w` modulo 30.
+fn row(instance: &Instance, at: u64, partitions: u64) -> Mutation {
+    let (table, mut row) = (&instance.table, RowBuilder::new());
+    row.set(number(table, "v"), WriteTime(1), &int(at % 100));
+    row.set(number(table, "w"), WriteTime(1), &int(at % 30));
+    let update = PartitionUpdate::of_row(clustering(table, at, 0), row.take());
+    Mutation::new(table, key(at % partitions, 0), update)
+}
+
+/// A node with stored rows and no index.
+async fn filled(partitions: u64) -> (World, Instance) {
+    let mut world = World::new(1);
+    world.table = Arc::new(plain_table());
+    let instance = world.boot(1).await.unwrap();
+    let rows = (0..ROWS).map(|at| (SPACE, row(&instance, at, partitions)));
+    instance.storage.import(rows.collect()).await.unwrap();
+    (world, instance)
+}
+
+fn create_indexes(world: &mut World, instance: &mut Instance) {
+    let table = with_new_indexes(&instance.table, |name| ["v", "w"].contains(&name));
+    alter(world, instance, table);
+}
+
+async fn indexed(partitions: u64) -> (World, Instance) {
+    let (mut world, mut instance) = filled(partitions).await;
+    create_indexes(&mut world, &mut instance);
+    await_builds(&instance).await;
+    (world, instance)
+}
+
+fn filter(conditions: &[(&str, Operator, u64)]) -> ReadCommand {
+    let table = plain_table();
+    let comparisons = conditions.iter().map(|(name, operator, value)| {
+        comparison(&table, name, Predicate::Compare(*operator, int(*value)))
+    });
+    ReadCommand {
+        filter: comparisons.collect::<Vec<Comparison>>().into(),
+        ..read_all(&table, Seconds(0))
+    }
+}
+
+async fn read(instance: &Instance, command: &ReadCommand) -> ReadResult {
+    instance.read(0, command).await.unwrap().result
+}
+
+/// The rows of `v = 7`: how many were found, and how many looked at.
+async fn find_seven(instance: &Instance) -> (u64, u64) {
+    let result = read(instance, &filter(&[("v", Operator::Eq, 7)])).await;
+    (result.row_count(), result.stats.rows_scanned)
+}
+
+#[test]
+fn only_the_rows_of_the_answer_are_read() {
+    use Operator::{Eq, Gt, Lt};
+    for partitions in [1, ROWS] {
+        run(async {
+            let (_world, instance) = indexed(partitions).await;
+            let cases: [(&[_], u64); 4] = [
+                (&[("v", Eq, 7)], 30),
+                (&[("v", Eq, 7), ("w", Eq, 17)], 10),
+                (&[("v", Gt, 7), ("v", Lt, 10)], 60),
+                (&[("v", Lt, 2), ("w", Eq, 1)], 10),
+            ];
+            for (conditions, rows) in cases {
+                let mut command = filter(conditions);
+                if partitions == 1 {
+                    command.partitions = Partitions::Keys(vec![key(0, 0)]);
+                }
+                let result = read(&instance, &command).await;
+                assert_eq!(
+                    (result.row_count(), result.stats.rows_scanned),
+                    (rows, rows),
+                    "{conditions:?}"
+                );
+            }
+        });
+    }
+}
+
+#[test]
+fn many_candidates_of_one_partition_are_read_in_both_orders() {
+    run(async {
+        let (_world, instance) = indexed(1).await;
+        for order in [cql_mutation::Order::Forward, cql_mutation::Order::Reverse] {
+            let command = ReadCommand {
+                order,
+                ..filter(&[("v", Operator::Lt, 20)])
+            };
+            let result = read(&instance, &command).await;
+            let scan = instance.shards[0]
+                .read(
+                    &Arc::new(plain_table()),
+                    &command,
+                    &instance.owned_ranges(0),
+                )
+                .await
+                .unwrap();
+            assert!(result.iter().eq(scan.result.iter()));
+            assert_eq!(result.stats.rows_scanned, ROWS / 5);
+        }
+    });
+}
+
+#[test]
+fn a_range_that_most_rows_satisfy_is_scanned() {
+    run(async {
+        let (_world, instance) = indexed(ROWS).await;
+        let page = PageLimit {
+            rows: 10,
+            ..PageLimit::NONE
+        };
+        let result = read(
+            &instance,
+            &ReadCommand {
+                page,
+                ..filter(&[("v", Operator::Gt, 0)])
+            },
+        )
+        .await;
+        let counters = instance.shards[0].counters();
+        assert_eq!((result.row_count(), counters.index_scans.get()), (10, 1));
+        assert!(counters.postings_visited.get() < ROWS / 2);
+    });
+}
+
+#[test]
+fn a_search_ends_with_the_visits_of_its_page() {
+    run(async {
+        let (_world, instance) = indexed(ROWS).await;
+        let page = PageLimit {
+            visits: 20,
+            ..PageLimit::NONE
+        };
+        let result = read(
+            &instance,
+            &ReadCommand {
+                page,
+                ..filter(&[("v", Operator::Eq, 7), ("w", Operator::Eq, 8)])
+            },
+        )
+        .await;
+        assert!(result.row_count() == 0 && result.more.is_some());
+    });
+}
+
+#[test]
+fn a_build_resumes_after_a_crash_and_reads_scan_until_it_ends() {
+    run(async {
+        let (mut world, mut instance) = filled(ROWS).await;
+        create_indexes(&mut world, &mut instance);
+        let result = read(&instance, &filter(&[("w", Operator::Eq, 7)])).await;
+        assert_eq!(
+            (result.row_count(), result.stats.is_index_building),
+            (100, true)
+        );
+        let mut bytes = Vec::new();
+        result.encode(&mut bytes);
+        assert_eq!(ReadResult::decode(&bytes.into()).unwrap(), result);
+        while instance.storage.index_status(instance.table.id, 1).permille < 500 {
+            tokio::time::sleep(Duration::from_millis(1)).await;
+        }
+        world.cut_power(Some(instance));
+        let instance = world.boot(1).await.unwrap();
+        await_builds(&instance).await;
+        assert!((1..ROWS * 6 / 10).contains(&instance.storage.counters().index_build_rows.get()));
+        let result = read(&instance, &filter(&[("w", Operator::Eq, 7)])).await;
+        assert_eq!(
+            (
+                result.row_count(),
+                result.stats.rows_scanned,
+                result.stats.is_index_building
+            ),
+            (100, 100, false)
+        );
+    });
+}
+
+#[test]
+fn a_memtable_that_is_older_than_an_index_is_flushed_by_a_read() {
+    run(async {
+        let (mut world, mut instance) = filled(ROWS).await;
+        instance.shards[0]
+            .apply(WriteBatch::of(SPACE, row(&instance, ROWS + 7, ROWS)))
+            .unwrap();
+        create_indexes(&mut world, &mut instance);
+        await_builds(&instance).await;
+        assert_eq!(find_seven(&instance).await, (31, ROWS + 1));
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert_eq!(find_seven(&instance).await, (31, 31));
+    });
+}
+
+#[test]
+fn an_index_that_missed_a_flush_is_built_again() {
+    run(async {
+        let (mut world, instance) = indexed(ROWS).await;
+        world.cut_power(Some(instance));
+        let table = std::mem::replace(&mut world.table, Arc::new(plain_table()));
+        let mut instance = world.boot(1).await.unwrap();
+        instance
+            .storage
+            .import(vec![(SPACE, row(&instance, ROWS + 7, ROWS))])
+            .await
+            .unwrap();
+        alter(&mut world, &mut instance, table);
+        await_builds(&instance).await;
+        assert_eq!(find_seven(&instance).await, (31, 31));
+    });
+}
+
+#[test]
+fn a_damaged_posting_makes_a_read_scan_and_is_rebuilt() {
+    run(async {
+        let (_world, instance) = indexed(ROWS).await;
+        let before = postings(&instance, 0);
+        let (key, _) = before.iter().nth(7 * 30).unwrap();
+        let mut ingest = instance.storage.engine().ingest().unwrap();
+        ingest
+            .put(
+                &[
+                    &[Space::POSTINGS.0, SPACE.0, 0]
+                        .map(u32::to_be_bytes)
+                        .concat(),
+                    &key[..],
+                ]
+                .concat(),
+                b"?",
+            )
+            .unwrap();
+        ingest.finish().unwrap();
+        assert_eq!(find_seven(&instance).await, (30, ROWS));
+        await_builds(&instance).await;
+        assert_eq!(
+            (find_seven(&instance).await, postings(&instance, 0)),
+            ((30, 30), before)
+        );
+    });
+}
+
+#[test]
+fn postings_go_with_their_tablet_and_their_table() {
+    run(async {
+        let (_world, instance) = indexed(ROWS).await;
+        let storage = &instance.storage;
+        storage
+            .drop_range(SpaceRange {
+                last: Token(0),
+                ..SpaceRange::whole(SPACE)
+            })
+            .await
+            .unwrap();
+        storage.compact().await.unwrap();
+        assert!((ROWS * 4 / 10..ROWS * 6 / 10).contains(&(postings(&instance, 0).len() as u64)));
+        storage.drop_range(SpaceRange::whole(SPACE)).await.unwrap();
+        storage.compact().await.unwrap();
+        tokio::time::sleep(Duration::from_secs(200)).await;
+        assert!(postings(&instance, 0).is_empty());
+        assert_eq!(
+            storage.dead_ranges(),
+            [],
+            "the space is forgotten only after its marks"
+        );
+    });
+}
+
+#[test]
+fn the_first_index_raises_the_format() {
+    run(async {
+        let versions = |instance: &Instance| {
+            ["/node/FORMAT", "/node/log/FORMAT"].map(|path| {
+                let file = instance
+                    .env
+                    .files
+                    .open(Path::new(path), Access::Read)
+                    .unwrap();
+                String::from_utf8_lossy(&read_file(&*file, 1_024).unwrap())
+                    .lines()
+                    .next()
+                    .unwrap()
+                    .to_owned()
+            })
+        };
+        let (mut world, mut instance) = filled(1).await;
+        assert_eq!(versions(&instance), ["messina data 3"; 2]);
+        create_indexes(&mut world, &mut instance);
+        await_builds(&instance).await;
+        world.cut_power(Some(instance));
+        assert_eq!(
+            versions(&world.boot(1).await.unwrap()),
+            ["messina data 4"; 2]
+        );
+    });
+}
