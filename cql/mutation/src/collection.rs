@@ -84,6 +84,11 @@ pub fn element_cells<'v>(
         .chain(name)
 }
 
+/// Whether an element of a column of type `ty` only keeps how a map key was written.
+pub(crate) fn is_key_as_written(ty: &CqlType, path: &[u8]) -> bool {
+    path.first() == Some(&AS_WRITTEN) && matches!(ty, CqlType::Map { key, .. } if has_scale(key))
+}
+
 /// Whether equal values of a type can look different: decimals, and what holds them.
 fn has_scale(ty: &CqlType) -> bool {
     match ty {

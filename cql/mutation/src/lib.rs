@@ -11,6 +11,7 @@
 //!  read    ReadCommand ─► Reconciler ◄─ RowSource (memtables, engine) ─► ReadResult
 //!                                        └ several replicas: ReplicaRows ─► reconcile ─► ReadResult, repairs
 //!  both    ConditionalUpdate, CounterUpdate ─► ReadCommand; with its ReadResult ─► PartitionUpdate
+//!  views   Mutation, stored rows ─► ViewUpdater ─► mutations of a materialized view or global index
 //! ```
 //!
 //! Everything is pure: no clock, no randomness, no I/O. The `now` of a read comes with its command, that of a
@@ -47,6 +48,7 @@ mod terms;
 
 mod conditional;
 mod counter;
+mod view;
 
 mod codec;
 mod digest;
@@ -92,3 +94,4 @@ pub use row::{
 };
 pub use terms::{TERM_BYTES_MAX, TermMatch, TermTest, analyze, encode_term};
 pub use update::{LongCell, OmittedValue, PartitionUpdate, PartitionUpdateBuilder};
+pub use view::{ViewUpdate, ViewUpdater, ViewUpdates, retraction_of};

@@ -8,6 +8,8 @@
 //! after which everything is removed that is not younger than a deletion around it.
 //! Removal keeps what is younger than a bound and the maximum looks at the time first,
 //! so the two steps commute and the whole is commutative, associative and idempotent.
+//!
+//! A row of a view may also be replaced whole by a later [generation](crate::view::liveness).
 
 use std::cmp::Ordering;
 
@@ -15,6 +17,7 @@ use cql_schema::ColumnNumber;
 use cql_types::WriteTime;
 
 use crate::row::{ComplexRef, Deletion, Header, RawColumn, RowBuf, RowRef, RowWriter};
+use crate::view::liveness::{self, LIVENESS};
 
 /// Appends the row that `a` and `b` are together.
 ///
@@ -27,6 +30,7 @@ pub fn merge(a: RowRef<'_>, b: RowRef<'_>, out: &mut Vec<u8>) {
         out.extend_from_slice(row.as_bytes());
         return;
     };
+    let start = out.len();
     out.reserve(a.as_bytes().len() + b.as_bytes().len());
     let header = Header {
         liveness: first.liveness.max(second.liveness),
@@ -38,6 +42,7 @@ pub fn merge(a: RowRef<'_>, b: RowRef<'_>, out: &mut Vec<u8>) {
     let mut sink = Sink {
         writer: RowWriter::new(header),
         bound,
+        has_liveness: false,
         out,
     };
     let (mut left, mut right) = (first.raw_columns(), second.raw_columns());
@@ -71,6 +76,13 @@ pub fn merge(a: RowRef<'_>, b: RowRef<'_>, out: &mut Vec<u8>) {
         }
     }
     sink.writer.finish(sink.out);
+    // Found out on the way, so that rows of other tables pay nothing.
+    if sink.has_liveness
+        && let Some(newer) = liveness::newer(a, b)
+    {
+        out.truncate(start);
+        out.extend_from_slice(newer.as_bytes());
+    }
 }
 
 impl RowBuf {
@@ -153,6 +165,7 @@ pub(crate) fn shadow_whole(row: RowRef<'_>, deletion: Deletion) -> Shadowed {
     let mut sink = Sink {
         writer: RowWriter::new(header),
         bound,
+        has_liveness: false,
         out: &mut out,
     };
     for column in row.raw_columns() {
@@ -185,6 +198,8 @@ impl Bound {
 struct Sink<'a, 'o> {
     writer: RowWriter<'a>,
     bound: Bound,
+    /// Whether it has merged or shadowed the liveness column of a view.
+    has_liveness: bool,
     out: &'o mut Vec<u8>,
 }
 
@@ -223,6 +238,7 @@ impl Sink<'_, '_> {
         a: Option<ComplexRef<'_>>,
         b: Option<ComplexRef<'_>>,
     ) {
+        self.has_liveness |= number == LIVENESS;
         let deletion = a.and_then(|a| a.deletion).max(b.and_then(|b| b.deletion));
         let deletion = deletion.filter(|deletion| self.bound.is_newer(deletion.timestamp));
         let inside = self.bound.inside(deletion);

@@ -12,6 +12,7 @@ use crate::row::{
     CellRef, CellValue, ColumnRef, ComplexRef, Deletion, Header, Liveness, RowBuf, RowRef,
     RowWriter,
 };
+use crate::view::liveness::LIVENESS;
 
 /// Which tombstones and expired cells may go.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -181,6 +182,10 @@ fn rewrite(
                         writer.open_complex(number, None, cell.timestamp, &mut out);
                     }
                     writer.element(path, &cell, &mut out);
+                }
+                if number == LIVENESS && !writer.is_open() {
+                    // The cells of a view row that is dead for good would never be deleted.
+                    return Purged::Nothing;
                 }
                 writer.close_complex(&mut out);
             }

@@ -104,6 +104,8 @@ pub struct ColumnNumber(pub u16);
 impl ColumnNumber {
     /// In place of a number for columns of the primary key, which live in the key.
     pub const KEY: Self = Self(u16::MAX);
+    /// The hidden column that decides whether a row of a view is live; see [`View::has_liveness`](crate::View::has_liveness).
+    pub const VIEW_LIVENESS: Self = Self(u16::MAX - 1);
     /// Numbers stop here: all columns a table ever had.
     pub const MAX: u16 = 60_000;
 }

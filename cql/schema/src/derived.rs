@@ -6,7 +6,7 @@ use cql_types::{ComponentOrder, CqlType, Partitioner, TableId, Uuid};
 
 use crate::column::{Column, ColumnId, ColumnKind, ColumnNumber};
 use crate::error::SchemaError;
-use crate::index::Index;
+use crate::index::{Index, IndexTarget};
 use crate::options::TableOptions;
 use crate::table::{Dependents, Table, TableParts};
 use crate::view::{MaterializedView, View, ViewKind};
@@ -33,7 +33,7 @@ pub fn index_table(base: &Table, index: &Index) -> Option<Table> {
     };
     table.view = Some(Arc::new(View {
         base: base.id,
-        liveness: ColumnNumber(0),
+        hidden: Vec::from_iter((index.target != IndexTarget::Whole).then_some(View::ELEMENTS)),
         synchronous_updates: true,
         kind: ViewKind::Index {
             name: Arc::clone(&index.name),
@@ -61,8 +61,6 @@ pub struct ViewParts {
     pub clustering: Vec<(Arc<str>, ComponentOrder)>,
     /// The other selected columns.
     pub regulars: Vec<Arc<str>>,
-    /// See [`View::liveness`].
-    pub liveness: ColumnNumber,
     /// See [`View::synchronous_updates`].
     pub synchronous_updates: bool,
     /// See [`MaterializedView::includes_all_columns`].
@@ -91,7 +89,6 @@ impl ViewParts {
                 .map(|column| (name(column), column.order))
                 .collect(),
             regulars: table.regulars().iter().map(name).collect(),
-            liveness: view.liveness,
             synchronous_updates: view.synchronous_updates,
             includes_all_columns: definition.includes_all_columns,
             where_clause: definition.where_clause.clone(),
@@ -143,9 +140,14 @@ impl ViewParts {
             .iter()
             .filter(|column| !column.is_key())
             .map(|column| column.number);
+        let has_key_cell = key.iter().any(|column| matches!(column, ColumnId::Cell(_)));
+        let unselected = base
+            .regulars()
+            .iter()
+            .filter(|column| !has_key_cell && !self.regulars.contains(&column.name));
         let view = View {
             base: base.id,
-            liveness: self.liveness,
+            hidden: unselected.map(|column| column.number).collect(),
             synchronous_updates: self.synchronous_updates,
             kind: ViewKind::Materialized(MaterializedView {
                 base_name: Arc::clone(&base.name),
@@ -161,7 +163,7 @@ impl ViewParts {
             name: self.name,
             version: self.version,
             partitioner: Partitioner::default(),
-            next_column: numbers.fold(self.liveness, Ord::max).0.saturating_add(1),
+            next_column: numbers.max().map_or(0, |last| last.0.saturating_add(1)),
             columns,
             dropped: Vec::new(),
             options: self.options,

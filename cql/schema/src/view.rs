@@ -14,8 +14,9 @@ use crate::index::IndexTarget;
 pub struct View {
     /// The base table, in the same keyspace.
     pub base: TableId,
-    /// The number of the hidden column that decides whether a row is live. It is not among the table's columns.
-    pub liveness: ColumnNumber,
+    /// Columns that are stored without values, to keep a row alive: in a view that is keyed by base key columns alone the
+    /// unselected ones, and in an index on a collection [`View::ELEMENTS`].
+    pub hidden: Vec<ColumnNumber>,
     /// Whether a base write is acknowledged only after the view has it.
     pub synchronous_updates: bool,
     /// What it holds.
@@ -54,6 +55,15 @@ pub struct MaterializedView {
 }
 
 impl View {
+    /// In an index on a collection, the hidden column with an element for each base element that has the term.
+    pub const ELEMENTS: ColumnNumber = ColumnNumber(0);
+
+    /// Whether a row is live only while its [`ColumnNumber::VIEW_LIVENESS`] is, whatever other cells it has.
+    #[must_use]
+    pub fn has_liveness(&self) -> bool {
+        self.hidden.is_empty() && self.key_cell().is_some()
+    }
+
     /// The definition, unless it is a global index.
     #[must_use]
     pub const fn materialized(&self) -> Option<&MaterializedView> {

@@ -52,15 +52,14 @@ impl PartitionKey {
     }
 
     /// Takes bytes that are a serialized key already, from a peer or from disk, without looking into them;
-    /// [`PartitionKey::components`] does that.
+    /// [`PartitionKey::components`] does that. They may be empty: a view can be keyed by a regular column.
     ///
     /// # Errors
-    /// [`KeyError::EmptyKey`] and [`KeyError::TooLong`].
+    /// [`KeyError::TooLong`].
     pub fn from_bytes(bytes: Bytes) -> Result<Self, KeyError> {
-        if bytes.is_empty() {
-            return Err(KeyError::EmptyKey);
+        if !bytes.is_empty() {
+            check_len(&bytes)?;
         }
-        check_len(&bytes)?;
         Ok(Self(bytes))
     }
 

@@ -90,7 +90,6 @@ pub(crate) fn view_row(
     };
     let row = messina_views::Row {
         view_name: row.view_name,
-        liveness_column: view.liveness.0.into(),
         row_selection: definition.selection.clone(),
         synchronous_updates: view.synchronous_updates,
     };

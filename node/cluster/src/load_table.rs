@@ -162,9 +162,6 @@ fn load_view(
             .collect(),
         clustering: of_role(ColumnRole::Clustering).collect(),
         regulars: of_role(ColumnRole::Regular).map(|(name, _)| name).collect(),
-        liveness: u16::try_from(own.liveness_column)
-            .map(ColumnNumber)
-            .map_err(|error| invalid(full(), error))?,
         synchronous_updates: own.synchronous_updates,
         includes_all_columns: row.include_all_columns,
         where_clause: row.where_clause,

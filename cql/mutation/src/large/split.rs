@@ -6,6 +6,7 @@ use cql_schema::ColumnNumber;
 use super::position::{CellPosition, between, cell_position};
 use crate::merge::merge;
 use crate::row::{CellRef, CellValue, ColumnRef, Header, RowRef, RowWriter};
+use crate::view::liveness::LIVENESS;
 
 /// A cell in its position: column, path if it is an element, cell.
 pub(crate) type PositionedCell<'a> = (ColumnNumber, Option<&'a [u8]>, CellRef<'a>);
@@ -149,7 +150,12 @@ impl CellPacker {
     /// Adds the cells of a row. What else the row holds is left out.
     pub fn push(&mut self, row: RowRef<'_>) {
         for cell in cells(row) {
-            if self.alone.is_some() || self.writer.len() + size(&cell) > self.part_bytes {
+            // The elements of a view row's liveness column mean something only together.
+            let is_attached =
+                cell.0 == LIVENESS && self.last.starts_with(&LIVENESS.0.to_be_bytes());
+            if self.alone.is_some()
+                || self.writer.len() + size(&cell) > self.part_bytes && !is_attached
+            {
                 self.close_before(&cell);
             }
             self.writer.put(Header::default(), cell);

@@ -37,7 +37,7 @@ pub fn reconcile_narrowed(
     let Some(narrowing) = command.narrowing.as_deref().filter(|_| !cuts.is_empty()) else {
         return (reconcile(command, table, responses), None);
     };
-    let known = ColumnSet::all_of(table);
+    let known = ColumnSet::stored_in(table);
     let wanted = known.intersection(&command.columns);
     let view = RowFilterView {
         now: command.now,
@@ -46,6 +46,7 @@ pub fn reconcile_narrowed(
         wants_all: false,
         void: table.void(),
         bound: None,
+        needs_liveness: false,
     };
     for partition in responses
         .iter_mut()

@@ -38,6 +38,16 @@ impl ColumnSet {
             .collect()
     }
 
+    /// Those and the [hidden](cql_schema::View::hidden) ones of a view: all by which a row may exist.
+    #[must_use]
+    pub(crate) fn stored_in(table: &Table) -> Self {
+        let mut set = Self::all_of(table);
+        if let Some(view) = &table.view {
+            view.hidden.iter().for_each(|number| set.add(*number));
+        }
+        set
+    }
+
     /// Adds one element of a complex column, by its path; nothing changes if the column is in the set as a whole.
     pub fn insert_element(&mut self, number: ColumnNumber, path: &[u8]) {
         if !self.contains(number) || self.elements(number).next().is_some() {

@@ -6,6 +6,7 @@ use cql_types::{Seconds, WriteTime};
 use super::ColumnSet;
 use crate::large::cells;
 use crate::row::{CellRef, CellValue, Front, Header, RowRef, RowWriter};
+use crate::view::liveness;
 
 /// The columns, time and filter through which a reader looks at rows.
 #[derive(Debug, Clone, Copy)]
@@ -22,6 +23,8 @@ pub(super) struct RowFilterView<'a> {
     pub(super) void: &'a [(ColumnNumber, WriteTime)],
     /// The deletion around the row: what is not younger is gone.
     pub(super) bound: Option<WriteTime>,
+    /// Whether a row exists only by the [liveness] column of a view.
+    pub(super) needs_liveness: bool,
 }
 
 impl RowFilterView<'_> {
@@ -76,9 +79,15 @@ pub(super) fn write_visible(
     view: &RowFilterView<'_>,
     out: &mut Vec<u8>,
 ) -> RowVisibility {
-    let Some(front) = row.front() else {
+    let Some(mut front) = row.front() else {
         return RowVisibility::default();
     };
+    if view.needs_liveness {
+        front.liveness = liveness::marker(row, view.now);
+        if front.liveness.is_none() {
+            return RowVisibility::default().end(true);
+        }
+    }
     if view.wants_all
         && view.bound.is_none()
         && view.void.is_empty()

@@ -10,9 +10,10 @@ use super::narrow::NarrowedRow;
 use crate::clustering::ClusteringKey;
 use crate::large::{
     CellPosition, CellWriter, Deletions, PART_BYTES, RowPart, RowParts, cell_position, cells,
-    merge_window,
+    merge_heads, merge_window,
 };
-use crate::row::{Header, RowBuf, RowRef};
+use crate::row::{Header, RowBuf, RowBuilder, RowRef};
+use crate::view::liveness::{self, LIVENESS};
 
 /// A row that has grown to so many bytes gets capacity for the longest that is allowed, or for [`RESERVE_BYTES_MAX`].
 const LONG: usize = 1 << 20;
@@ -37,6 +38,8 @@ pub(super) struct LargeRead {
     seen: RowVisibility,
     /// Whether it, or a collection in it, was deleted.
     is_deleted: bool,
+    /// Whether the liveness column of a view has yet to say if the row exists.
+    needs_liveness: bool,
     /// The cells for a narrowed comparison.
     pub(super) narrowed: Option<NarrowedRow>,
 }
@@ -80,6 +83,7 @@ impl LargeRead {
                 tombstones: 0,
             },
             is_deleted,
+            needs_liveness: view.needs_liveness,
             narrowed,
         }
     }
@@ -95,6 +99,11 @@ impl LargeRead {
         view: &RowFilterView<'_>,
         parts: impl FnOnce(&[u8], &[u8]) -> Result<Vec<RowPart>, E>,
     ) -> Result<LargeStep, E> {
+        if std::mem::take(&mut self.needs_liveness) {
+            let at = cell_position(LIVENESS, &[]);
+            let parts = parts(&self.key, &at)?;
+            return Ok(self.read_liveness(view, &at, parts));
+        }
         let (is_live, narrowed) = (self.seen.live, self.narrowed.as_ref());
         let is_decided = narrowed.map_or(is_live, |row| row.is_done(is_live));
         let limit = match self.wanted.front() {
@@ -148,6 +157,27 @@ impl LargeRead {
             return Ok(LargeStep::Done);
         }
         Ok(LargeStep::More(window.len()))
+    }
+
+    fn read_liveness(
+        &mut self,
+        view: &RowFilterView<'_>,
+        at: &[u8],
+        mut parts: Vec<RowPart>,
+    ) -> LargeStep {
+        parts.extend(self.whole.iter().filter_map(|whole| whole.part(at)));
+        let (window, _) = merge_window(at, None, parts);
+        if let Some(marker) = liveness::marker(RowRef::trusted(&window), view.now) {
+            let marked = RowBuilder::new().liveness(marker).take();
+            self.head = merge_heads(self.head.as_ref(), marked.as_ref());
+        }
+        self.seen.live = front(&self.head, &self.deletions, view).liveness.is_some();
+        self.is_deleted |= !self.seen.live;
+        if self.seen.live {
+            LargeStep::More(window.len())
+        } else {
+            LargeStep::Done
+        }
     }
 
     /// The key, the buffer with the row as a reader sees it, and what was seen on the way.

@@ -143,6 +143,8 @@ pub struct Reconciler<'c> {
     /// The columns of the command that exist.
     wanted: ColumnSet,
     wants_all: bool,
+    /// See [`View::has_liveness`](cql_schema::View::has_liveness).
+    needs_liveness: bool,
     out: Vec<u8>,
     rows: u64,
     rows_left: u64,
@@ -175,12 +177,13 @@ impl<'c> Reconciler<'c> {
             !command.page.is_reached(0, 0, &ReadStats::default()),
             "a page must have capacity for one row"
         );
-        let known = ColumnSet::all_of(table);
+        let known = ColumnSet::stored_in(table);
         let wanted = known.intersection(&command.columns);
         Self {
             command,
             table,
             wants_all: wanted.has_columns_of(&known),
+            needs_liveness: table.view.as_ref().is_some_and(|view| view.has_liveness()),
             wanted,
             known,
             out: Vec::with_capacity(RESULT_BYTES),
@@ -651,6 +654,7 @@ impl<'c> Reconciler<'c> {
             wanted: &self.wanted,
             wants_all: self.wants_all,
             void: self.table.void(),
+            needs_liveness: self.needs_liveness,
             bound: deletion.map(|deletion| deletion.timestamp),
         }
     }

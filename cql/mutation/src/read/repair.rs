@@ -12,6 +12,7 @@ use crate::mutation::Mutation;
 use crate::range::{RangeTombstone, RangeTombstoneRef};
 use crate::row::{Header, RowBuf, RowRef};
 use crate::update::{PartitionUpdate, PartitionUpdateBuilder};
+use crate::view::liveness::{LIVENESS, generation};
 
 impl ReplicaRows {
     /// The mutations that bring a replica to the state of `self`, within what `self` has, if `response` is its own; `self` must
@@ -121,6 +122,12 @@ fn missing_cells(new: &RowBuf, old: Option<&RowBuf>, bytes: usize) -> Vec<RowBuf
     if new == old {
         return rows;
     }
+    // A later generation of a view row replaces what the replica has.
+    let old = if generation(new) == generation(old) {
+        old
+    } else {
+        nothing
+    };
     let front = row_of_head(new);
     if front != row_of_head(old) {
         rows.push(front);
@@ -139,6 +146,15 @@ fn missing_cells(new: &RowBuf, old: Option<&RowBuf>, bytes: usize) -> Vec<RowBuf
         packer.push(RowRef::trusted(&missing.finish(Header::default())));
         let parts = packer.finish().into_iter();
         rows.extend(parts.map(|(_, cells)| RowBuf::copy_of(&cells)));
+    }
+    if generation(new).is_some() {
+        // Each piece must say which generation it belongs to.
+        let mut liveness = CellWriter::default();
+        cells(new)
+            .filter(|cell| cell.0 == LIVENESS)
+            .for_each(|cell| liveness.put(Header::default(), cell));
+        let liveness = RowBuf::from_written(liveness.finish(Header::default()));
+        rows.iter_mut().for_each(|row| *row = row.merged(&liveness));
     }
     rows
 }

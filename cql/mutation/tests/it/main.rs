@@ -21,3 +21,4 @@ mod reading;
 mod replicas;
 mod scripts;
 mod table;
+mod views;

@@ -201,7 +201,7 @@ fn check_re_add(
     }
 }
 
-pub(super) fn new_number(
+fn new_number(
     parts: &mut TableParts,
     table: &Table,
     name: &str,

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use cql_types::ComponentOrder;
 
-use super::alter_table::new_number;
 use super::table::new_id;
 use super::transaction::{TableChange, Transaction, table_error};
 use crate::change::{AlterView, CreateView, DropView, Properties};
@@ -64,8 +63,6 @@ pub(super) fn create(
             .collect(),
         clustering,
         regulars,
-        // Reserved in the base table, whose future columns bring their numbers along.
-        liveness: new_number(&mut base_parts, &base, name)?,
         synchronous_updates: synchronous_updates.unwrap_or(true),
         includes_all_columns: create.columns.is_none(),
         where_clause: create.where_clause.clone(),

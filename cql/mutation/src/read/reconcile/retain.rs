@@ -90,11 +90,11 @@ impl<'c> Reconciler<'c> {
     /// for [`Reconciler::finish_rows`]. What it keeps counts for the bytes of the page, too.
     #[must_use]
     pub fn retaining(command: &'c ReadCommand, table: &'c Table) -> Self {
-        let narrowing = command.narrowing.as_deref();
-        Self {
-            whole_bytes: narrowing.map_or(usize::MAX, Narrowing::whole_bytes),
-            ..Self::merging(command, table)
-        }
+        let mut reconciler = Self::merging(command, table);
+        reconciler.whole_bytes = reconciler
+            .narrowing()
+            .map_or(usize::MAX, Narrowing::whole_bytes);
+        reconciler
     }
 
     /// As [`Reconciler::retaining`], over answers of replicas, which have narrowed their rows already.
@@ -105,9 +105,17 @@ impl<'c> Reconciler<'c> {
         }
     }
 
+    /// A view row whose generation differs between replicas is repaired whole, so it is never narrowed.
+    fn narrowing(&self) -> Option<&'c Narrowing> {
+        self.command
+            .narrowing
+            .as_deref()
+            .filter(|_| !self.needs_liveness)
+    }
+
     /// Whether it keeps all parts of large rows.
     pub(super) fn retains_all_columns(&self) -> bool {
-        self.retained.is_some() && self.command.narrowing.is_none()
+        self.retained.is_some() && self.narrowing().is_none()
     }
 
     /// What collects the cells of a large row, if that is narrowed.
@@ -116,10 +124,7 @@ impl<'c> Reconciler<'c> {
         key: &PartitionKey,
         row: Option<&[u8]>,
     ) -> Option<NarrowedRow> {
-        let narrowing = self
-            .retained
-            .as_ref()
-            .and(self.command.narrowing.as_deref())?;
+        let narrowing = self.retained.as_ref().and(self.narrowing())?;
         Some(NarrowedRow::new(
             narrowing,
             key,

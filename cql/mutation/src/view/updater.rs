@@ -1,0 +1,328 @@
+//! Derives the updates of one view.
+
+use std::sync::Arc;
+
+use cql_schema::{ColumnNumber, IndexTarget, Table, View, ViewKind};
+use cql_types::{KeyError, Seconds, WriteTime};
+
+use super::change::{RowChange, for_each_change};
+use super::elements::IndexedElements;
+use super::key::{ViewKey, of_index, of_view};
+use super::liveness::LIVENESS;
+use super::row::{
+    Projection, element_path, element_tombstone, expiry_bytes, is_void, without_value,
+};
+use crate::codec::DecodeError;
+use crate::mutation::Mutation;
+use crate::read::{ColumnSet, RowSelection};
+use crate::row::{CellRef, CellValue, ColumnRef, RowBuf, RowBuilder, RowRef};
+use crate::update::PartitionUpdate;
+
+/// A change of one view row.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ViewUpdate {
+    /// For the table of the view.
+    pub mutation: Mutation,
+    /// Whether it undoes what another base replica may have sent. Then every replica of the view needs it.
+    pub is_retraction: bool,
+}
+
+/// What was derived from some writes.
+#[derive(Debug, Default)]
+pub struct ViewUpdates {
+    /// In no order; they commute.
+    pub updates: Vec<ViewUpdate>,
+    /// Why base rows cannot be in a view: as a rule, their keys would be too long.
+    pub skipped: Vec<KeyError>,
+}
+
+/// Derives the updates of a materialized view or global index from writes to its base table.
+#[derive(Debug)]
+pub struct ViewUpdater {
+    base: Arc<Table>,
+    view: Arc<Table>,
+    definition: Arc<View>,
+    selection: Option<RowSelection>,
+    projection: Projection,
+    key_cell: Option<ColumnNumber>,
+}
+
+impl ViewUpdater {
+    /// For a view of `base`, both from one schema.
+    ///
+    /// # Errors
+    /// The table is no view, or its stored WHERE clause is damaged.
+    pub fn new(base: Arc<Table>, view: Arc<Table>) -> Result<Self, DecodeError> {
+        let definition = view.view.clone().ok_or(DecodeError::Invalid {
+            what: "view updates for a table that is not a view",
+        })?;
+        let materialized = definition.materialized();
+        let selection = materialized.map(|view| RowSelection::decode(&view.selection));
+        Ok(Self {
+            selection: selection.transpose()?,
+            projection: Projection {
+                selected: ColumnSet::all_of(&view),
+                copied: materialized
+                    .map(|_| ColumnSet::stored_in(&view))
+                    .unwrap_or_default(),
+            },
+            key_cell: definition.key_cell(),
+            base,
+            view,
+            definition,
+        })
+    }
+
+    /// The base table.
+    #[must_use]
+    pub const fn base(&self) -> &Arc<Table> {
+        &self.base
+    }
+
+    /// The table of the view.
+    #[must_use]
+    pub const fn view(&self) -> &Arc<Table> {
+        &self.view
+    }
+
+    /// The base columns that it needs of stored rows.
+    pub fn columns(&self) -> impl Iterator<Item = ColumnNumber> {
+        self.projection.copied.iter().chain(self.key_cell)
+    }
+
+    /// Whether a write may change the view. If not, nothing needs to be read for it.
+    #[must_use]
+    pub fn is_affected_by(&self, update: &PartitionUpdate) -> bool {
+        update.deletion.is_some()
+            || !update.tombstones.is_empty()
+            || update
+                .rows
+                .iter()
+                .any(|(_, row)| self.is_affected_by_row(row.as_ref()))
+    }
+
+    fn is_affected_by_row(&self, row: RowRef<'_>) -> bool {
+        let Some(key_cell) = self.key_cell else {
+            return !row.is_empty();
+        };
+        let mut numbers = row.raw_columns().map(|column| column.number);
+        row.deletion().is_some()
+            || numbers.any(|number| number == key_cell || self.projection.copied.contains(number))
+    }
+
+    /// Adds the updates that follow from a write. `stored` is what the replica has, dead or alive, of the rows that the write
+    /// names or deletes, with the deletions around them. `now` is the second of new tombstones.
+    pub fn derive(
+        &self,
+        write: &Mutation,
+        stored: &PartitionUpdate,
+        now: Seconds,
+        out: &mut ViewUpdates,
+    ) {
+        for_each_change(write, stored, |change| self.derive_row(change, now, out));
+    }
+
+    /// As [`ViewUpdater::derive`], for rows that are copied from a replica that has derived their updates. Only where they meet
+    /// something else is there news.
+    pub fn derive_streamed(
+        &self,
+        rows: &Mutation,
+        stored: &PartitionUpdate,
+        now: Seconds,
+        out: &mut ViewUpdates,
+    ) {
+        for_each_change(rows, stored, |change| {
+            if !change.old.is_empty() && change.old != change.written {
+                self.derive_row(change, now, out);
+            }
+        });
+    }
+
+    /// Adds the updates that assert these stored base rows whole, for a build or a repair of the view.
+    pub fn assert_rows(&self, rows: &Mutation, now: Seconds, out: &mut ViewUpdates) {
+        self.derive(rows, &PartitionUpdate::default(), now, out);
+    }
+
+    fn derive_row(&self, change: &RowChange<'_>, now: Seconds, out: &mut ViewUpdates) {
+        let is_selected = |selection: &RowSelection| {
+            selection.contains(&self.base, change.key, change.clustering)
+        };
+        if !self.is_affected_by_row(change.written)
+            || !self.selection.as_ref().is_none_or(is_selected)
+        {
+            return;
+        }
+        let Some(column) = self
+            .key_cell
+            .and_then(|number| self.base.column_by_number(number))
+        else {
+            return self.assert_row(change, None, out);
+        };
+        match self.definition.kind {
+            ViewKind::Index { target, .. } if target != IndexTarget::Whole => {
+                let elements = IndexedElements {
+                    base: &self.base,
+                    column,
+                    target,
+                };
+                elements.derive(change, now, |term, row, is_retraction| {
+                    let key = of_index(&self.view, (&column.ty, target), change, &term.values);
+                    self.add(key, |_| row, is_retraction, out);
+                });
+            }
+            ViewKind::Index { .. } | ViewKind::Materialized(_) => {
+                self.follow_key_cell(column.number, change, now, out)
+            }
+        }
+    }
+
+    /// Retracts the versions of the key cell that have lost, and asserts the one that has won.
+    fn follow_key_cell(
+        &self,
+        number: ColumnNumber,
+        change: &RowChange<'_>,
+        now: Seconds,
+        out: &mut ViewUpdates,
+    ) {
+        let [old, written, winner] =
+            [change.old, change.written, change.new].map(|row| match row.cell(number) {
+                Some(ColumnRef::Simple(cell)) if !is_void(&self.base, number, &cell) => Some(cell),
+                Some(ColumnRef::Simple(_) | ColumnRef::Complex(_)) | None => None,
+            });
+        for loser in [old, written.filter(|_| written != old)]
+            .into_iter()
+            .flatten()
+        {
+            // The assertion of the same value at a later time replaces the row.
+            let stays = winner.is_some_and(|winner| {
+                winner == loser || winner.value == loser.value && winner.timestamp > loser.timestamp
+            });
+            let (CellValue::Live(value), false) = (loser.value, stays) else {
+                continue;
+            };
+            let row = match change
+                .new
+                .deletion()
+                .filter(|one| one.shadows(loser.timestamp))
+            {
+                Some(deletion) => RowBuilder::new().delete_row(deletion).take(),
+                None => {
+                    let at = winner.map_or(loser.timestamp, |winner| winner.timestamp);
+                    element_tombstone(LIVENESS, &liveness_path(&loser, value), at, now)
+                }
+            };
+            self.add(self.key(change, value), |_| row, true, out);
+        }
+        if let Some(cell) = winner
+            && let CellValue::Live(value) = cell.value
+            && (written.is_some() || self.definition.materialized().is_some())
+        {
+            let is_new = winner != old;
+            self.assert_row(
+                change,
+                Some(KeyCell {
+                    cell,
+                    value,
+                    is_new,
+                }),
+                out,
+            );
+        }
+    }
+
+    fn assert_row(
+        &self,
+        change: &RowChange<'_>,
+        key_cell: Option<KeyCell<'_>>,
+        out: &mut ViewUpdates,
+    ) {
+        let has_cells = self.definition.materialized().is_some();
+        let deletion = change.new.deletion().filter(|_| has_cells);
+        let row = |key: &ViewKey| {
+            let room = if has_cells {
+                change.written.as_bytes().len()
+            } else {
+                0
+            };
+            let mut row = RowBuilder::with_capacity([room + LIVENESS_BYTES].into_iter());
+            if let Some(marker) = change.new.liveness().filter(|_| key_cell.is_none()) {
+                row.liveness(marker);
+            }
+            if let Some(deletion) = deletion {
+                row.delete_row(deletion);
+            }
+            if let Some(written) = &key.written {
+                row.written_clustering(
+                    change.new.max_timestamp().unwrap_or(WriteTime::MIN),
+                    written,
+                );
+            }
+            if has_cells {
+                let is_new = key_cell.is_some_and(|key_cell| key_cell.is_new);
+                self.projection
+                    .copy_cells(&self.base, change, is_new, &mut row);
+            }
+            if let Some(KeyCell { cell, value, .. }) = key_cell {
+                row.element(LIVENESS, &liveness_path(&cell, value), without_value(cell));
+            }
+            row.finish()
+        };
+        // A replica derives nothing from the deletion of a range in which it has no row, so its partner depends on the others.
+        let deletes =
+            deletion.is_some_and(|one| change.written.min_timestamp() <= Some(one.timestamp));
+        let key = self.key(change, key_cell.map_or(&[], |key_cell| key_cell.value));
+        self.add(key, row, deletes, out);
+    }
+
+    fn key(&self, change: &RowChange<'_>, value: &[u8]) -> Result<ViewKey, KeyError> {
+        match &self.definition.kind {
+            ViewKind::Materialized(view) => of_view((&self.base, &self.view), view, change, value),
+            ViewKind::Index { column, target, .. } => {
+                let Some(column) = self.base.column_by_number(*column) else {
+                    unreachable!("the indexed column of {} was dropped", self.view.name)
+                };
+                of_index(&self.view, (&column.ty, *target), change, &[value])
+            }
+        }
+    }
+
+    fn add(
+        &self,
+        key: Result<ViewKey, KeyError>,
+        row: impl FnOnce(&ViewKey) -> RowBuf,
+        is_retraction: bool,
+        out: &mut ViewUpdates,
+    ) {
+        let key = match key {
+            Ok(key) => key,
+            Err(_) if is_retraction => return,
+            Err(error) => return out.skipped.push(error),
+        };
+        // It is empty if the write had only columns that were dropped since.
+        let row = row(&key);
+        if !row.as_ref().is_empty() {
+            let update = PartitionUpdate::of_row(key.clustering, row);
+            out.updates.push(ViewUpdate {
+                mutation: Mutation::new(&self.view, key.partition, update),
+                is_retraction,
+            });
+        }
+    }
+}
+
+/// About what the liveness column takes in a row.
+const LIVENESS_BYTES: usize = 24;
+
+/// The base cell whose value is in the key of a view row.
+#[derive(Clone, Copy)]
+struct KeyCell<'a> {
+    cell: CellRef<'a>,
+    value: &'a [u8],
+    /// Whether the replica did not have it before the write.
+    is_new: bool,
+}
+
+/// A cell that has lost never wins again, but another one with its value and write time may.
+fn liveness_path(cell: &CellRef<'_>, value: &[u8]) -> [u8; 8] {
+    element_path(&[&cell.timestamp.0.to_le_bytes(), value, &expiry_bytes(cell)])
+}
