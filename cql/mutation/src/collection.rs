@@ -89,6 +89,11 @@ pub(crate) fn is_written_key(key: &CqlType, path: &[u8]) -> bool {
     path.first() == Some(&AS_WRITTEN) && has_scale(key)
 }
 
+/// Whether an element of a column of type `ty` only keeps how a map key was written.
+pub(crate) fn is_key_as_written(ty: &CqlType, path: &[u8]) -> bool {
+    matches!(ty, CqlType::Map { key, .. } if is_written_key(key, path))
+}
+
 /// Whether equal values of a type can look different: decimals, and what holds them.
 fn has_scale(ty: &CqlType) -> bool {
     match ty {
