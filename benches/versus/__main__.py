@@ -9,6 +9,7 @@ from harness import cargo, machine
 from harness.process import BenchmarkError, exit_with, progress, require, run
 
 from versus import cluster, install, procfs, warmup
+from versus.indexes import command as indexes
 from versus.latte import Latte
 from versus.options import Options, parse
 from versus.report import Report, number, single_table
@@ -59,6 +60,8 @@ def main() -> int:
     cpus = sorted(os.sched_getaffinity(0))
     if sys.argv[1:2] == ["scale-out"]:
         return scale_out.main(sys.argv[2:], cpus)
+    if sys.argv[1:2] == ["indexes"]:
+        return indexes.main(sys.argv[2:], cpus)
     options = parse(sys.argv[1:], cpus)
     require("taskset", "util-linux")
     cluster.check_ports(options)

@@ -56,12 +56,18 @@ class Cluster:
         self.check_alive()
         return procfs.usage([node.process.pid for node in self.nodes.values()])
 
-    def wait_until(self, node: int, what: str, is_reached: Callable[[int], bool]) -> None:
-        deadline = time.monotonic() + WAIT_TIMEOUT_S
+    def wait_until(
+        self,
+        node: int,
+        what: str,
+        is_reached: Callable[[int], bool],
+        timeout_s: int = WAIT_TIMEOUT_S,
+    ) -> None:
+        deadline = time.monotonic() + timeout_s
         while not is_reached(node):
             self.check_alive()
             if time.monotonic() > deadline:
-                raise self.nodes[node].error(f"did not {what} in {WAIT_TIMEOUT_S} s")
+                raise self.nodes[node].error(f"did not {what} in {timeout_s} s")
             time.sleep(POLL_PERIOD_S)
 
     def wait_for_peers(self) -> None:

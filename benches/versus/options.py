@@ -19,7 +19,8 @@ Runs latte workloads against Messina and Apache Cassandra in turn, on the same C
 the figures of both and their ratios. Each workload is repeated until it is steady: {warmup.RULE}.
 Needs two CPUs, JDK 17, Maven and cargo; installs Cassandra, latte and matplotlib into
 $XDG_CACHE_HOME/messina/versus. The data of the servers is kept below $TMPDIR and removed.
-For clusters that grow and shrink, see `benches/versus/run scale-out --help`."""
+For clusters that grow and shrink, see `benches/versus/run scale-out --help`; for indexes and views,
+`benches/versus/run indexes --help`."""
 
 # Seconds: default, and with `--quick`.
 DURATIONS = {"window": (4, 1), "max_warmup": (80, 2), "duration": (10, 2)}

@@ -57,6 +57,16 @@ def reset_peak_resident(pid: int) -> None:
     Path(f"/proc/{pid}/clear_refs").write_text("5")
 
 
+def set_affinity(pid: int, cpus: Collection[int]) -> None:
+    """Of all threads, also those that start meanwhile and inherit the old one."""
+    done: set[str] = set()
+    while threads := set(os.listdir(f"/proc/{pid}/task")) - done:
+        for thread in threads:
+            with contextlib.suppress(ProcessLookupError):  # The thread has ended.
+                os.sched_setaffinity(int(thread), cpus)
+        done |= threads
+
+
 def utilization(cpus: Collection[int]) -> float:
     """The part of the next second in which these CPUs are not idle."""
 

@@ -5,14 +5,15 @@ import java.nio.file.Path;
 import java.util.Map;
 import java.util.Set;
 import java.util.concurrent.Callable;
+import org.apache.cassandra.db.ColumnFamilyStore;
 import org.apache.cassandra.db.Keyspace;
 import org.apache.cassandra.service.CassandraDaemon;
 import org.apache.cassandra.service.StorageService;
 import org.apache.cassandra.utils.JsonUtils;
 
 /**
- * Cassandra, with the methods behind nodetool's import, cleanup and describering served over HTTP, at Messina's
- * paths where it has them. So no time is charged to Cassandra for starting nodetool's JVM.
+ * Cassandra, with the methods behind nodetool's import, flush, compact, cleanup and describering served over HTTP, at
+ * Messina's paths where it has them. So no time is charged to Cassandra for starting nodetool's JVM.
  * Arguments: address, port.
  */
 public final class AdministeredNode {
@@ -24,6 +25,8 @@ public final class AdministeredNode {
     public static void main(String[] arguments) throws Exception {
         var http = HttpServer.create(new InetSocketAddress(arguments[0], Integer.parseInt(arguments[1])), 0);
         serve(http, "/import", AdministeredNode::importRows);
+        serve(http, "/storage_service/flush", AdministeredNode::flush);
+        serve(http, "/storage_service/compact", AdministeredNode::compact);
         serve(http, "/storage_service/keyspace_cleanup", AdministeredNode::cleanup);
         serve(http, "/storage_service/describe_ring", AdministeredNode::describeRing);
         http.start();
@@ -37,6 +40,26 @@ public final class AdministeredNode {
         table.importNewSSTables(directories, false, false, false, false, false, false, false);
         if (table.getLiveSSTables().isEmpty()) {
             throw new IllegalStateException("imported nothing from " + directories);
+        }
+        return 0;
+    }
+
+    private static Object flush() {
+        for (var table : Keyspace.open(KEYSPACE).getColumnFamilyStores()) {
+            table.forceBlockingFlush(ColumnFamilyStore.FlushReason.USER_FORCED);
+        }
+        return 0;
+    }
+
+    private static Object compact() {
+        flush();
+        for (var table : Keyspace.open(KEYSPACE).getColumnFamilyStores()) {
+            for (var store : table.concatWithIndexes()) {
+                // Rewriting a single SSTable would only build its SAI indexes again.
+                if (store.getLiveSSTables().size() > 1) {
+                    store.forceMajorCompaction();
+                }
+            }
         }
         return 0;
     }

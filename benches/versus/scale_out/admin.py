@@ -36,6 +36,10 @@ class Admin:
     def flush(self) -> None:
         self.post_to_all("/storage_service/flush")
 
+    def compact(self) -> None:
+        """Flushes too."""
+        self.post_to_all("/storage_service/compact")
+
     def quiesce(self) -> None:
         """Returns when the tablets are balanced and none is in transition."""
         self.post_to_all("/storage_service/quiesce_topology")

@@ -26,12 +26,16 @@ THROTTLES = (
 BOOTSTRAP_LOGGER = '<logger name="org.apache.cassandra.service.StorageService" level="INFO"/>'
 
 
-def prepare(server: Cassandra, directory: Path, rows: int, options: ScaleOutOptions) -> None:
-    """Compiles the Java programs, and writes the rows once for all nodes and runs."""
+def compile_programs(server: Cassandra, directory: Path) -> None:
     require("javac", "JDK 17")
     sources = sorted(Path(__file__).parent.glob("*.java"))
     javac: Command = ["javac", "-proc:none", "-cp", server.jars / "*", "-d", directory, *sources]
     run("javac", javac, directory, PREPARE_TIMEOUT_S)
+
+
+def prepare(server: Cassandra, directory: Path, rows: int, options: ScaleOutOptions) -> None:
+    """Compiles the Java programs, and writes the rows once for all nodes and runs."""
+    compile_programs(server, directory)
     (directory / "sstable").mkdir()
     command = ["taskset", "--cpu-list", ",".join(map(str, options.all_cpus))]
     command += server.jvm(options.cluster, directory, server.settings(options.cluster, 0))

@@ -1,0 +1,1 @@
+"""`benches/versus/run indexes`: what indexes and materialized views cost."""
