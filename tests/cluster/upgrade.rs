@@ -18,7 +18,8 @@ const INJECTIONS: &str = "--error-injections-at-startup";
 
 async fn start_old_cluster() -> Vec<Node> {
     let suppress = format!(
-        "[{{name: suppress_features, value: {};{}}}]",
+        "[{{name: suppress_features, value: {};{};{}}}]",
+        node_cluster::INDEXES_FEATURE,
         node_group0::COMMAND_FORMAT_2,
         node_cluster::MIGRATION_FEATURE
     );
@@ -45,6 +46,10 @@ async fn define(node: &Node, name: &str) {
             .await
             .unwrap();
     }
+}
+
+fn create_index(table: &str) -> String {
+    format!("CREATE INDEX ON k.{table} (u)")
 }
 
 #[tokio::test]
@@ -80,6 +85,20 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
             post(&nodes[upgraded], "/raft/read_barrier").await;
             tables.push(format!("through_{upgraded}"));
             define(&nodes[upgraded], tables.last().unwrap()).await;
+            if upgraded > 0 {
+                let refused = request(
+                    &nodes[upgraded],
+                    Consistency::One,
+                    &create_index(tables.last().unwrap()),
+                )
+                .await
+                .unwrap_err();
+                assert!(
+                    refused.contains("upgrade")
+                        && refused.contains(&nodes[0].address().ip().to_string()),
+                    "{refused}"
+                );
+            }
             for statement in ["INSERT INTO k.emptied (p) VALUES (1)", "TRUNCATE k.emptied"] {
                 request(&nodes[upgraded], Consistency::All, statement)
                     .await
@@ -111,6 +130,9 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
     }
     tables.push("afterwards".to_owned());
     define(&nodes[1], "afterwards").await;
+    request(&nodes[1], Consistency::One, &create_index("without_2"))
+        .await
+        .unwrap();
     journal.during(grow(&mut nodes, &[4], &[])).await;
     assert_spread_over(&nodes).await;
     journal.check(&nodes[3], Consistency::Quorum).await;
@@ -123,6 +145,8 @@ async fn a_rolling_upgrade_fails_no_request_and_loses_nothing() {
                 "{table}"
             );
         }
+        let indexed = "SELECT p FROM k.without_2 WHERE u CONTAINS {a: 1, b: 2}";
+        assert_eq!(request(node, Consistency::Quorum, indexed).await, Ok(1));
         let emptied = request(node, Consistency::All, "SELECT p FROM k.emptied").await;
         assert_eq!(emptied, Ok(0));
         assert!(!node.log().contains("ERROR"), "{}", node.log());

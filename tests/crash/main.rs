@@ -13,6 +13,7 @@
 
 mod configuration;
 mod fail_stop;
+mod indexes;
 mod model;
 mod old_formats;
 mod updates;

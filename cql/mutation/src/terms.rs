@@ -215,3 +215,32 @@ impl TermMatch {
         })
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        /// What decodes can be evaluated, and means the same after another trip.
+        #[test]
+        fn any_bytes_decode_without_a_panic(
+            head in (0..4_u8, 0..5_u8, 0..4_u8, any::<u8>(), 0..50_u8),
+            operands in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..3), 0..3),
+            text in "[a-cÉ ,]{0,12}",
+        ) {
+            let mut bytes = vec![head.0, head.1, head.2, head.3, head.4, u8::try_from(operands.len()).unwrap()];
+            operands.iter().for_each(|operand| put_bytes(&mut bytes, operand));
+            if let Ok(terms) = TermMatch::decode(&mut Reader::new(&bytes)) {
+                let mut again = Vec::new();
+                terms.encode(&mut again);
+                prop_assert_eq!(&again, &bytes);
+                terms.holds(&CqlType::Text, text.as_bytes());
+                // A text matches its own terms.
+                let own = TermMatch::new(IndexTarget::Whole, terms.analysis, terms.test, &text);
+                prop_assert_eq!(own.holds(&CqlType::Text, text.as_bytes()), !own.operands.is_empty());
+            }
+        }
+    }
+}

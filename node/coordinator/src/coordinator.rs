@@ -313,7 +313,7 @@ impl Coordinator {
     }
 
     /// Waits until this shard has a state of which `holds` is true.
-    pub async fn await_state(&self, holds: impl Fn(&node_cluster::ClusterState) -> bool) {
+    pub async fn await_state(&self, holds: impl Fn(&ClusterState) -> bool) {
         self.local.await_state(holds).await;
     }
 

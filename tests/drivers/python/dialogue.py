@@ -3,7 +3,7 @@
     dialogue.py HOST PORT before|after
 
 `before` fills a keyspace and checks every answer; `after` is run once the node was restarted and checks what stayed.
-It speaks nothing that only one server understands: it passes against Apache Cassandra too.
+It speaks nothing that only one server understands: it passes against Apache Cassandra too, with materialized views enabled.
 """
 
 import datetime
@@ -304,6 +304,36 @@ def counters(session, cluster):
 
 
 @step
+def indexes_and_views(session, cluster):
+    session.execute("CREATE TABLE indexed (id int PRIMARY KEY, email text, age int)")
+    session.execute("CREATE INDEX ON indexed (email)")
+    session.execute("CREATE INDEX ON indexed (age) USING 'sai'")
+    session.execute(
+        "CREATE MATERIALIZED VIEW by_age AS SELECT * FROM indexed WHERE id IS NOT NULL AND age IS NOT NULL PRIMARY KEY (age, id)"
+    )
+    keyspace = cluster.metadata.keyspaces[KEYSPACE]
+    assert sorted(keyspace.indexes) == ["indexed_age_idx", "indexed_email_idx"]
+    assert list(keyspace.views) == list(keyspace.tables["indexed"].views) == ["by_age"]
+    insert = session.prepare("INSERT INTO indexed (id, email, age) VALUES (?, ?, ?)")
+    insert.consistency_level = ConsistencyLevel.ALL
+    for id in range(30):
+        session.execute(insert, (id, "old", 0))
+        session.execute(insert, (id, f"user{id % 2}", id % 3))
+    check_indexes(session)
+
+
+def check_indexes(session):
+    for query, expected in [
+        ("SELECT id FROM indexed WHERE email = 'old'", []),
+        ("SELECT id FROM indexed WHERE email = 'user1'", range(1, 30, 2)),
+        ("SELECT id FROM indexed WHERE age > 1", range(2, 30, 3)),
+        ("SELECT id FROM by_age WHERE age = 0", range(0, 30, 3)),
+    ]:
+        found = session.execute(SimpleStatement(query, fetch_size=4, consistency_level=ConsistencyLevel.QUORUM))
+        assert sorted(row.id for row in found) == list(expected), query
+
+
+@step
 def errors(session, cluster):
     for statement, kind in [
         ("SELEC 1", SyntaxException),
@@ -413,6 +443,7 @@ def after(session, cluster):
     assert rows(session, "UPDATE conditional SET v = 0 WHERE pk = 1 AND ck = 1 IF v = 11") == [(False, 12)]
     session.execute("UPDATE counted SET hits = hits + 1 WHERE id = 1")
     assert rows(session, "SELECT hits FROM counted WHERE id = 1") == [(11,)]
+    check_indexes(session)
     assert len(cluster.metadata.keyspaces[KEYSPACE].tables) >= 12
     session.execute("INSERT INTO simple (id, name) VALUES (99, 'after')")
     assert session.execute("SELECT name FROM simple WHERE id = 99").one().name == "after"

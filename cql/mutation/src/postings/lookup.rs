@@ -78,12 +78,15 @@ pub fn lookups(table: &Table, command: &ReadCommand) -> Vec<Lookup> {
             sets: Vec::new(),
             range: None,
         };
-        for (comparison, at) in command.filter.comparisons().iter().zip(0..=u16::MAX) {
-            if comparison.column == index.column
-                && command.driving.is_none_or(|driving| driving == at)
-            {
-                terms.add(&comparison.predicate);
-            }
+        let comparisons = match command.driving {
+            Some(position) => Vec::from_iter(command.comparisons_with(table, position)),
+            None => Vec::from_iter(command.filter.comparisons()),
+        };
+        for comparison in comparisons
+            .into_iter()
+            .filter(|one| one.column == index.column)
+        {
+            terms.add(&comparison.predicate);
         }
         // A partition that stands alone is in the answer whatever the slices say.
         if let ColumnId::Clustering(position) = index.column
