@@ -21,7 +21,7 @@ pub use lookup::{Lookup, TermSet, lookups, prefix_end};
 use crate::collection::is_written_key;
 use crate::digest::digest_128;
 use crate::large::cells;
-use crate::row::{CellRef, CellValue, RowRef};
+use crate::row::{CellRef, CellValue, ColumnRef, RowRef};
 use crate::terms::{TERM_BYTES_MAX, analyze, encode_term};
 
 /// Changes whenever a value gets other terms, as with new Unicode tables or another stemmer. Indexes are then built again.
@@ -184,11 +184,19 @@ impl Postings {
         };
         let void = table.void().iter().find(|(void, _)| *void == number);
         let (mut overflows, mut last_expiry) = (row.is_reference(), None);
-        for (found, path, cell) in cells(row).take_while(|(found, ..)| *found <= number) {
+        let (simple, elements) = match row.cell(number)? {
+            ColumnRef::Simple(cell) => (Some((None, cell)), None),
+            ColumnRef::Complex(complex) => (None, Some(complex.elements())),
+        };
+        let elements = elements
+            .into_iter()
+            .flatten()
+            .map(|(path, cell)| (Some(path), cell));
+        for (path, cell) in simple.into_iter().chain(elements) {
             let CellValue::Live(value) = cell.value else {
                 continue;
             };
-            if found != number || void.is_some_and(|(_, until)| cell.timestamp <= *until) {
+            if void.is_some_and(|(_, until)| cell.timestamp <= *until) {
                 continue;
             }
             let origin = Origin {

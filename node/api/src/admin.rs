@@ -104,6 +104,14 @@ pub trait AdminApi: Send + Sync + 'static {
     /// An unknown table, a node that starts, or a compaction that failed.
     fn compact(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>>;
 
+    /// Builds attached indexes again from this node's rows, and waits until they are built.
+    ///
+    /// The work goes on if the future is dropped.
+    ///
+    /// # Errors
+    /// An unknown table; [`AdminError::Rejected`] for an unknown or a global index.
+    fn rebuild_indexes(&self, wanted: IndexRebuild) -> BoxFuture<'static, Result<(), AdminError>>;
+
     /// Gives a tablet to another shard or node, and waits until that serves it.
     ///
     /// With `force` it may go to another data center, or to the rack of another replica.
@@ -411,6 +419,17 @@ pub enum AdminError {
         /// The failure and its remedy.
         why: String,
     },
+}
+
+/// Indexes of one table that are to be built again.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IndexRebuild {
+    /// The keyspace of the table.
+    pub keyspace: String,
+    /// The indexed table.
+    pub table: String,
+    /// The names of the indexes.
+    pub indexes: Vec<String>,
 }
 
 /// The levels of the node's loggers, changed while it runs.

@@ -30,9 +30,9 @@ mod serve;
 mod status;
 
 pub use admin::{
-    AdminApi, AdminError, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel,
-    LogLevels, Loggers, Membership, OptionKind, OptionRow, Placement, RaftAdminOp, Tablet,
-    TabletMove, Target, UnknownLogger,
+    AdminApi, AdminError, Endpoint, Identity, IndexRebuild, Keyspace, KeyspaceOwner, Liveness,
+    LogLevel, LogLevels, Loggers, Membership, OptionKind, OptionRow, Placement, RaftAdminOp,
+    Tablet, TabletMove, Target, UnknownLogger,
 };
 pub use guard::{AuditEntry, AuthError, Credentials, Guard, TOKEN_DIGITS};
 pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text};

@@ -14,6 +14,7 @@ mod completions;
 mod config_reload;
 pub mod health;
 mod hosts;
+mod indexes;
 mod lifecycle;
 mod listener;
 mod log;

@@ -16,6 +16,7 @@
 mod clients;
 mod cluster_status;
 mod config;
+mod index_info;
 mod load;
 mod page_cache;
 mod protocol_servers;
@@ -52,6 +53,7 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (&system::clients::TABLE, clients::add_rows),
     (&system::cluster_status::TABLE, cluster_status::add_rows),
     (&system::config::TABLE, config::add_rows),
+    (&system::index_info::TABLE, index_info::add_rows),
     (&system::load_per_node::TABLE, load::add_nodes),
     (&system::protocol_servers::TABLE, protocol_servers::add_rows),
     (&system::raft_state::TABLE, raft_state::add_rows),

@@ -24,6 +24,7 @@ use tokio::runtime::LocalRuntime;
 #[case::identity("identity")]
 #[case::lost_definitions("lost_definitions")]
 #[case::virtual_tables("virtual_tables")]
+#[case::indexes("indexes")]
 #[case::tablets("tablets")]
 #[case::named_shards("named_shards")]
 fn script(#[case] name: &str) {

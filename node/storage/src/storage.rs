@@ -167,7 +167,7 @@ impl Storage {
         }
     }
 
-    /// How far the attached index with this number is built, over all spaces of its table.
+    /// How far the attached index with this number is built, over all spaces of its table. Without any it counts as built.
     #[must_use]
     pub fn index_status(&self, table: TableId, index: u32) -> IndexStatus {
         self.node.indexes.load().status(table, index)

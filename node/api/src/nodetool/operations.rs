@@ -16,7 +16,7 @@ use crate::rest::tasks::TaskStatus;
 /// Between two looks at a running operation.
 const PROGRESS_PERIOD: Duration = Duration::from_secs(1);
 
-pub(super) fn commands() -> [Command; 7] {
+pub(super) fn commands() -> [Command; 8] {
     let flag = |name: &'static str, help| {
         Arg::new(name)
             .long(name)
@@ -42,6 +42,11 @@ pub(super) fn commands() -> [Command; 7] {
         Command::new("rebuild")
             .about("Wait until every tablet has the replicas that its keyspace asks for")
             .arg(Arg::new("source_dc").help("Accepted for compatibility; all replicas are read")),
+        Command::new("rebuild_index").about("Build attached indexes again from this node's rows").args([
+            Arg::new("keyspace").required(true),
+            Arg::new("table").required(true),
+            Arg::new("indexes").required(true).num_args(1..),
+        ]),
         Command::new("cleanup").about("Wait until the disk space of tablets that have moved away is free").args([
             Arg::new("keyspace").help("Accepted for compatibility; all keyspaces are cleaned"),
             Arg::new("tables").num_args(0..),
@@ -113,23 +118,25 @@ pub(super) async fn run(
             "All tablets have their replicas."
         }
         "cleanup" => {
-            let tables = Vec::from_iter(
-                given
-                    .get_many::<String>("tables")
-                    .into_iter()
-                    .flatten()
-                    .map(|table| escaped(table)),
-            );
             let path = match text(given, "keyspace") {
                 "" => format!("cleanup_all?global={}", given.get_flag("global")),
                 keyspace => format!(
                     "keyspace_cleanup/{}?cf={}",
                     escaped(keyspace),
-                    tables.join(",")
+                    list_of(given, "tables")
                 ),
             };
             post(path, Watched::Cleanup).await?;
             "The data of tablets that have moved away is deleted."
+        }
+        "rebuild_index" => {
+            let [keyspace, table] = ["keyspace", "table"].map(|name| escaped(text(given, name)));
+            let path = format!(
+                "/storage_service/rebuild_index/{keyspace}/{table}?index={}",
+                list_of(given, "indexes")
+            );
+            node.wait(Method::POST, &path).await?;
+            "The indexes are rebuilt on this node."
         }
         "drain" => {
             node.wait(Method::POST, "/storage_service/drain").await?;
@@ -140,6 +147,12 @@ pub(super) async fn run(
         other => unreachable!("unknown command `{other}`"),
     };
     Ok(vec![done.to_owned()])
+}
+
+/// The values of an argument, as one parameter of a request.
+fn list_of(given: &ArgMatches, name: &str) -> String {
+    let values = given.get_many::<String>(name).into_iter().flatten();
+    Vec::from_iter(values.map(|value| escaped(value))).join(",")
 }
 
 /// Shows progress until `work` ends.

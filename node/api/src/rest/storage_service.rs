@@ -13,7 +13,9 @@ use super::arguments::Arguments;
 use super::endpoint::{Endpoint, Handler, HandlerResult, Parameter, done, json};
 use super::gossip::Pair;
 use super::services::Services;
-use crate::admin::{AdminError, Identity, Keyspace, KeyspaceOwner, Placement, TabletMove, Target};
+use crate::admin::{
+    AdminError, Identity, IndexRebuild, Keyspace, KeyspaceOwner, Placement, TabletMove, Target,
+};
 use crate::error::ApiError;
 use crate::status::Mode;
 
@@ -137,6 +139,15 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
         Handler::LongRunning(|services, arguments| work(services, Operation::Compact, target(services, arguments))),
     ).unprotected()
     .with(&[TABLES]),
+    Endpoint::post(
+        "/storage_service/rebuild_index/{keyspace}/{table}",
+        "builds attached indexes again from this node's rows; returns when they are built. Reads scan meanwhile",
+        Handler::Waiting(|services, arguments| match index_rebuild(services, arguments) {
+            Ok(wanted) => services.admin().rebuild_indexes(wanted).map(finished).boxed(),
+            Err(error) => ready(Err(error)).boxed(),
+        }),
+    )
+    .with(&[Parameter::required("index", "comma-separated indexes")]),
     Endpoint::post(
         "/storage_service/tablets/move",
         "moves a tablet to another shard or node; returns when the move has ended, and fails if it was rolled back",
@@ -266,6 +277,20 @@ fn work(
 pub(super) fn finished(result: Result<(), AdminError>) -> Result<Response, ApiError> {
     result?;
     done()
+}
+
+/// The indexes in `index`, of a table that exists.
+fn index_rebuild(services: &Services, arguments: &Arguments) -> Result<IndexRebuild, ApiError> {
+    let keyspace = keyspace(services, arguments.required("keyspace")?)?;
+    Ok(IndexRebuild {
+        table: table(&keyspace, arguments.required("table")?)?,
+        indexes: arguments
+            .required("index")?
+            .split(',')
+            .map(str::to_owned)
+            .collect(),
+        keyspace: keyspace.name,
+    })
 }
 
 /// The tablet of a table that exists, and whether its move is forced.

@@ -98,10 +98,10 @@ impl Indexes {
     }
 
     fn spaces_of(&self, table: TableId, number: u32) -> impl Iterator<Item = IndexId> {
-        let spaces = self
-            .tables
-            .iter()
-            .filter(move |(_, found)| found.id == table);
+        let has_it = move |found: &Table| {
+            found.id == table && attached(found).any(|index| index.number == number)
+        };
+        let spaces = self.tables.iter().filter(move |(_, found)| has_it(found));
         spaces.map(move |(&space, _)| IndexId { space, number })
     }
 
