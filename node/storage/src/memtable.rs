@@ -151,6 +151,9 @@ impl Memtable {
                     self.postings.begin_space(space);
                 }
             }
+        } else if !self.pins.contains_key(&space) {
+            // An empty update leaves a partition too.
+            self.postings.begin_space(space);
         }
         if self.postings.has_indexes() {
             self.bytes += self.postings.add((space, token, &key), &update, &long);

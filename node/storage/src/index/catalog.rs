@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use cql_schema::{Index, Table};
 use cql_types::{Space, TableId};
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
 use super::layout::IndexId;
 use super::mark::Mark;
@@ -126,6 +127,8 @@ pub(crate) struct IndexCatalog {
     indexes: Mutex<Arc<Indexes>>,
     /// The flush worker may have something to build or to remove.
     is_changed: AtomicBool,
+    /// Definitions have arrived.
+    pub(crate) was_defined: Notify,
     /// The bytes that postings may take in one memtable, or while they wait for the end of one merge.
     pub(crate) buffer_bytes: usize,
 }
@@ -138,6 +141,7 @@ impl IndexCatalog {
                 marks,
                 ..Indexes::default()
             })),
+            was_defined: Notify::new(),
             buffer_bytes,
         }
     }
@@ -167,6 +171,7 @@ impl IndexCatalog {
         let tables = Vec::from_iter(indexed);
         if !tables.is_empty() {
             self.change(|indexes| indexes.tables.extend(tables));
+            self.was_defined.notify_waiters();
         }
     }
 

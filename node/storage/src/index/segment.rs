@@ -148,8 +148,6 @@ pub(crate) struct IndexSnapshot {
     pub(super) lookups: Vec<Lookup>,
     /// A lookup was left out because its index is not built yet.
     pub(crate) is_building: bool,
-    /// A lookup was left out because a memtable is older than its index.
-    pub(crate) needs_flush: bool,
 }
 
 impl IndexSnapshot {
@@ -165,7 +163,6 @@ impl IndexSnapshot {
             segments: Vec::new(),
             lookups: Vec::new(),
             is_building: false,
-            needs_flush: false,
         };
         let mut takes_ranges = true;
         match &command.partitions {
@@ -243,7 +240,6 @@ impl IndexSnapshot {
                 }
             }
             if !segment.add_sets(id, memtables) {
-                self.needs_flush = true;
                 return Ok(false);
             }
         }

@@ -98,9 +98,6 @@ impl IndexRead {
                 &indexes,
             )
         })?;
-        if snapshot.needs_flush {
-            shard.seal_if_older_than_index(table, owned_ranges);
-        }
         if !snapshot.has_lookups() {
             self.is_building = snapshot.is_building;
             return Ok(None);

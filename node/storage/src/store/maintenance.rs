@@ -1,4 +1,5 @@
-//! Background tasks of a shard that look after its commit log: waking waiters, limiting its size, stopping if it fails.
+//! Background tasks of a shard that look after its commit log (waking waiters, limiting its size, stopping if it fails) and
+//! its active memtable.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use node_env::FileError;
 use super::shard::Shard;
 use crate::commitlog::{LogId, LogPosition};
 use crate::layout::metadata_keys::MetadataKey;
+use crate::space::SpaceRange;
 
 /// How long a store without a log may take to flush.
 const SAVE_MAX: Duration = Duration::from_secs(5);
@@ -68,6 +70,22 @@ impl Shard {
                 self.seal();
             }
             self.log.grew.notified().await;
+        }
+    }
+
+    /// Seals a memtable that lacks the postings of a new index: reads scan until it is flushed.
+    pub(super) async fn seal_for_new_indexes(self: Rc<Self>) {
+        loop {
+            let defined = self.node.indexes.was_defined.notified();
+            let is_older = self.node.indexes.load().defined().any(|id| {
+                let active = self.active.borrow();
+                active.postings().set(id).is_none()
+                    && active.has_some_of(&[SpaceRange::whole(id.space)])
+            });
+            if is_older {
+                self.seal();
+            }
+            defined.await;
         }
     }
 

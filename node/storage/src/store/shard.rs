@@ -14,8 +14,6 @@ use crate::backpressure::{Admission, MemtableBudget};
 use crate::batch::WriteBatch;
 use crate::commitlog::{LogError, LogPosition, SharedLog, SyncMode, Waiters};
 use crate::error::{StorageError, WriteError};
-use crate::index::catalog::attached;
-use crate::index::layout::IndexId;
 use crate::layout::long_keys::Reader;
 use crate::memtable::{Memtable, large_row_bytes};
 use crate::node::{Node, ReplayGroup};
@@ -128,25 +126,6 @@ impl Shard {
         });
         self.counters.seals.add(1);
         self.to_flush.notify_one();
-    }
-
-    /// Seals the active memtable if it lacks the postings of an index, so that reads need not scan until it is full.
-    pub(super) fn seal_if_older_than_index(&self, table: &Table, owned_ranges: &[SpaceRange]) {
-        let indexes = self.node.indexes.load();
-        let is_older = owned_ranges.iter().any(|range| {
-            let active = self.active.borrow();
-            let mut ids = attached(table).map(|index| IndexId {
-                space: range.space,
-                number: index.number,
-            });
-            active.has_some_of(&[*range])
-                && ids.any(|id| {
-                    indexes.definition(id).is_some() && active.postings().set(id).is_none()
-                })
-        });
-        if is_older {
-            self.seal();
-        }
     }
 
     pub(super) fn unflushed_bytes(&self) -> u64 {

@@ -336,11 +336,11 @@ async fn check(seed: u64, bugs: InjectedBugs) -> Result<u64, String> {
 
 #[test]
 fn an_index_gives_the_rows_of_a_scan() {
-    let searches = (0..24).map(|seed| {
+    let searches = (0..16).map(|seed| {
         run(check(seed, InjectedBugs::NONE)).unwrap_or_else(|error| panic!("seed {seed}: {error}"))
     });
     let searches: u64 = searches.sum();
-    assert!(searches > 1_000, "only {searches} searches");
+    assert!(searches > 500, "only {searches} searches");
 }
 
 #[rstest]

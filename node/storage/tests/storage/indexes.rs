@@ -200,16 +200,15 @@ fn a_build_resumes_after_a_crash_and_reads_scan_until_it_ends() {
 }
 
 #[test]
-fn a_memtable_that_is_older_than_an_index_is_flushed_by_a_read() {
+fn a_memtable_that_is_older_than_an_index_is_flushed() {
     run(async {
         let (mut world, mut instance) = filled(ROWS).await;
         instance.shards[0]
             .apply(WriteBatch::of(SPACE, row(&instance, ROWS + 7, ROWS)))
             .unwrap();
         create_indexes(&mut world, &mut instance);
-        await_builds(&instance).await;
         assert_eq!(find_seven(&instance).await, (31, ROWS + 1));
-        tokio::time::sleep(Duration::from_secs(1)).await;
+        await_builds(&instance).await;
         assert_eq!(find_seven(&instance).await, (31, 31));
     });
 }
