@@ -236,9 +236,10 @@ fn is_shown_as_bytes(ty: &CqlType) -> bool {
 }
 
 fn argument_text(ty: &CqlType, value: &[u8]) -> String {
-    match is_shown_as_bytes(ty) {
-        true => to_literal(&CqlType::Blob, value).split_off("0x".len()),
-        false => to_text(ty, value).unwrap_or_default(),
+    if is_shown_as_bytes(ty) {
+        to_literal(&CqlType::Blob, value).split_off("0x".len())
+    } else {
+        to_text(ty, value).unwrap_or_default()
     }
 }
 

@@ -5,6 +5,7 @@
 //!          (read_memory)   (read_routing)           └ again, from where the last one ended
 //! ```
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use crate::error::{FetchError, ReadCause, ReadError};
 use crate::local_shards::LocalShards;
 use crate::prefetch::Prefetch;
 use crate::read_memory::{PART_BYTES_MAX, ReadMemory, ReadPermit};
-use crate::read_routing::{ReadHosts, ReadPart, ReadTarget, RoutedParts, Scope, route_read};
+use crate::read_routing::{ReadHosts, ReadTarget, RoutedPart, RoutedParts, Scope, route_read};
 use crate::request::{Read, ReplicaRequest};
 
 /// Rows and partitions that storage looks at before the coordinator looks at the time. Their response is encoded in one poll.
@@ -174,12 +175,7 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         RoutedParts(mut parts): RoutedParts,
         mut permit: ReadPermit,
     ) -> Result<ReadPage, ReadError> {
-        let Self {
-            memory,
-            table,
-            may_end,
-            ..
-        } = *self;
+        let (memory, table, may_end) = (self.memory, self.table, self.may_end);
         let deadline = self.deadline.at;
         let mut limit = command.page;
         if may_end {
@@ -191,22 +187,14 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         let mut page = ReadPage::default();
         let mut prefetch = Prefetch::of(table, &command);
         while let Some(routed) = parts.pop_front() {
-            let (part, routing) = (routed.part, (routed.moves, routed.version));
             let Some(mut page_left) = left else {
                 page.more = page.behind_last_partition(limited.then_some(rows_left));
                 break;
             };
-            if let Some(prefetch) = prefetch.as_mut().filter(|_| part.resume.is_none()) {
-                if prefetch.responses.is_empty() {
-                    command.page = self.response_limit(page_left, &permit);
-                    command.row_limit = limited.then_some(rows_left);
-                    let wave = [(&part, routing)].into_iter().chain(
-                        parts
-                            .iter()
-                            .map(|next| (&next.part, (next.moves, next.version))),
-                    );
-                    Box::pin(self.read_wave(&command, wave, prefetch)).await;
-                }
+            command.row_limit = limited.then_some(rows_left);
+            if let Some(prefetch) = &mut prefetch {
+                command.page = self.response_limit(page_left, &permit);
+                Box::pin(self.read_wave(&command, &routed, &parts, prefetch)).await;
                 if let Some((response, position)) = prefetch.next_within(page_left, rows_left) {
                     left = page_left.remaining_after(&response);
                     rows_left -= response.row_count();
@@ -214,17 +202,14 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
                     continue;
                 }
             }
+            let (part, routing) = (routed.part, (routed.moves, routed.version));
             command.partitions = part.partitions;
-            command.row_limit = limited.then_some(rows_left);
             command.resume = part.resume;
             if let Some(position) = &mut command.resume {
                 position.remaining_rows = limited.then_some(rows_left);
             }
             loop {
-                debug_assert!(
-                    page_left.bytes <= limit.bytes,
-                    "more of a page is left than it had"
-                );
+                debug_assert!(page_left.bytes <= limit.bytes, "the page has grown");
                 if limit.bytes - page_left.bytes >= permit.response_bytes() {
                     memory
                         .acquire_large(&mut permit, page.byte_count(), deadline)
@@ -285,14 +270,18 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
         Ok(page)
     }
 
-    /// Reads the next parts side by side. Together they get the bytes of one response.
+    /// Reads the next parts side by side, unless that was done. Together they get the bytes of one response.
     async fn read_wave(
         &self,
         command: &ReadCommand,
-        parts: impl Iterator<Item = (&ReadPart, (u64, i64))>,
+        next: &RoutedPart,
+        later: &VecDeque<RoutedPart>,
         prefetch: &mut Prefetch,
     ) {
-        let parts = Vec::from_iter(parts.take(prefetch.next_wave()));
+        if !prefetch.responses.is_empty() || next.part.resume.is_some() {
+            return;
+        }
+        let parts = Vec::from_iter([next].into_iter().chain(later).take(prefetch.next_wave()));
         if parts.len() < 2 {
             return;
         }
@@ -302,18 +291,24 @@ impl<R: AsyncFn(&ReadHosts, &ReadCommand) -> Result<ReadResult, ReadError>> Page
             row_bytes: share(command.page.row_bytes),
             ..command.page
         };
-        let reads = parts.iter().map(async |(part, routing)| {
-            let command = ReadCommand {
-                partitions: part.partitions.clone(),
-                resume: None,
-                page,
-                ..command.clone()
-            };
-            self.read_part(&part.target, &command, *routing)
-                .await
-                .ok()?
-                .ok()
-        });
+        let reads = parts.iter().map(
+            async |RoutedPart {
+                       part,
+                       moves,
+                       version,
+                   }| {
+                let command = ReadCommand {
+                    partitions: part.partitions.clone(),
+                    resume: None,
+                    page,
+                    ..command.clone()
+                };
+                self.read_part(&part.target, &command, (*moves, *version))
+                    .await
+                    .ok()?
+                    .ok()
+            },
+        );
         prefetch.responses = join_all(reads).await.into();
     }
 

@@ -176,9 +176,10 @@ fn column_mask(input: Tokens<'_>) -> Parsed<'_, ColumnMask> {
         return Ok((rest, ColumnMask::Default));
     }
     let (input, function) = qualified("a masking function")(input)?;
-    let (input, arguments) = match input.is_symbol(1, Symbol::RightParen) {
-        true => in_parens(|input| Ok((input, Vec::new())))(input)?,
-        false => in_parens(comma_list(term))(input)?,
+    let (input, arguments) = if input.is_symbol(1, Symbol::RightParen) {
+        in_parens(|input| Ok((input, Vec::new())))(input)?
+    } else {
+        in_parens(comma_list(term))(input)?
     };
     Ok((input, ColumnMask::Call(function, arguments)))
 }
