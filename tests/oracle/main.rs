@@ -6,7 +6,7 @@
 //! ```
 //!
 //! `MESSINA_ORACLE_AGAINST=127.0.0.1:9142` names the Cassandra, and `MESSINA_ORACLE_SEEDS=0..400` the tables.
-//! `MESSINA_ORACLE_SEEDS=conditional:0..400` and `counters:0..400` choose the other workloads.
+//! `MESSINA_ORACLE_SEEDS=conditional:0..400`, `counters:0..400` and `indexed:0..400` choose the other workloads.
 //! Without one, the node is compared with `answers.txt`, which a run with `UPDATE_GOLDENFILES=1` records: a line for each program,
 //! in it a checksum of each answer of Cassandra, or `-` for a statement that is left out because its answers differ for a reason.
 
@@ -20,6 +20,7 @@
 
 mod conditions;
 mod counters;
+mod indexes;
 mod reads;
 mod server;
 mod table;
@@ -42,10 +43,11 @@ use crate::verdict::{ONLY_HERE, SAME, SAME_ERROR, is_error, verdict};
 const PROGRAMS: usize = 50;
 const STEPS: i64 = 50;
 /// The tables whose answers are recorded.
-const RECORDED: [(Workload, Range<u64>); 3] = [
+const RECORDED: [(Workload, Range<u64>); 4] = [
     (Workload::Plain, 0..40),
     (Workload::Conditional, 0..20),
     (Workload::Counters, 0..8),
+    (Workload::Indexed, 0..8),
 ];
 /// The programs of each.
 const RECORDED_PROGRAMS: usize = 5;
@@ -62,11 +64,14 @@ impl Schema {
     fn new(workload: Workload, seed: u64) -> Self {
         let mut generator = Generator::new(seed);
         let table = Table::new(workload, &mut generator);
-        let definitions = table.definitions(&generator);
+        let mut definitions = table.definitions(&generator);
+        if workload == Workload::Indexed {
+            definitions.extend(indexes::definitions(&table, &mut generator));
+        }
         let mut step = |time| {
             let generator = &mut generator;
             let text = match workload {
-                Workload::Plain if time <= 10 || generator.one_in(4) => {
+                Workload::Plain | Workload::Indexed if time <= 10 || generator.one_in(4) => {
                     writes::write(&table, generator)
                 }
                 Workload::Conditional if generator.one_in(8) => "SELECT * FROM t".to_owned(),
@@ -74,6 +79,7 @@ impl Schema {
                 Workload::Counters if time <= 10 || generator.one_in(3) => {
                     counters::write(&table, time > counters::LAST_INCREMENT, generator)
                 }
+                Workload::Indexed => indexes::select(&table, generator),
                 Workload::Plain | Workload::Counters => reads::select(&table, generator),
             };
             Step {
@@ -200,6 +206,7 @@ fn parse_seeds(text: &str) -> (Workload, Range<u64>) {
         None => (Workload::Plain, text),
         Some(("conditional", seeds)) => (Workload::Conditional, seeds),
         Some(("counters", seeds)) => (Workload::Counters, seeds),
+        Some(("indexed", seeds)) => (Workload::Indexed, seeds),
         Some((other, _)) => panic!("no workload is called {other}"),
     };
     let (first, end) = seeds.split_once("..").unwrap();

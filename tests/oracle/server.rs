@@ -110,7 +110,7 @@ impl Server {
     pub(crate) async fn begin(&mut self, table: &Table) {
         let clearing = table.clearing();
         self.round += 1;
-        self.sends_timestamps = table.workload == Workload::Plain;
+        self.sends_timestamps = matches!(table.workload, Workload::Plain | Workload::Indexed);
         assert_eq!(
             self.request(&Step {
                 text: clearing.clone(),

@@ -18,6 +18,7 @@ pub(crate) enum Workload {
     Plain,
     Conditional,
     Counters,
+    Indexed,
 }
 
 pub(crate) struct Table {
@@ -96,10 +97,13 @@ impl Column {
 impl Table {
     pub(crate) fn new(workload: Workload, generator: &mut Generator) -> Self {
         let (partition, clustering) = (1 + generator.below(4) / 3, generator.below(4));
-        let statics = generator.below(3).min(clustering);
+        let statics =
+            generator.below(3).min(clustering) * usize::from(workload != Workload::Indexed);
         let mut columns = |letter: char, count, depth: Option<u8>| {
             Vec::from_iter((0..count).map(|number| {
                 let ty = match depth {
+                    Some(_) if workload == Workload::Indexed => CqlType::Int,
+                    None if workload == Workload::Indexed => crate::indexes::regular_type(number),
                     Some(depth) => generator.key_type(depth),
                     None if workload == Workload::Counters => CqlType::Counter,
                     None => generator.ty(2),
