@@ -26,8 +26,10 @@ mod state;
 mod system_cache;
 mod system_keyspaces;
 mod tablet;
+mod token_ranges;
 mod topology;
 mod transition;
+mod view_builds;
 
 pub use dependent_rows::INDEXES_FEATURE;
 pub use drain::{Drain, VersionHold};
@@ -50,5 +52,7 @@ pub use system_keyspaces::{
 pub use tablet::{
     Tablet, TabletMap, TabletMapError, TabletReplica, Tablets, even_last_tokens, shard_for_tablet,
 };
+pub use token_ranges::TokenRanges;
 pub use topology::{ClusterNode, NodeAddresses, ReplicationChange, Topology, topology_key};
 pub use transition::{Completeness, MIGRATION_FEATURE, ReplicaSets, StreamPlan, Transition};
+pub use view_builds::ViewBuild;

@@ -165,6 +165,14 @@ fn table_rows(diff: &Diff<Table>, at: WriteTime) -> Change<Group0> {
             at,
         ));
     }
+    if let Diff::Dropped(table) = diff
+        && table.view.is_some()
+    {
+        let key = system::messina_view_builds::Key {
+            view_id: table.id.0,
+        };
+        change.add(system::messina_view_builds::delete_partition(&key, at));
+    }
     // The table of a global index follows from the rows of its index.
     if diff
         .before()

@@ -149,12 +149,6 @@ impl ClusterState {
         self.topology.features.contains(feature)
     }
 
-    /// Whether a view or the table of a global index is complete in the whole cluster.
-    #[must_use]
-    pub fn is_view_built(&self, _view: TableId) -> bool {
-        false
-    }
-
     /// The shard of this node that owns a token of a table; `None` if the table is not kept in shards, or is gone.
     #[must_use]
     pub fn owner(&self, table: TableId, token: Token) -> Option<ShardId> {

@@ -14,7 +14,7 @@ use node_env::{
 };
 use node_replica::{
     LargeResponses, LocalShards, LogError, LogPosition, Mailbox, ReadMemory, Recording, Replica,
-    ReplicaService, RequestId, ShardClient, ShardResult, ShardView, Trace,
+    ReplicaService, RequestId, ShardClient, ShardResult, ShardView, Trace, ViewBacklog,
 };
 use node_rpc::{Handlers, Peers};
 
@@ -36,6 +36,7 @@ use crate::schema_agreement::SchemaAgreement;
 use crate::system_tables::{SystemTableReader, SystemTableStore};
 use crate::trace_store::TraceStore;
 use crate::unique_ids::UniqueIds;
+use crate::views::{ViewBuilder, ViewDelivery, ViewSender};
 use crate::virtual_tables::VirtualTables;
 use crate::write::{InFlightWrites, ReplicatedWriter};
 
@@ -91,6 +92,8 @@ pub struct Coordinator {
     pub(crate) options: Setting<CoordinatorOptions>,
     counter_coordinator: Rc<CounterCoordinator>,
     hints: Rc<HintManager>,
+    view_sender: ViewSender,
+    view_builder: ViewBuilder,
     traces: Rc<TraceStore>,
     audit: Rc<AuditStore>,
     schema_agreement: SchemaAgreement,
@@ -199,6 +202,19 @@ impl Coordinator {
                 bugs,
             )),
         });
+        let delivery = Rc::new(ViewDelivery {
+            local: Rc::clone(&local),
+            remote: Rc::clone(&remote),
+            hints: Rc::clone(&hints),
+            clock: Arc::clone(&clock),
+            options: options.clone(),
+        });
+        let view_sender =
+            ViewSender::new(Rc::clone(&delivery), Rc::clone(&tables), injections.clone());
+        let view_builder = ViewBuilder {
+            delivery,
+            injections: injections.clone(),
+        };
         let paxos = Rc::new(Paxos {
             local: Rc::clone(&local),
             remote: Rc::clone(&remote),
@@ -262,6 +278,8 @@ impl Coordinator {
             clock,
             options,
             hints,
+            view_sender,
+            view_builder,
             traces,
             audit,
             schema_agreement,
@@ -274,6 +292,32 @@ impl Coordinator {
     #[must_use]
     pub fn hints(&self) -> &Rc<HintManager> {
         &self.hints
+    }
+
+    /// The view updates that are pending on this shard, and where some may have been lost.
+    #[must_use]
+    pub fn view_backlog(&self) -> &ViewBacklog {
+        self.local.replica().view_backlog()
+    }
+
+    /// Builds views.
+    #[must_use]
+    pub fn view_builder(&self) -> &ViewBuilder {
+        &self.view_builder
+    }
+
+    /// Writes view updates that no base write has derived.
+    #[must_use]
+    pub fn view_delivery(&self) -> &ViewDelivery {
+        &self.view_builder.delivery
+    }
+
+    /// Sends this shard's pending view updates; never ends.
+    ///
+    /// # Cancel safety
+    /// The next start sends those that are not delivered.
+    pub async fn run_view_updates(self: Rc<Self>) {
+        self.view_sender.run().await;
     }
 
     /// Logged batches.

@@ -29,7 +29,7 @@ use std::rc::Rc;
 
 pub use backlog::HintBacklog;
 pub use manager::HintManager;
-pub(crate) use manager::{HintQueues, HintReceipt};
+pub(crate) use manager::{HintQueues, HintReceipt, lifetime_s};
 
 impl HintManager {
     /// Stores and replays the hints of this shard; never ends.

@@ -25,7 +25,18 @@ pub(crate) const REPLAY_BATCH: InjectionPoint = InjectionPoint::new(
     "a batchlog entry is about to be replayed",
 );
 
-pub(crate) const ALL: [InjectionPoint; 5] = [
+pub(crate) const SEND_VIEW_UPDATE: InjectionPoint = InjectionPoint::new(
+    "view_update_send",
+    "a pending view update is durable, and about to be sent; a failure postpones it",
+);
+pub(crate) const BUILD_VIEW_PAGE: InjectionPoint = InjectionPoint::new(
+    "view_build_step",
+    "the build of a view is about to read some pages of its base table; a failure is retried",
+);
+
+pub(crate) const ALL: [InjectionPoint; 7] = [
+    SEND_VIEW_UPDATE,
+    BUILD_VIEW_PAGE,
     STORE_HINTS,
     BATCH_LOGGED,
     REMOVE_BATCH,

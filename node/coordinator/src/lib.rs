@@ -12,6 +12,7 @@
 //! | component | module | job |
 //! |---|---|---|
 //! | [`Paxos`], [`CounterCoordinator`] | `paxos`, `counter_write` | conditional updates and SERIAL reads; counter updates |
+//! | `ViewSender`, [`ViewBuilder`], [`ViewDelivery`] | `views` | pending view updates, builds of views, and the writes of both |
 //! | [`BatchlogManager`] | `batchlog` | logged batches and their replay |
 //! | `ReplicatedWriter`, `InFlightWrites` | `write` | sends a write to all replicas, counts their responses |
 //! | [`HintManager`], [`TraceStore`], [`AuditStore`] | `hints`, `trace_store`, `audit` | hinted handoff, `system_traces`, the audit log |
@@ -42,6 +43,7 @@ mod schema_agreement;
 mod system_tables;
 mod trace_store;
 mod unique_ids;
+mod views;
 mod virtual_tables;
 mod write;
 
@@ -63,5 +65,6 @@ pub use peer_schemas::PeerSchemas;
 pub use read::{PendingRead, ReadOutcome};
 pub use schema_agreement::SchemaAgreement;
 pub use trace_store::{TraceStore, TracedRequest};
+pub use views::{BuildCursor, BuildError, ViewBuilder, ViewDelivery};
 pub use virtual_tables::{VirtualRead, VirtualReadPermit, VirtualTables};
 pub use write::{PendingWrite, WriteOutcome};

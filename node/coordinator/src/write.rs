@@ -30,6 +30,7 @@ use node_replica::{
 use crate::coordinator::Coordinator;
 use crate::options::RequestOptions;
 use crate::quorum::{check_single_replica, needs_one_replica};
+use crate::views::check_view_keys;
 
 pub(crate) use in_flight::InFlightWrites;
 pub use outcome::WriteOutcome;
@@ -51,12 +52,19 @@ impl Coordinator {
         RequestOptions { level, timeout }: RequestOptions,
         logged: bool,
     ) -> Result<WriteOutcome, WriteError> {
-        let mut checked = None;
+        let (mut checked, mut route) = (None, None);
         for mutation in &mutations {
             if checked != Some(mutation.table) {
-                check_level(state, mutation, level)?;
+                route = state.route(mutation.table);
+                // Most writes want one replica of a table that the shard knows, and the schema need not be asked for them.
+                if !needs_one_replica(level) || route.is_none() {
+                    check_level(state, mutation, level)?;
+                }
                 checked = Some(mutation.table);
                 self.local.tracer().note_table(mutation.table);
+            }
+            if let Some(route) = route.as_deref().filter(|route| !route.views().is_empty()) {
+                check_view_keys(route, mutation)?;
             }
         }
         if mutations.is_empty() {
@@ -85,7 +93,7 @@ impl Coordinator {
                 .apply(mutations, Origin::planned(assigned, planned))
             {
                 Ok(position) => return Ok(WriteOutcome::Local(position)),
-                Err(ApplyError::Moved(mutations)) => mutations,
+                Err(ApplyError::Moved(mutations) | ApplyError::MustWait(mutations)) => mutations,
                 Err(error) => return Err(error.into()),
             };
         }
@@ -93,7 +101,7 @@ impl Coordinator {
         if let Some(other) = owner.filter(|owner| *owner != self.local.shard()) {
             let write = Write {
                 mutations,
-                origin: Origin::planned(assigned, planned),
+                origin: Origin::planned(assigned, planned).at(level),
             };
             match self.local.shard_client().send_write(other, write, deadline) {
                 Ok(request_id) => return Ok(WriteOutcome::OtherShard(request_id)),
@@ -193,7 +201,7 @@ impl Coordinator {
                     .write(mutations, level, assigned, deadline)
                     .await;
             };
-            let origin = Origin::planned(assigned, state.time());
+            let origin = Origin::planned(assigned, state.time()).at(level);
             let writing = self.local.write_shard(shard, mutations, origin, deadline);
             mutations = writing.await?;
             if mutations.is_empty() {
@@ -221,10 +229,6 @@ fn check_level(
     mutation: &Mutation,
     level: Consistency,
 ) -> Result<(), WriteError> {
-    // Most writes want one replica of a table that the shard knows, and the schema need not be asked for them.
-    if needs_one_replica(level) && state.route(mutation.table).is_some() {
-        return Ok(());
-    }
     let Some(table) = state.schema.table_by_id(mutation.table) else {
         return Err(WriteError::no_table(mutation.table));
     };

@@ -101,6 +101,18 @@ pub enum InjectedBug {
     SplitInTransition,
     /// While a replication factor changes, consistency levels count from the new one.
     CountFromNewFactor,
+    /// Pending view updates are not in the commit log frame of their base write.
+    ViewUpdatesOutsideFrame,
+    /// View updates are sent before their base write is durable.
+    SendViewUpdatesEarly,
+    /// A base replica takes no lock between reading rows and appending the view updates that follow from them.
+    SkipViewLock,
+    /// A retraction goes only to the partner of its base replica.
+    RetractAtPartnerOnly,
+    /// A node that has reported the build of a view ignores the base ranges that come to it later.
+    BuildForgetsRange,
+    /// Streamed rows derive no view updates where they meet the rows of their pending replica.
+    StreamWithoutViewUpdates,
 }
 
 /// Which [`injected_bug!`](crate::injected_bug!) is switched on in a node: one at most, and none outside of simulations.

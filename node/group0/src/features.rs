@@ -21,6 +21,7 @@ pub(crate) fn of_table(table: TableId) -> Option<&'static str> {
         (system::messina_types::TABLE.id(), "added_fields"),
         (system::messina_indexes::TABLE.id(), INDEXES_FEATURE),
         (system::messina_views::TABLE.id(), INDEXES_FEATURE),
+        (system::messina_view_builds::TABLE.id(), INDEXES_FEATURE),
     ];
     let mut tables = tables.into_iter();
     tables.find_map(|(id, feature)| (id == table).then_some(feature))

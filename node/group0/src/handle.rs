@@ -6,7 +6,7 @@ use std::time::Duration;
 use cql_schema::{Change, SchemaError};
 use cql_types::{HostId, TableId, Uuid};
 use node_auth::{AccessChange, Login};
-use node_cluster::{ClusterState, Drain};
+use node_cluster::{ClusterState, Drain, TokenRanges};
 use node_env::{Deadline, Published};
 use node_topology::{Action, NodeOperation, TabletMove, TopologyStep};
 use tokio::sync::{mpsc, oneshot};
@@ -206,6 +206,24 @@ impl Group0Handle {
         let timeout = self.timeouts.load().truncate;
         self.request(ChangeKind::Truncate(table), description, timeout)
             .await
+    }
+
+    /// Reports all base tokens from which this node has built a view. The report that completes the build marks it as built.
+    ///
+    /// # Errors
+    /// [`Group0Error`] if it is rejected or times out, or if the node stops. Reporting again is right.
+    ///
+    /// # Cancel safety
+    /// As [`Group0Handle::change_schema`].
+    pub async fn report_view_build(
+        &self,
+        view: TableId,
+        built: TokenRanges,
+    ) -> Result<(), Group0Error> {
+        let (description, timeout) = (format!("build view {view}"), self.timeouts.load().change);
+        self.request(ChangeKind::ViewBuild(view, built), &description, timeout)
+            .await
+            .map(drop)
     }
 
     /// Gives a tablet to another shard of this node, which owns it when this returns; or begins its transition to another node.

@@ -55,6 +55,11 @@ pub(crate) fn clock(error: ClockOutvoted) -> ErrorBody {
 }
 
 pub(crate) fn write(error: &WriteError, consistency: Consistency, kind: WriteType) -> ErrorBody {
+    let kind = if error.is_waiting_for_views() {
+        WriteType::View
+    } else {
+        kind
+    };
     match error {
         WriteError::Unavailable(error) => unavailable(error, consistency),
         WriteError::Unknown { .. } | WriteError::Stale | WriteError::Unreachable { .. } => {

@@ -22,7 +22,10 @@ pub const LATE: Duration = Duration::from_secs(10);
 
 /// The `data` column of an entry, in the format [`VERSION`].
 #[must_use]
-pub fn encode(truncation: WriteTime, batch: &[Mutation]) -> Vec<u8> {
+pub fn encode<'m>(
+    truncation: WriteTime,
+    batch: impl IntoIterator<Item = &'m Mutation> + Clone,
+) -> Vec<u8> {
     let mut data = truncation.0.to_be_bytes().to_vec();
     mutations::encode(batch, &mut data);
     data

@@ -1,6 +1,6 @@
 //! Fencing tokens: why a write that arrives late may still be applied.
 
-use cql_types::{Uuid, WriteTime};
+use cql_types::{Consistency, Uuid, WriteTime};
 
 /// What a replica must know of the past of a write.
 #[derive(Debug, Clone, Copy)]
@@ -9,6 +9,9 @@ pub struct Origin {
     pub assigned: Option<WriteTime>,
     /// Checked in the poll that applies it.
     pub fencing_token: FencingToken,
+    /// The level at which its views must have it before it is acknowledged. `None` for a hint or repair: that waits for no view,
+    /// and cannot count on the other base replicas to serve their partners.
+    pub level: Option<Consistency>,
 }
 
 /// Why a write may be applied.
@@ -39,6 +42,7 @@ impl From<Fence> for Origin {
         Self {
             assigned: None,
             fencing_token: FencingToken::Fenced(fence),
+            level: None,
         }
     }
 }
@@ -50,6 +54,7 @@ impl Origin {
         Self {
             assigned,
             fencing_token: FencingToken::Planned(state),
+            level: Some(Consistency::One),
         }
     }
 
@@ -59,6 +64,16 @@ impl Origin {
         Self {
             assigned,
             fencing_token: FencingToken::Local,
+            level: Some(Consistency::One),
+        }
+    }
+
+    /// The same at the level of its client.
+    #[must_use]
+    pub const fn at(self, level: Consistency) -> Self {
+        Self {
+            level: Some(level),
+            ..self
         }
     }
 }

@@ -7,6 +7,7 @@
 //! ```
 //!
 //! * [`Replica`] applies, reads and [updates](Update) on the shard that owns a tablet.
+//! * [`ViewWriter`] derives view updates from its writes, and leaves them in the [`ViewBacklog`] for the coordinator to send.
 //! * [`LocalShards`] routes a request to the shards of this node, and retries when a tablet moves between them.
 //! * [`ReplicaService`] handles the RPC verbs of coordinators; [`messages`] has their encodings.
 //!
@@ -39,6 +40,7 @@ pub mod truncation;
 mod undecided;
 mod update;
 mod view;
+mod view_updates;
 mod write_routing;
 
 pub use error::{
@@ -54,7 +56,7 @@ pub use paging::{Pager, ReadDeadline, ReadPage, check_tombstones};
 pub use partition_locks::{PartitionGuard, PartitionLocks};
 pub use read_memory::{LargeResponses, PART_BYTES_MAX, ReadMemory, ReadMode, ReadPermit};
 pub use read_routing::{ReadHosts, RoutedParts, Scope, read_owner, route_read};
-pub use replica::{MIGRATION_POINTS, Replica, UpdateResult, serve_shards};
+pub use replica::{MIGRATION_POINTS, Replica, UpdateResult, ViewWriter, serve_shards};
 pub use request::{Read, ReplicaRequest, ReplicaResponse, Write};
 pub use shard_client::{Mailbox, RequestId, ShardClient, ShardResponse, ShardResult};
 pub use shard_handle::{
@@ -64,4 +66,8 @@ pub use trace::{Counts, Recording, Step, Trace, Tracer};
 pub use undecided::Undecided;
 pub use update::{Operation, Update, Updated, Vote};
 pub use view::{Route, ShardView};
+pub use view_updates::{
+    Applied, BaseWrite, LossCause, PendingUpdate, PossibleLoss, PossibleLosses, ViewBacklog,
+    ViewCounters, ViewMutation, ViewWork,
+};
 pub use write_routing::{ShardWrite, group_by_shard, local_owner, sole_owner};

@@ -4,17 +4,18 @@ mod migration;
 mod read;
 mod serve;
 mod update;
+mod views;
 mod write;
 
 use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_types::ShardId;
+use cql_types::{ShardId, length_usize};
 use node_cluster::{ClusterState, Drain, VersionHold};
 use node_env::{Env, Injections, NodeClock, Reader, Rng as _, injected_bug};
 use node_storage::ShardStore;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, Semaphore};
 
 use crate::ballot_floors::BallotFloors;
 use crate::partition_locks::PartitionLocks;
@@ -22,10 +23,17 @@ use crate::pending_tablets::{PendingTablets, ShardAddress};
 use crate::shard_handle::ShardStats;
 use crate::undecided::Undecided;
 use crate::view::ShardView;
+use crate::view_updates::ViewBacklog;
 
 pub use migration::MIGRATION_POINTS;
 pub use serve::serve_shards;
 pub use update::UpdateResult;
+pub use views::ViewWriter;
+
+/// Pending view updates may take this part of what memtables may: about a tenth of the shard's memory.
+const VIEW_BACKLOG_PART: u64 = 4;
+/// So many writes read large rows or ranges for their view updates at a time.
+const VIEW_READS_MAX: usize = 4;
 
 /// What one shard keeps.
 pub struct Replica {
@@ -41,6 +49,10 @@ pub struct Replica {
     drain: Drain,
     injections: Injections,
     locks: Rc<PartitionLocks>,
+    /// Of base partitions, from the read for their view updates to the append. A conditional update takes one under its own.
+    view_locks: Rc<PartitionLocks>,
+    view_reads: Semaphore,
+    view_backlog: Rc<ViewBacklog>,
     undecided: Undecided,
     ballot_floors: BallotFloors,
     clock: Arc<NodeClock>,
@@ -71,6 +83,11 @@ impl Replica {
         let view = Rc::new(ShardView::new(Arc::clone(states.load())));
         Self {
             shard,
+            view_locks: Rc::default(),
+            view_reads: Semaphore::new(VIEW_READS_MAX),
+            view_backlog: Rc::new(ViewBacklog::new(length_usize(
+                store.memtable_bytes() / VIEW_BACKLOG_PART,
+            ))),
             store,
             states: RefCell::new(states),
             version: RefCell::new(Rc::new(drain.hold(view.topology.version))),
@@ -98,6 +115,12 @@ impl Replica {
     #[must_use]
     pub fn store(&self) -> &ShardStore {
         &self.store
+    }
+
+    /// The view updates that are pending here.
+    #[must_use]
+    pub fn view_backlog(&self) -> &ViewBacklog {
+        &self.view_backlog
     }
 
     /// The Paxos values that wait for their commit here.
@@ -152,7 +175,8 @@ impl Replica {
     pub fn stats(&self) -> ShardStats {
         ShardStats {
             shard: self.shard,
-            metrics: self.store.metrics(),
+            metrics: [self.store.metrics(), self.view_backlog.metrics()].concat(),
+            has_pending_view_updates: self.view_backlog.has_pending(),
             status: self.store.status(),
         }
     }

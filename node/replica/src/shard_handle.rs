@@ -86,6 +86,8 @@ pub struct ShardStats {
     pub metrics: Vec<Metric>,
     /// Its store at this moment.
     pub status: node_storage::StoreStatus,
+    /// Whether it has view updates that their views may lack.
+    pub has_pending_view_updates: bool,
 }
 
 /// Leads to a shard. Clones lead to the same.

@@ -10,6 +10,7 @@ use std::ops::Deref;
 use std::rc::Rc;
 use std::sync::Arc;
 
+use cql_mutation::ViewUpdater;
 use cql_schema::Table;
 use cql_types::{HostId, ShardId, Space, TableId, Token, WriteTime, timeuuid_micros};
 use node_cluster::{ClusterState, MIGRATION_FEATURE, ReplicaSets, Tablet, TabletMap};
@@ -42,6 +43,9 @@ pub struct Route {
     created_with_id: Option<WriteTime>,
     /// Ascending.
     ranges: Vec<SpaceRange>,
+    /// Its materialized views and global indexes.
+    views: Vec<ViewUpdater>,
+    shard_of_views: Option<ShardId>,
 }
 
 impl Route {
@@ -87,10 +91,29 @@ impl Route {
     #[must_use]
     #[inline]
     pub fn replica_sets(&self, token: Token) -> ReplicaSets<'_> {
+        self.tablet(token).replica_sets()
+    }
+
+    /// The tablet that has a token.
+    #[must_use]
+    #[inline]
+    pub fn tablet(&self, token: Token) -> &Tablet {
         match self.tablets.tablet(token) {
-            Some(tablet) => tablet.replica_sets(),
+            Some(tablet) => tablet,
             None => unreachable!("no tablet has {token:?}"),
         }
+    }
+
+    /// What derives the updates of its materialized views and global indexes.
+    #[must_use]
+    #[inline]
+    pub fn views(&self) -> &[ViewUpdater] {
+        &self.views
+    }
+
+    /// The shard of this node that is the only replica of all those, if one is.
+    pub(crate) fn shard_of_views(&self) -> Option<ShardId> {
+        self.shard_of_views
     }
 
     /// The nodes that are read for a token.
@@ -266,7 +289,10 @@ impl ShardView {
             first: one.first,
             last: one.last,
         });
+        let views = self.view_updaters(table);
         Some(Route {
+            shard_of_views: self.sole_shard_of(&views),
+            views,
             owners: owners.collect(),
             has_remote_replicas,
             has_transitions: tablets.has_transitions(),
@@ -276,6 +302,37 @@ impl ShardView {
             tablets: tablets.clone(),
             ranges: ranges.collect(),
         })
+    }
+
+    fn view_updaters(&self, table: TableId) -> Vec<ViewUpdater> {
+        let Some(base) = self.schema.table_by_id(table) else {
+            return Vec::new();
+        };
+        let updaters = self.schema.views_of(base).filter_map(|view| {
+            let updater = ViewUpdater::new(Arc::clone(base), Arc::clone(view));
+            updater.inspect_err(|error| tracing::error!(view = %view.name, %error, "a view is not updated: its definition is damaged; create it again")).ok()
+        });
+        updaters.collect()
+    }
+
+    fn sole_shard_of(&self, views: &[ViewUpdater]) -> Option<ShardId> {
+        let maps = views
+            .iter()
+            .filter_map(|updater| self.tablets.get(updater.view().id));
+        let mut shards = maps.flat_map(TabletMap::tablets).map(|tablet| {
+            let shard = tablet.shard_on(self.local.host_id, self.local.shards);
+            shard.filter(|_| tablet.replica_sets().is_single)
+        });
+        let first = shards.next()?;
+        first.filter(|_| shards.all(|shard| shard == first))
+    }
+
+    /// Whether a table has materialized views or global indexes.
+    #[must_use]
+    #[inline]
+    pub fn has_views(&self, table: TableId) -> bool {
+        self.route(table)
+            .is_some_and(|route| !route.views.is_empty())
     }
 
     /// The shard of this node that owns a token of a table; `None` if no shard here does, or the table is gone.

@@ -30,6 +30,8 @@ mod shards;
 mod shared;
 mod stored_names;
 mod superuser;
+mod view_builds;
+mod view_losses;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -144,7 +146,7 @@ pub(crate) async fn boot_with(
     let raft = raft.await?;
     // The batch log may still bring old writes when the commit logs are done with.
     let batchlog_pin = storage.watermarks().pin_all();
-    let replayed = shards::replay(&storage, &raft.published, &raft.running).await?;
+    let (replayed, report) = shards::replay(&storage, &raft.published, &raft.running).await?;
     let shared = NodeShared {
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),
         streams: Streams::new(Arc::clone(&env.clock)),
@@ -165,6 +167,7 @@ pub(crate) async fn boot_with(
         coordinator: Published::new(options.coordinator),
         hint_backlog: HintBacklog::new(shards),
         coordinator_counters: Arc::default(),
+        may_have_lost_writes: view_losses::may_lack_writes(&options.storage, &report),
         large_responses: options.large_responses,
         counters: senders.counters,
         config: Published::new(options.config),

@@ -27,6 +27,7 @@ mod size_estimates;
 mod token_ring;
 mod versions;
 mod view;
+mod view_builds;
 
 use std::sync::Arc;
 
@@ -49,6 +50,7 @@ type AddRows = fn(&NodeView, &mut Rows<'_>) -> RowsResult;
 
 /// Every virtual table.
 static TABLES: &[(&Table<Virtual>, AddRows)] = &[
+    (&system::built_views::TABLE, view_builds::add_built),
     (&system::clients::TABLE, clients::add_rows),
     (&system::cluster_status::TABLE, cluster_status::add_rows),
     (&system::config::TABLE, config::add_rows),
@@ -60,6 +62,14 @@ static TABLES: &[(&Table<Virtual>, AddRows)] = &[
     (&system::tablet_sizes::TABLE, load::add_tablets),
     (&system::token_ring::TABLE, token_ring::add_rows),
     (&system::versions::TABLE, versions::add_rows),
+    (
+        &system::view_build_status_v2::TABLE,
+        view_builds::add_status,
+    ),
+    (
+        &system::views_builds_in_progress::TABLE,
+        view_builds::add_in_progress,
+    ),
     (&system_auth::roles::TABLE, roles::add_roles),
     (
         &system_auth::role_permissions::TABLE,

@@ -20,6 +20,7 @@ mod bare_row;
 mod candidates;
 mod copy;
 mod range_tombstones;
+mod raw_rows;
 mod scan;
 mod single;
 mod source;
@@ -33,6 +34,7 @@ pub use bare_row::BareRow;
 pub(crate) use bare_row::read_bare_row;
 pub(crate) use candidates::{Candidate, Candidates, CandidatesEnd};
 pub(crate) use copy::{CopyBudget, copy, copy_candidates};
+pub(crate) use raw_rows::read_raw_rows;
 pub(crate) use scan::{MergeScan, ScanOutput, ScanPoll};
 pub(crate) use single::{keys_of_single_rows, read_single_rows};
 

@@ -26,7 +26,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use backend::Health;
-use cql_mutation::{ReadCommand, ReadResult, ReplicaRows};
+use cql_mutation::{PartitionUpdate, ReadCommand, ReadResult, ReplicaRows};
 use cql_schema::Table;
 use cql_types::{PartitionKey, ShardId, Space, Token, WriteTime};
 use node_env::{Deadline, Metric, Priority, metrics};
@@ -216,6 +216,18 @@ impl ShardStore {
         }
     }
 
+    /// Whether the log has room for a batch of so many bytes.
+    #[must_use]
+    pub fn has_log_space(&self, bytes: usize) -> bool {
+        self.shard.log.check_space(bytes).is_ok()
+    }
+
+    /// The most bytes that its memtables may take.
+    #[must_use]
+    pub fn memtable_bytes(&self) -> u64 {
+        self.shard.budget.limit_bytes
+    }
+
     /// The most bytes that a batch may have.
     #[must_use]
     pub fn batch_max(&self) -> usize {
@@ -318,6 +330,21 @@ impl ShardStore {
     ) -> Result<Option<BareRow>, StorageError> {
         self.shard.with_memtables(|memtables, reader| {
             read::read_bare_row((space, token, key), memtables, &reader)
+        })
+    }
+
+    /// Reads rows of a partition in this turn, dead or alive, with the deletions around them. The keys ascend. `None` if a row
+    /// is large, and takes [`ShardStore::read_rows`].
+    ///
+    /// # Errors
+    /// The engine's.
+    pub fn read_raw_rows<'k>(
+        &self,
+        partition: (Space, Token, &PartitionKey),
+        rows: impl Iterator<Item = &'k [u8]>,
+    ) -> Result<Option<PartitionUpdate>, StorageError> {
+        self.shard.with_memtables(|memtables, reader| {
+            read::read_raw_rows(partition, rows, memtables, &reader)
         })
     }
 

@@ -2,6 +2,7 @@
 
 use cql_types::{HostId, ShardId, Space, TableId, Token, Uuid, WriteTime};
 use node_cluster::{ClusterState, Tablet};
+use node_env::injected_bug;
 use node_storage::SpaceRange;
 use system_tables::types::TabletStage;
 
@@ -23,6 +24,8 @@ pub(crate) struct StreamJob {
     pub(crate) receiver: Option<ShardId>,
     /// Whether this node is read meanwhile as a complete replica.
     pub(crate) is_replica: bool,
+    /// Whether the table has views, which must hear of it where a streamed row meets another.
+    pub(crate) has_views: bool,
 }
 
 impl StreamJob {
@@ -102,6 +105,11 @@ impl StreamJob {
                 .replicas
                 .iter()
                 .any(|replica| replica.host == local.host_id),
+            has_views: state
+                .schema
+                .table_by_id(table)
+                .is_some_and(|table| !table.views().is_empty())
+                && !injected_bug!(local.bugs, StreamWithoutViewUpdates),
             is_source: plan.sources.contains(&local.host_id),
             sources: plan
                 .sources

@@ -9,6 +9,8 @@
 //! The receiver pulls, so the source keeps no cursor, and no stream can leak. A stream holds no version of the topology, so it
 //! delays no barrier. It ends when its session is closed, and imports nothing afterwards.
 //!
+//! The rows of a table with views take the write path instead of an import, and derive view updates where they meet others.
+//!
 //! # Cost
 //! A shard receives two streams at a time, each with one chunk and one import batch in memory. Exports and decoding run
 //! on background threads, imports on the flush worker.
@@ -20,6 +22,7 @@ mod message;
 mod receiver;
 mod source;
 mod streams;
+mod write;
 
 pub use receiver::{FreeSpace, StreamReceiver};
 pub use source::StreamSource;

@@ -2,15 +2,18 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use cql_mutation::Mutation;
 use cql_types::{HostId, ShardId, Token, Uuid, WriteTime, length_usize};
 use node_cluster::{ClusterState, LocalProgress, NodeLoad};
 use node_env::spawn::{OffloadError, offload};
 use node_env::{Deadline, Env, InjectionPoint, Published, injected_bug};
 use node_paxos::state_row;
+use node_replica::{Replica, WriteBatch, WriteError};
 use node_rpc::{CallError, Peer, Peers, body, verb};
 use node_storage::{ExportCursor, ImportBatch, Storage, StorageError, StoredRows};
 use tokio::time::sleep;
@@ -18,6 +21,7 @@ use tokio::time::sleep;
 use crate::job::StreamJob;
 use crate::message::{ChunkError, ChunkRequest, decode_chunk};
 use crate::streams::{ActiveStream, StreamStatus, Streams};
+use crate::write::write_rows;
 
 const BEFORE_FETCH: InjectionPoint = InjectionPoint::new(
     "stream_before_fetch",
@@ -64,6 +68,8 @@ enum ReceiveError {
     Offload(#[from] OffloadError),
     #[error(transparent)]
     Injected(#[from] node_env::Injected),
+    #[error(transparent)]
+    Write(WriteError),
     #[error("the session is closed")]
     SessionClosed,
     #[error("the source does not respond")]
@@ -80,6 +86,8 @@ pub struct StreamReceiver {
     pub env: Env,
     /// Where the data goes.
     pub storage: Storage,
+    /// The replica of that shard, for the rows of tables with views.
+    pub replica: Rc<Replica>,
     /// The states of the cluster.
     pub states: Arc<Published<ClusterState>>,
     /// Connections to the sources.
@@ -320,7 +328,7 @@ impl Stream<'_> {
                 cursor: cursor.into(),
                 bytes: u32::try_from(bytes).unwrap_or(u32::MAX),
                 // The Paxos state may have to be changed on its way in.
-                row_format: (!is_paxos_state).then_some(StoredRows::FORMAT),
+                row_format: (!is_paxos_state && !job.has_views).then_some(StoredRows::FORMAT),
             };
             let chunk = self.fetch(source, &request).await?;
             let received = chunk.len() as u64;
@@ -412,7 +420,9 @@ impl Stream<'_> {
             .take()
             .unwrap_or_else(|| self.receiver.storage.import_batch());
         let job = Arc::clone(&self.job);
+        let frame_max = self.receiver.replica.store().batch_max();
         let add = move || {
+            let mut to_write = Vec::new();
             let mut chunk = decode_chunk(&chunk, &request)?;
             for mut mutation in chunk.mutations {
                 let mut space = job
@@ -426,7 +436,12 @@ impl Stream<'_> {
                 if request.is_paxos_state && job.is_replica {
                     state_row::remove_commit(&mut mutation.update);
                 }
-                if !mutation.update.is_empty() {
+                if job.has_views
+                    && !request.is_paxos_state
+                    && WriteBatch::bytes_of([&mutation]) <= frame_max
+                {
+                    to_write.push(mutation);
+                } else if !mutation.update.is_empty() {
                     batch.add(space, mutation);
                 }
             }
@@ -434,19 +449,31 @@ impl Stream<'_> {
                 let range = job.range_of(first).ok_or(ChunkError::Foreign)?;
                 batch.add_stored(range.space, chunk.rows.split_to(range.last));
             }
-            Ok::<_, ChunkError>((batch, chunk.next))
+            Ok::<_, ChunkError>((batch, to_write, chunk.next))
         };
-        let (batch, next) = offload(&self.receiver.env.spawn, "decode a chunk", add).await??;
+        let (batch, to_write, next) =
+            offload(&self.receiver.env.spawn, "decode a chunk", add).await??;
         self.batch = Some(batch);
+        if !to_write.is_empty() {
+            self.write(to_write).await?;
+        }
         Ok(next)
     }
 
-    async fn import(&mut self) -> Result<(), ReceiveError> {
+    async fn write(&self, mutations: Vec<Mutation>) -> Result<(), ReceiveError> {
         let receiver = self.receiver;
         receiver.env.injections.pass(BEFORE_IMPORT).await?;
-        let Some(batch) = self.batch.take().filter(|batch| batch.bytes() > 0) else {
-            return Ok(());
-        };
+        self.await_disk(WriteBatch::bytes_of(&mutations)).await?;
+        let is_open = |state: &ClusterState| receiver.is_open(&self.job, state);
+        match write_rows(&receiver.replica, &self.job, mutations, &is_open).await {
+            Err(_) if !is_open(&receiver.states.load()) => Err(ReceiveError::SessionClosed),
+            written => written.map_err(ReceiveError::Write),
+        }
+    }
+
+    /// Waits for compactions, and checks that the disk has room for so many bytes.
+    async fn await_disk(&self, bytes: usize) -> Result<(), ReceiveError> {
+        let receiver = self.receiver;
         while receiver.storage.is_compaction_behind() {
             sleep(BACKLOG_INTERVAL).await;
         }
@@ -456,11 +483,19 @@ impl Stream<'_> {
         })
         .await?;
         // Half of the reserve, so that the balancer stops first.
-        if let Some(free) =
-            free.filter(|free| *free < NodeLoad::RESERVE_BYTES / 2 + batch.bytes() as u64)
-        {
+        if let Some(free) = free.filter(|free| *free < NodeLoad::RESERVE_BYTES / 2 + bytes as u64) {
             return Err(ReceiveError::DiskFull(free));
         }
+        Ok(())
+    }
+
+    async fn import(&mut self) -> Result<(), ReceiveError> {
+        let receiver = self.receiver;
+        receiver.env.injections.pass(BEFORE_IMPORT).await?;
+        let Some(batch) = self.batch.take().filter(|batch| batch.bytes() > 0) else {
+            return Ok(());
+        };
+        self.await_disk(batch.bytes()).await?;
         // In the poll that queues the import; the batch keeps tombstones from being purged until it is in.
         if !receiver.is_open(&self.job, &receiver.states.load()) {
             return Err(ReceiveError::SessionClosed);

@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use cql_types::{PartitionKey, Token};
 
-use crate::clustering::PARTITION_END;
+use crate::clustering::{ClusteringKey, PARTITION_END};
 use crate::mutation::Mutation;
 use crate::row::{Deletion, RowBuf, RowBuilder, RowRef};
 use crate::update::PartitionUpdate;
@@ -23,7 +23,7 @@ pub(super) struct RowChange<'a> {
     pub(super) new: RowRef<'a>,
 }
 
-/// Visits the rows that `write` has, and the `stored` ones of which it deletes something.
+/// Visits the rows that `write` has, and the `stored` ones under its deletions.
 pub(super) fn for_each_change(
     write: &Mutation,
     stored: &PartitionUpdate,
@@ -45,21 +45,26 @@ pub(super) fn for_each_change(
             new: merged.as_ref().map_or(written, RowBuf::as_ref),
         });
     };
-    for (clustering, row) in &update.rows {
-        // The Paxos state of a commit lies behind all rows.
-        if clustering.as_bytes() != PARTITION_END {
-            change(clustering, find(stored, clustering), Some(row));
-        }
+    for (clustering, row) in written_rows(update) {
+        change(clustering, find(stored, clustering), Some(row));
     }
     for (clustering, row) in &stored.rows {
-        if let Some(deletion) = update.deletion_at(clustering)
+        if update.deletion_at(clustering) > stored.deletion_at(clustering)
             && find(update, clustering).is_none()
-            && let Some(oldest) = row.as_ref().min_timestamp()
-            && deletion.shadows(oldest)
         {
             change(clustering, Some(row), None);
         }
     }
+}
+
+/// Without the Paxos state, which lies behind all rows.
+pub(super) fn written_rows(
+    update: &PartitionUpdate,
+) -> impl Iterator<Item = &(ClusteringKey, RowBuf)> {
+    update
+        .rows
+        .iter()
+        .filter(|(key, _)| key.as_bytes() != PARTITION_END)
 }
 
 fn find<'u>(update: &'u PartitionUpdate, clustering: &[u8]) -> Option<&'u RowBuf> {

@@ -24,6 +24,27 @@ pub(super) struct Projection {
 }
 
 impl Projection {
+    /// Whether the write has a tombstone in a copied column of which the replica has something live.
+    pub(super) fn deletes_cells(&self, change: &RowChange<'_>) -> bool {
+        let is_tombstone = |cell: CellRef<'_>| matches!(cell.value, CellValue::Tombstone { .. });
+        !change.old.is_empty()
+            && change.written.cells().any(|(number, column)| {
+                let deletes = match column {
+                    ColumnRef::Simple(cell) => is_tombstone(cell),
+                    ColumnRef::Complex(complex) => {
+                        complex.deletion.is_some()
+                            || complex.elements().any(|(_, cell)| is_tombstone(cell))
+                    }
+                };
+                deletes
+                    && self.copied.contains(number)
+                    && change
+                        .old
+                        .cell(number)
+                        .is_some_and(|old| old.is_live(Seconds::MIN))
+            })
+    }
+
     /// Adds the cells of the merged row: all if `is_new`, and otherwise at least those that the write competes for.
     pub(super) fn copy_cells(
         &self,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use cql_schema::{ColumnNumber, IndexTarget, Table, View, ViewKind};
 use cql_types::{KeyError, Seconds, WriteTime};
 
-use super::change::{RowChange, for_each_change};
+use super::change::{RowChange, for_each_change, written_rows};
 use super::elements::IndexedElements;
 use super::key::{ViewKey, of_index, of_view};
 use super::liveness::LIVENESS;
@@ -95,10 +95,7 @@ impl ViewUpdater {
     pub fn is_affected_by(&self, update: &PartitionUpdate) -> bool {
         update.deletion.is_some()
             || !update.tombstones.is_empty()
-            || update
-                .rows
-                .iter()
-                .any(|(_, row)| self.is_affected_by_row(row.as_ref()))
+            || written_rows(update).any(|(_, row)| self.is_affected_by_row(row.as_ref()))
     }
 
     fn is_affected_by_row(&self, row: RowRef<'_>) -> bool {
@@ -267,9 +264,10 @@ impl ViewUpdater {
             }
             row.finish()
         };
-        // A replica derives nothing from the deletion of a range in which it has no row, so its partner depends on the others.
-        let deletes =
-            deletion.is_some_and(|one| change.written.min_timestamp() <= Some(one.timestamp));
+        // The other replicas may never have had what is deleted, and then neither derive anything nor are repaired.
+        let deletes = deletion
+            .is_some_and(|one| change.written.min_timestamp() <= Some(one.timestamp))
+            || has_cells && self.projection.deletes_cells(change);
         let key = self.key(change, key_cell.map_or(&[], |key_cell| key_cell.value));
         self.add(key, row, deletes, out);
     }

@@ -35,7 +35,7 @@ impl BatchlogManager {
         // Whatever can be rejected is rejected before there is an entry, which would be replayed later.
         let targets = self.writer.targets(&self.local.state(), mutations, level)?;
         let parts = match targets {
-            WriteTargets::Shards(parts) => parts,
+            WriteTargets::Shards(parts, _) => parts,
             WriteTargets::Nodes(groups) => {
                 return self
                     .write_replicated((key, row), groups, level, assigned, deadline)
@@ -72,7 +72,11 @@ impl BatchlogManager {
         }
         if let Err(error) = self
             .local
-            .write_shards(parts, Origin::planned(assigned, planned), deadline)
+            .write_shards(
+                parts,
+                Origin::planned(assigned, planned).at(level),
+                deadline,
+            )
             .await
         {
             return Err(WriteError::Unknown(after_logging(error.into_cause())));

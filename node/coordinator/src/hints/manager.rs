@@ -119,6 +119,6 @@ pub(super) fn send_timeout_s(table: &Table) -> u32 {
 }
 
 /// For how many seconds after its write a hint may be sent: it must have arrived before a later tombstone can be purged.
-pub(super) fn lifetime_s(table: &Table) -> u32 {
+pub(crate) fn lifetime_s(table: &Table) -> u32 {
     table.options.gc_grace_seconds - send_timeout_s(table)
 }

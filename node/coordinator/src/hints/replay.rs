@@ -3,11 +3,10 @@
 //! A queue has one page in flight, so a node that comes back gets its hints no faster than it responds.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 use std::time::Duration;
 
 use cql_mutation::{Mutation, Partitions, ReadCommand, Slices};
-use cql_types::{HostId, Partitioner, Seconds, ShardId, WriteTime};
+use cql_types::{HostId, Seconds, WriteTime};
 use futures_util::stream::{FuturesUnordered, StreamExt as _};
 use node_cluster::TabletReplica;
 use node_env::{Deadline, NodeClock};
@@ -87,23 +86,11 @@ impl HintManager {
         if self.local.state().topology.nodes.len() < 2 {
             return Ok(());
         }
-        let ShardId(shard) = self.local.shard();
-        let last_token = |shard| Partitioner::last_token_of(ShardId(shard));
-        let own = Partitions::Range {
-            start: shard.checked_sub(1).map_or(Bound::Unbounded, |before| {
-                Bound::Excluded(last_token(before))
-            }),
-            end: if shard + 1 == self.local.state().local.shards {
-                Bound::Unbounded
-            } else {
-                Bound::Included(last_token(shard))
-            },
-        };
         let mut command = ReadCommand {
             per_partition_limit: Some(1),
             // The clock may not be checked yet, and a queue of expired hints ends by itself.
             now: Seconds(0),
-            ..self.hint_page(own)
+            ..self.hint_page(self.tables.own_queues())
         };
         loop {
             let (page, _) = self

@@ -4,7 +4,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{ConditionalResult, ConditionalUpdate};
+use cql_mutation::{ConditionalResult, ConditionalUpdate, Mutation};
 use cql_schema::Table;
 use cql_types::Consistency;
 use node_env::Deadline;
@@ -19,6 +19,7 @@ use super::round::Acceptors;
 use super::service::{CasOptions, FEATURE, Partition, Paxos};
 use super::transaction::Transaction;
 use crate::quorum::{Quorum, check_single_replica};
+use crate::views::{SHORT_WRITE_BYTES, check_view_keys};
 
 /// A conditional update in flight; its result is durable.
 pub type PendingCas = Pin<Box<dyn Future<Output = Result<ConditionalResult, CasError>>>>;
@@ -105,6 +106,16 @@ impl Paxos {
             return Err(WriteError::Rejected(WriteCause::PaxosDisabled));
         }
         self.check_size(partition, conditional.write_bytes())?;
+        if conditional.write_bytes() + partition.key.as_bytes().len() >= SHORT_WRITE_BYTES
+            && let Some(route) = state
+                .route(table.id)
+                .filter(|route| !route.views().is_empty())
+        {
+            check_view_keys(
+                &route,
+                &Mutation::new(table, partition.key.clone(), conditional.update.clone()),
+            )?;
+        }
         if !state.has_remote_replicas(table.id) {
             return [options.serial, options.commit]
                 .into_iter()

@@ -1,11 +1,13 @@
-//! Internal reads and writes of the system tables that are stored in shards: hints, batchlog and audit log.
+//! Internal reads and writes of the system tables that are stored in shards: hints, batchlog, pending view updates and
+//! audit log.
 
+use std::ops::Bound;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use cql_mutation::{ReadCommand, ReadStats};
+use cql_mutation::{Partitions, ReadCommand, ReadStats};
 use cql_schema::Table;
-use cql_types::Consistency;
+use cql_types::{Consistency, Partitioner, ShardId};
 use node_cluster::SystemTableCache;
 use node_env::{Deadline, DeadlinePassed, NodeClock, Setting};
 use node_replica::{LocalShards, Origin, ReadError, WriteError};
@@ -39,6 +41,22 @@ pub(crate) struct SystemTableStore {
 }
 
 impl SystemTableStore {
+    /// The partitions of this shard in a table whose keys name a shard. The last one has those of shards that are gone, too.
+    pub(crate) fn own_queues(&self) -> Partitions {
+        let ShardId(shard) = self.local.shard();
+        let last_token = |shard| Partitioner::last_token_of(ShardId(shard));
+        Partitions::Range {
+            start: shard.checked_sub(1).map_or(Bound::Unbounded, |before| {
+                Bound::Excluded(last_token(before))
+            }),
+            end: if shard + 1 == self.local.state().local.shards {
+                Bound::Unbounded
+            } else {
+                Bound::Included(last_token(shard))
+            },
+        }
+    }
+
     /// Reads a page; `command` then says where to go on.
     pub(crate) async fn read_page(
         &self,

@@ -116,11 +116,15 @@ impl InFlightWrites {
             "a write requires more responses than it has replicas: {quorum:?}"
         );
         let fence = fence_of(state, tables_of(&mutations));
+        let level = tables_of(&mutations)
+            .any(|table| state.has_views(table))
+            .then(|| quorum.level());
         let origin = Origin {
+            level,
             assigned,
             fencing_token: FencingToken::Fenced(fence),
         };
-        let request = WriteRequest::new(fence, &mutations);
+        let request = WriteRequest::at(level, fence, &mutations);
         let (client, decision) = oneshot::channel();
         let handler = Box::new(WriteResponseHandler {
             quorum: quorum.clone(),
@@ -231,7 +235,9 @@ impl InFlightWrites {
                         handlers.unsynced.borrow_mut().push_back((position, id));
                         return handlers.has_unsynced.notify_one();
                     }
-                    Err(ApplyError::Moved(back)) => write.mutations = back,
+                    Err(ApplyError::Moved(back) | ApplyError::MustWait(back)) => {
+                        write.mutations = back
+                    }
                     Err(error) => return self.count_local_response(id, Err(error.into())),
                 }
             }
@@ -308,10 +314,11 @@ impl InFlightWrites {
     }
 
     fn store_hints(&self, handler: &WriteResponseHandler) -> Vec<HintReceipt> {
-        let missed = handler
-            .errors
-            .iter()
-            .filter(|(_, error)| handler.hint_policy == HintPolicy::Hint && error.is_retryable());
+        let missed = handler.errors.iter().filter(|(_, error)| {
+            handler.hint_policy == HintPolicy::Hint
+                && error.is_retryable()
+                && !error.is_waiting_for_views()
+        });
         let began = || {
             handler
                 .origin

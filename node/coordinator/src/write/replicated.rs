@@ -22,7 +22,7 @@ pub type PendingWrite = Pin<Box<dyn Future<Output = Result<(), WriteError>>>>;
 /// Where the parts of a write go.
 pub(crate) enum WriteTargets {
     /// No table has remote replicas.
-    Shards(Vec<ShardWrite>),
+    Shards(Vec<ShardWrite>, Consistency),
     /// To all replicas, this node perhaps among them.
     Nodes(Vec<ReplicaGroup>),
 }
@@ -52,7 +52,7 @@ impl ReplicatedWriter {
                 .group_by_replicas(state, mutations, level)
                 .map(WriteTargets::Nodes);
         }
-        group_by_shard(state, mutations).map(WriteTargets::Shards)
+        group_by_shard(state, mutations).map(|parts| WriteTargets::Shards(parts, level))
     }
 
     /// Writes mutations where they belong.
@@ -64,10 +64,10 @@ impl ReplicatedWriter {
         deadline: Deadline,
     ) -> PendingWrite {
         match targets {
-            WriteTargets::Shards(parts) => {
+            WriteTargets::Shards(parts, level) => {
                 let (local, origin) = (
                     Rc::clone(&self.local),
-                    Origin::planned(assigned, state.time()),
+                    Origin::planned(assigned, state.time()).at(level),
                 );
                 // No tablet gets a second set of replicas meanwhile.
                 let version = self.local.replica().hold_version();

@@ -10,7 +10,8 @@ use node_auth::{
     permission_rows_for_schema_change,
 };
 use node_cluster::{
-    ClusterState, INDEXES_FEATURE, MIGRATION_FEATURE, rows_of_delta, truncation_id,
+    ClusterState, INDEXES_FEATURE, MIGRATION_FEATURE, TokenRanges, ViewBuild, rows_of_delta,
+    truncation_id,
 };
 use node_env::{Rng, SeededRng};
 use node_topology::{
@@ -21,6 +22,7 @@ use system_tables::{Change, Group0, system};
 
 use super::budget::{Budget, left_for_tablets};
 use super::topology::{defer_replication, move_draft, operation_proposal, tablet_draft};
+use super::truncate::with_views;
 use crate::command::{COMMAND_MAX, SpaceChange};
 use crate::error::Group0Error;
 use crate::features::require;
@@ -153,6 +155,7 @@ pub(super) fn propose(
         }
         ChangeKind::Truncate(table) if state.tablets.get(*table).is_none() => Draft::default(),
         ChangeKind::Truncate(table) => return truncation(*table, state, state_id, spaces),
+        ChangeKind::ViewBuild(view, built) => view_build_draft(*view, built, state, state_id),
         ChangeKind::UpdateNode(versions) => Draft {
             rows: topology_rows(state, versions, write_time(state_id))?,
             ..Draft::default()
@@ -200,27 +203,46 @@ pub(super) fn propose(
     }
 }
 
-/// Replaces the spaces of a table with the first of `spaces`.
+fn view_build_draft(
+    view: TableId,
+    built: &TokenRanges,
+    state: &ClusterState,
+    state_id: Uuid,
+) -> Draft {
+    let report = |build: ViewBuild| build.report(state.local.host_id, built, write_time(state_id));
+    Draft {
+        rows: state.view_build(view).map(report).unwrap_or_default(),
+        ..Draft::default()
+    }
+}
+
+/// Replaces the spaces of a table and its views with the first of `spaces`.
 fn truncation(
-    table: TableId,
+    base: TableId,
     state: &ClusterState,
     state_id: Uuid,
     spaces: &[Space],
 ) -> Result<Proposal, Group0Error> {
-    let truncated = discard_spaces(state, table);
-    let live = match spaces.first() {
-        // Other nodes keep all of it.
-        _ if truncated.dead.is_empty() => None,
-        Some(space) => Some(*space),
-        None => return Ok(Proposal::NeedsSpace),
-    };
-    let mut rows = truncation_rows(table, state_id, state.created_with_id(table));
-    rows.add(requests::truncation(state, table, state_id)?);
-    Ok(Proposal::Change(Draft {
-        rows,
-        spaces: vec![SpaceChange { live, ..truncated }],
-        ..Draft::default()
-    }))
+    let (mut draft, mut spaces) = (Draft::default(), spaces.iter());
+    for table in with_views(state, base) {
+        let truncated = discard_spaces(state, table);
+        // Otherwise other nodes keep all of it.
+        let live = (!truncated.dead.is_empty()).then(|| spaces.next().copied());
+        if live == Some(None) {
+            return Ok(Proposal::NeedsSpace);
+        }
+        draft.rows.add(truncation_rows(
+            table,
+            state_id,
+            state.created_with_id(table),
+        ));
+        draft.spaces.push(SpaceChange {
+            live: live.flatten(),
+            ..truncated
+        });
+    }
+    draft.rows.add(requests::truncation(state, base, state_id)?);
+    Ok(Proposal::Change(draft))
 }
 
 /// What a change does to the schema, unless a guardrail or an older node is against it.

@@ -53,10 +53,22 @@ pub(super) fn check_replicas_up(table: TableId, cx: &Context<'_>) -> Result<(), 
     }
 }
 
-/// The other nodes that have replicas of a table.
+/// A table, its materialized views and the tables of its global indexes: they are truncated together.
+pub(super) fn with_views(state: &ClusterState, table: TableId) -> impl Iterator<Item = TableId> {
+    let views = state
+        .schema
+        .table_by_id(table)
+        .into_iter()
+        .flat_map(|base| base.views());
+    std::iter::once(table).chain(views.copied())
+}
+
+/// The other nodes that have replicas of a table or its views.
 fn remote_replicas(state: &ClusterState, table: TableId) -> BTreeSet<HostId> {
-    let tablets = state.tablets.get(table).map(TabletMap::tablets);
-    let replicas = tablets.into_iter().flatten().flat_map(Tablet::all_replicas);
+    let maps = with_views(state, table).filter_map(|table| state.tablets.get(table));
+    let replicas = maps
+        .flat_map(TabletMap::tablets)
+        .flat_map(Tablet::all_replicas);
     let hosts = replicas.map(|replica| replica.host);
     hosts
         .filter(|host| *host != state.local.host_id && !state.topology.is_excluded(*host))

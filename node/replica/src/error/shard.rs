@@ -14,6 +14,28 @@ pub enum ApplyError {
     /// A tablet has moved since the write was routed. These are the mutations, to be sent to the new owner.
     #[error("the partition has moved to another shard; try again")]
     Moved(Vec<Mutation>),
+    /// Its view updates cannot be made in this poll. These are the mutations, for a caller that can wait.
+    #[error("the write must wait for its view updates; try again")]
+    MustWait(Vec<Mutation>),
+    /// Too many view updates are pending on the shard, or too many writes wait for the partition.
+    #[error(
+        "View update backlog is too high on node containing the base replica; nothing was written, try again later"
+    )]
+    ViewBacklogFull,
+    /// The write and its view updates do not fit into one frame.
+    #[error(
+        "the rows that the write changes are too large for their view updates; write less at a time, or raise commitlog_segment_size_in_mb"
+    )]
+    ViewUpdatesTooLarge,
+    /// The base rows cannot be read, for the reason that storage gives.
+    #[error("cannot read the rows that the write changes for their view updates: {0}")]
+    ViewRead(Box<str>),
+    /// It is applied, and its view updates are still pending.
+    #[error("its view updates have not reached enough replicas yet")]
+    ViewsPending,
+    /// It is stored, and its deletions are still being applied piece by piece.
+    #[error("it deletes many rows of a table with views, and goes on in the background")]
+    DeletionPending,
     /// Its fencing token is stale: a table was truncated, or the fence was raised, after the write had begun.
     #[error("the table was truncated or the topology changed during the write")]
     Stale,
@@ -31,8 +53,14 @@ impl ApplyError {
     pub fn is_unknown(&self) -> bool {
         match self {
             Self::Storage(error) => error.is_unknown(),
-            Self::Log(_) => true,
-            Self::NoTable(_) | Self::Moved(_) | Self::Stale => false,
+            Self::Log(_) | Self::ViewsPending | Self::DeletionPending => true,
+            Self::NoTable(_)
+            | Self::Moved(_)
+            | Self::MustWait(_)
+            | Self::ViewBacklogFull
+            | Self::ViewUpdatesTooLarge
+            | Self::ViewRead(_)
+            | Self::Stale => false,
         }
     }
 }

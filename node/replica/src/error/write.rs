@@ -1,7 +1,7 @@
 //! Why a write failed, and whether it may have been applied.
 
 use cql_mutation::ConditionError;
-use cql_types::{HostId, TableId};
+use cql_types::{HostId, KeyError, TableId};
 use node_env::{DeadlinePassed, Injected};
 use node_paxos::FormatError;
 use node_rpc::CallError;
@@ -164,6 +164,17 @@ pub enum WriteCause {
         "the cluster has not enabled the feature lightweight_transactions; upgrade all nodes first"
     )]
     PaxosDisabled,
+    /// The base replica has applied it.
+    #[error(
+        "its view updates have not reached enough replicas yet; they are retried until they have"
+    )]
+    ViewsPending,
+    /// A row would have an invalid key in this view or global index.
+    #[error("{} in {}, whose key is made of the values of this row", .0.1, .0.0)]
+    ViewKey(Box<(String, KeyError)>),
+    /// All replicas of the partition are excluded.
+    #[error("the partition has no replica")]
+    NoReplicas,
     /// An injection point failed it.
     #[error(transparent)]
     Injected(Injected),
@@ -198,14 +209,20 @@ impl From<ApplyError> for WriteError {
     fn from(error: ApplyError) -> Self {
         let kind = match &error {
             ApplyError::Stale => return Self::Stale,
-            ApplyError::Log(_) => Self::Unknown,
+            ApplyError::ViewsPending => return Self::Unknown(WriteCause::ViewsPending),
+            ApplyError::Log(_) | ApplyError::DeletionPending => Self::Unknown,
+            ApplyError::ViewRead(_) => Self::Failed,
             ApplyError::Storage(error) if error.is_unknown() => Self::Unknown,
             ApplyError::NoTable(_)
+            | ApplyError::ViewUpdatesTooLarge
             | ApplyError::Storage(StorageWriteError::Log(LogError::TooLarge { .. })) => {
                 Self::Rejected
             }
             // Callers that can resend a moved write do so.
-            ApplyError::Moved(_) | ApplyError::Storage(_) => Self::Overloaded,
+            ApplyError::Moved(_)
+            | ApplyError::MustWait(_)
+            | ApplyError::ViewBacklogFull
+            | ApplyError::Storage(_) => Self::Overloaded,
         };
         kind(WriteCause::Apply(Box::new(error)))
     }
@@ -253,6 +270,22 @@ impl WriteError {
     /// Whether a replica is known not to take the write, as opposed to one that has not responded.
     pub fn is_failure(&self) -> bool {
         !self.may_be_applied() && !matches!(self, Self::Unreachable { .. })
+    }
+
+    /// Whether the replicas have it, and its views are the reason.
+    pub fn is_waiting_for_views(&self) -> bool {
+        match self {
+            Self::Unknown(cause) => matches!(cause, WriteCause::ViewsPending),
+            Self::TooFewResponses { cause, .. } => matches!(**cause, WriteCause::ViewsPending),
+            Self::Unavailable(_)
+            | Self::Rejected(_)
+            | Self::Overloaded(_)
+            | Self::Failed(_)
+            | Self::Unreachable(_)
+            | Self::TooLarge(_)
+            | Self::Stale
+            | Self::NotLogged(_) => false,
+        }
     }
 
     /// Whether the same write could succeed later.

@@ -28,7 +28,7 @@ impl ReplicaService {
     /// Some hints may be applied.
     pub async fn apply_hints(&self, body: &[u8], deadline: Deadline) -> Result<(), WriteError> {
         let (truncations, request) = hints::decode(body).ok_or(MessageError::HintCount)?;
-        let (mut fence, mutations) = write::decode(request)?;
+        let (mut fence, _, mutations) = write::decode(request)?;
         self.admit_write(fence, &mutations, deadline).await?;
         if deadline.has_passed() {
             // The sender's margin for the call is used up: a tombstone that covers one may be gone.

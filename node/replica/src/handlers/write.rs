@@ -8,6 +8,7 @@ use node_rpc::{Reply, Request};
 use super::service::ReplicaService;
 use crate::batchlog_entry::{redirect_late_entry, tables_in_entry};
 use crate::error::{ApplyError, WriteError};
+use crate::fencing::Origin;
 use crate::messages::response::encode_write;
 use crate::messages::write::decode;
 use crate::truncation::{fence_of, tables_of};
@@ -18,7 +19,7 @@ pub(super) fn serve(
     Request { body, deadline, .. }: Request,
 ) -> Reply {
     let failed = |error: WriteError| Reply::Now(Ok(encode_write(Err(error))));
-    let (mut fence, mut mutations) = match decode(&body) {
+    let (mut fence, level, mut mutations) = match decode(&body) {
         Ok(write) => write,
         Err(error) => return failed(error.into()),
     };
@@ -29,6 +30,10 @@ pub(super) fn serve(
     if injected_bug!(service.bugs, SkipWriteFence) {
         fence = fence_of(&state, tables_of(&mutations));
     }
+    let origin = Origin {
+        level,
+        ..fence.into()
+    };
     if local_owner(&state, &mutations) == Some(local.shard())
         && Some(state.last_truncation(tables_of(&mutations))) >= fence.truncation
         && logged
@@ -36,9 +41,9 @@ pub(super) fn serve(
             .all(|table| state.schema.table_by_id(*table).is_some())
         && local.replica().can_admit(&mutations)
     {
-        mutations = match local.replica().apply(mutations, fence.into()) {
+        mutations = match local.replica().apply(mutations, origin) {
             Ok(position) => return Reply::WhenDurable(position.0, encode_write(Ok(()))),
-            Err(ApplyError::Moved(mutations)) => mutations,
+            Err(ApplyError::Moved(mutations) | ApplyError::MustWait(mutations)) => mutations,
             Err(error) => return failed(error.into()),
         };
     }
@@ -52,12 +57,7 @@ pub(super) fn serve(
         }
         Ok(encode_write(
             match service.admit_write(fence, &mutations, deadline).await {
-                Ok(()) => {
-                    service
-                        .local
-                        .write_local(mutations, fence.into(), deadline)
-                        .await
-                }
+                Ok(()) => service.local.write_local(mutations, origin, deadline).await,
                 Err(behind) => Err(behind.into()),
             },
         ))

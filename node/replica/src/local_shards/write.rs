@@ -112,10 +112,10 @@ impl LocalShards {
                 return Err(WriteError::Overloaded(self.overload_cause()));
             };
             match applied {
-                Ok(position) => {
-                    let durable = self.replica.store().durable(position).await;
-                    durable.map_err(ApplyError::Log)
-                }
+                Ok(applied) => match self.replica.store().durable(applied.position).await {
+                    Ok(()) => applied.await_views(deadline).await,
+                    Err(error) => Err(ApplyError::Log(error)),
+                },
                 Err(error) => Err(error),
             }
         } else {

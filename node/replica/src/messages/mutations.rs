@@ -5,8 +5,17 @@ use cql_types::length_u32;
 
 use crate::error::MessageError;
 
-pub(crate) fn encode(mutations: &[Mutation], out: &mut Vec<u8>) {
-    out.reserve(mutations.iter().map(|one| 4 + one.encoded_len()).sum());
+pub(crate) fn encode<'m>(
+    mutations: impl IntoIterator<Item = &'m Mutation> + Clone,
+    out: &mut Vec<u8>,
+) {
+    out.reserve(
+        mutations
+            .clone()
+            .into_iter()
+            .map(|one| 4 + one.encoded_len())
+            .sum(),
+    );
     for mutation in mutations {
         let start = out.len();
         out.extend([0; 4]);

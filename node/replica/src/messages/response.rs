@@ -15,6 +15,7 @@ const UNKNOWN: u8 = 3;
 const FAILED: u8 = 4;
 const ROW_OUTGROWS_PAGE: u8 = 5;
 const STALE: u8 = 6;
+const VIEWS_PENDING: u8 = 7;
 
 fn encode_error(kind: u8, text: &str) -> Bytes {
     [&[kind], text.as_bytes()].concat().into()
@@ -29,6 +30,7 @@ pub(crate) fn encode_write(written: Result<(), WriteError>) -> Bytes {
         return Bytes::from_static(&[OK]);
     };
     let kind = match &error {
+        WriteError::Unknown(WriteCause::ViewsPending) => VIEWS_PENDING,
         // Without its prefix, which the coordinator adds again.
         WriteError::Unknown(cause) => return encode_error(UNKNOWN, &cause.to_string()),
         WriteError::Overloaded(_) => OVERLOADED,
@@ -57,6 +59,7 @@ pub fn decode_write(response: &Bytes) -> Result<(), WriteError> {
         REJECTED => WriteError::Rejected(cause),
         FAILED => WriteError::Failed(cause),
         STALE => WriteError::Stale,
+        VIEWS_PENDING => WriteError::Unknown(WriteCause::ViewsPending),
         // Also the kinds of later releases: this one promises least.
         _ => WriteError::Unknown(cause),
     })

@@ -15,7 +15,7 @@ use tokio::task::yield_now;
 
 use super::Replica;
 use crate::error::{ApplyError, FetchError, NoResponse};
-use crate::request::{ReplicaRequest, ReplicaResponse};
+use crate::request::{ReplicaRequest, ReplicaResponse, Write};
 use crate::shard_client::{ShardClient, ShardResult};
 use crate::shard_handle::{Control, Incoming, RequestEnvelope, RequestQueue, SlotNumber};
 use crate::update::Update;
@@ -137,13 +137,17 @@ impl ShardServer {
                     Ok(position) => {
                         self.hold(position, responder, ReplicaResponse::Written(Ok(())))
                     }
+                    Err(ApplyError::MustWait(mutations)) => self.write(
+                        Write {
+                            mutations,
+                            origin: write.origin,
+                        },
+                        responder,
+                    ),
                     Err(error) => responder.respond(ReplicaResponse::Written(Err(error))),
                 }
             }
-            ReplicaRequest::Write(write) => self.spawn(async move {
-                let written = replica.write_durable(write).await;
-                responder.respond(ReplicaResponse::Written(written));
-            }),
+            ReplicaRequest::Write(write) => self.write(write, responder),
             ReplicaRequest::ReadNow(read) => {
                 match replica.read_now(&read.table, &read.command, read.moves) {
                     Ok(Some(found)) => {
@@ -164,6 +168,15 @@ impl ShardServer {
             }),
             ReplicaRequest::Update(update, deadline) => self.update(update, deadline, responder),
         }
+    }
+
+    #[inline(never)]
+    fn write(&self, write: Write, responder: Responder) {
+        let replica = Rc::clone(&self.replica);
+        self.spawn(async move {
+            let written = replica.write_durable(write).await;
+            responder.respond(ReplicaResponse::Written(written));
+        });
     }
 
     #[inline(never)]

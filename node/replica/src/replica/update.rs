@@ -9,15 +9,17 @@ use std::time::Duration;
 
 use cql_mutation::{CounterWriter, Mutation, PageLimit, Partitions, ReadCommand, ReadResult};
 use cql_schema::Table;
-use cql_types::{PartitionKey, Seconds, Space};
+use cql_types::{Consistency, PartitionKey, Seconds, Space};
 use node_env::{Deadline, injected_bug};
 use node_paxos::{AcceptorState, Ballot, ProposerId, state_row};
 use node_storage::{BareRow, LogPosition, ReadOutput, SpaceRange, StorageError};
 
 use super::Replica;
+use super::views::ViewWriter;
 use crate::error::{ApplyError, FetchError, WriteCause, WriteError};
 use crate::fencing::{FencingToken, Origin};
 use crate::update::{Change, Found, ReplicaContext, Update, Updated};
+use crate::view_updates::{Applied, Extent};
 
 /// So many state rows are looked at in one page of a search for undecided values.
 const STATE_PAGE: PageLimit = PageLimit {
@@ -39,6 +41,14 @@ struct Place {
     /// It has been the only replica, and every majority includes it.
     was_single: bool,
     ballot_floor: Ballot,
+}
+
+/// What an update is about to write, and to respond.
+struct Modification {
+    response: Updated,
+    mutations: Vec<Mutation>,
+    origin: Origin,
+    unstored_ballot: Option<Ballot>,
 }
 
 fn failed(error: StorageError) -> WriteError {
@@ -92,13 +102,15 @@ impl Replica {
             }
             depends_on = depends_on.max(position);
         }
-        self.modify(update, place, found, now, depends_on)
+        let modification = self.modify(update, place, found, now)?;
+        self.apply_modification(modification, depends_on)
     }
 
     /// As [`Replica::update`], with a deadline.
     pub(crate) async fn update_until(&self, update: &Update, deadline: Deadline) -> UpdateResult {
-        let done = deadline.run(self.update(update)).await;
-        done.map_err(|_| WriteError::Overloaded(WriteCause::PartitionBusy))?
+        let done = deadline.run(self.update_locked(update)).await;
+        let done = done.map_err(|_| WriteError::Overloaded(WriteCause::PartitionBusy))?;
+        await_views(done?, deadline).await
     }
 
     /// Runs an update as soon as its partition is free, its tablet has arrived and storage admits it. The caller sets the deadline.
@@ -107,9 +119,17 @@ impl Replica {
     /// [`WriteError`] says whether it may have been applied.
     ///
     /// # Cancel safety
-    /// Safe: nothing was applied.
+    /// It may have been applied, if its table has views.
     pub async fn update(&self, update: &Update) -> UpdateResult {
-        let guard = self.locks.lock(update.table.id, update.token).await?;
+        await_views(self.update_locked(update).await?, Deadline::never()).await
+    }
+
+    /// Cancel safe: nothing was applied.
+    async fn update_locked(
+        &self,
+        update: &Update,
+    ) -> Result<Option<(Updated, Applied)>, WriteError> {
+        let mut guard = Some(self.locks.lock(update.table.id, update.token).await?);
         if let Some(bytes) = update.operation.write_bytes(&update.key) {
             self.store.admit(bytes).await.map_err(ApplyError::from)?;
         }
@@ -123,13 +143,63 @@ impl Replica {
                 continue;
             };
             if injected_bug!(self.store.bugs(), UnlockBeforeAppend) {
-                drop(guard);
+                guard = None;
                 tokio::time::sleep(Duration::from_millis(20)).await;
-                return self.modify(update, place, found, now, depends_on);
             }
-            if self.place(update)? == Some(place) {
-                return self.modify(update, place, found, now, depends_on);
+            if guard.is_some() && self.place(update)? != Some(place) {
+                continue;
             }
+            let modification = self.modify(update, place, found, now)?;
+            if matches!(modification.response, Updated::Conditional(_))
+                && !modification.mutations.is_empty()
+                && self.state().has_views(update.table.id)
+            {
+                return Box::pin(self.apply_with_views(update, place, modification)).await;
+            }
+            let done = self.apply_modification(modification, depends_on)?;
+            return Ok(done.map(|(response, position)| {
+                (
+                    response,
+                    Applied {
+                        position,
+                        ticket: None,
+                    },
+                )
+            }));
+        }
+    }
+
+    /// For a conditional update on the only replica. `None` if it must begin again.
+    async fn apply_with_views(
+        &self,
+        update: &Update,
+        place: Place,
+        mut modification: Modification,
+    ) -> Result<Option<(Updated, Applied)>, WriteError> {
+        let writer = ViewWriter::new(self, modification.origin);
+        let prepared = writer
+            .prepare_admitted(&modification.mutations, Extent::Bounded)
+            .await?;
+        if prepared.is_deferred() {
+            // Only Paxos keeps later conditional updates from seeing a part of it.
+            return Ok(Some((
+                Updated::Conditional(None),
+                Applied {
+                    position: LogPosition::NONE,
+                    ticket: None,
+                },
+            )));
+        }
+        if self.place(update)? != Some(place) {
+            return Ok(None);
+        }
+        match writer.commit(prepared, std::mem::take(&mut modification.mutations)) {
+            Ok(applied) => {
+                self.require_sync_of(&modification, applied.position);
+                Ok(Some((modification.response, applied)))
+            }
+            Err(ApplyError::Moved(_)) => Ok(None),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -214,8 +284,7 @@ impl Replica {
         place: Place,
         found: Found,
         now: Seconds,
-        depends_on: LogPosition,
-    ) -> UpdateResult {
+    ) -> Result<Modification, WriteError> {
         let Update {
             table,
             key,
@@ -242,47 +311,67 @@ impl Replica {
             write_time: &|| (!self.clock.is_outvoted()).then(|| self.clock.request_time()),
         };
         let (response, change) = operation.modify(table, found, &context)?;
-        let Some(Change {
-            update: change,
-            unstored_ballot,
-        }) = change
-        else {
-            return Ok(Some((response, depends_on)));
-        };
+        let unstored_ballot = change.as_ref().and_then(|change| change.unstored_ballot);
         if let Some(Ballot(time)) = unstored_ballot {
             self.ballot_floors.raise(*token, time);
             // For the next shard or node that gets the tablet.
             self.clock.raise_above(time);
         }
-        let mutation = Mutation {
-            table: table.id,
-            key: key.clone(),
-            token: *token,
-            partitioner: table.partitioner,
-            update: change,
-        };
+        let mutations = change.map_or_else(Vec::new, |Change { update, .. }| {
+            vec![Mutation {
+                table: table.id,
+                key: key.clone(),
+                token: *token,
+                partitioner: table.partitioner,
+                update,
+            }]
+        });
         // Ballots of other nodes must not move this node's clock at its next start.
         let assigned = matches!(response, Updated::Conditional(_) | Updated::Totals(_))
             .then(|| self.clock.newest_time());
-        let is_vote = matches!(response, Updated::Vote(_));
+        let origin = Origin {
+            assigned,
+            fencing_token: *fencing_token,
+            level: Some(Consistency::One),
+        };
+        Ok(Modification {
+            response,
+            mutations,
+            origin,
+            unstored_ballot,
+        })
+    }
+
+    fn apply_modification(
+        &self,
+        mut modification: Modification,
+        depends_on: LogPosition,
+    ) -> UpdateResult {
+        if modification.mutations.is_empty() {
+            return Ok(Some((modification.response, depends_on)));
+        }
+        let is_vote = matches!(modification.response, Updated::Vote(_));
         match self.apply(
-            vec![mutation],
-            Origin {
-                assigned,
-                fencing_token: *fencing_token,
-            },
+            std::mem::take(&mut modification.mutations),
+            modification.origin,
         ) {
             Ok(_) if is_vote && injected_bug!(self.store.bugs(), SkipPaxosSync) => {
-                Ok(Some((response, LogPosition::NONE)))
+                Ok(Some((modification.response, LogPosition::NONE)))
             }
             Ok(position) => {
-                if unstored_ballot.is_some() && !injected_bug!(self.store.bugs(), SkipPaxosSync) {
-                    self.store.require_sync(position);
-                }
-                Ok(Some((response, position)))
+                self.require_sync_of(&modification, position);
+                Ok(Some((modification.response, position)))
             }
-            Err(ApplyError::Moved(_)) => Ok(None),
+            Err(ApplyError::Moved(_) | ApplyError::MustWait(_)) => Ok(None),
             Err(error) => Err(error.into()),
+        }
+    }
+
+    fn require_sync_of(&self, modification: &Modification, position: LogPosition) {
+        if modification.unstored_ballot.is_some()
+            && !injected_bug!(self.store.bugs(), SkipPaxosSync)
+        {
+            self.store.require_sync(position);
         }
     }
 
@@ -331,6 +420,15 @@ impl Replica {
         });
         Ok(undecided)
     }
+}
+
+async fn await_views(done: Option<(Updated, Applied)>, deadline: Deadline) -> UpdateResult {
+    let Some((response, applied)) = done else {
+        return Ok(None);
+    };
+    let position = applied.position;
+    applied.await_views(deadline).await?;
+    Ok(Some((response, position)))
 }
 
 fn state_read(key: &PartitionKey, now: Seconds) -> ReadCommand {

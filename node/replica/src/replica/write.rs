@@ -4,45 +4,80 @@ use std::collections::BTreeMap;
 
 use cql_mutation::{ClusteringKey, Mutation, RowBuf};
 use cql_types::{Space, WriteTime};
-use node_env::injected_bug;
+use node_env::{Deadline, injected_bug};
 use node_paxos::state_row;
 use node_storage::watermark::WatermarkPin;
 use node_storage::{LogPosition, WriteBatch};
 
 use super::Replica;
+use super::views::ViewWriter;
 use crate::error::ApplyError;
 use crate::fencing::{FencingToken, Origin};
 use crate::request::Write;
+use crate::truncation::tables_of;
 use crate::view::ShardView;
+use crate::view_updates::Applied;
+
+/// The tables of a write.
+#[derive(Clone, Copy)]
+pub(super) enum Tables {
+    Plain,
+    /// Some have materialized views or global indexes.
+    WithViews,
+}
 
 impl Replica {
     /// Applies mutations of this shard in one poll, as one frame of the log.
     ///
     /// # Errors
-    /// [`ApplyError`]; nothing was applied.
+    /// [`ApplyError`]; nothing was applied. After [`ApplyError::MustWait`] it takes [`Replica::write`].
     pub fn apply(
         &self,
-        mutations: Vec<Mutation>,
+        mut mutations: Vec<Mutation>,
         origin: Origin,
     ) -> Result<LogPosition, ApplyError> {
         let view = self.state();
-        let tables = mutations.iter().map(|mutation| mutation.table);
+        match self.check(&view, &mut mutations, origin.fencing_token)? {
+            Tables::Plain => self.append(&view, mutations, origin.assigned),
+            Tables::WithViews => ViewWriter::new(self, origin).apply_now(&view, mutations),
+        }
+    }
+
+    /// Whether a write may be appended in this state. If it has moved, the error takes its mutations.
+    #[inline]
+    pub(super) fn check(
+        &self,
+        view: &ShardView,
+        mutations: &mut Vec<Mutation>,
+        fencing_token: FencingToken,
+    ) -> Result<Tables, ApplyError> {
         // First: a write that has moved is sent again under a newer state.
-        if let FencingToken::Planned(time) = origin.fencing_token
+        if let FencingToken::Planned(time) = fencing_token
             && time != view.time()
-            && let Some(table) = view.first_replaced(tables.clone(), time)
+            && let Some(table) = view.first_replaced(tables_of(mutations), time)
         {
             return Err(ApplyError::NoTable(table));
         }
-        if !self.holds(&view, &mutations, origin.fencing_token) {
-            return Err(ApplyError::Moved(mutations));
-        }
-        if !view.permits(origin.fencing_token, tables) {
+        let Some(tables) = self.holds(view, mutations, fencing_token) else {
+            return Err(ApplyError::Moved(std::mem::take(mutations)));
+        };
+        if !view.permits(fencing_token, tables_of(mutations)) {
             return Err(ApplyError::Stale);
         }
+        Ok(tables)
+    }
+
+    /// Appends checked mutations as one frame.
+    #[inline]
+    pub(super) fn append(
+        &self,
+        view: &ShardView,
+        mutations: Vec<Mutation>,
+        assigned: Option<WriteTime>,
+    ) -> Result<LogPosition, ApplyError> {
         let mut batch = WriteBatch {
             mutations: Vec::with_capacity(mutations.len()),
-            assigned: origin.assigned,
+            assigned,
         };
         let mut has_paxos_state = false;
         for mut mutation in mutations {
@@ -57,7 +92,6 @@ impl Replica {
                 }
             }
         }
-        drop(view);
         let position = self.store.apply(batch)?;
         if has_paxos_state && !injected_bug!(self.store.bugs(), SkipPaxosSync) {
             // A commit too: once a majority has it, the next proposal replaces the only other copy of its value.
@@ -100,19 +134,29 @@ impl Replica {
         batch.mutations.push((space.companion(), mutation));
     }
 
-    /// Whether this shard owns all of these partitions and serves them, and a write without a fence needs no other node.
-    fn holds(&self, view: &ShardView, mutations: &[Mutation], fencing_token: FencingToken) -> bool {
+    /// `None` unless this shard owns all of these partitions and serves them, and a write without a fence needs no other node.
+    pub(super) fn holds(
+        &self,
+        view: &ShardView,
+        mutations: &[Mutation],
+        fencing_token: FencingToken,
+    ) -> Option<Tables> {
         let pending_tablets = self.pending_tablets.borrow();
-        mutations.iter().all(|Mutation { table, token, .. }| {
+        let mut tables = Tables::Plain;
+        let holds = mutations.iter().all(|Mutation { table, token, .. }| {
             // Without a route the table is gone, which is found out next.
             let is_here = view.route(*table).is_none_or(|route| {
+                if !route.views().is_empty() {
+                    tables = Tables::WithViews;
+                }
                 route.owner(*token) == Some(self.shard)
                     && (fencing_token.is_replicated() || route.is_local(*token))
             });
             is_here
                 && (!pending_tablets.any_pending()
                     || pending_tablets.holds(*table, *token, self.address(view)))
-        })
+        });
+        holds.then_some(tables)
     }
 
     /// Whether a write of these mutations need not wait.
@@ -133,12 +177,26 @@ impl Replica {
         &self,
         mutations: Vec<Mutation>,
         origin: Origin,
-    ) -> Result<LogPosition, ApplyError> {
+    ) -> Result<Applied, ApplyError> {
         self.store.admit(WriteBatch::bytes_of(&mutations)).await?;
+        self.await_tablets(&mutations).await;
+        match self.apply(mutations, origin) {
+            Err(ApplyError::MustWait(mutations)) => {
+                Box::pin(ViewWriter::new(self, origin).write(mutations)).await
+            }
+            applied => Ok(Applied {
+                position: applied?,
+                ticket: None,
+            }),
+        }
+    }
+
+    /// Waits until the tablets of these partitions have arrived, unless one belongs to another shard.
+    pub(super) async fn await_tablets(&self, mutations: &[Mutation]) {
         loop {
             let arrived = self.arrived.notified();
-            if !self.awaits(&mutations) {
-                return self.apply(mutations, origin);
+            if !self.awaits(mutations) {
+                return;
             }
             arrived.await;
         }
@@ -172,9 +230,13 @@ impl Replica {
             .collect()
     }
 
-    /// As [`Replica::write`], until it is durable.
+    /// As [`Replica::write`], until it is durable and its views have it.
     pub(super) async fn write_durable(&self, write: Write) -> Result<(), ApplyError> {
-        let position = self.write(write.mutations, write.origin).await?;
-        self.store.durable(position).await.map_err(ApplyError::Log)
+        let applied = self.write(write.mutations, write.origin).await?;
+        self.store
+            .durable(applied.position)
+            .await
+            .map_err(ApplyError::Log)?;
+        applied.await_views(Deadline::never()).await
     }
 }

@@ -32,7 +32,7 @@ pub(super) async fn run(node: NodeShared, coordinator: Rc<Coordinator>) {
     }
     drop(states);
     tracing::info!(
-        "all tablets have left this node; closing client connections, and handing over hints and logged batches"
+        "all tablets have left this node; closing client connections, and handing over hints, view updates and logged batches"
     );
     sleep(CLIENT_GRACE).await;
     node.closes_clients.cancel();
@@ -41,6 +41,15 @@ pub(super) async fn run(node: NodeShared, coordinator: Rc<Coordinator>) {
     let handover = async {
         while !coordinator.batchlog().replay_all().await {
             sleep(write_timeout).await;
+        }
+        for shard in &node.requests {
+            while shard
+                .stats()
+                .await
+                .is_some_and(|stats| stats.has_pending_view_updates)
+            {
+                sleep(RETRY_INTERVAL).await;
+            }
         }
         node.hint_backlog.settled(write_timeout).await;
         while node.hint_backlog.queues() > 0 {
@@ -53,7 +62,7 @@ pub(super) async fn run(node: NodeShared, coordinator: Rc<Coordinator>) {
         .is_err()
     {
         tracing::warn!(
-            "leaving with hints or logged batches that could not be delivered; the replicas that are down miss these writes"
+            "leaving with hints, view updates or logged batches that could not be delivered; the replicas that are down miss these writes"
         );
     }
     let progress = &node.group0.reports().progress;

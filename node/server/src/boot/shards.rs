@@ -13,13 +13,13 @@ use node_group0::Group0Task;
 use node_query::{EventHub, Events, RequestCounters, Service};
 use node_replica::{AllPinned, Replica, ShardClient, ShardHandle, ShardInbox, serve_shards};
 use node_rpc::{Handlers, IncomingConnection, Peers, echo, verb};
-use node_storage::{Owner, Replayed, Storage};
+use node_storage::{Owner, ReplayReport, Replayed, Storage};
 use node_streaming::{StreamReceiver, StreamSource};
 use tokio::sync::mpsc;
 
 use super::error::{BootContext, BootError, spawn_until_stopped};
 use super::shared::NodeShared;
-use super::{leave, load, peers};
+use super::{leave, load, peers, view_builds, view_losses};
 
 /// Schema changes, with all their events, that may wait for one shard.
 const EVENTS_MAX: usize = 1_024;
@@ -104,7 +104,7 @@ pub(super) async fn replay(
     storage: &Storage,
     published: &Published<ClusterState>,
     group0: &Group0Task,
-) -> Result<Vec<Replayed>, BootError> {
+) -> Result<(Vec<Replayed>, ReplayReport), BootError> {
     let state = published.load();
     let dead: BTreeSet<Space> = group0.dead_spaces().collect();
     let tables: BTreeMap<Space, TableId> = state
@@ -145,7 +145,7 @@ pub(super) async fn replay(
             "replayed the commit log"
         );
     }
-    Ok(replayed)
+    Ok((replayed, report))
 }
 
 impl ShardInit {
@@ -219,7 +219,7 @@ impl ShardInit {
         )?;
         let answers = Handlers::default().with(&verb::SHARD_ECHO, echo);
         let answers = coordinator.register_handlers(answers);
-        let answers = start_streaming(&shared, inbox.number, answers, &tasks)?;
+        let answers = start_streaming(&shared, &replica, answers, &tasks)?;
         let serving_peers = peers::serve(shared.endpoint.clone(), answers, inbox.incoming);
         spawn_until_stopped(&tasks, "internode connections", serving_peers)?;
         let events = EventHub::default();
@@ -270,7 +270,23 @@ fn spawn_background_work(
         "Paxos",
         scheduler().scope(Arc::default(), Rc::clone(coordinator.paxos()).run()),
     )?;
+    spawn_until_stopped(
+        tasks,
+        "view updates",
+        Rc::clone(coordinator).run_view_updates(),
+    )?;
     if coordinator.shard() == ShardId(0) {
+        let building = view_builds::run(shared.clone(), Rc::clone(coordinator));
+        spawn_until_stopped(
+            tasks,
+            "view builds",
+            scheduler().scope(Arc::default(), building),
+        )?;
+        spawn_until_stopped(
+            tasks,
+            "lost view updates",
+            view_losses::run(shared.clone(), Rc::clone(coordinator)),
+        )?;
         spawn_until_stopped(
             tasks,
             "decommission",
@@ -283,12 +299,13 @@ fn spawn_background_work(
 /// Lets a shard receive tablets, and adds the verb by which it sends them.
 fn start_streaming(
     shared: &NodeShared,
-    shard: ShardId,
+    replica: &Rc<Replica>,
     handlers: Handlers,
     tasks: &TaskGroup,
 ) -> Result<Handlers, BootError> {
-    let options = shared.balancing.clone();
+    let (shard, options) = (replica.shard(), shared.balancing.clone());
     let receiver = StreamReceiver {
+        replica: Rc::clone(replica),
         shard,
         env: shared.env.clone(),
         storage: shared.storage.clone(),

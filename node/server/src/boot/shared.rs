@@ -69,6 +69,8 @@ pub struct NodeShared {
     pub streams: Streams,
     /// Cancelled when it must stop serving clients, because it leaves.
     pub closes_clients: CancellationToken,
+    /// Whether its commit logs may have lacked writes that it had acknowledged.
+    pub may_have_lost_writes: bool,
     /// When it started, on its clock that never jumps.
     pub started: Duration,
 }

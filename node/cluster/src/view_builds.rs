@@ -1,0 +1,143 @@
+//! How far materialized views and global indexes are built, as `system.messina_view_builds` says.
+//!
+//! Each node reports the base tokens that it has built. A view is built once every replica that is read has reported its
+//! tablet, in the state to which that command is applied. So a tablet that moves before it is built is built by its new replica.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use cql_schema::Table;
+use cql_types::{HostId, TableId, Token, WriteTime};
+use node_env::injected_bug;
+use system_tables::system::messina_view_builds::{self, Key, Row};
+use system_tables::{Change, Group0};
+
+use crate::state::ClusterState;
+use crate::token_ranges::TokenRanges;
+
+/// The build of a view that is not complete.
+#[derive(Debug)]
+pub struct ViewBuild {
+    view: TableId,
+    /// The base tokens of which each node is a complete replica.
+    stored: BTreeMap<HostId, TokenRanges>,
+    reported: BTreeMap<HostId, TokenRanges>,
+}
+
+impl ClusterState {
+    /// Whether a view or the table of a global index is complete in the whole cluster.
+    #[must_use]
+    pub fn is_view_built(&self, view: TableId) -> bool {
+        let statics =
+            messina_view_builds::read_static(&*self.system_cache, &Key { view_id: view.0 });
+        statics.is_ok_and(|statics| statics.is_some_and(|statics| statics.is_built == Some(true)))
+    }
+
+    /// The materialized views and the tables of global indexes.
+    pub fn views(&self) -> impl Iterator<Item = &Arc<Table>> {
+        self.schema.tables().filter(|table| table.view.is_some())
+    }
+
+    /// `None` if the view is built, or gone. It looks at all tablets of the base.
+    #[must_use]
+    pub fn view_build(&self, view: TableId) -> Option<ViewBuild> {
+        let base = self.schema.table_by_id(view)?.view.as_ref()?.base;
+        if self.is_view_built(view) {
+            return None;
+        }
+        // A report that cannot be read is made again.
+        let rows = messina_view_builds::read(&*self.system_cache, &Key { view_id: view.0 })
+            .unwrap_or_default();
+        let reported = rows.into_iter().flat_map(|(_, rows)| rows).map(|row| {
+            let ranges = row
+                .ranges
+                .into_iter()
+                .map(|(first, last)| (Token(first), Token(last)));
+            (HostId(row.host_id), ranges.collect())
+        });
+        let mut build = ViewBuild {
+            view,
+            stored: BTreeMap::new(),
+            reported: reported.collect(),
+        };
+        for (first, tablet) in self.tablets.get(base)?.ranges() {
+            for host in tablet
+                .replica_sets()
+                .read
+                .iter()
+                .map(|replica| replica.host)
+            {
+                let is_forgotten = injected_bug!(self.local.bugs, BuildForgetsRange)
+                    && build.reported.contains_key(&host);
+                if !self.topology.is_excluded(host) && !is_forgotten {
+                    build
+                        .stored
+                        .entry(host)
+                        .or_default()
+                        .add(first, tablet.last_token);
+                }
+            }
+        }
+        Some(build)
+    }
+}
+
+impl ViewBuild {
+    /// The base tokens that a node has to build, or has built.
+    #[must_use]
+    pub fn stored_on(&self, host: HostId) -> TokenRanges {
+        self.stored.get(&host).cloned().unwrap_or_default()
+    }
+
+    /// The base tokens that a node has last reported as built.
+    #[must_use]
+    pub fn reported_by(&self, host: HostId) -> TokenRanges {
+        self.reported.get(&host).cloned().unwrap_or_default()
+    }
+
+    /// The first token that a node has yet to report; `None` if it is done.
+    #[must_use]
+    pub fn next_token(&self, host: HostId) -> Option<Token> {
+        let reported = self.reported_by(host);
+        let mut stored = self.stored.get(&host)?.iter();
+        stored.find_map(|(first, last)| Some(reported.first_gap(first, last)?.0))
+    }
+
+    /// Whether all nodes are done, so that any report marks the view as built.
+    #[must_use]
+    pub fn is_complete(&self) -> bool {
+        self.stored
+            .keys()
+            .all(|host| self.next_token(*host).is_none())
+    }
+
+    /// The rows for a node's report of all that it has built.
+    pub fn report(mut self, host: HostId, built: &TokenRanges, at: WriteTime) -> Change<Group0> {
+        let (key, is_news) = (
+            Key {
+                view_id: self.view.0,
+            },
+            self.reported_by(host) != *built,
+        );
+        self.reported.insert(host, built.clone());
+        if self.is_complete() {
+            return messina_view_builds::delete_partition(&key, at.previous())
+                .and(messina_view_builds::set_is_built(&key, true, at));
+        }
+        if !is_news {
+            return Change::new();
+        }
+        let ranges = built
+            .iter()
+            .map(|(first, last)| (first.0, last.0))
+            .collect();
+        messina_view_builds::upsert(
+            &key,
+            &Row {
+                host_id: host.0,
+                ranges,
+            },
+            at,
+        )
+    }
+}

@@ -1,0 +1,21 @@
+//! Brings view updates to the replicas of materialized views and global indexes.
+//!
+//! ```text
+//! base replica ─► backlog ─► sender ─► delivery ─► the partner, or all view replicas; hints for a minority that misses it
+//!                   │          └ no majority: postponed ─► system.messina_view_updates ─► replay ─► delivery
+//! stored base rows ─► builder ─► delivery
+//! ```
+//!
+//! `docs/internals/views.md` has the whole design.
+
+mod builder;
+mod delivery;
+mod key_check;
+mod pairing;
+mod replay;
+mod sender;
+
+pub use builder::{BuildCursor, BuildError, ViewBuilder};
+pub use delivery::ViewDelivery;
+pub(crate) use key_check::{SHORT_WRITE_BYTES, check_view_keys};
+pub(crate) use sender::ViewSender;

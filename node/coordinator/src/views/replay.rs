@@ -1,0 +1,141 @@
+//! Delivers the pending view updates that are only on disk: those that were postponed, and those of earlier runs.
+//!
+//! One that cannot be delivered stays where it is, and holds up no other.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use cql_mutation::ReadCommand;
+use cql_types::{Seconds, WriteTime};
+use futures_util::future::join_all;
+use node_env::Injections;
+use node_replica::{LossCause, WriteError, batchlog_entry};
+use system_tables::system::messina_view_updates::{self, Clustering, Key, Row, TABLE};
+use tokio::time::sleep;
+
+use super::delivery::ViewDelivery;
+use crate::clock_check::await_checked_clock;
+use crate::hints::lifetime_s;
+use crate::injection_points::SEND_VIEW_UPDATE;
+use crate::system_tables::{ReplayError, SystemTableStore};
+
+const PAGE_ROWS: u64 = 128;
+const PAGE_BYTES: u64 = 256 << 10;
+/// After a page of which nothing could be delivered, so that a long outage does not keep the shard busy.
+const IDLE_PAUSE: Duration = Duration::from_millis(20);
+
+/// Deletes the updates with these ids from a queue.
+pub(super) async fn delete_updates(
+    tables: &SystemTableStore,
+    queue: &Key,
+    ids: &[RangeInclusive<i64>],
+) -> Result<(), WriteError> {
+    let at = tables.clock.write_time();
+    let deletion = |ids: &RangeInclusive<i64>| {
+        messina_view_updates::delete_range(
+            queue,
+            Clustering { id: *ids.start() }..=Clustering { id: *ids.end() },
+            at,
+        )
+    };
+    tables.write(ids.iter().map(deletion)).await
+}
+
+/// Reads and delivers the stored updates of one shard.
+pub(super) struct Replay<'r> {
+    pub(super) delivery: &'r ViewDelivery,
+    pub(super) tables: &'r SystemTableStore,
+    pub(super) injections: &'r Injections,
+    /// Whether an update is still in memory, where the sender has it.
+    pub(super) is_open: &'r dyn Fn(WriteTime) -> bool,
+}
+
+impl Replay<'_> {
+    /// Tries each update once, and returns the bytes of those that are left.
+    pub(super) async fn pass(&self) -> Result<usize, ReplayError> {
+        let mut command = ReadCommand::all_of(TABLE.schema(), self.tables.own_queues(), Seconds(0));
+        (command.page.rows, command.page.bytes) = (PAGE_ROWS, PAGE_BYTES);
+        let mut left = 0;
+        loop {
+            let (page, _) = self.tables.read_page(TABLE.schema(), &mut command).await?;
+            for queue in messina_view_updates::scan(&page)? {
+                left += self.replay_page(&queue.key, &queue.rows).await?;
+            }
+            if command.resume.is_none() {
+                return Ok(left);
+            }
+        }
+    }
+
+    /// Returns the bytes that are left.
+    async fn replay_page(&self, queue: &Key, rows: &[Row]) -> Result<usize, ReplayError> {
+        let stored = Vec::from_iter(
+            rows.iter()
+                .enumerate()
+                .filter(|(_, row)| !(self.is_open)(WriteTime(row.id))),
+        );
+        if stored.is_empty() {
+            return Ok(0);
+        }
+        await_checked_clock(&self.delivery.clock).await;
+        let outcomes = join_all(
+            stored
+                .iter()
+                .map(|(_, row)| self.deliver(queue.version, row)),
+        )
+        .await;
+        let (mut runs, mut ids) = (Vec::<RangeInclusive<i64>>::new(), Vec::new());
+        let (mut left, mut freed, mut behind_run) = (0, 0, None);
+        for ((at, row), is_done) in stored.into_iter().zip(outcomes) {
+            if !is_done {
+                left += row.mutations.len();
+                continue;
+            }
+            freed += row.mutations.len();
+            ids.push(WriteTime(row.id));
+            match runs.last_mut().filter(|_| behind_run == Some(at)) {
+                Some(run) => *run = *run.start()..=row.id,
+                None => runs.push(row.id..=row.id),
+            }
+            behind_run = Some(at + 1);
+        }
+        if runs.is_empty() {
+            sleep(IDLE_PAUSE).await;
+            return Ok(left);
+        }
+        let backlog = self.delivery.local.replica().view_backlog();
+        backlog.acknowledge_postponed(&ids);
+        delete_updates(self.tables, queue, &runs).await?;
+        // Zero means that nothing is stored, and only the end of a pass can say so.
+        backlog.count_postponed(|bytes| bytes.saturating_sub(freed).max(1), false);
+        Ok(left)
+    }
+
+    /// Whether the update is delivered, or never can be.
+    async fn deliver(&self, version: i32, row: &Row) -> bool {
+        let (local, now) = (&self.delivery.local, self.delivery.clock.expiry_seconds());
+        let losses = &local.replica().view_backlog().losses;
+        let Ok((Some(truncation), mut mutations)) = batchlog_entry::decode(version, &row.mutations)
+        else {
+            losses.note(None, LossCause::Damaged);
+            return true;
+        };
+        let state = local.state();
+        mutations.retain(|mutation| {
+            let table = state.schema.table_by_id(mutation.table);
+            let Some(table) = table.filter(|table| state.last_truncation([table.id]) <= truncation)
+            else {
+                return false;
+            };
+            let is_expired = WriteTime(row.id).seconds().after(lifetime_s(table)) <= now;
+            if is_expired {
+                losses.note(Some(table.id), LossCause::Expired);
+            }
+            !is_expired
+        });
+        drop(state);
+        self.delivery.is_available(&mutations)
+            && self.injections.pass(SEND_VIEW_UPDATE).await.is_ok()
+            && self.delivery.deliver(mutations, truncation).await.is_ok()
+    }
+}

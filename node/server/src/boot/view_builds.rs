@@ -1,0 +1,144 @@
+//! Builds new materialized views and global indexes from this node's base rows, and reports how far it is to group 0.
+//!
+//! The last report is where a build resumes after a restart. Views take turns, so one whose replicas are down holds up no other.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use cql_types::{TableId, Token};
+use node_cluster::{TokenRanges, ViewBuild};
+use node_coordinator::{BuildCursor, Coordinator};
+use node_env::Deadline;
+use tokio::time::sleep;
+
+use super::shared::NodeShared;
+
+const PAGES_PER_TURN: usize = 16;
+/// Ranges without rows take no time, so a turn has several.
+const RANGES_PER_TURN: usize = 16;
+const REPORT_INTERVAL: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// This node's part in the build of one view.
+struct LocalBuild {
+    built: TokenRanges,
+    /// It may be inside a partition, of which `built` knows nothing.
+    cursor: Option<BuildCursor>,
+    next_report: Deadline,
+    is_failing: bool,
+}
+
+/// How a turn has ended.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Turn {
+    /// Nothing is to be done in this state.
+    Idle,
+    Failed,
+    Worked,
+}
+
+/// Runs on one shard; never ends.
+pub(super) async fn run(node: NodeShared, coordinator: Rc<Coordinator>) {
+    let (mut states, mut builds) = (
+        node.published.subscribe(),
+        BTreeMap::<TableId, LocalBuild>::new(),
+    );
+    loop {
+        let state = states.load();
+        let unbuilt = Vec::from_iter(
+            state
+                .views()
+                .map(|view| view.id)
+                .filter(|view| !state.is_view_built(*view)),
+        );
+        builds.retain(|view, _| unbuilt.contains(view));
+        let (mut best, mut in_progress) = (Turn::Idle, 0);
+        for view in unbuilt {
+            let Some(build) = node.published.load().view_build(view) else {
+                continue;
+            };
+            let host = states.seen().local.host_id;
+            let local = builds.entry(view).or_insert_with(|| LocalBuild {
+                built: build.reported_by(host),
+                cursor: None,
+                next_report: Deadline::after(REPORT_INTERVAL),
+                is_failing: false,
+            });
+            in_progress += usize::from(build.next_token(host).is_some());
+            coordinator
+                .view_backlog()
+                .builds
+                .update(|shown| shown.max(in_progress));
+            let turn = local.take_turn(view, &build, &node, &coordinator).await;
+            if let Err(error) = &turn
+                && !local.is_failing
+            {
+                tracing::info!(%view, %error, "failed to build a view; retrying");
+            }
+            local.is_failing = turn.is_err();
+            best = best.max(turn.unwrap_or(Turn::Failed));
+        }
+        coordinator.view_backlog().builds.set(in_progress);
+        match best {
+            Turn::Idle => drop(states.changed().await),
+            Turn::Failed => sleep(RETRY_INTERVAL).await,
+            Turn::Worked => tokio::task::yield_now().await,
+        }
+    }
+}
+
+impl LocalBuild {
+    async fn take_turn(
+        &mut self,
+        view: TableId,
+        build: &ViewBuild,
+        node: &NodeShared,
+        coordinator: &Coordinator,
+    ) -> Result<Turn, Box<dyn std::error::Error>> {
+        let host = node.published.load().local.host_id;
+        // A range that has left and comes back has another replica's rows.
+        let stored = build.stored_on(host);
+        self.built = self.built.intersection(&stored);
+        let next_gap = |built: &TokenRanges| {
+            stored
+                .iter()
+                .find_map(|(first, last)| built.first_gap(first, last))
+        };
+        for _ in 0..RANGES_PER_TURN {
+            let Some((first, last)) = next_gap(&self.built) else {
+                break;
+            };
+            let known = self
+                .cursor
+                .take()
+                .filter(|cursor| cursor.remaining() == Some((first, last)));
+            let cursor = self
+                .cursor
+                .insert(known.unwrap_or_else(|| BuildCursor::new(first, last)));
+            let outcome = coordinator
+                .view_builder()
+                .build(view, cursor, PAGES_PER_TURN)
+                .await;
+            match cursor.remaining() {
+                None => self.built.add(first, last),
+                Some((next, _)) if next > first => self.built.add(first, Token(next.0 - 1)),
+                Some(_) => {}
+            }
+            outcome?;
+            if cursor.remaining().is_some() || self.next_report.has_passed() {
+                break;
+            }
+        }
+        let is_done = next_gap(&self.built).is_none();
+        let has_news = self.built != build.reported_by(host) || build.is_complete();
+        if has_news && (is_done || self.next_report.has_passed()) {
+            self.next_report = Deadline::after(REPORT_INTERVAL);
+            node.group0
+                .report_view_build(view, self.built.clone())
+                .await?;
+        }
+        // A report that has changed something brings a new state.
+        Ok(if is_done { Turn::Idle } else { Turn::Worked })
+    }
+}
