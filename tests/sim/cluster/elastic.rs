@@ -3,6 +3,7 @@
 mod injected_bugs;
 mod moves;
 mod nodes;
+mod views;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -217,6 +217,7 @@ fn a_session_lasts_as_long_as_its_request() {
                     Origin {
                         assigned: None,
                         fencing_token: FencingToken::Session(session),
+                        level: None,
                     },
                 )
                 .map(drop)

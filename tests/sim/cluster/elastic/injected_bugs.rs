@@ -19,7 +19,7 @@ use crate::machine::run;
 const SELECT: &str = "SELECT v FROM k.t WHERE p = 0";
 const UPDATE: &str = "UPDATE k.t SET v = 7 WHERE p = 0";
 
-fn assert_needed(bug: InjectedBug, ends_well: impl AsyncFn(InjectedBugs) -> bool) {
+pub(super) fn assert_needed(bug: InjectedBug, ends_well: impl AsyncFn(InjectedBugs) -> bool) {
     assert!(
         run(1, ends_well(InjectedBugs::NONE)),
         "the scenario goes wrong anyway"
