@@ -73,7 +73,11 @@ pub(crate) async fn search(mut node: Node, script: &Script) {
         ("metrics".to_owned(), node.metrics().await.unwrap()),
     ];
     for table in system_tables::catalog::tables() {
-        let name = format!("{}.{}", table.schema().keyspace, table.schema().name);
+        let name = format!(
+            "{}.{}",
+            table.schema().keyspace,
+            cql_types::quoted(&table.schema().name)
+        );
         let cells = connection
             .query(&format!("SELECT * FROM {name}"))
             .await

@@ -349,9 +349,11 @@ impl Access {
     ) -> Result<(), SchemaError> {
         let missing = match resource {
             Resource::Role(name) => Some(&**name).filter(|name| !self.roles.contains_key(*name)),
-            Resource::Table(keyspace, name) => {
-                Some(&**name).filter(|name| schema.table(keyspace, name).is_none())
-            }
+            Resource::Table(keyspace, name) => Some(&**name).filter(|name| {
+                schema
+                    .table(keyspace, name)
+                    .is_none_or(|table| table.is_index())
+            }),
             other => other
                 .keyspace()
                 .filter(|name| schema.keyspace(name).is_none()),

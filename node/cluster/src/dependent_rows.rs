@@ -235,12 +235,24 @@ fn is_shown_as_bytes(ty: &CqlType) -> bool {
     !ty.is_scalar() || matches!(ty, CqlType::Blob | CqlType::Custom(_))
 }
 
+/// A value whose text would read back as other bytes, such as a `varint` with leading zeros, is a blob literal.
 fn argument_text(ty: &CqlType, value: &[u8]) -> String {
+    let mut blob = to_literal(&CqlType::Blob, value);
     if is_shown_as_bytes(ty) {
-        to_literal(&CqlType::Blob, value).split_off("0x".len())
-    } else {
-        to_text(ty, value).unwrap_or_default()
+        return blob.split_off("0x".len());
     }
+    let text = to_text(ty, value).unwrap_or_default();
+    if argument_value(ty, &text).is_ok_and(|back| back == value) {
+        text
+    } else {
+        blob
+    }
+}
+
+fn argument_value(ty: &CqlType, text: &str) -> Result<Vec<u8>, ValueError> {
+    let is_blob = is_shown_as_bytes(ty)
+        || (text.starts_with("0x") && !matches!(ty, CqlType::Text | CqlType::Ascii));
+    parse_scalar(if is_blob { &CqlType::Blob } else { ty }, text)
 }
 
 fn mask_row(table: &Table, column: &Column, mask: &Mask, at: WriteTime) -> Change<Group0> {
@@ -273,14 +285,10 @@ pub(crate) fn mask_of(row: column_masks::Row, ty: &CqlType) -> Result<Arc<Mask>,
         .function_argument_values
         .iter()
         .zip(&row.function_argument_nulls);
-    let arguments = types.iter().zip(texts).map(|(ty, (text, is_null))| {
-        let ty = if is_shown_as_bytes(ty) {
-            &CqlType::Blob
-        } else {
-            ty
-        };
-        (!is_null).then(|| parse_scalar(ty, text)).transpose()
-    });
+    let arguments = types
+        .iter()
+        .zip(texts)
+        .map(|(ty, (text, is_null))| (!is_null).then(|| argument_value(ty, text)).transpose());
     let arguments: Vec<_> = arguments
         .collect::<Result<_, ValueError>>()
         .map_err(|error| error.to_string())?;

@@ -43,7 +43,7 @@ fn attached_index<'t>(table: &'t Table, name: &str) -> Result<&'t Index, AdminEr
     let why = match table.indexes().iter().find(|index| &*index.name == name) {
         Some(index) if index.is_attached() => return Ok(index),
         Some(_) => format!(
-            "index `{name}` is a global index, which no node can rebuild from its own rows; drop it and create it again"
+            "index `{name}` is a global index, which no node can rebuild from its own rows; repair it with `nodetool viewcheck --repair`"
         ),
         None => {
             let names = Vec::from_iter(table.indexes().iter().map(|index| &*index.name));

@@ -202,14 +202,11 @@ LIST ROLES OF ann;
 -- role text | super boolean | login boolean | options map<text, text> | datacenters text
 -- 'ann'     | false         | false         | {'team': 'bank'}        | 'ALL'
 CREATE ROLE near WITH ACCESS TO DATACENTERS {'datacenter1'};
--- differs from Cassandra: `ACCESS TO DATACENTERS`, `ACCESS FROM CIDRS` and `MASKED WITH` are not supported yet.
+-- differs from Cassandra: `ACCESS TO DATACENTERS` and `ACCESS FROM CIDRS` are not supported yet.
 -- error INVALID: ACCESS TO DATACENTERS is not supported yet (line 1:32 'DATACENTERS') [errors#definition]
 CREATE ROLE near WITH ACCESS FROM CIDRS {'office'};
--- differs from Cassandra: `ACCESS TO DATACENTERS`, `ACCESS FROM CIDRS` and `MASKED WITH` are not supported yet.
+-- differs from Cassandra: `ACCESS TO DATACENTERS` and `ACCESS FROM CIDRS` are not supported yet.
 -- error INVALID: line 1:22 ACCESS FROM CIDRS is not supported yet [errors#unsupported]
-CREATE TABLE masked (p int PRIMARY KEY, v text MASKED WITH DEFAULT);
--- differs from Cassandra: `ACCESS TO DATACENTERS`, `ACCESS FROM CIDRS` and `MASKED WITH` are not supported yet.
--- error INVALID: line 1:47 MASKED WITH is not supported yet [errors#unsupported]
 
 # The name of a user keeps its capitals, that of a role does not.
 CREATE USER AppUser WITH PASSWORD '$PASSWORD';

@@ -337,13 +337,13 @@ DROP TYPE IF EXISTS nosuch;
 -- ok
 # drops of others
 DROP INDEX nope;
--- error INVALID: Index '$KS.nope' doesn't exist (line 1:11 'nope') [errors#invalid]
+-- error INVALID: Index '$KS.nope' doesn't exist (line 1:11 'nope') [errors#definition]
 DROP INDEX IF EXISTS nope;
 -- ok
 DROP INDEX IF EXISTS nosuchks.nope;
 -- ok
 DROP MATERIALIZED VIEW nope;
--- error INVALID: Materialized view '$KS.nope' doesn't exist (line 1:23 'nope') [errors#invalid]
+-- error INVALID: Materialized view '$KS.nope' doesn't exist (line 1:23 'nope') [errors#definition]
 DROP MATERIALIZED VIEW IF EXISTS nope;
 -- ok
 DROP MATERIALIZED VIEW IF EXISTS nosuchks.nope;

@@ -1,12 +1,6 @@
 # What a later version may know: refused clearly, without effect.
 CREATE TABLE t (id int PRIMARY KEY, v int);
 -- created table $KS.t
-CREATE INDEX ON t (v);
--- differs from Cassandra: Indexes are not supported yet.
--- error INVALID: CREATE INDEX is not supported yet (line 1:0 'CREATE INDEX ON t (v)'); see /limits on the node's REST address for unsupported features [errors#unsupported]
-CREATE MATERIALIZED VIEW mv AS SELECT * FROM t WHERE v IS NOT NULL AND id IS NOT NULL PRIMARY KEY (v, id);
--- differs from Cassandra: Materialized views are not supported yet.
--- error INVALID: CREATE MATERIALIZED VIEW is not supported yet (line 1:0 'CREATE MATERIALIZED VIEW mv AS SELECT * ...'); see /limits on the node's REST address for unsupported features [errors#unsupported]
 CREATE ROLE someone;
 -- error UNAUTHORIZED: You have to be logged in and not anonymous to perform this request; set the option authenticator to PasswordAuthenticator [errors#unauthorized]
 LIST ROLES;

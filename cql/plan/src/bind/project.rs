@@ -90,10 +90,10 @@ impl Projection {
                     sink.cell(value);
                     Ok(())
                 });
-                assert!(
-                    emitted.is_ok(),
-                    "a column, its validated mask or a constant cannot fail: {emitted:?}"
-                );
+                // Only a mask can fail, when its user type has grown too large for it.
+                if emitted.is_err() {
+                    sink.cell(None);
+                }
             }
         }
     }

@@ -13,10 +13,14 @@ use crate::expr::{Receiver, Term, Variables, constant, masked};
 pub(crate) fn definition(mask: &ColumnMask, column: &str, ty: &CqlType) -> Result<Mask, PlanError> {
     let (name, written) = match mask {
         ColumnMask::Default => {
-            return Ok(Mask {
-                function: "mask_default".to_owned(),
-                arguments: Vec::new(),
-            });
+            return checked(
+                Mask {
+                    function: "mask_default".to_owned(),
+                    arguments: Vec::new(),
+                },
+                column,
+                ty,
+            );
         }
         ColumnMask::Call(name, arguments) => (name, arguments),
     };
@@ -44,15 +48,35 @@ pub(crate) fn definition(mask: &ColumnMask, column: &str, ty: &CqlType) -> Resul
             })
         })?);
     }
-    let mask = Mask {
-        function,
-        arguments,
-    };
-    if matches!(ty, CqlType::Text | CqlType::Ascii | CqlType::Blob) {
-        // An argument that the function rejects would fail every read of the column.
-        let sample = masked(Term::Constant(Arc::from(&b"sample"[..])), ty, &mask);
-        constant(|values, ctx| sample.evaluate(values, ctx).map(drop))
-            .map_err(|error| PlanError::invalid(error.message).at(name.span()))?;
+    checked(
+        Mask {
+            function,
+            arguments,
+        },
+        column,
+        ty,
+    )
+    .map_err(|error| error.at(name.span()))
+}
+
+fn checked(mask: Mask, column: &str, ty: &CqlType) -> Result<Mask, PlanError> {
+    if *ty == CqlType::Ascii
+        && mask
+            .arguments
+            .get(2)
+            .is_some_and(|padding| !padding.as_deref().unwrap_or_default().is_ascii())
+    {
+        return Err(PlanError::invalid(format!(
+            "The padding of the ascii column {column} must be an ASCII character"
+        )));
     }
+    // What the function rejects would fail every read of the column.
+    let value = match ty {
+        CqlType::Text | CqlType::Ascii | CqlType::Blob => Term::Constant(Arc::from(&b"sample"[..])),
+        _ => Term::Null,
+    };
+    let sample = masked(value, ty, &mask);
+    constant(|values, ctx| sample.evaluate(values, ctx).map(drop))
+        .map_err(|error| PlanError::invalid(error.message))?;
     Ok(mask)
 }

@@ -89,10 +89,16 @@ fn plan(
     let (columns, statics) = read_columns(&projection, &restrictions, table);
     let warnings = warnings(&projection, &restrictions);
     let result = projection.result_columns(table);
+    // Groups by a function of a column tell in which interval its values lie.
+    let by_function = projection
+        .grouping
+        .as_ref()
+        .filter(|by| by.function.is_some());
     let plan = ReadPlan {
         masked: None,
         restricted_masks: restrictions
             .columns(table)
+            .chain(by_function.and_then(|by| table.clustering().get(by.columns)))
             .filter(|column| column.mask.is_some())
             .map(|column| Arc::clone(&column.name))
             .collect(),

@@ -139,11 +139,9 @@ impl Names for Selection<'_> {
             ExprKind::Field { base, field } => field_of(compiler, base, field, expr.span),
             ExprKind::CountRows => Ok(compiler.names.aggregate(Aggregate::Count, rows())),
             ExprKind::CellMetadata { metadata, of } => {
-                // The parts of a masked collection would tell its keys.
-                let is_whole = matches!(of.kind, ExprKind::Column(_));
                 let (masks, metadata) = (compiler.names.masks, *metadata);
                 let hides =
-                    masks == Masks::Apply && !is_whole && has_mask(compiler.names.table, of);
+                    masks == Masks::Apply && has_masked_parts(compiler.names.table, of, false);
                 compiler.names.masks = Masks::Ignore;
                 let typed = cell_metadata(compiler, metadata, of, expr.span);
                 compiler.names.masks = masks;
@@ -275,15 +273,15 @@ impl Selection<'_> {
     }
 }
 
-/// Whether an element, slice or field belongs to a masked column.
-fn has_mask(table: &Table, part: &Expr) -> bool {
-    match &part.kind {
+/// Whether the write times of a selector are those of the parts of a masked column, and so tell which parts it has.
+fn has_masked_parts(table: &Table, selector: &Expr, is_part: bool) -> bool {
+    match &selector.kind {
         ExprKind::Column(name) => table
             .column(name.as_str())
-            .is_some_and(|column| column.mask.is_some()),
+            .is_some_and(|column| column.mask.is_some() && (is_part || column.ty.is_multi_cell())),
         ExprKind::Field { base, .. }
         | ExprKind::Element { base, .. }
-        | ExprKind::Slice { base, .. } => has_mask(table, base),
+        | ExprKind::Slice { base, .. } => has_masked_parts(table, base, true),
         _ => false,
     }
 }

@@ -1,5 +1,6 @@
 //! What ALTER TABLE means for the indexes and views of the table.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use cql_types::quoted;
@@ -89,7 +90,14 @@ fn depends_on(view: &Table, column: &Column) -> bool {
         .view
         .as_ref()
         .is_some_and(|view| view.key_cell().is_some());
-    view.column(&column.name).is_some() || (column.kind == ColumnKind::Regular && !is_keyed_by_cell)
+    let definition = view.view.as_ref().and_then(|view| view.materialized());
+    let is_tested = definition.is_some_and(|view| {
+        tokens(&view.where_clause)
+            .any(|(token, is_column)| is_column && token == quoted(&column.name))
+    });
+    is_tested
+        || view.column(&column.name).is_some()
+        || (column.kind == ColumnKind::Regular && !is_keyed_by_cell)
 }
 
 /// Renames key columns, all at once.
@@ -100,21 +108,22 @@ fn rename(parts: &mut ViewParts, renames: &[(&Arc<str>, &Arc<str>)]) {
             *name = Arc::clone(to);
         }
     }
-    let (mut rest, mut clause) = (parts.where_clause.as_str(), String::new());
-    while !rest.is_empty() {
-        let (token, tail) = rest.split_at(token_len(rest));
-        // Before these, a name is that of a function or a field.
-        let is_column = !tail.starts_with(['(', ':']);
-        match renames
+    let renamed = tokens(&parts.where_clause).map(|(token, is_column)| {
+        let found = renames
             .iter()
-            .find(|(from, _)| is_column && quoted(from) == token)
-        {
-            Some((_, to)) => clause.push_str(&quoted(to)),
-            None => clause.push_str(token),
-        }
-        rest = tail;
-    }
-    parts.where_clause = clause;
+            .find(|(from, _)| is_column && quoted(from) == token);
+        found.map_or(Cow::Borrowed(token), |(_, to)| quoted(to))
+    });
+    parts.where_clause = renamed.collect();
+}
+
+/// The pieces of a printed clause, each with whether it can name a column: a function or a field cannot.
+fn tokens(mut rest: &str) -> impl Iterator<Item = (&str, bool)> {
+    std::iter::from_fn(move || {
+        let token;
+        (token, rest) = rest.split_at(token_len(rest));
+        (!token.is_empty()).then(|| (token, !rest.starts_with(['(', ':'])))
+    })
 }
 
 /// The length of the string, quoted name, word or other character at the start of a printed clause.

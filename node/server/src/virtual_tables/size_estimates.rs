@@ -34,7 +34,7 @@ pub(super) fn add_rows(view: &NodeView, rows: &mut Rows<'_>) -> RowsResult {
         if !rows.want(&TABLE.key(&key)?) {
             continue;
         }
-        for table in keyspace.tables.values() {
+        for table in keyspace.tables.values().filter(|table| !table.is_index()) {
             let samples = samples(state, storage, table.id, table_max)?;
             let held = held_tablets(state, table.id).into_iter();
             for (start, last) in held.filter(|(_, last)| is_primary(state, table.id, *last)) {

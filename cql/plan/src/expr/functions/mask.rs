@@ -130,6 +130,7 @@ fn hidden(ty: &CqlType) -> Result<Vec<u8>, PlanError> {
             dimensions,
         } => {
             let part = hidden(element)?;
+            check_size(part.len().saturating_mul(usize::from(*dimensions)))?;
             let mut out = Vec::new();
             for _ in 0..*dimensions {
                 push_vector_element(&part, element.vector_element_len(), &mut out)?;
@@ -143,8 +144,21 @@ fn hidden_fields<'t>(types: impl Iterator<Item = &'t CqlType>) -> Result<Vec<u8>
     let mut out = Vec::new();
     for ty in types {
         push_element(Some(&hidden(ty)?), &mut out)?;
+        check_size(out.len())?;
     }
     Ok(out)
+}
+
+/// Nested vectors multiply their dimensions.
+fn check_size(bytes: usize) -> Result<(), PlanError> {
+    const BYTES_MAX: usize = 1 << 20;
+    if bytes > BYTES_MAX {
+        return Err(PlanError::invalid(format!(
+            "the default mask of this type would exceed {BYTES_MAX} bytes"
+        ))
+        .help("use mask_null"));
+    }
+    Ok(())
 }
 
 /// Covers all but so many characters at both ends.

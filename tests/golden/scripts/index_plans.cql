@@ -1,0 +1,114 @@
+# What Cassandra lacks: EXPLAIN and local indexes. No statement can name the table of a global index.
+CREATE TABLE t (p int, c int, a int, b int, g int, x text, v vector<float, 2>, PRIMARY KEY (p, c));
+-- created table $KS.t
+CREATE INDEX ON t (a) USING 'sai';
+-- updated table $KS.t
+CREATE INDEX ON t (x) USING 'sai';
+-- updated table $KS.t
+CREATE INDEX ON t (g);
+-- updated table $KS.t
+CREATE INDEX near ON t ((p), b);
+-- differs from Cassandra: A plain index on a regular column is global, with tablets of its own.
+-- updated table $KS.t
+CREATE INDEX ON t ((c), b);
+-- differs from Cassandra: A plain index on a regular column is global, with tablets of its own.
+-- error INVALID: a local index must name the whole partition key: (p) (line 1:16 't') [errors#definition]
+DESCRIBE INDEX near;
+-- differs from Cassandra: A plain index on a regular column is global, with tablets of its own.
+-- keyspace_name text | type text | name text | create_statement text
+-- '$KS'              | 'index'   | 'near'    | 'CREATE INDEX near ON $KS.t ((p), b);'
+CREATE INDEX ON t (v) USING 'sai';
+-- differs from Cassandra: Vector indexes are not supported yet.
+-- error INVALID: vector indexes are not supported yet (line 1:19 'v') [errors#definition]
+CREATE INDEX ON t (v) USING 'vector_index';
+-- differs from Cassandra: Vector indexes are not supported yet.
+-- error INVALID: vector indexes are not supported yet (line 1:19 'v') [errors#definition]
+INSERT INTO t (p, c, a, b, g, x) VALUES (1, 1, 1, 1, 1, 'one');
+-- ok
+INSERT INTO t (p, c, a, b, g, x) VALUES (1, 2, 2, 1, 2, 'two');
+-- ok
+SELECT c FROM t WHERE p = 1 AND b = 1 ORDER BY c DESC;
+-- differs from Cassandra: Indexes accept more queries and values than in Cassandra.
+-- c int
+-- 2
+-- 1
+SELECT c FROM t WHERE x LIKE '%wo';
+-- error INVALID: This LIKE on x needs ALLOW FILTERING: an index serves only patterns of the form 'text%' [errors#filtering]
+SELECT c FROM t WHERE g > 1;
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'g > 1') [errors#filtering]
+SELECT c FROM t WHERE g = 1 AND a = 1;
+-- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'g = 1'); or store the rows in a table with PRIMARY KEY ((g, a), p, c) [errors#filtering]
+EXPLAIN SELECT c FROM t WHERE g = 1;
+-- differs from Cassandra: [`EXPLAIN`, `USING TIMEOUT`](cql.md) and [service levels](../operations/service-levels.md).
+-- plan text
+-- 'read $KS.t'
+-- 'index: t_g_idx (global) serves the equality on g; no other index applies'
+-- 'partitions: those that the index names'
+-- 'rows: whole partition'
+-- 'filter: g (tested on every row read)'
+-- 'columns: keys, g'
+-- 'replica 127.0.0.1: shard 0, 1'
+EXPLAIN SELECT c FROM t WHERE a > 1 AND x = 'two';
+-- differs from Cassandra: [`EXPLAIN`, `USING TIMEOUT`](cql.md) and [service levels](../operations/service-levels.md).
+-- each row:
+--   plan text
+-- row 1:
+--   'read $KS.t'
+-- row 2:
+--   'index: t_x_idx (attached) serves the equality on x; it is likely the most selective: equality comes before text, IN, prefixes and ranges, attached before global'
+-- row 3:
+--   'intersected with: t_a_idx (when one replica answers)'
+-- row 4:
+--   'partitions: those that the index names'
+-- row 5:
+--   'rows: whole partition'
+-- row 6:
+--   'filter: a, x (tested on every row read)'
+-- row 7:
+--   'columns: keys, a, x'
+-- row 8:
+--   'replica 127.0.0.1: shard 0, 1'
+EXPLAIN SELECT c FROM t WHERE a > 1 AND g = 2 ALLOW FILTERING;
+-- differs from Cassandra: [`EXPLAIN`, `USING TIMEOUT`](cql.md) and [service levels](../operations/service-levels.md).
+-- each row:
+--   plan text
+-- row 1:
+--   'read $KS.t'
+-- row 2:
+--   'index: t_g_idx (global) serves the equality on g; it is likely the most selective: equality comes before text, IN, prefixes and ranges, attached before global'
+-- row 3:
+--   'not used: t_a_idx (a global index cannot be intersected)'
+-- row 4:
+--   'partitions: those that the index names'
+-- row 5:
+--   'rows: whole partition'
+-- row 6:
+--   'filter: a, g (tested on every row read)'
+-- row 7:
+--   'columns: keys, a, g'
+-- row 8:
+--   'replica 127.0.0.1: shard 0, 1'
+EXPLAIN SELECT c FROM t WHERE p = 1 AND c = 1 AND a = 1;
+-- differs from Cassandra: [`EXPLAIN`, `USING TIMEOUT`](cql.md) and [service levels](../operations/service-levels.md).
+-- plan text
+-- 'read $KS.t'
+-- 'partitions: p = one value'
+-- 'rows: c = one value'
+-- 'filter: a (tested on every row read)'
+-- 'advice: a table with PRIMARY KEY ((p, c, a)) needs no filter'
+-- 'columns: keys, a'
+-- 'replica 127.0.0.1: shard 0'
+SELECT * FROM "t.t_g_idx";
+-- error INVALID: unconfigured table t.t_g_idx (line 1:14 '"t.t_g_idx"') [errors#unknown-table]
+DROP TABLE "t.t_g_idx";
+-- error INVALID: Table '$KS.t.t_g_idx' doesn't exist (line 1:11 '"t.t_g_idx"') [errors#definition]
+
+# A definition must stay valid.
+CREATE TYPE part (a int);
+CREATE TABLE s (p int PRIMARY KEY, a int, x int, u frozen<part>);
+CREATE INDEX ON s (u);
+ALTER TYPE part ADD d duration;
+-- differs from Cassandra: A duration cannot be added to an indexed UDT.
+CREATE MATERIALIZED VIEW by_a AS SELECT a, p FROM s WHERE p IS NOT NULL AND a IS NOT NULL AND x IS NOT NULL PRIMARY KEY (a, p);
+-- differs from Cassandra: Creating a view or a SASI index returns no warning that it is experimental.
+ALTER TABLE s DROP x;
