@@ -4,6 +4,7 @@ mod client;
 mod login;
 mod operations;
 mod progress;
+mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
@@ -100,6 +101,7 @@ pub fn command() -> Command {
             ),
         ])
         .subcommands(operations::commands())
+        .subcommands(views::commands())
 }
 
 /// Carries out a command line, `nodetool` first; gives the text to print. Long operations show their progress on `console`.
@@ -174,6 +176,8 @@ pub async fn run(
             ))
             .await?
         }
+        "viewcheck" => views::check(&node, given, console).await?,
+        "viewbuildstatus" => views::build_status(&node, given).await?,
         other => operations::run(&node, other, given, console).await?,
     };
     Ok(lines.join("\n"))

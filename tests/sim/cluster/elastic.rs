@@ -4,6 +4,7 @@ mod injected_bugs;
 mod moves;
 mod nodes;
 mod views;
+mod view_check;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
