@@ -24,8 +24,14 @@ use crate::large::cells;
 use crate::row::{CellRef, CellValue, ColumnRef, RowRef};
 use crate::terms::{TERM_BYTES_MAX, analyze, encode_term};
 
-/// Changes whenever a value gets other terms, as with new Unicode tables or another stemmer. Indexes are then built again.
-pub const ANALYSIS_VERSION: u32 = 1;
+/// Changes whenever a value may get other terms; indexes are then built again. It follows the Unicode tables by itself: raise its
+/// first byte for another stemmer or analysis.
+pub const ANALYSIS_VERSION: u32 = u32::from_be_bytes([
+    1,
+    char::UNICODE_VERSION.0,
+    unicode_normalization::UNICODE_VERSION.0,
+    unicode_segmentation::UNICODE_VERSION.0.to_le_bytes()[0],
+]);
 
 const OVERFLOW_TERM: &[u8] = &[0];
 const TRIGRAM_TAG: u8 = 1;

@@ -241,6 +241,7 @@ fn sasi_analysis(class: &str, options: &OptionMap, is_text: bool) -> Result<Anal
             };
             Ok(Analysis {
                 case,
+                normalizes: true,
                 ..Analysis::default()
             })
         }
@@ -297,6 +298,7 @@ fn standard_analysis(options: &OptionMap) -> Result<Analysis, SchemaError> {
     }
     Ok(Analysis {
         tokenizer: Tokenizer::Words,
+        normalizes: true,
         case: match (
             is_on("tokenization_normalize_lowercase"),
             is_on("tokenization_normalize_uppercase"),
