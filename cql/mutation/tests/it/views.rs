@@ -437,6 +437,43 @@ proptest! {
 }
 
 #[test]
+fn a_cell_that_was_deleted_under_another_key_does_not_return_with_its_own() {
+    let write = |kind, time, value| Write {
+        kind,
+        row: 0,
+        time,
+        value,
+        ttl: 0,
+    };
+    let (updater, mut replicas) = (&updaters()[0], Replicas::default());
+    // One by one: an insert, another key, the deletion of `b`, and the first key again.
+    for (write, round) in [
+        write(4, 1, 1),
+        write(0, 1, 2),
+        write(8, 1, 0),
+        write(0, 1, 1),
+    ]
+    .iter()
+    .zip(0..)
+    {
+        let (now, write) = (
+            Seconds(100 * round),
+            Mutation::new(updater.base(), partition(1), write.update(round)),
+        );
+        replicas.write(updater, &[write], now, &mut Dice(1));
+        replicas
+            .bases
+            .iter_mut()
+            .for_each(|base| purge_all(base, now.after(50)));
+    }
+    let rows = read(updater.view(), &replicas.views[0], Seconds(400));
+    assert!(
+        matches!(&rows[..], [(_, _, row)] if row.columns.is_empty()),
+        "{rows:?}"
+    );
+}
+
+#[test]
 fn a_write_of_dropped_columns_derives_nothing() {
     let mut row = RowBuilder::new();
     row.set(ColumnNumber(40), WriteTime(1), b"x");

@@ -21,6 +21,8 @@ use crate::system_tables::{ReplayError, SystemTableStore};
 
 const PAGE_ROWS: u64 = 128;
 const PAGE_BYTES: u64 = 256 << 10;
+/// Every shard looks at its start, and as a rule finds nothing.
+const FIRST_PAGE_BYTES: u64 = 4 << 10;
 /// After a page of which nothing could be delivered, so that a long outage does not keep the shard busy.
 const IDLE_PAUSE: Duration = Duration::from_millis(20);
 
@@ -54,7 +56,7 @@ impl Replay<'_> {
     /// Tries each update once, and returns the bytes of those that are left.
     pub(super) async fn pass(&self) -> Result<usize, ReplayError> {
         let mut command = ReadCommand::all_of(TABLE.schema(), self.tables.own_queues(), Seconds(0));
-        (command.page.rows, command.page.bytes) = (PAGE_ROWS, PAGE_BYTES);
+        (command.page.rows, command.page.bytes) = (PAGE_ROWS, FIRST_PAGE_BYTES);
         let mut left = 0;
         loop {
             let (page, _) = self.tables.read_page(TABLE.schema(), &mut command).await?;
@@ -64,6 +66,7 @@ impl Replay<'_> {
             if command.resume.is_none() {
                 return Ok(left);
             }
+            command.page.bytes = PAGE_BYTES;
         }
     }
 
@@ -134,6 +137,9 @@ impl Replay<'_> {
             !is_expired
         });
         drop(state);
+        if mutations.is_empty() {
+            return true;
+        }
         self.delivery.is_available(&mutations)
             && self.injections.pass(SEND_VIEW_UPDATE).await.is_ok()
             && self.delivery.deliver(mutations, truncation).await.is_ok()
