@@ -28,6 +28,7 @@ mod tablet_moves;
 mod traces;
 mod truncations;
 mod update_access;
+mod view_check;
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;

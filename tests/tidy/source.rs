@@ -107,7 +107,12 @@ pub(crate) fn long_functions(tree: &Tree) -> Vec<String> {
             }
             let indent = line.len() - text.len();
             let closing = format!("{}}}", " ".repeat(indent));
-            let Some(length) = lines[start..].iter().position(|line| *line == closing) else {
+            // A declaration in a trait ends with its signature.
+            let signature_end = format!("{})", " ".repeat(indent));
+            let is_end = |line: &&str| {
+                *line == closing || line.starts_with(&signature_end) && line.ends_with(';')
+            };
+            let Some(length) = lines[start..].iter().position(is_end) else {
                 continue;
             };
             let explained = lines[start.saturating_sub(12)..start]

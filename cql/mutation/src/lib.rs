@@ -98,4 +98,5 @@ pub use row::{
 };
 pub use terms::{TERM_BYTES_MAX, TermMatch, TermTest, analyze, encode_term};
 pub use update::{LongCell, OmittedValue, PartitionUpdate, PartitionUpdateBuilder};
+pub use view::{DerivedRows, Difference, Mismatch, PrimaryKey, ViewComparer, flat_row};
 pub use view::{ViewUpdate, ViewUpdater, ViewUpdates, retraction_of};

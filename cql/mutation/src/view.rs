@@ -15,11 +15,13 @@
 //! the retractions of all.
 
 mod change;
+mod check;
 mod elements;
 mod key;
 pub(crate) mod liveness;
 mod row;
 mod updater;
 
+pub use check::{DerivedRows, Difference, Mismatch, PrimaryKey, ViewComparer, flat_row};
 pub use row::retraction_of;
 pub use updater::{ViewUpdate, ViewUpdater, ViewUpdates};

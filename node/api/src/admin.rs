@@ -16,6 +16,7 @@ use serde::Serialize;
 
 use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
 use crate::status::{Mode, NodeStatus};
+use crate::views::{ViewBuildStatus, ViewCheckResult};
 
 /// The administration interface of a node.
 pub trait AdminApi: Send + Sync + 'static {
@@ -125,6 +126,35 @@ pub trait AdminApi: Send + Sync + 'static {
     /// # Errors
     /// [`AdminError::Rejected`]: it is refused, and nothing has changed. [`AdminError::Failed`] says why it has not succeeded.
     fn operate(&self, operation: Operation) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// The materialized views and global indexes of a keyspace.
+    ///
+    /// # Errors
+    /// An unknown keyspace.
+    fn views(&self, keyspace: &str) -> Result<Vec<String>, AdminError>;
+
+    /// How far each node has built a view or global index.
+    ///
+    /// # Errors
+    /// An unknown keyspace or view.
+    fn view_build_statuses(
+        &self,
+        keyspace: &str,
+        view: &str,
+    ) -> Result<Vec<(IpAddr, ViewBuildStatus)>, AdminError>;
+
+    /// Begins a check of a view or global index, or finds the same one pending, and waits until it has ended.
+    ///
+    /// The check goes on if the future is dropped.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`]: there is no such view, or it is still building. [`AdminError::Failed`] says why it has not finished.
+    fn check_view(
+        &self,
+        keyspace: &str,
+        view: &str,
+        repair: bool,
+    ) -> BoxFuture<'static, Result<ViewCheckResult, AdminError>>;
 
     /// The running and the latest finished tasks of a module, oldest first.
     fn tasks(&self, module: TaskModule) -> Vec<Task>;

@@ -28,6 +28,7 @@ mod probes;
 mod rest;
 mod serve;
 mod status;
+mod views;
 
 pub use admin::{
     AdminApi, AdminError, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel,
@@ -42,3 +43,4 @@ pub use operations::{
 pub use rest::{Limits, Services, endpoints_markdown, router};
 pub use serve::serve;
 pub use status::{Health, LevelStatus, Mode, NodeStatus, ShardStatus};
+pub use views::{ViewBuildStatus, ViewCheckResult};

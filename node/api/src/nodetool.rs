@@ -1,19 +1,22 @@
 //! `messina nodetool`: asks a node's REST interface, and prints the answers for people.
 
+mod arguments;
 mod client;
 mod login;
 mod operations;
 mod progress;
+mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 
 use axum::http::Method;
 use clap::error::ErrorKind;
-use clap::{Arg, ArgMatches, Command, value_parser};
+use clap::{Arg, Command, value_parser};
 
 use crate::rest::gossip::{APPLICATION_STATES, EndpointState, Pair};
 use crate::rest::ring::TokenRange;
+use arguments::text;
 use client::{Client, Message, escaped};
 use progress::size;
 
@@ -100,6 +103,7 @@ pub fn command() -> Command {
             ),
         ])
         .subcommands(operations::commands())
+        .subcommands(views::commands())
 }
 
 /// Carries out a command line, `nodetool` first; gives the text to print. Long operations show their progress on `console`.
@@ -174,18 +178,11 @@ pub async fn run(
             ))
             .await?
         }
+        "viewcheck" => views::check(&node, given, console).await?,
+        "viewbuildstatus" => views::build_status(&node, given).await?,
         other => operations::run(&node, other, given, console).await?,
     };
     Ok(lines.join("\n"))
-}
-
-/// An argument; empty if the command has none of that name, or it was not given.
-fn text<'m>(matches: &'m ArgMatches, name: &str) -> &'m str {
-    matches
-        .try_get_one::<String>(name)
-        .ok()
-        .flatten()
-        .map_or("", String::as_str)
 }
 
 async fn nodes(node: &Client<'_>) -> Result<Vec<EndpointState>, String> {

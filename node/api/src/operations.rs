@@ -46,10 +46,17 @@ pub enum TaskModule {
     Tablets,
     /// The data that this node receives for them.
     Streaming,
+    /// The view checks that this node runs.
+    ViewCheck,
 }
 
 impl TaskModule {
-    pub(crate) const ALL: [Self; 3] = [Self::NodeOps, Self::Tablets, Self::Streaming];
+    pub(crate) const ALL: [Self; 4] = [
+        Self::NodeOps,
+        Self::Tablets,
+        Self::Streaming,
+        Self::ViewCheck,
+    ];
 
     /// The name that tools know.
     #[must_use]
@@ -58,6 +65,7 @@ impl TaskModule {
             Self::NodeOps => "node_ops",
             Self::Tablets => "tablets",
             Self::Streaming => "streaming",
+            Self::ViewCheck => "view_check",
         }
     }
 }

@@ -32,6 +32,7 @@ mod system;
 pub(crate) mod tasks;
 mod topology;
 mod traces;
+mod views;
 
 pub use markdown::endpoints_markdown;
 pub use router::{Limits, router};

@@ -2,6 +2,11 @@
 
 use node_env::InjectionPoint;
 
+pub(crate) const VIEW_CHECK_COMPARE: InjectionPoint = InjectionPoint::new(
+    "view_check_compare",
+    "a view check has read suspect view rows, and is about to read their base rows",
+);
+
 pub(crate) const STORE_HINTS: InjectionPoint =
     InjectionPoint::new("hints_store", "hints are about to be written to disk");
 
@@ -34,7 +39,8 @@ pub(crate) const BUILD_VIEW_PAGE: InjectionPoint = InjectionPoint::new(
     "the build of a view is about to read some pages of its base table; a failure is retried",
 );
 
-pub(crate) const ALL: [InjectionPoint; 7] = [
+pub(crate) const ALL: [InjectionPoint; 8] = [
+    VIEW_CHECK_COMPARE,
     SEND_VIEW_UPDATE,
     BUILD_VIEW_PAGE,
     STORE_HINTS,

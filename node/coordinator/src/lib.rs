@@ -12,6 +12,7 @@
 //! | component | module | job |
 //! |---|---|---|
 //! | [`Paxos`], [`CounterCoordinator`] | `paxos`, `counter_write` | conditional updates and SERIAL reads; counter updates |
+//! | [`ViewCheck`] | `view_check` | compares a view with its base table, and repairs it |
 //! | `ViewSender`, [`ViewBuilder`], [`ViewDelivery`] | `views` | pending view updates, builds of views, and the writes of both |
 //! | [`BatchlogManager`] | `batchlog` | logged batches and their replay |
 //! | `ReplicatedWriter`, `InFlightWrites` | `write` | sends a write to all replicas, counts their responses |
@@ -43,6 +44,7 @@ mod schema_agreement;
 mod system_tables;
 mod trace_store;
 mod unique_ids;
+mod view_check;
 mod views;
 mod virtual_tables;
 mod write;
@@ -65,6 +67,9 @@ pub use peer_schemas::PeerSchemas;
 pub use read::{PendingRead, ReadOutcome};
 pub use schema_agreement::SchemaAgreement;
 pub use trace_store::{TraceStore, TracedRequest};
+pub use view_check::{
+    CheckPosition, RequiredCheck, RequiredChecks, ViewCheck, ViewCheckError, ViewCheckReport,
+};
 pub use views::{BuildCursor, BuildError, ViewBuilder, ViewDelivery};
 pub use virtual_tables::{VirtualRead, VirtualReadPermit, VirtualTables};
 pub use write::{PendingWrite, WriteOutcome};

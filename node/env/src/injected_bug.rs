@@ -37,6 +37,8 @@ pub enum InjectedBug {
     CandidatesByWholeFilter,
     /// A read responds without repairing the replicas that it has read.
     SkipReadRepair,
+    /// A view check reads a base row before the view row that it compares with it.
+    ReadBaseBeforeView,
     /// The acknowledgement of one replica counts twice.
     CountAckTwice,
     /// A coordinator that is not a replica counts as one.

@@ -9,7 +9,7 @@ use cql_types::{HostId, PartitionKey, Partitioner, Token, Uuid, WriteTime, parse
 use node_api::{
     AdminApi, AdminError, KeyspaceOwner, Liveness, Membership, Mode, NodeStatus, Operation,
     OptionKind, OptionRow, Placement, RaftAdminOp, Stream, StreamTotals, TabletMove, Target, Task,
-    TaskModule, TopologyStatus,
+    TaskModule, TopologyStatus, ViewBuildStatus, ViewCheckResult,
 };
 use node_cluster::{ClusterState, Ring};
 use node_config::Source;
@@ -25,6 +25,7 @@ use crate::metrics::{LocalStatus, node_status};
 use crate::operations;
 use crate::tablets::{from_group0_error, move_tablet_with};
 use crate::tasks::{TaskLog, names, table_name};
+use crate::view_checks::admin::{build_statuses, check_view, view_names};
 
 /// A boxed future that may be dropped.
 type BoxedFuture<T> = std::pin::Pin<Box<dyn Future<Output = T> + Send>>;
@@ -292,6 +293,7 @@ impl AdminApi for NodeAdmin {
             let is_stopping = *node.phase.load() == Phase::Stopping;
             match operation {
                 Operation::Drain => drainer.drain().await,
+                Operation::Abort(id) if node.view_checks.abort(id) => Ok(()),
                 // The others count it as down, so it could hand over nothing, and may be told nothing.
                 _ if is_stopping => Err(AdminError::Stopping),
                 Operation::Decommission { force } => operations::decommission(&node, force).await,
@@ -309,6 +311,28 @@ impl AdminApi for NodeAdmin {
                 Operation::Abort(id) => operations::request(&node, NodeOperation::Cancel(id)).await,
             }
         })
+    }
+
+    fn views(&self, keyspace: &str) -> Result<Vec<String>, AdminError> {
+        view_names(&self.node.published.load(), keyspace)
+    }
+
+    fn view_build_statuses(
+        &self,
+        keyspace: &str,
+        view: &str,
+    ) -> Result<Vec<(IpAddr, ViewBuildStatus)>, AdminError> {
+        build_statuses(&self.node.published.load(), keyspace, view)
+    }
+
+    fn check_view(
+        &self,
+        keyspace: &str,
+        view: &str,
+        repair: bool,
+    ) -> BoxedFuture<Result<ViewCheckResult, AdminError>> {
+        let (node, keyspace, view) = (self.node.clone(), keyspace.to_owned(), view.to_owned());
+        Box::pin(async move { check_view(&node, &keyspace, &view, repair).await })
     }
 
     fn tasks(&self, module: TaskModule) -> Vec<Task> {

@@ -31,7 +31,6 @@ mod shared;
 mod stored_names;
 mod superuser;
 mod view_builds;
-mod view_losses;
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -58,6 +57,8 @@ pub use peers::Transport;
 pub use shards::{Shard, ShardInit};
 pub use shared::NodeShared;
 
+use crate::view_checks::losses::may_lack_writes;
+use crate::view_checks::tasks::ViewChecks;
 use crate::virtual_tables::NodeVirtualTables;
 use membership::MembershipGuard;
 
@@ -150,6 +151,7 @@ pub(crate) async fn boot_with(
     let shared = NodeShared {
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),
         streams: Streams::new(Arc::clone(&env.clock)),
+        view_checks: Arc::new(ViewChecks::new(&env)),
         closes_clients: CancellationToken::new(),
         balancing: Published::new(options.balancing),
         env,
@@ -167,7 +169,7 @@ pub(crate) async fn boot_with(
         coordinator: Published::new(options.coordinator),
         hint_backlog: HintBacklog::new(shards),
         coordinator_counters: Arc::default(),
-        may_have_lost_writes: view_losses::may_lack_writes(&options.storage, &report),
+        may_have_lost_writes: may_lack_writes(&options.storage, &report),
         large_responses: options.large_responses,
         counters: senders.counters,
         config: Published::new(options.config),

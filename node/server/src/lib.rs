@@ -32,9 +32,12 @@ mod sockets;
 mod systemd;
 mod tablets;
 mod tasks;
+mod view_checks;
 mod virtual_tables;
 
 pub use backend_engines::engines;
 pub use policy::policy;
 pub use process::main;
 pub use tablets::move_tablet;
+pub use view_checks::admin::check_view;
+pub use view_checks::tasks::{ViewCheckCounters, ViewChecks};

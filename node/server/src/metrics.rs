@@ -140,6 +140,7 @@ pub(crate) async fn node_status(
         state_metrics(&state),
         topology_metrics(&state),
         node.streams.metrics(),
+        node.view_checks.metrics(),
         local.metrics.clone(),
         node.storage.metrics(),
         node.coordinator_counters.counts(),

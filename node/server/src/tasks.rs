@@ -169,11 +169,12 @@ impl TaskLog {
                 .iter()
                 .filter_map(|one| self.stream_task(&state, one))
                 .collect(),
+            TaskModule::ViewCheck => self.node.view_checks.list(),
         };
         tasks.sort_by_key(|task| task.started);
         let options = &self.node.config.load().options;
         let ttl = match module {
-            TaskModule::NodeOps => options.user_task_ttl_in_seconds,
+            TaskModule::NodeOps | TaskModule::ViewCheck => options.user_task_ttl_in_seconds,
             TaskModule::Tablets | TaskModule::Streaming => options.task_ttl_in_seconds,
         };
         let expiry = self.node.env.clock.request_time().millis() - i64::from(ttl) * 1_000;

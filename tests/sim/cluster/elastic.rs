@@ -3,6 +3,7 @@
 mod injected_bugs;
 mod moves;
 mod nodes;
+mod view_check;
 mod views;
 
 use std::collections::BTreeSet;

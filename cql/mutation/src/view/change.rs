@@ -67,14 +67,14 @@ pub(super) fn written_rows(
         .filter(|(key, _)| key.as_bytes() != PARTITION_END)
 }
 
-fn find<'u>(update: &'u PartitionUpdate, clustering: &[u8]) -> Option<&'u RowBuf> {
+pub(super) fn find<'u>(update: &'u PartitionUpdate, clustering: &[u8]) -> Option<&'u RowBuf> {
     let rows = &update.rows;
     let at = rows.binary_search_by(|(key, _)| key.as_bytes().cmp(clustering));
     rows.get(at.ok()?).map(|(_, row)| row)
 }
 
 /// A row with the deletion around it as its own.
-fn under(row: Option<&RowBuf>, deletion: Option<Deletion>) -> Option<Cow<'_, RowBuf>> {
+pub(super) fn under(row: Option<&RowBuf>, deletion: Option<Deletion>) -> Option<Cow<'_, RowBuf>> {
     let Some(deletion) = deletion else {
         return row.map(Cow::Borrowed);
     };

@@ -7,9 +7,9 @@ use axum::http::Method;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use node_env::Stopwatch;
 
+use super::arguments::text;
 use super::client::{Client, escaped};
 use super::progress::{Console, Meter, Sample, size};
-use super::text;
 use crate::operations::{Stream, TaskModule, TopologyStatus};
 use crate::rest::tasks::TaskStatus;
 
@@ -50,25 +50,27 @@ pub(super) fn commands() -> [Command; 7] {
         Command::new("drain").about("Stop serving clients and flush; the node must be restarted to serve again"),
         Command::new("netstats").about("Print this node's streams, and what moving tablets wait for"),
         Command::new("tasks")
-            .about("List, inspect, wait for or abort topology requests, tablet transitions and streams")
+            .about("List, inspect, wait for or abort topology requests, tablet transitions, streams and view checks")
             .subcommands([
                 Command::new("modules").about("Print the modules that have tasks"),
                 Command::new("list")
                     .about("Print the running tasks of all modules, or all tasks of one")
-                    .arg(Arg::new("module").help("node_ops, tablets or streaming")),
+                    .arg(Arg::new("module").help("node_ops, tablets, streaming or view_check")),
                 of_task("status", "Print the state, progress and reason of a task"),
                 of_task("wait", "Wait until a task has ended; exit with 1 if it has failed")
                     .arg(Arg::new("timeout").long("timeout").help("Seconds to wait; default: unlimited")),
-                of_task("abort", "Cancel a decommission whose node still has tablets"),
+                of_task("abort", "Cancel a view check, or a decommission whose node still has tablets"),
             ]),
     ]
 }
 
 /// What the progress of a command is read from.
-enum Watched<'a> {
+pub(super) enum Watched<'a> {
     /// The running topology request of this type for this host id.
     Request(&'a str, &'a str),
     Task(&'a str),
+    /// The latest running check of this keyspace and view.
+    ViewCheck(&'a str, &'a str),
     MissingReplicas,
     Cleanup,
 }
@@ -143,7 +145,7 @@ pub(super) async fn run(
 }
 
 /// Shows progress until `work` ends.
-async fn with_progress<T>(
+pub(super) async fn with_progress<T>(
     node: &Client<'_>,
     work: impl Future<Output = T>,
     watched: &Watched<'_>,
@@ -161,7 +163,7 @@ async fn with_progress<T>(
 
 async fn follow(node: &Client<'_>, watched: &Watched<'_>, meter: &mut Meter<'_>) -> Infallible {
     let start = Stopwatch::start();
-    let mut is_introduced = !matches!(watched, Watched::Request(..));
+    let mut is_introduced = !matches!(watched, Watched::Request(..) | Watched::ViewCheck(..));
     loop {
         tokio::time::sleep(PROGRESS_PERIOD).await;
         // If the node is gone, the request itself fails and says so.
@@ -198,6 +200,26 @@ async fn sample(
                 return Ok(None);
             };
             of_task(task)
+        }
+        Watched::ViewCheck(keyspace, view) => {
+            let mut tasks = list(node, TaskModule::ViewCheck.as_str())
+                .await?
+                .into_iter();
+            let found = tasks.rfind(|task| {
+                task.is_running() && task.keyspace == *keyspace && task.table == *view
+            });
+            let sample = found.map(of_task).map(|(units, left, total, id)| {
+                (
+                    Sample {
+                        units,
+                        left,
+                        total,
+                        ..Sample::default()
+                    },
+                    id,
+                )
+            });
+            return Ok(sample);
         }
         Watched::Task(id) => of_task(node.get(&format!("/task_manager/task_status/{id}")).await?),
         Watched::MissingReplicas => counted("tablets", topology.tablets_missing_replicas),

@@ -5,7 +5,7 @@ use serde::Serialize;
 use super::endpoint::{Endpoint, Handler, HandlerResult, Presence, json};
 use super::{
     access, config, docs, gossip, health, hints, injection, raft, ring, status_page,
-    storage_service, system, tasks, topology, traces,
+    storage_service, system, tasks, topology, traces, views,
 };
 
 /// The listing itself.
@@ -25,6 +25,7 @@ pub(crate) fn all() -> impl Iterator<Item = &'static Endpoint> {
         ENDPOINTS,
         storage_service::ENDPOINTS,
         topology::ENDPOINTS,
+        views::ENDPOINTS,
         tasks::ENDPOINTS,
         ring::ENDPOINTS,
         gossip::ENDPOINTS,

@@ -1,4 +1,4 @@
-//! `/task_manager`: topology requests, tablet transitions and streams, with their progress.
+//! `/task_manager`: topology requests, tablet transitions, streams and view checks, with their progress.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,7 +23,7 @@ const WAIT_PERIOD: Duration = Duration::from_millis(250);
 pub(super) const ENDPOINTS: &[Endpoint] = &[
     Endpoint::get(
         "/task_manager/list_modules",
-        "`node_ops` for topology requests, `tablets` for transitions, `streaming` for the data that this node receives",
+        "`node_ops` for topology requests, `tablets` for transitions, `streaming` for the data that this node receives, `view_check` for its view checks",
         Handler::Sync(|_, _| json(TaskModule::ALL.map(TaskModule::as_str))),
     )
     .unprotected(),
@@ -62,7 +62,7 @@ pub(super) const ENDPOINTS: &[Endpoint] = &[
     .with(&[Parameter::optional("timeout", "seconds to wait; default: unlimited")]),
     Endpoint::post(
         "/task_manager/abort_task/{task_id}",
-        "cancels a decommission whose node still has tablets; 403 for any other task",
+        "cancels a view check, or a decommission whose node still has tablets; 403 for any other task",
         Handler::LongRunning(|services, arguments| operate(services, abort(services, arguments))),
     ),
     Endpoint::get(
@@ -146,6 +146,7 @@ impl TaskStatus {
             TaskModule::NodeOps => ("cluster", "cluster"),
             TaskModule::Tablets => ("cluster", "tablet"),
             TaskModule::Streaming => ("node", "tablet"),
+            TaskModule::ViewCheck => ("node", "table"),
         };
         let (state, error) = match task.state {
             TaskState::Running => ("running", String::new()),
@@ -318,7 +319,7 @@ fn abort(services: &Services, arguments: &Arguments) -> Result<Operation, ApiErr
         return Ok(Operation::Abort(task.id));
     }
     Err(ApiError::forbidden(format!(
-        "task {} cannot be aborted: only a decommission can, until its node has no tablets left",
+        "task {} cannot be aborted: only a running view check can, and a decommission until its node has no tablets left",
         task.id
     )))
 }

@@ -12,7 +12,7 @@ use node_api::{
     AdminApi, AdminError, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel,
     LogLevels, Loggers, Membership, Mode, NodeStatus, Operation, OptionKind, OptionRow, Placement,
     Progress, RaftAdminOp, Services, ShardStatus, Stream, StreamTotals, Tablet, TabletMove, Target,
-    Task, TaskModule, TaskState, TopologyStatus, UnknownLogger,
+    Task, TaskModule, TaskState, TopologyStatus, UnknownLogger, ViewBuildStatus, ViewCheckResult,
 };
 use node_env::injection::InjectionPoint;
 use node_env::metrics::Histogram;
@@ -281,6 +281,46 @@ impl AdminApi for FakeNode {
         self.work(format!("{operation:?}"))
     }
 
+    fn views(&self, keyspace: &str) -> Result<Vec<String>, AdminError> {
+        match keyspace {
+            "shop" => Ok(vec!["by_customer".to_owned(), "by_state".to_owned()]),
+            "system" => Ok(Vec::new()),
+            _ => Err(AdminError::UnknownKeyspace(keyspace.to_owned())),
+        }
+    }
+
+    fn view_build_statuses(
+        &self,
+        keyspace: &str,
+        view: &str,
+    ) -> Result<Vec<(IpAddr, ViewBuildStatus)>, AdminError> {
+        self.views(keyspace)?;
+        let second = match view {
+            "by_state" => ViewBuildStatus::Started,
+            _ => ViewBuildStatus::Success,
+        };
+        let node = |number| Ipv4Addr::new(127, 0, 0, number).into();
+        Ok(vec![(node(1), ViewBuildStatus::Success), (node(2), second)])
+    }
+
+    fn check_view(
+        &self,
+        keyspace: &str,
+        view: &str,
+        repair: bool,
+    ) -> BoxFuture<'static, Result<ViewCheckResult, AdminError>> {
+        let missing = if view == "by_state" { 2 } else { 0 };
+        let result = ViewCheckResult {
+            base_rows: 10,
+            view_rows: 10,
+            missing,
+            repaired: if repair { missing } else { 0 },
+            ..ViewCheckResult::default()
+        };
+        let work = self.work(format!("check {keyspace}.{view}, repair: {repair}"));
+        work.map(move |done| done.map(|()| result)).boxed()
+    }
+
     fn drain_tasks(&self, module: TaskModule) {
         let operation = format!("drain {}", module.as_str());
         self.operations.lock().unwrap().push(operation);
@@ -326,6 +366,7 @@ impl AdminApi for FakeNode {
                 },
             ],
             TaskModule::Tablets => vec![of_tablet(task(4, "migration", "its node leaves"))],
+            TaskModule::ViewCheck => Vec::new(),
             TaskModule::Streaming => vec![Task {
                 parent: Some(Uuid::from_u128(4)),
                 ..of_tablet(task(5, "stream", "from 127.0.0.2"))

@@ -30,9 +30,6 @@ pub enum LossCause {
     /// The node has started without the end of a commit log.
     #[error("a commit log may be incomplete")]
     CommitLog,
-    /// A node was removed or replaced, and its pending view updates are gone with it.
-    #[error("a node was lost")]
-    NodeLost,
 }
 
 /// A reason to check views.

@@ -65,6 +65,11 @@ pub(super) async fn run(node: NodeShared, coordinator: Rc<Coordinator>) {
             "leaving with hints, view updates or logged batches that could not be delivered; the replicas that are down miss these writes"
         );
     }
+    if node.view_checks.required() > 0 {
+        tracing::warn!(
+            "leaving with unfinished view checks; run `nodetool viewcheck --repair` on another node"
+        );
+    }
     let progress = &node.group0.reports().progress;
     progress.publish_with(|old| {
         Arc::new(LocalProgress {

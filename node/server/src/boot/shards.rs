@@ -19,7 +19,8 @@ use tokio::sync::mpsc;
 
 use super::error::{BootContext, BootError, spawn_until_stopped};
 use super::shared::NodeShared;
-use super::{leave, load, peers, view_builds, view_losses};
+use super::{leave, load, peers, view_builds};
+use crate::view_checks::{automatic, losses, requested};
 
 /// Schema changes, with all their events, that may wait for one shard.
 const EVENTS_MAX: usize = 1_024;
@@ -257,6 +258,11 @@ fn spawn_background_work(
     let scheduler = || Rc::clone(coordinator.scheduler());
     spawn_until_stopped(
         tasks,
+        "view update losses",
+        losses::report(shared.clone(), Rc::clone(coordinator)),
+    )?;
+    spawn_until_stopped(
+        tasks,
         "batchlog replay",
         scheduler().scope(Arc::default(), Rc::clone(coordinator.batchlog()).run()),
     )?;
@@ -284,13 +290,20 @@ fn spawn_background_work(
         )?;
         spawn_until_stopped(
             tasks,
-            "lost view updates",
-            view_losses::run(shared.clone(), Rc::clone(coordinator)),
-        )?;
-        spawn_until_stopped(
-            tasks,
             "decommission",
             leave::run(shared.clone(), Rc::clone(coordinator)),
+        )?;
+        let checks = requested::run(shared.clone(), Rc::clone(coordinator));
+        spawn_until_stopped(
+            tasks,
+            "requested view checks",
+            scheduler().scope(Arc::default(), checks),
+        )?;
+        let checks = automatic::run(shared.clone(), Rc::clone(coordinator));
+        spawn_until_stopped(
+            tasks,
+            "automatic view checks",
+            scheduler().scope(Arc::default(), checks),
         )?;
     }
     Ok(())

@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use super::clock_file::ClockFile;
 use super::clock_readings::ClockSkews;
 use super::options::BalancerOptions;
+use crate::view_checks::tasks::ViewChecks;
 
 /// State shared by all threads of a node; clones refer to the same state.
 #[derive(Clone)]
@@ -67,6 +68,8 @@ pub struct NodeShared {
     pub balancing: Published<BalancerOptions>,
     /// The tablets that it sends and receives.
     pub streams: Streams,
+    /// The view checks that it runs.
+    pub view_checks: Arc<ViewChecks>,
     /// Cancelled when it must stop serving clients, because it leaves.
     pub closes_clients: CancellationToken,
     /// Whether its commit logs may have lacked writes that it had acknowledged.

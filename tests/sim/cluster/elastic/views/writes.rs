@@ -8,7 +8,6 @@ use messina_tests::client::ClientError;
 use node_env::injection::Action;
 use node_env::{InjectedBugs, Rng as _, SeededRng};
 use node_group0::NodeOperation;
-use node_replica::LossCause;
 use rstest::rstest;
 use tokio::time::{sleep, timeout};
 
@@ -214,7 +213,7 @@ fn an_asynchronous_view_does_not_hold_up_its_base() {
 }
 
 #[test]
-fn an_update_older_than_the_grace_is_not_sent_but_noted() {
+fn an_update_older_than_the_grace_is_not_sent_but_repaired() {
     run(1, async {
         let cluster =
             Cluster::with_views(NONE, 2, 1, &[&format!("{BY_A} WITH gc_grace_seconds = 20")]).await;
@@ -226,20 +225,16 @@ fn an_update_older_than_the_grace_is_not_sent_but_noted() {
             !base.has_pending_view_updates()
         })
         .await;
-        let shard = base.state().owner(
-            base.table_id("t").unwrap(),
-            messina_tests::tablets::token(&base.state(), 0),
-        );
-        let losses = base.node.shards[shard.unwrap().index()]
-            .replica
-            .view_backlog()
-            .losses
-            .take()
-            .await;
-        assert_eq!(
-            Vec::from_iter(losses.iter().map(|loss| (loss.table, loss.cause))),
-            [(base.table_id("by_a"), LossCause::Expired)]
-        );
+        let checks = &base.node.shared.view_checks;
+        until("the view is repaired", || {
+            checks.counters.repaired.get() == 1
+        })
+        .await;
+        let [check] = &checks.list()[..] else {
+            panic!("{:?}", checks.list())
+        };
+        assert!(check.description.contains("older than gc_grace_seconds"));
+        cluster.assert_views_equal_base().await;
     });
 }
 
@@ -335,17 +330,6 @@ fn views_stay_complete_while_a_node_is_replaced() {
                 0
             );
         }
-        let losses = timeout(
-            SECOND,
-            cluster.node(1).node.shards[0]
-                .replica
-                .view_backlog()
-                .losses
-                .take(),
-        )
-        .await
-        .unwrap();
-        assert!(losses.iter().all(|loss| loss.cause == LossCause::NodeLost));
     });
 }
 

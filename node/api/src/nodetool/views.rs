@@ -1,0 +1,132 @@
+//! The commands for materialized views and global indexes.
+
+use axum::http::Method;
+use clap::{Arg, ArgAction, ArgMatches, Command};
+
+use super::client::{Client, escaped};
+use super::operations::{Watched, with_progress};
+use super::progress::Console;
+use crate::rest::gossip::Pair;
+use crate::views::{ViewBuildStatus, ViewCheckResult};
+
+pub(super) fn commands() -> [Command; 2] {
+    let keyspace = || Arg::new("keyspace").required(true);
+    [
+        Command::new("viewcheck")
+            .about("Compare views and global indexes with their base tables; exit with 1 if rows still differ")
+            .args([
+                keyspace(),
+                Arg::new("view").help("A materialized view or global index; default: all of the keyspace"),
+                Arg::new("repair").long("repair").action(ArgAction::SetTrue).help("Repair the rows that differ"),
+            ]),
+        Command::new("viewbuildstatus")
+            .about("Print whether a view or global index is built; exit with 1 if it is not")
+            .args([keyspace().help("The keyspace, or KEYSPACE.VIEW"), Arg::new("view")]),
+    ]
+}
+
+/// The keyspace and the view, which may be given as one argument.
+fn names(given: &ArgMatches) -> (&str, Option<&str>) {
+    let text = |name| given.get_one::<String>(name).map(String::as_str);
+    let keyspace = text("keyspace").unwrap_or_default();
+    match (text("view"), keyspace.split_once('.')) {
+        (None, Some((keyspace, view))) => (keyspace, Some(view)),
+        (view, _) => (keyspace, view),
+    }
+}
+
+pub(super) async fn check(
+    node: &Client<'_>,
+    given: &ArgMatches,
+    console: Console<'_>,
+) -> Result<Vec<String>, String> {
+    let ((keyspace, view), repair) = (names(given), given.get_flag("repair"));
+    let views: Vec<String> = match view {
+        Some(view) => vec![view.to_owned()],
+        None => {
+            node.get(&format!("/storage_service/views/{}", escaped(keyspace)))
+                .await?
+        }
+    };
+    if views.is_empty() {
+        return Ok(vec![format!(
+            "Keyspace {keyspace} has no materialized views or global indexes."
+        )]);
+    }
+    let (mut lines, mut unrepaired, mut has_failed) = (Vec::new(), 0, false);
+    for view in &views {
+        let path = format!(
+            "/storage_service/view_check/{}/{}?repair={repair}",
+            escaped(keyspace),
+            escaped(view)
+        );
+        let watched = Watched::ViewCheck(keyspace, view);
+        let response = with_progress(node, node.wait(Method::POST, &path), &watched, console).await;
+        match response.and_then(|body| Client::parse::<ViewCheckResult>(&body)) {
+            Ok(result) => {
+                unrepaired += result.unrepaired();
+                lines.push(format!("{keyspace}.{view}: {}", describe(&result)));
+            }
+            Err(why) => {
+                has_failed = true;
+                lines.push(why);
+            }
+        }
+    }
+    if unrepaired > 0 {
+        lines.push(if repair {
+            format!("{unrepaired} rows could not be repaired: the view has newer writes than the base table. Write their base rows again, or create the view anew.")
+        } else {
+            format!("{unrepaired} rows differ; repair them with --repair.")
+        });
+    }
+    if has_failed || unrepaired > 0 {
+        return Err(lines.join("\n"));
+    }
+    Ok(lines)
+}
+
+fn describe(result: &ViewCheckResult) -> String {
+    let ViewCheckResult {
+        base_rows,
+        view_rows,
+        missing,
+        surplus,
+        different,
+        skipped,
+        repaired,
+    } = result;
+    format!(
+        "{base_rows} base rows, {view_rows} view rows; {missing} missing, {surplus} surplus, {different} different, {skipped} skipped, {repaired} repaired"
+    )
+}
+
+pub(super) async fn build_status(
+    node: &Client<'_>,
+    given: &ArgMatches,
+) -> Result<Vec<String>, String> {
+    let (keyspace, Some(view)) = names(given) else {
+        return Err(
+            "name a view: `viewbuildstatus KEYSPACE VIEW` or `viewbuildstatus KEYSPACE.VIEW`"
+                .to_owned(),
+        );
+    };
+    let path = format!(
+        "/storage_service/view_build_statuses/{}/{}",
+        escaped(keyspace),
+        escaped(view)
+    );
+    let statuses: Vec<Pair<String>> = node.get(&path).await?;
+    if statuses
+        .iter()
+        .all(|one| one.value == ViewBuildStatus::Success.as_str())
+    {
+        return Ok(vec![format!("{keyspace}.{view} has finished building")]);
+    }
+    let row = |host: &str, status: &str| format!("\n{host:15}  {status}");
+    let rows = String::from_iter(statuses.iter().map(|one| row(&one.key, &one.value)));
+    Err(format!(
+        "{keyspace}.{view} has not finished building; node status is below.\n{}{rows}",
+        row("Host", "Info")
+    ))
+}

@@ -1,0 +1,258 @@
+//! Checks and repairs views whose updates may have been lost, until that has succeeded, over any restarts.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::sync::Arc;
+use std::time::Duration;
+
+use cql_schema::Table;
+use cql_types::{HostId, TableId};
+use node_coordinator::{CheckPosition, Coordinator, RequiredCheck, RequiredChecks, ViewCheckError};
+use node_env::Deadline;
+use tokio::time::sleep;
+
+use super::losses::await_lost_nodes;
+use super::run::run_check;
+use super::tasks::CheckTask;
+use crate::boot::NodeShared;
+
+/// A check waits so long after its cause, for nodes to find each other and for hints.
+const START_DELAY: Duration = Duration::from_secs(10);
+
+/// The wait between two attempts doubles from [`START_DELAY`] up to this.
+const BACKOFF_MAX: Duration = Duration::from_secs(600);
+
+/// The least time between two writes of a check's position.
+const SAVE_PERIOD: Duration = Duration::from_secs(30);
+
+const POLL_PERIOD: Duration = Duration::from_secs(1);
+
+/// A check that has not ended.
+#[derive(Clone)]
+struct Pending {
+    check: RequiredCheck,
+    task: Arc<CheckTask>,
+    /// Counts the losses. An attempt covers only those before it.
+    losses: u64,
+    due: Deadline,
+    backoff: Duration,
+}
+
+struct AutomaticChecks<'r> {
+    node: &'r NodeShared,
+    coordinator: &'r Coordinator,
+    store: RequiredChecks,
+    /// Changed in the same poll in which the write to the store gets its time, so that the two agree.
+    pending: RefCell<BTreeMap<TableId, Pending>>,
+}
+
+/// Runs on one shard, which alone writes the table of required checks; never ends.
+pub(crate) async fn run(node: NodeShared, coordinator: Rc<Coordinator>) {
+    await_first_view(&node).await;
+    let checks = AutomaticChecks {
+        node: &node,
+        coordinator: &coordinator,
+        store: RequiredChecks::new(&coordinator),
+        pending: RefCell::default(),
+    };
+    loop {
+        let Err(error) = checks.serve().await;
+        tracing::warn!(%error, "failed to read or write system.messina_view_checks; retrying");
+        sleep(START_DELAY).await;
+    }
+}
+
+/// A cluster without views pays nothing for checks.
+async fn await_first_view(node: &NodeShared) {
+    let (mut states, mut version, mut need) = (node.published.subscribe(), None, None);
+    loop {
+        let schema = &states.load().schema;
+        if version.replace(schema.version()) != Some(schema.version())
+            && schema.tables().any(|table| table.view.is_some())
+        {
+            return;
+        }
+        if let Some(need) = need.take() {
+            node.view_checks.needs.recorded(&need);
+        }
+        tokio::select! {
+            biased;
+            _ = states.changed() => {}
+            next = node.view_checks.needs.next() => need = Some(next),
+        }
+    }
+}
+
+impl AutomaticChecks<'_> {
+    async fn serve(&self) -> Result<Infallible, ViewCheckError> {
+        let (stored, lost_nodes) = self.store.load().await?;
+        for (view, check) in stored {
+            let table = self.node.published.load().schema.table_by_id(view).cloned();
+            match table {
+                Some(table) => self.schedule(&table, check),
+                None => self.store.remove(view).await?,
+            }
+        }
+        tokio::select! {
+            biased;
+            failed = self.record_losses(lost_nodes) => failed,
+            failed = self.run_pending() => failed,
+        }
+    }
+
+    /// `lost_nodes` are those for which checks were recorded.
+    async fn record_losses(
+        &self,
+        mut lost_nodes: BTreeSet<HostId>,
+    ) -> Result<Infallible, ViewCheckError> {
+        let needs = &self.node.view_checks.needs;
+        loop {
+            tokio::select! {
+                biased;
+                lost = await_lost_nodes(self.node, &lost_nodes) => {
+                    self.require(None, "a dead node was removed or replaced").await?;
+                    self.store.save_lost_nodes(&lost).await?;
+                    lost_nodes = lost;
+                }
+                need = needs.next() => {
+                    self.require(need.table, &need.reason).await?;
+                    needs.recorded(&need);
+                }
+            }
+        }
+    }
+
+    /// Records checks from the start: of a view, of the views of a base table, or of all.
+    async fn require(&self, table: Option<TableId>, reason: &str) -> Result<(), ViewCheckError> {
+        let is_meant = |one: &&Arc<Table>| {
+            let view = one.view.as_ref();
+            view.is_some_and(|view| table.is_none_or(|id| id == one.id || id == view.base))
+        };
+        let views = Vec::from_iter(
+            self.node
+                .published
+                .load()
+                .schema
+                .tables()
+                .filter(is_meant)
+                .cloned(),
+        );
+        for view in views {
+            let check = RequiredCheck {
+                reason: reason.to_owned(),
+                position: CheckPosition::START,
+            };
+            self.schedule(&view, check.clone());
+            self.store.save(view.id, &check).await?;
+        }
+        Ok(())
+    }
+
+    fn schedule(&self, view: &Table, check: RequiredCheck) {
+        let mut all = self.pending.borrow_mut();
+        if let Some(pending) = all.get_mut(&view.id) {
+            (pending.check, pending.losses) = (check, pending.losses + 1);
+            return;
+        }
+        tracing::info!(keyspace = %view.keyspace, view = %view.name, reason = check.reason, "view updates may have been lost; the view will be checked and repaired");
+        let pending = Pending {
+            task: self.node.view_checks.add_automatic(view, &check.reason),
+            check,
+            losses: 0,
+            due: Deadline::after(START_DELAY),
+            backoff: START_DELAY,
+        };
+        all.insert(view.id, pending);
+    }
+
+    async fn run_pending(&self) -> Result<Infallible, ViewCheckError> {
+        loop {
+            let views = Vec::from_iter(self.pending.borrow().keys().copied());
+            for view in views {
+                let pending = self.pending.borrow().get(&view).cloned();
+                if let Some(pending) = pending.filter(|pending| self.is_ready(pending)) {
+                    self.attempt(&pending).await;
+                    self.end_attempt(&pending).await?;
+                }
+            }
+            sleep(POLL_PERIOD).await;
+        }
+    }
+
+    fn is_ready(&self, pending: &Pending) -> bool {
+        let (state, task) = (self.node.published.load(), &pending.task);
+        if task.ended.is_cancelled() || state.schema.table_by_id(task.view).is_none() {
+            return true;
+        }
+        let is_built = state.is_view_built(task.view);
+        if !is_built {
+            task.status.lock().waiting = Some("the view is being built".to_owned());
+        }
+        is_built && pending.due.has_passed()
+    }
+
+    async fn attempt(&self, began: &Pending) {
+        let (node, task) = (self.node, &*began.task);
+        let mut next_save = Deadline::after(SAVE_PERIOD);
+        let on_checkpoint = async |position| {
+            let check = RequiredCheck {
+                position,
+                ..began.check.clone()
+            };
+            match self.pending.borrow_mut().get_mut(&task.view) {
+                Some(pending) if pending.losses == began.losses => {
+                    pending.check.position = position
+                }
+                Some(_) | None => return Ok(()),
+            }
+            if next_save.has_passed() {
+                next_save = Deadline::after(SAVE_PERIOD);
+                self.store.save(task.view, &check).await?;
+            }
+            Ok(())
+        };
+        match run_check(
+            node,
+            self.coordinator,
+            task,
+            began.check.position,
+            on_checkpoint,
+        )
+        .await
+        {
+            Ok(()) => {}
+            Err(error) if matches!(error, ViewCheckError::Dropped) => {
+                node.view_checks.end(task, Err(error.to_string()));
+            }
+            Err(error) => {
+                node.view_checks.counters.failed.add(1);
+                tracing::warn!(keyspace = %task.keyspace, view = %task.name, %error, "failed to check a view; retrying");
+                task.status.lock().waiting = Some(error.to_string());
+            }
+        }
+    }
+
+    /// Forgets a check that has ended, unless more was lost meanwhile.
+    async fn end_attempt(&self, began: &Pending) -> Result<(), ViewCheckError> {
+        let view = began.task.view;
+        let table = self.node.published.load().schema.table_by_id(view).cloned();
+        let has_ended = began.task.ended.is_cancelled();
+        if let Some(pending) = self.pending.borrow_mut().get_mut(&view)
+            && (!has_ended || table.is_some() && pending.losses != began.losses)
+        {
+            if let Some(table) = table.filter(|_| has_ended) {
+                pending.task = self
+                    .node
+                    .view_checks
+                    .add_automatic(&table, &pending.check.reason);
+            }
+            pending.due = Deadline::after(pending.backoff);
+            pending.backoff = BACKOFF_MAX.min(2 * pending.backoff);
+            return Ok(());
+        }
+        self.pending.borrow_mut().remove(&view);
+        self.store.remove(view).await
+    }
+}

@@ -1,0 +1,40 @@
+//! Runs a view check as a task.
+
+use node_coordinator::{CheckPosition, Coordinator, ViewCheck, ViewCheckError};
+
+use super::tasks::CheckTask;
+use crate::boot::NodeShared;
+
+/// Checks from a position to the end, or until the task is aborted. `on_checkpoint` is told of progress after each step.
+pub(super) async fn run_check(
+    node: &NodeShared,
+    coordinator: &Coordinator,
+    task: &CheckTask,
+    from: CheckPosition,
+    mut on_checkpoint: impl AsyncFnMut(CheckPosition) -> Result<(), ViewCheckError>,
+) -> Result<(), ViewCheckError> {
+    let mut check = ViewCheck::new(coordinator, &node.env, task.view, task.repairs, from);
+    while check.checkpoint() != CheckPosition::End {
+        let before = check.report();
+        let Some(stepped) = task.ended.run_until_cancelled(check.step()).await else {
+            return Ok(());
+        };
+        node.view_checks.count(task, before, check.report());
+        stepped?;
+        task.advance(check.position());
+        on_checkpoint(check.checkpoint()).await?;
+    }
+    let report = task.status.lock().report;
+    let (keyspace, view, unrepaired) = (
+        &task.keyspace,
+        &task.name,
+        report.differences() - report.repaired,
+    );
+    if unrepaired == 0 {
+        tracing::info!(%keyspace, %view, rows = report.base_rows, repaired = report.repaired, skipped = report.skipped, "the view agrees with its base table");
+    } else {
+        tracing::warn!(%keyspace, %view, unrepaired, repaired = report.repaired, "the view differs from its base table; see docs/operations/views.md");
+    }
+    node.view_checks.end(task, Ok(()));
+    Ok(())
+}
