@@ -1,5 +1,6 @@
 //! `messina nodetool`: asks a node's REST interface, and prints the answers for people.
 
+mod arguments;
 mod client;
 mod login;
 mod operations;
@@ -11,10 +12,11 @@ use std::ffi::OsString;
 
 use axum::http::Method;
 use clap::error::ErrorKind;
-use clap::{Arg, ArgMatches, Command, value_parser};
+use clap::{Arg, Command, value_parser};
 
 use crate::rest::gossip::{APPLICATION_STATES, EndpointState, Pair};
 use crate::rest::ring::TokenRange;
+use arguments::text;
 use client::{Client, Message, escaped};
 use progress::size;
 
@@ -181,15 +183,6 @@ pub async fn run(
         other => operations::run(&node, other, given, console).await?,
     };
     Ok(lines.join("\n"))
-}
-
-/// An argument; empty if the command has none of that name, or it was not given.
-fn text<'m>(matches: &'m ArgMatches, name: &str) -> &'m str {
-    matches
-        .try_get_one::<String>(name)
-        .ok()
-        .flatten()
-        .map_or("", String::as_str)
 }
 
 async fn nodes(node: &Client<'_>) -> Result<Vec<EndpointState>, String> {

@@ -7,9 +7,9 @@ use axum::http::Method;
 use clap::{Arg, ArgAction, ArgMatches, Command};
 use node_env::Stopwatch;
 
+use super::arguments::text;
 use super::client::{Client, escaped};
 use super::progress::{Console, Meter, Sample, size};
-use super::text;
 use crate::operations::{Stream, TaskModule, TopologyStatus};
 use crate::rest::tasks::TaskStatus;
 
