@@ -4,7 +4,7 @@ use bytes::Bytes;
 use cql_schema::{IndexTarget, Table};
 use cql_types::{
     BoundKind, CqlType, KeyError, PartitionKey, Token, bound_bytes, decode_clustering,
-    encode_clustering, encode_clustering_prefix,
+    encode_clustering_prefix, encode_value,
 };
 
 use crate::clustering::ClusteringKey;
@@ -61,14 +61,16 @@ impl IndexEntry {
     /// The encoded clustering key of the entry in `index`.
     ///
     /// # Errors
-    /// The encoded clustering key of the base row is longer than a key may be.
+    /// The partition key is longer than a key may be.
     pub fn encode(&self, index: &Table) -> Result<Vec<u8>, KeyError> {
         let mut out = Vec::new();
-        encode_clustering(
+        encode_clustering_prefix(
             index.clustering_types(),
-            &[&self.token.0.to_be_bytes(), &self.key, &self.clustering],
+            &[&self.token.0.to_be_bytes(), &self.key],
             &mut out,
         )?;
+        // Apart, because it is made of many values, and may be longer than one.
+        encode_value(&CqlType::Blob, &self.clustering, &mut out)?;
         Ok(out)
     }
 

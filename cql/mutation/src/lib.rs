@@ -99,4 +99,4 @@ pub use row::{
 pub use terms::{TERM_BYTES_MAX, TermMatch, TermTest, analyze, encode_term};
 pub use update::{LongCell, OmittedValue, PartitionUpdate, PartitionUpdateBuilder};
 pub use view::{DerivedRows, Difference, Mismatch, PrimaryKey, ViewComparer, flat_row};
-pub use view::{ViewUpdate, ViewUpdater, ViewUpdates, retraction_of};
+pub use view::{ViewBudget, ViewUpdate, ViewUpdater, ViewUpdates, retraction_of};

@@ -24,4 +24,4 @@ mod updater;
 
 pub use check::{DerivedRows, Difference, Mismatch, PrimaryKey, ViewComparer, flat_row};
 pub use row::retraction_of;
-pub use updater::{ViewUpdate, ViewUpdater, ViewUpdates};
+pub use updater::{ViewBudget, ViewUpdate, ViewUpdater, ViewUpdates};

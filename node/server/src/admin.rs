@@ -7,9 +7,9 @@ use std::time::Duration;
 use cql_schema::{KeyspaceKind, Replication, Table};
 use cql_types::{HostId, PartitionKey, Partitioner, Token, Uuid, WriteTime, parse_scalar};
 use node_api::{
-    AdminApi, AdminError, KeyspaceOwner, Liveness, Membership, Mode, NodeStatus, Operation,
-    OptionKind, OptionRow, Placement, RaftAdminOp, Stream, StreamTotals, TabletMove, Target, Task,
-    TaskModule, TopologyStatus, ViewBuildStatus, ViewCheckResult,
+    AdminApi, AdminError, IndexRebuild, KeyspaceOwner, Liveness, Membership, Mode, NodeStatus,
+    Operation, OptionKind, OptionRow, Placement, RaftAdminOp, Stream, StreamTotals, TabletMove,
+    Target, Task, TaskModule, TopologyStatus, ViewBuildStatus, ViewCheckResult,
 };
 use node_cluster::{ClusterState, Ring};
 use node_config::Source;
@@ -280,6 +280,11 @@ impl AdminApi for NodeAdmin {
                 why: error.to_string(),
             })
         })
+    }
+
+    fn rebuild_indexes(&self, request: IndexRebuild) -> BoxedFuture<Result<(), AdminError>> {
+        let node = self.node.clone();
+        Box::pin(async move { crate::indexes::rebuild(&node, &request).await })
     }
 
     fn move_tablet(&self, request: TabletMove, force: bool) -> BoxedFuture<Result<(), AdminError>> {

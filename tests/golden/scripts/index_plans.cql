@@ -112,3 +112,12 @@ ALTER TYPE part ADD d duration;
 CREATE MATERIALIZED VIEW by_a AS SELECT a, p FROM s WHERE p IS NOT NULL AND a IS NOT NULL AND x IS NOT NULL PRIMARY KEY (a, p);
 -- differs from Cassandra: Creating a view or a SASI index returns no warning that it is experimental.
 ALTER TABLE s DROP x;
+
+# A key that grows when it is encoded still gets its entry.
+CREATE TABLE long (p int, c text, d text, v int, PRIMARY KEY (p, c, d));
+CREATE INDEX ON long (v);
+PREPARE put AS INSERT INTO long (p, c, d, v) VALUES (1, ?, ?, 2);
+EXECUTE put (repeat('a', 32767), repeat('b', 32767));
+-- differs from Cassandra: Indexes accept more queries and values than in Cassandra.
+SELECT p FROM long WHERE v = 2;
+-- differs from Cassandra: Indexes accept more queries and values than in Cassandra.

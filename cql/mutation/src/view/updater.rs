@@ -23,7 +23,7 @@ use crate::update::PartitionUpdate;
 pub struct ViewUpdate {
     /// For the table of the view.
     pub mutation: Mutation,
-    /// Whether it undoes what another base replica may have sent. Then every replica of the view needs it.
+    /// Whether it undoes what another base replica may have sent, or has what another may be unable to derive. Then every replica of the view needs it.
     pub is_retraction: bool,
 }
 
@@ -34,6 +34,40 @@ pub struct ViewUpdates {
     pub updates: Vec<ViewUpdate>,
     /// Why base rows cannot be in a view: as a rule, their keys would be too long.
     pub skipped: Vec<KeyError>,
+    /// Without one, all updates are kept.
+    pub budget: Option<ViewBudget>,
+}
+
+/// Bounds the updates of a write, each of which repeats the key of its base row.
+#[derive(Debug, Clone, Copy)]
+pub struct ViewBudget {
+    /// Updates are kept until one has exceeded this, so those that are kept show that the write is too large.
+    left: Option<usize>,
+    /// Retractions of index entries beyond this are left out: a stale entry only costs time, and a row must stay deletable.
+    for_stale_entries: usize,
+}
+
+impl ViewBudget {
+    /// For updates that must fit into so many bytes.
+    #[must_use]
+    pub const fn new(bytes: usize) -> Self {
+        Self {
+            left: Some(bytes),
+            for_stale_entries: bytes / 4,
+        }
+    }
+
+    fn take(&mut self, bytes: usize, is_optional: bool) -> bool {
+        let Some(left) = self
+            .left
+            .filter(|_| !is_optional || bytes <= self.for_stale_entries)
+        else {
+            return false;
+        };
+        self.for_stale_entries -= if is_optional { bytes } else { 0 };
+        self.left = left.checked_sub(bytes);
+        true
+    }
 }
 
 /// Derives the updates of a materialized view or global index from writes to its base table.
@@ -116,6 +150,14 @@ impl ViewUpdater {
         now: Seconds,
         out: &mut ViewUpdates,
     ) {
+        if let Some(budget) = out
+            .budget
+            .as_mut()
+            .filter(|_| stored.rows.len() > write.update.rows.len().max(1))
+        {
+            // A deletion of many rows is applied in pieces instead.
+            budget.for_stale_entries = usize::MAX;
+        }
         for_each_change(write, stored, |change| self.derive_row(change, now, out));
     }
 
@@ -268,8 +310,11 @@ impl ViewUpdater {
         let deletes = deletion
             .is_some_and(|one| change.written.min_timestamp() <= Some(one.timestamp))
             || has_cells && self.projection.deletes_cells(change);
+        // Nor does one derive the whole row if it lacks the key cell, or the cells that came before that.
+        let is_joined =
+            has_cells && key_cell.is_some() && change.new.as_bytes() != change.written.as_bytes();
         let key = self.key(change, key_cell.map_or(&[], |key_cell| key_cell.value));
-        self.add(key, row, deletes, out);
+        self.add(key, row, deletes || is_joined, out);
     }
 
     fn key(&self, change: &RowChange<'_>, value: &[u8]) -> Result<ViewKey, KeyError> {
@@ -300,10 +345,18 @@ impl ViewUpdater {
         let row = row(&key);
         if !row.as_ref().is_empty() {
             let update = PartitionUpdate::of_row(key.clustering, row);
-            out.updates.push(ViewUpdate {
-                mutation: Mutation::new(&self.view, key.partition, update),
-                is_retraction,
-            });
+            let mutation = Mutation::new(&self.view, key.partition, update);
+            let is_optional = is_retraction && self.view.is_index();
+            if out
+                .budget
+                .as_mut()
+                .is_none_or(|budget| budget.take(mutation.encoded_len(), is_optional))
+            {
+                out.updates.push(ViewUpdate {
+                    mutation,
+                    is_retraction,
+                });
+            }
         }
     }
 }

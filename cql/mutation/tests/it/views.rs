@@ -490,3 +490,89 @@ fn a_write_of_dropped_columns_derives_nothing() {
         }
     }
 }
+
+/// A replica that has missed the other write derives nothing or less, so no partner may rely on it.
+#[test]
+fn a_row_that_is_joined_from_two_writes_goes_to_all_replicas() {
+    let updater = &updaters()[0];
+    let write = |kind, time| {
+        Write {
+            kind,
+            row: 1,
+            time,
+            value: 1,
+            ttl: 0,
+        }
+        .update(0)
+    };
+    let goes_to_all = |stored: PartitionUpdate, update| {
+        let mut derived = ViewUpdates::default();
+        updater.derive(
+            &Mutation::new(updater.base(), partition(1), update),
+            &stored,
+            Seconds(0),
+            &mut derived,
+        );
+        Vec::from_iter(derived.updates.iter().map(|one| one.is_retraction))
+    };
+    let (key_cell, other_cell, both) = (0, 5, 4);
+    assert_eq!(
+        goes_to_all(write(key_cell, 1), write(other_cell, 2)),
+        [true]
+    );
+    assert_eq!(
+        goes_to_all(write(other_cell, 1), write(key_cell, 2)),
+        [true]
+    );
+    assert_eq!(
+        goes_to_all(PartitionUpdate::default(), write(both, 1)),
+        [false]
+    );
+    assert_eq!(goes_to_all(write(both, 1), write(both, 2)), [false]);
+}
+
+#[test]
+fn a_budget_bounds_the_updates_and_keeps_a_row_deletable() {
+    const BUDGET: usize = 2_000;
+    let updater = &updaters()[4];
+    let mut row = RowBuilder::new();
+    for number in 0..1_000_u16 {
+        row.element(
+            ColumnNumber(M),
+            &number.to_be_bytes(),
+            CellRef::expiring(WriteTime(1), 0, Seconds(0).after(0), &number.to_be_bytes()),
+        );
+    }
+    let many = PartitionUpdate::of_row(clustering(1), row.finish());
+    let bytes = |stored: &PartitionUpdate, update| {
+        let mut derived = ViewUpdates {
+            budget: Some(cql_mutation::ViewBudget::new(BUDGET)),
+            ..ViewUpdates::default()
+        };
+        updater.derive(
+            &Mutation::new(updater.base(), partition(1), update),
+            stored,
+            Seconds(0),
+            &mut derived,
+        );
+        derived
+            .updates
+            .iter()
+            .map(|one| one.mutation.encoded_len())
+            .sum::<usize>()
+    };
+    let inserted = bytes(&PartitionUpdate::default(), many.clone());
+    assert!((BUDGET + 1..BUDGET + 200).contains(&inserted), "{inserted}");
+    let deleted = bytes(
+        &many,
+        Write {
+            kind: 14,
+            row: 1,
+            time: 2,
+            value: 0,
+            ttl: 0,
+        }
+        .update(0),
+    );
+    assert!((1..=BUDGET / 4).contains(&deleted), "{deleted}");
+}

@@ -9,10 +9,11 @@ use cql_types::{HostId, Token, Uuid, WriteTime};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, pending, ready};
 use node_api::{
-    AdminApi, AdminError, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel,
-    LogLevels, Loggers, Membership, Mode, NodeStatus, Operation, OptionKind, OptionRow, Placement,
-    Progress, RaftAdminOp, Services, ShardStatus, Stream, StreamTotals, Tablet, TabletMove, Target,
-    Task, TaskModule, TaskState, TopologyStatus, UnknownLogger, ViewBuildStatus, ViewCheckResult,
+    AdminApi, AdminError, Endpoint, Identity, IndexRebuild, Keyspace, KeyspaceOwner, Liveness,
+    LogLevel, LogLevels, Loggers, Membership, Mode, NodeStatus, Operation, OptionKind, OptionRow,
+    Placement, Progress, RaftAdminOp, Services, ShardStatus, Stream, StreamTotals, Tablet,
+    TabletMove, Target, Task, TaskModule, TaskState, TopologyStatus, UnknownLogger,
+    ViewBuildStatus, ViewCheckResult,
 };
 use node_env::injection::InjectionPoint;
 use node_env::metrics::Histogram;
@@ -267,6 +268,10 @@ impl AdminApi for FakeNode {
 
     fn compact(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>> {
         self.work(format!("compact {target}"))
+    }
+
+    fn rebuild_indexes(&self, wanted: IndexRebuild) -> BoxFuture<'static, Result<(), AdminError>> {
+        self.work(format!("{wanted:?}"))
     }
 
     fn move_tablet(

@@ -1,6 +1,6 @@
 //! Refuses a write whose rows could not have a key in a view, before any replica has it. Pure.
 
-use cql_mutation::{Mutation, ViewUpdates};
+use cql_mutation::{Mutation, ViewBudget, ViewUpdates};
 use cql_types::{MAX_KEY_BYTES, Seconds};
 use node_replica::{Route, WriteCause, WriteError};
 
@@ -13,8 +13,12 @@ pub(crate) fn check_view_keys(route: &Route, write: &Mutation) -> Result<(), Wri
     if write.encoded_len() < SHORT_WRITE_BYTES {
         return Ok(());
     }
-    for view in route.views() {
-        let mut derived = ViewUpdates::default();
+    // The key of an index entry has no limit.
+    for view in route.views().iter().filter(|view| !view.view().is_index()) {
+        let mut derived = ViewUpdates {
+            budget: Some(ViewBudget::new(0)),
+            ..ViewUpdates::default()
+        };
         view.assert_rows(write, Seconds(0), &mut derived);
         if let Some(error) = derived.skipped.pop() {
             return Err(WriteError::Rejected(WriteCause::ViewKey(Box::new((

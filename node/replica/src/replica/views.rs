@@ -321,6 +321,7 @@ impl<'r> ViewWriter<'r> {
             partition,
             stored,
             (replica.clock.expiry_seconds(), self.is_open.is_some()),
+            replica.store.batch_max(),
         );
     }
 

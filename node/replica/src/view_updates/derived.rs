@@ -4,7 +4,7 @@ use std::borrow::Cow;
 use std::cell::Cell;
 use std::rc::Rc;
 
-use cql_mutation::{Mutation, PartitionUpdate, ViewUpdate, ViewUpdates};
+use cql_mutation::{Mutation, PartitionUpdate, ViewBudget, ViewUpdate, ViewUpdates};
 use cql_types::{Seconds, ShardId, Space, Token, WriteTime};
 use node_env::{NodeClock, injected_bug};
 use node_storage::{LogPosition, WriteBatch};
@@ -73,6 +73,8 @@ pub(crate) struct Derived {
     /// Those with synchronous views.
     partitions: SmallVec<[BasePartition; 1]>,
     skipped: u64,
+    /// What earlier partitions of the write have left.
+    budget: Option<ViewBudget>,
     /// Whether the write deletes so many rows that it is stored now, and applied piece by piece.
     is_deferred: bool,
 }
@@ -95,8 +97,13 @@ impl Derived {
         AffectedPartition { route, write, .. }: &AffectedPartition<'_>,
         stored: &PartitionUpdate,
         (now, is_streamed): (Seconds, bool),
+        frame_max: usize,
     ) {
-        let mut derived = ViewUpdates::default();
+        let budget = Some(self.budget.unwrap_or(ViewBudget::new(frame_max)));
+        let mut derived = ViewUpdates {
+            budget,
+            ..ViewUpdates::default()
+        };
         for updater in route.views() {
             if is_streamed {
                 updater.derive_streamed(write, stored, now, &mut derived);
@@ -138,6 +145,7 @@ impl Derived {
                 }
             }
         }
+        self.budget = derived.budget;
         self.skipped += derived.skipped.len() as u64;
     }
 
