@@ -33,7 +33,7 @@ mod window;
 
 pub(crate) use deletions::Deletions;
 pub use deletions::shadow_part;
-pub use head::{head_of, merge_heads, purge, row_of_head, shadow};
+pub use head::{head_of, liveness_of, merge_heads, purge, row_of_head, shadow};
 pub(crate) use long_value::{long_value, take_long};
 pub use pieces::LongValue;
 pub(crate) use position::compare as compare_position;

@@ -24,13 +24,24 @@ use crate::view::liveness::{self, LIVENESS};
 /// About 20 ns a column. A column that is simple in one and complex in the other, which no
 /// schema makes, is taken as complex.
 pub fn merge(a: RowRef<'_>, b: RowRef<'_>, out: &mut Vec<u8>) {
+    let start = out.len();
+    // Found out on the way, so that rows of other tables pay nothing.
+    if merge_cells(a, b, out)
+        && let Some(newer) = liveness::newer(a, b)
+    {
+        out.truncate(start);
+        out.extend_from_slice(newer.as_bytes());
+    }
+}
+
+/// As [`merge`], whatever the generations are. Returns whether it has merged or shadowed the liveness column of a view.
+pub(crate) fn merge_cells(a: RowRef<'_>, b: RowRef<'_>, out: &mut Vec<u8>) -> bool {
     let (Some(first), Some(second)) = (a.front(), b.front()) else {
         // Bytes that are no row: the other one stays.
         let row = if a.front().is_none() { b } else { a };
         out.extend_from_slice(row.as_bytes());
-        return;
+        return false;
     };
-    let start = out.len();
     out.reserve(a.as_bytes().len() + b.as_bytes().len());
     let header = Header {
         liveness: first.liveness.max(second.liveness),
@@ -76,13 +87,7 @@ pub fn merge(a: RowRef<'_>, b: RowRef<'_>, out: &mut Vec<u8>) {
         }
     }
     sink.writer.finish(sink.out);
-    // Found out on the way, so that rows of other tables pay nothing.
-    if sink.has_liveness
-        && let Some(newer) = liveness::newer(a, b)
-    {
-        out.truncate(start);
-        out.extend_from_slice(newer.as_bytes());
-    }
+    sink.has_liveness
 }
 
 impl RowBuf {
@@ -99,6 +104,13 @@ impl RowBuf {
 
     /// All versions or pieces of a row together; neighbours first, so that many small ones cost `n log n`.
     pub(crate) fn merged_all(mut versions: Vec<Self>) -> Self {
+        // A part of a large view row says nothing of its generation, and would be lost with an older one that it had joined.
+        if versions.len() > 2 {
+            let marked =
+                versions.extract_if(.., |row| liveness::generation(row.as_ref()).is_some());
+            let newest = marked.reduce(|one, other| one.merged(&other));
+            versions.extend(newest);
+        }
         while versions.len() > 1 {
             let mut pairs = versions.into_iter();
             versions = std::iter::from_fn(|| {

@@ -5,7 +5,11 @@
 
 use backend::{Direction, Engine};
 use bytes::Bytes;
-use cql_mutation::{ClusteringKey, Mutation, PartitionUpdate, RowBuf, RowRef, row_of_head};
+use cql_mutation::{
+    ClusteringKey, Mutation, PartitionUpdate, RowBuf, RowRef, cell_position, liveness_of,
+    row_of_head,
+};
+use cql_schema::ColumnNumber;
 use cql_types::{PartitionKey, Partitioner, Space, TableId, Token};
 
 use crate::error::StorageError;
@@ -283,11 +287,17 @@ impl Export {
             &partition.prefix,
             clustering.unwrap_or(STATIC_ROW),
         );
+        let last = parts.part(&cell_position(ColumnNumber::VIEW_LIVENESS, &[]))?;
+        let liveness = last.and_then(|last| liveness_of(RowRef::trusted(&last.cells)));
         let mut position = first_cell.to_vec();
         while let Some(part) = parts.part(&position)? {
             self.spend(part.cells.len());
             if !part.cells.is_empty() {
-                self.add(partition, update_of(owned_row(&part.cells)?));
+                let mut piece = owned_row(&part.cells)?;
+                if let Some(liveness) = &liveness {
+                    piece = piece.merged(liveness);
+                }
+                self.add(partition, update_of(piece));
             }
             let Some(end) = part.end else { break };
             position = end.into();

@@ -1,8 +1,10 @@
 //! Heads of large rows: making them, and what is done to whole rows and to heads alike.
 
+use super::split::CellWriter;
 use crate::merge::{Shadowed, merge, shadow_whole};
 use crate::purge::{PurgePolicy, Purged, purge_whole};
 use crate::row::{Deletion, HEAD_FORMAT, Header, Liveness, RowBuf, RowRef, RowWriter};
+use crate::view::liveness::{self, LIVENESS};
 
 /// The head that a row has when its cells lie apart; of a head, the head itself.
 #[must_use]
@@ -14,6 +16,17 @@ pub fn head_of(row: RowRef<'_>) -> RowBuf {
 #[must_use]
 pub fn row_of_head(head: RowRef<'_>) -> RowBuf {
     RowBuf::from_written(without_cells(head))
+}
+
+/// The liveness column of a view row, or of its last part, as a row. A piece of a view row that travels alone needs it, to say
+/// which generation it belongs to.
+#[must_use]
+pub fn liveness_of(row: RowRef<'_>) -> Option<RowBuf> {
+    let mut column = CellWriter::default();
+    for (path, cell) in liveness::elements(row)? {
+        column.put(Header::default(), (LIVENESS, Some(path), cell));
+    }
+    Some(RowBuf::from_written(column.finish(Header::default())))
 }
 
 /// The head of two versions of a row together; each may be a head or a whole row.

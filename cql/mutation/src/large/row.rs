@@ -13,6 +13,7 @@ use super::split::{CellPacker, CellWriter, cells, merged, only_cell, split_cells
 use super::window::{RowPart, merge_window};
 use crate::merge::Shadowed;
 use crate::row::{Header, RowBuf, RowRef};
+use crate::view::liveness::generation;
 
 /// The parts of one version of a large row, by the positions where they begin.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -138,6 +139,13 @@ fn combine(
     new: Bytes,
     part_bytes: usize,
 ) -> Vec<(CellPosition, Bytes)> {
+    // The liveness column of a view row is never divided.
+    if [&new, &old]
+        .iter()
+        .all(|part| generation(RowRef::trusted(part)).is_some())
+    {
+        return split_cells(start, merged(&old, &new), part_bytes);
+    }
     // Large cells beside each other stay where they are: neither is copied.
     if old.len() + new.len() > 2 * part_bytes {
         let ends = |part: &Bytes| {

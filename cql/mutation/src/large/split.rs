@@ -4,9 +4,9 @@ use bytes::Bytes;
 use cql_schema::ColumnNumber;
 
 use super::position::{CellPosition, between, cell_position};
-use crate::merge::merge;
+use crate::merge::merge_cells;
 use crate::row::{CellRef, CellValue, ColumnRef, Header, RowRef, RowWriter};
-use crate::view::liveness::LIVENESS;
+use crate::view::liveness::{LIVENESS, generation};
 
 /// A cell in its position: column, path if it is an element, cell.
 pub(crate) type PositionedCell<'a> = (ColumnNumber, Option<&'a [u8]>, CellRef<'a>);
@@ -37,7 +37,10 @@ pub(super) fn only_cell(row: RowRef<'_>) -> Option<PositionedCell<'_>> {
 pub(super) fn long_cell(part: &[u8], bytes: usize) -> Option<PositionedCell<'_>> {
     let row = RowRef::trusted(part);
     let is_long = part.len() > bytes || row.is_reference();
-    is_long.then(|| only_cell(row)).flatten()
+    is_long
+        .then(|| only_cell(row))
+        .flatten()
+        .filter(|cell| cell.0 != LIVENESS)
 }
 
 /// Writes a row cell by cell, in the order of positions.
@@ -263,6 +266,16 @@ pub(super) fn merged(a: &Bytes, b: &Bytes) -> Bytes {
         return winner;
     }
     let mut out = Vec::new();
-    merge(RowRef::trusted(a), RowRef::trusted(b), &mut out);
-    out.into()
+    if !merge_cells(RowRef::trusted(a), RowRef::trusted(b), &mut out) {
+        return out.into();
+    }
+    // The cells beside an older liveness element may have come with other parts of the later generation, so only the element goes.
+    let (row, mut kept) = (RowRef::trusted(&out), CellWriter::default());
+    let newest = generation(row);
+    for cell in
+        cells(row).filter(|(number, _, cell)| *number != LIVENESS || Some(cell.timestamp) == newest)
+    {
+        kept.put(Header::default(), cell);
+    }
+    kept.finish(Header::default()).into()
 }

@@ -7,12 +7,12 @@ use cql_types::PartitionKey;
 
 use super::ReplicaRows;
 use crate::clustering::ClusteringKey;
-use crate::large::{CellPacker, CellPosition, CellWriter, cells, row_of_head};
+use crate::large::{CellPacker, CellPosition, CellWriter, cells, liveness_of, row_of_head};
 use crate::mutation::Mutation;
 use crate::range::{RangeTombstone, RangeTombstoneRef};
 use crate::row::{Header, RowBuf, RowRef};
 use crate::update::{PartitionUpdate, PartitionUpdateBuilder};
-use crate::view::liveness::{LIVENESS, generation};
+use crate::view::liveness::generation;
 
 impl ReplicaRows {
     /// The mutations that bring a replica to the state of `self`, within what `self` has, if `response` is its own; `self` must
@@ -147,13 +147,7 @@ fn missing_cells(new: &RowBuf, old: Option<&RowBuf>, bytes: usize) -> Vec<RowBuf
         let parts = packer.finish().into_iter();
         rows.extend(parts.map(|(_, cells)| RowBuf::copy_of(&cells)));
     }
-    if generation(new).is_some() {
-        // Each piece must say which generation it belongs to.
-        let mut liveness = CellWriter::default();
-        cells(new)
-            .filter(|cell| cell.0 == LIVENESS)
-            .for_each(|cell| liveness.put(Header::default(), cell));
-        let liveness = RowBuf::from_written(liveness.finish(Header::default()));
+    if let Some(liveness) = liveness_of(new) {
         rows.iter_mut().for_each(|row| *row = row.merged(&liveness));
     }
     rows
