@@ -250,9 +250,10 @@ fn mask(column: &Column) -> String {
 
 fn view_with_query(table: &Table, view: &MaterializedView) -> String {
     let keyspace = quoted(&table.keyspace);
-    let columns = match view.includes_all_columns {
-        true => "*".to_owned(),
-        false => names(in_described_order(table)),
+    let columns = if view.includes_all_columns {
+        "*".to_owned()
+    } else {
+        names(in_described_order(table))
     };
     format!(
         "MATERIALIZED VIEW {keyspace}.{} AS\n    SELECT {columns}\n    FROM {keyspace}.{}\n    WHERE {}\n    PRIMARY KEY ({})",

@@ -33,13 +33,16 @@ impl Mask {
         count: usize,
         column: &CqlType,
     ) -> Result<Vec<CqlType>, SchemaError> {
-        let needs = |fits: bool, kind: &str| match fits {
-            true => Ok(()),
-            false => Err(SchemaError::invalid(format!(
+        let needs = |fits: bool, kind: &str| {
+            if fits {
+                Ok(())
+            } else {
+                Err(SchemaError::invalid(format!(
                 "Masking function {function} can only mask {kind} columns, not one of type {column}"
             ))
             .at(function)
-            .help("use mask_default, mask_null or mask_replace")),
+            .help("use mask_default, mask_null or mask_replace"))
+            }
         };
         match (function, count) {
             ("mask_null" | "mask_default", 0) => Ok(Vec::new()),

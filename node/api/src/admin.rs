@@ -16,6 +16,7 @@ use serde::Serialize;
 
 use crate::operations::{Operation, Stream, StreamTotals, Task, TaskModule, TopologyStatus};
 use crate::status::{Mode, NodeStatus};
+use crate::views::{ViewBuildStatus, ViewCheckResult};
 
 /// The administration interface of a node.
 pub trait AdminApi: Send + Sync + 'static {
@@ -104,6 +105,14 @@ pub trait AdminApi: Send + Sync + 'static {
     /// An unknown table, a node that starts, or a compaction that failed.
     fn compact(&self, target: Target) -> BoxFuture<'static, Result<(), AdminError>>;
 
+    /// Builds attached indexes again from this node's rows, and waits until they are built.
+    ///
+    /// The work goes on if the future is dropped.
+    ///
+    /// # Errors
+    /// An unknown table; [`AdminError::Rejected`] for an unknown or a global index.
+    fn rebuild_indexes(&self, wanted: IndexRebuild) -> BoxFuture<'static, Result<(), AdminError>>;
+
     /// Gives a tablet to another shard or node, and waits until that serves it.
     ///
     /// With `force` it may go to another data center, or to the rack of another replica.
@@ -125,6 +134,35 @@ pub trait AdminApi: Send + Sync + 'static {
     /// # Errors
     /// [`AdminError::Rejected`]: it is refused, and nothing has changed. [`AdminError::Failed`] says why it has not succeeded.
     fn operate(&self, operation: Operation) -> BoxFuture<'static, Result<(), AdminError>>;
+
+    /// The materialized views and global indexes of a keyspace.
+    ///
+    /// # Errors
+    /// An unknown keyspace.
+    fn views(&self, keyspace: &str) -> Result<Vec<String>, AdminError>;
+
+    /// How far each node has built a view or global index.
+    ///
+    /// # Errors
+    /// An unknown keyspace or view.
+    fn view_build_statuses(
+        &self,
+        keyspace: &str,
+        view: &str,
+    ) -> Result<Vec<(IpAddr, ViewBuildStatus)>, AdminError>;
+
+    /// Begins a check of a view or global index, or finds the same one pending, and waits until it has ended.
+    ///
+    /// The check goes on if the future is dropped.
+    ///
+    /// # Errors
+    /// [`AdminError::Rejected`]: there is no such view, or it is still building. [`AdminError::Failed`] says why it has not finished.
+    fn check_view(
+        &self,
+        keyspace: &str,
+        view: &str,
+        repair: bool,
+    ) -> BoxFuture<'static, Result<ViewCheckResult, AdminError>>;
 
     /// The running and the latest finished tasks of a module, oldest first.
     fn tasks(&self, module: TaskModule) -> Vec<Task>;
@@ -411,6 +449,17 @@ pub enum AdminError {
         /// The failure and its remedy.
         why: String,
     },
+}
+
+/// Indexes of one table that are to be built again.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct IndexRebuild {
+    /// The keyspace of the table.
+    pub keyspace: String,
+    /// The indexed table.
+    pub table: String,
+    /// The names of the indexes.
+    pub indexes: Vec<String>,
 }
 
 /// The levels of the node's loggers, changed while it runs.

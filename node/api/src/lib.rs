@@ -28,11 +28,12 @@ mod probes;
 mod rest;
 mod serve;
 mod status;
+mod views;
 
 pub use admin::{
-    AdminApi, AdminError, Endpoint, Identity, Keyspace, KeyspaceOwner, Liveness, LogLevel,
-    LogLevels, Loggers, Membership, OptionKind, OptionRow, Placement, RaftAdminOp, Tablet,
-    TabletMove, Target, UnknownLogger,
+    AdminApi, AdminError, Endpoint, Identity, IndexRebuild, Keyspace, KeyspaceOwner, Liveness,
+    LogLevel, LogLevels, Loggers, Membership, OptionKind, OptionRow, Placement, RaftAdminOp,
+    Tablet, TabletMove, Target, UnknownLogger,
 };
 pub use guard::{AuditEntry, AuthError, Credentials, Guard, TOKEN_DIGITS};
 pub use metrics::{MetricsFormat, metrics_markdown, metrics_router, metrics_text};
@@ -42,3 +43,4 @@ pub use operations::{
 pub use rest::{Limits, Services, endpoints_markdown, router};
 pub use serve::serve;
 pub use status::{Health, LevelStatus, Mode, NodeStatus, ShardStatus};
+pub use views::{ViewBuildStatus, ViewCheckResult};

@@ -80,7 +80,7 @@ const fn algorithm(language: Language) -> Algorithm {
         Language::French => Algorithm::French,
         Language::Hungarian => Algorithm::Hungarian,
         Language::Italian => Algorithm::Italian,
-        Language::Dutch => Algorithm::Dutch,
+        Language::Dutch => Algorithm::DutchPorter,
         Language::Norwegian => Algorithm::Norwegian,
         Language::Portuguese => Algorithm::Portuguese,
         Language::Romanian => Algorithm::Romanian,
@@ -96,7 +96,7 @@ fn fold(text: &str) -> String {
     for letter in text.chars() {
         let base: String = std::iter::once(letter)
             .nfkd()
-            .filter(|part| !is_combining_mark(*part))
+            .filter(|part| !(letter.is_alphabetic() && is_combining_mark(*part)))
             .collect();
         let spelled: String = base
             .chars()
@@ -161,6 +161,7 @@ mod tests {
     #[rstest]
     #[case(ASCII, "École Straße Ørsted", &["ecole strasse orsted"])]
     #[case(ASCII, "E\u{301}cole Йод 東京", &["ecole йод 東京"])]
+    #[case(ASCII, "a≠b", &["a≠b"])]
     #[case(ASCII, "", &[""])]
     #[case(Analysis { tokenizer: Tokenizer::Delimiter('░'), ..Analysis::default() }, "░a=b░░C░", &["a=b", "C"])]
     #[case(

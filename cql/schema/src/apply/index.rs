@@ -29,9 +29,12 @@ pub(super) fn create(
     let Some(table) = find(&keyspace, &create.table, false)? else {
         unreachable!("a missing table is an error")
     };
-    let exists = |why: String| match create.if_not_exists {
-        true => Ok(transaction.nothing()),
-        false => Err(SchemaError::invalid(why)),
+    let exists = |why: String| {
+        if create.if_not_exists {
+            Ok(transaction.nothing())
+        } else {
+            Err(SchemaError::invalid(why))
+        }
     };
     if let Some(name) = create
         .name

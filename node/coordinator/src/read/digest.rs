@@ -36,9 +36,10 @@ impl ReplicatedReader {
         let version = hold.version();
         let read = self.plan(hosts, table, command, level, mode, (version, deadline))?;
         let is_one_response = read.quorum.is_one_response();
-        let condition = match is_one_response || table.indexes().is_empty() {
-            true => None,
-            false => IndexedCondition::of(table, command, Index::is_attached),
+        let condition = if is_one_response || table.indexes().is_empty() {
+            None
+        } else {
+            IndexedCondition::of(table, command, Index::is_attached)
         };
         let driven = condition
             .filter(|condition| condition.digests_suffice(table, command))

@@ -24,6 +24,9 @@ use crate::statement::Select;
 /// A part of a page with more bytes than this is encoded in a time slice of its own.
 const READ_BYTES_PER_SLICE: usize = 256 << 10;
 
+/// A scan for want of an index is worth a warning above this many rows and partitions; a smaller table is indexed in a moment.
+const NOTICEABLE_SCAN: u64 = 1_000;
+
 /// All that it takes to answer a read once its rows are there, now or later.
 pub(crate) struct RowsReply {
     pub(super) responder: Responder,
@@ -267,6 +270,13 @@ impl RowsReply {
         let plan = &self.select.plan;
         let mut warnings = plan.warnings().to_vec();
         warnings.extend(self.unbuilt.clone());
+        if response.stats.is_index_building && response.stats.visits() > NOTICEABLE_SCAN {
+            warnings.push(format!(
+                "An index of {}.{} is still being built, so this query scanned the table",
+                plan.table().keyspace,
+                plan.table().name
+            ));
+        }
         if response.stats.tombstones > self.tombstone_warn {
             warnings.push(format!(
                 "Read {} live rows and {} tombstone cells for a query on {}.{}",
