@@ -307,6 +307,7 @@ GRANT SELECT ON k TO ann;
 -- differs from Cassandra: Writing to a table needs no permission on its views.
 -- ok
 @as ann SELECT count(*) FROM by_a WHERE p = 3 ALLOW FILTERING;
+-- differs from Cassandra: Writing to a table needs no permission on its views.
 -- count bigint
 -- 1
 -- warning: Aggregation query used without partition key

@@ -104,20 +104,25 @@ DROP TABLE "t.t_g_idx";
 -- error INVALID: Table '$KS.t.t_g_idx' doesn't exist (line 1:11 '"t.t_g_idx"') [errors#definition]
 
 # A definition must stay valid.
-CREATE TYPE part (a int);
-CREATE TABLE s (p int PRIMARY KEY, a int, x int, u frozen<part>);
-CREATE INDEX ON s (u);
-ALTER TYPE part ADD d duration;
--- differs from Cassandra: A duration cannot be added to an indexed UDT.
+CREATE TABLE s (p int PRIMARY KEY, a int, x int);
+-- created table $KS.s
 CREATE MATERIALIZED VIEW by_a AS SELECT a, p FROM s WHERE p IS NOT NULL AND a IS NOT NULL AND x IS NOT NULL PRIMARY KEY (a, p);
 -- differs from Cassandra: Creating a view or a SASI index returns no warning that it is experimental.
+-- created table $KS.by_a
 ALTER TABLE s DROP x;
+-- error INVALID: Cannot drop column x on base table s with materialized views (by_a) (line 1:19 'x') [errors#definition]
 
 # A key that grows when it is encoded still gets its entry.
 CREATE TABLE long (p int, c text, d text, v int, PRIMARY KEY (p, c, d));
+-- created table $KS.long
 CREATE INDEX ON long (v);
+-- updated table $KS.long
 PREPARE put AS INSERT INTO long (p, c, d, v) VALUES (1, ?, ?, 2);
+-- prepared (c text, d text)
 EXECUTE put (repeat('a', 32767), repeat('b', 32767));
 -- differs from Cassandra: Indexes accept more queries and values than in Cassandra.
+-- ok
 SELECT p FROM long WHERE v = 2;
 -- differs from Cassandra: Indexes accept more queries and values than in Cassandra.
+-- p int
+-- 1

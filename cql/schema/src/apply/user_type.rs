@@ -10,7 +10,6 @@ use crate::change::{AlterType, AlterTypeAction, CreateType, DropType};
 use crate::column::Column;
 use crate::delta::{ChangeKind, Delta, Diff};
 use crate::error::SchemaError;
-use crate::index::Index;
 use crate::keyspace::Keyspace;
 use crate::names;
 use crate::table::Table;
@@ -172,22 +171,6 @@ fn add_field(
              in partition key columns of the following tables: {}",
             def.keyspace,
             users.join(", ")
-        ))
-        .at(field));
-    }
-    let is_used = |(table, index): &(&Arc<Table>, &Index)| {
-        table
-            .column_by_id(index.column)
-            .is_some_and(|column| column.ty.references_udt(&def.keyspace, &name))
-    };
-    if let Some((_, index)) = keyspace
-        .indexes()
-        .find(is_used)
-        .filter(|_| ty.contains_duration())
-    {
-        return Err(SchemaError::invalid(format!(
-            "Cannot add a duration to type {name}, which index {} covers",
-            index.name
         ))
         .at(field));
     }

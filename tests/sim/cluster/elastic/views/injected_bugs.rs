@@ -123,3 +123,33 @@ fn a_streamed_row_that_meets_a_newer_one_is_retracted() {
         cluster.divergence().await.is_none()
     });
 }
+
+#[rstest::rstest]
+#[case(InjectedBug::DigestWithoutRejected)]
+#[case(InjectedBug::CandidatesByWholeFilter)]
+fn attached_indexes_find_a_row_whose_cells_are_on_different_replicas(#[case] bug: InjectedBug) {
+    assert_needed(bug, async |bugs| {
+        let indexes = [
+            "CREATE INDEX ON k.t (a) USING 'sai'",
+            "CREATE INDEX ON k.t (b) USING 'sai'",
+        ];
+        let cluster = Cluster::with_views(bugs, 3, 3, &indexes).await;
+        for (number, column) in [(1, "a"), (2, "b")] {
+            let member = cluster.node(number);
+            member.set_hints(|hints| hints.window = std::time::Duration::ZERO);
+            member.inject("rpc_send_write", Action::Fail);
+            member
+                .run(
+                    One,
+                    &format!("UPDATE k.t SET {column} = 1 WHERE p = 0 AND c = 0"),
+                )
+                .await;
+        }
+        cluster
+            .node(3)
+            .select(All, "SELECT p FROM k.t WHERE a = 1 AND b = 1")
+            .await
+            .len()
+            == 1
+    });
+}
