@@ -283,16 +283,20 @@ fn long_rows_are_checked_and_too_long_keys_are_counted() {
 fn nothing_is_reported_under_concurrent_writes() {
     for seed in crate::seeds(2) {
         run(seed, async {
-            let nodes = nodes_of(seed);
             let few_tablets = [
                 "DROP KEYSPACE k",
                 "CREATE KEYSPACE k WITH replication = {'class': 'NetworkTopologyStrategy', 'replication_factor': 3} \
                  AND tablets = {'initial': 2}",
             ];
             let definitions = [&few_tablets[..], &DEFINITIONS].concat();
-            let (network, members) = cluster_with(nodes, seed, &definitions, |_, _| {}).await;
+            let tiny_parts = |number, machine: &mut Machine| {
+                if number == 1 {
+                    machine.options.storage.part_bytes = 9;
+                }
+            };
+            let (network, members) = cluster_with(NODES, seed, &definitions, tiny_parts).await;
             await_builds(&members).await;
-            for (from, to) in (1..=nodes).flat_map(|from| (1..=nodes).map(move |to| (from, to))) {
+            for (from, to) in (1..=NODES).flat_map(|from| (1..=NODES).map(move |to| (from, to))) {
                 let delay = SECOND / 1_000..SECOND / 10;
                 network.set_link(
                     address(from),
@@ -331,7 +335,13 @@ fn nothing_is_reported_under_concurrent_writes() {
                 }
                 is_done.set(true);
             };
-            tokio::join!(join_all(writers), checks);
+            let flushes = async {
+                while !is_done.get() {
+                    sleep(SECOND).await;
+                    members[0].node.purge().await.unwrap();
+                }
+            };
+            tokio::join!(join_all(writers), checks, flushes);
             let compared = members[0]
                 .node
                 .shared

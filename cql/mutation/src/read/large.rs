@@ -38,8 +38,8 @@ pub(super) struct LargeRead {
     seen: RowVisibility,
     /// Whether it, or a collection in it, was deleted.
     is_deleted: bool,
-    /// Whether the liveness column of a view has yet to say if the row exists.
-    needs_liveness: bool,
+    /// While the liveness column of a view has yet to say if the row exists: where it goes on, and what was read of it.
+    liveness: Option<(CellPosition, RowBuf)>,
     /// The cells for a narrowed comparison.
     pub(super) narrowed: Option<NarrowedRow>,
 }
@@ -83,7 +83,9 @@ impl LargeRead {
                 tombstones: 0,
             },
             is_deleted,
-            needs_liveness: view.needs_liveness,
+            liveness: view
+                .needs_liveness
+                .then(|| (cell_position(LIVENESS, &[]), RowBuf::copy_of(&[]))),
             narrowed,
         }
     }
@@ -99,10 +101,9 @@ impl LargeRead {
         view: &RowFilterView<'_>,
         parts: impl FnOnce(&[u8], &[u8]) -> Result<Vec<RowPart>, E>,
     ) -> Result<LargeStep, E> {
-        if std::mem::take(&mut self.needs_liveness) {
-            let at = cell_position(LIVENESS, &[]);
+        if let Some((at, before)) = self.liveness.take() {
             let parts = parts(&self.key, &at)?;
-            return Ok(self.read_liveness(view, &at, parts));
+            return Ok(self.read_liveness(view, &at, &before, parts));
         }
         let (is_live, narrowed) = (self.seen.live, self.narrowed.as_ref());
         let is_decided = narrowed.map_or(is_live, |row| row.is_done(is_live));
@@ -163,11 +164,18 @@ impl LargeRead {
         &mut self,
         view: &RowFilterView<'_>,
         at: &[u8],
+        before: &RowBuf,
         mut parts: Vec<RowPart>,
     ) -> LargeStep {
         parts.extend(self.whole.iter().filter_map(|whole| whole.part(at)));
-        let (window, _) = merge_window(at, None, parts);
-        if let Some(marker) = liveness::marker(RowRef::trusted(&window), view.now) {
+        let (window, end) = merge_window(at, None, parts);
+        let column = before.merged(&RowBuf::copy_of(&window));
+        // A part of some version may end before the column, or within it.
+        if let Some(end) = end {
+            self.liveness = Some((end, column));
+            return LargeStep::More(window.len());
+        }
+        if let Some(marker) = liveness::marker(column.as_ref(), view.now) {
             let marked = RowBuilder::new().liveness(marker).take();
             self.head = merge_heads(self.head.as_ref(), marked.as_ref());
         }

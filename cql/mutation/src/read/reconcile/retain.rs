@@ -25,6 +25,7 @@ use crate::read::{
 };
 use crate::row::{Deletion, RowBuf, RowRef};
 use crate::update::{PartitionUpdate, PartitionUpdateBuilder};
+use crate::view::liveness::generation;
 
 /// About what a partition takes beside its rows.
 const PARTITION_BYTES: usize = size_of::<PartitionRows>() + 32;
@@ -353,6 +354,14 @@ fn merged(mut rows: Vec<(ClusteringKey, RowBuf)>) -> Vec<(ClusteringKey, RowBuf)
         let mut versions = vec![row];
         while let Some((_, row)) = rows.next_if(|(next, _)| *next == key) {
             versions.push(row);
+        }
+        // A part of a large view row must not join an old generation, and be dropped with it.
+        if versions.len() > 2 {
+            let has_generation = |row: &mut RowBuf| generation(RowBuf::as_ref(row)).is_some();
+            let generations = Vec::from_iter(versions.extract_if(.., has_generation));
+            if !generations.is_empty() {
+                versions.push(RowBuf::merged_all(generations));
+            }
         }
         let row = RowBuf::merged_all(versions);
         if !row.as_ref().is_empty() {
