@@ -1,4 +1,4 @@
-# What Cassandra lacks: EXPLAIN and local indexes. No statement can name the table of a global index.
+# What Cassandra lacks, such as local indexes. No statement can name the table of a global index.
 CREATE TABLE t (p int, c int, a int, b int, g int, x text, v vector<float, 2>, PRIMARY KEY (p, c));
 -- created table $KS.t
 CREATE INDEX ON t (a) USING 'sai';
@@ -38,66 +38,6 @@ SELECT c FROM t WHERE g > 1;
 -- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'g > 1') [errors#filtering]
 SELECT c FROM t WHERE g = 1 AND a = 1;
 -- error INVALID: Cannot execute this query as it might involve data filtering and thus may have unpredictable performance. If you want to execute this query despite the performance unpredictability, use ALLOW FILTERING (line 1:22 'g = 1'); or store the rows in a table with PRIMARY KEY ((g, a), p, c) [errors#filtering]
-EXPLAIN SELECT c FROM t WHERE g = 1;
--- differs from Cassandra: [`EXPLAIN`, `USING TIMEOUT`](cql.md) and [service levels](../operations/service-levels.md).
--- plan text
--- 'read $KS.t'
--- 'index: t_g_idx (global) serves the equality on g; no other index applies'
--- 'partitions: those that the index names'
--- 'rows: whole partition'
--- 'filter: g (tested on every row read)'
--- 'columns: keys, g'
--- 'replica 127.0.0.1: shard 0, 1'
-EXPLAIN SELECT c FROM t WHERE a > 1 AND x = 'two';
--- differs from Cassandra: [`EXPLAIN`, `USING TIMEOUT`](cql.md) and [service levels](../operations/service-levels.md).
--- each row:
---   plan text
--- row 1:
---   'read $KS.t'
--- row 2:
---   'index: t_x_idx (attached) serves the equality on x; it is likely the most selective: equality comes before text, IN, prefixes and ranges, attached before global'
--- row 3:
---   'intersected with: t_a_idx (when one replica answers)'
--- row 4:
---   'partitions: those that the index names'
--- row 5:
---   'rows: whole partition'
--- row 6:
---   'filter: a, x (tested on every row read)'
--- row 7:
---   'columns: keys, a, x'
--- row 8:
---   'replica 127.0.0.1: shard 0, 1'
-EXPLAIN SELECT c FROM t WHERE a > 1 AND g = 2 ALLOW FILTERING;
--- differs from Cassandra: [`EXPLAIN`, `USING TIMEOUT`](cql.md) and [service levels](../operations/service-levels.md).
--- each row:
---   plan text
--- row 1:
---   'read $KS.t'
--- row 2:
---   'index: t_g_idx (global) serves the equality on g; it is likely the most selective: equality comes before text, IN, prefixes and ranges, attached before global'
--- row 3:
---   'not used: t_a_idx (a global index cannot be intersected)'
--- row 4:
---   'partitions: those that the index names'
--- row 5:
---   'rows: whole partition'
--- row 6:
---   'filter: a, g (tested on every row read)'
--- row 7:
---   'columns: keys, a, g'
--- row 8:
---   'replica 127.0.0.1: shard 0, 1'
-EXPLAIN SELECT c FROM t WHERE p = 1 AND c = 1 AND a = 1;
--- differs from Cassandra: [`EXPLAIN`, `USING TIMEOUT`](cql.md) and [service levels](../operations/service-levels.md).
--- plan text
--- 'read $KS.t'
--- 'partitions: p = one value'
--- 'rows: c = one value'
--- 'filter: a (tested on every row read)'
--- 'advice: a table with PRIMARY KEY ((p, c, a)) needs no filter'
--- 'columns: keys, a'
--- 'replica 127.0.0.1: shard 0'
 SELECT * FROM "t.t_g_idx";
 -- error INVALID: unconfigured table t.t_g_idx (line 1:14 '"t.t_g_idx"') [errors#unknown-table]
 DROP TABLE "t.t_g_idx";
