@@ -44,13 +44,8 @@ impl ReplicatedReader {
         let driven = condition
             .filter(|condition| condition.digests_suffice(table, command))
             .map(|condition| {
-                let position = if injected_bug!(self.bugs, DigestWithoutRejected) {
-                    u16::MAX
-                } else {
-                    condition.position
-                };
                 Box::new(ReadCommand {
-                    driving: Some(position),
+                    driving: Some(condition.position),
                     ..command.clone()
                 })
             });
@@ -58,7 +53,9 @@ impl ReplicatedReader {
         let digests_suffice = is_one_response
             || digested.digests_suffice() && verb_supported(&self.local.state(), &verb::DIGEST);
         let matched = if digests_suffice {
-            self.read_and_match_digests(&read, digested).await
+            let skips_rejected = injected_bug!(self.bugs, DigestWithoutRejected);
+            self.read_and_match_digests(&read, if skips_rejected { command } else { digested })
+                .await
         } else {
             Ok(None)
         };
