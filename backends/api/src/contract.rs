@@ -17,7 +17,8 @@
 //! - **C5 snapshots stand still**: a snapshot sees every ingest that finished before it was taken and nothing of a later one, until
 //!   it is dropped: across ingests, compactions, hooks and checkpoints. Only discarded ranges may change in it.
 //! - **C6 scans own their data**: a scan goes on after its snapshot, and the engine's handle, were dropped, and may move to another thread.
-//! - **C7 multi-get**: equals one `get` for each key in the same snapshot, in the order asked.
+//! - **C7 batched reads**: `multi_get` equals one `get` for each key in the same snapshot, in the order asked; `visit` equals one
+//!   `next` for each entry.
 //!
 //! # Writing
 //!

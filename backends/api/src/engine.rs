@@ -3,7 +3,7 @@
 //! Every method may be called from any thread at any time (C17) and may block for the disk.
 //! The clause numbers refer to [`contract`](crate::contract).
 
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -156,7 +156,25 @@ pub trait Scan: Send {
     /// # Errors
     /// [`Error::Corrupt`], [`Error::Io`]; the scan has ended then and answers `None`.
     fn next(&mut self) -> Result<Option<Entry>, Error>;
+
+    /// Lends the next entries to `visitor` until it breaks or the scan ends (C7). The scan continues behind the last one lent.
+    ///
+    /// Override it if entries are cheaper to borrow than to own; index searches read thousands.
+    ///
+    /// # Errors
+    /// As [`next`](Self::next).
+    fn visit(&mut self, visitor: &mut Visitor<'_>) -> Result<(), Error> {
+        while let Some((key, value)) = self.next()? {
+            if visitor(&key, &value).is_break() {
+                break;
+            }
+        }
+        Ok(())
+    }
 }
+
+/// Takes the key and the value of an entry; see [`Scan::visit`].
+pub type Visitor<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
 /// Which end of a range a scan begins with.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

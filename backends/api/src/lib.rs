@@ -30,7 +30,7 @@ pub use bytes::Bytes;
 pub use capability::Capability;
 pub use engine::{
     CompactionGoal, Direction, Engine, Entry, Health, Ingest, Ingested, Progress, Reclaimed, Scan,
-    Snapshot, Stats, VerifyReport,
+    Snapshot, Stats, VerifyReport, Visitor,
 };
 pub use entries::Entries;
 pub use error::Error;

@@ -144,7 +144,7 @@ impl Engine for LsmEngine {
             entries: view.tables().map(|table| table.metadata.item_count).sum(),
             runs: view.runs().len() as u64,
             runs_limit: Some(RUNS_SOFT_LIMIT as u64),
-            cache_bytes: self.state.opener.cache.size(),
+            cache_bytes: self.state.opener.cache.size() + self.state.opener.pin_budget.used(),
             pinned_bytes: view.tables().map(pinned).sum(),
             pending_discards: self.state.discards.len(),
             ingests: self.state.ingests.load(Ordering::Relaxed),
@@ -186,6 +186,10 @@ impl LsmSnapshot {
 impl Snapshot for LsmSnapshot {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, Error> {
         self.view()?.get(key, self.lost)
+    }
+
+    fn multi_get(&self, keys: &[&[u8]], out: &mut Vec<Option<Bytes>>) -> Result<(), Error> {
+        self.view()?.multi_get(keys, self.lost, out)
     }
 
     fn scan(

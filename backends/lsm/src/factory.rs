@@ -15,6 +15,7 @@ use crate::manifest;
 use crate::opener::{OpenTree, Opener};
 use crate::state::LsmState;
 use crate::strategy::StrategyOptions;
+use crate::table::PinBudget;
 
 /// Opens databases of `lsm-tree`.
 #[derive(Clone, Debug)]
@@ -71,9 +72,12 @@ impl LsmFactory {
     ) -> Result<Arc<LsmEngine>, Error> {
         let directory = Arc::new(Directory::open(&options.directory)?);
         let discards = Discards::default();
-        let cache = Arc::new(Cache::with_capacity_bytes(options.cache_bytes));
+        let pin_budget = Arc::new(PinBudget::of_cache(options.cache_bytes));
         let opener = Opener {
-            cache,
+            cache: Arc::new(Cache::with_capacity_bytes(
+                options.cache_bytes - pin_budget.limit(),
+            )),
+            pin_budget,
             filters: Arc::new(Filters::new(hooks, discards.clone(), self.faults.clone())),
             block_bytes: self.block_bytes,
             losses: Losses::read(&directory.path)?,

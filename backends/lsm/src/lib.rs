@@ -18,7 +18,8 @@
 //! - **Damage costs what it damages**: a table with a damaged block is rewritten without it, so that compactions and
 //!   ingests go on; the keys that were in it are noted, and reads of them fail.
 //! - **Nothing runs by itself**: no journal, no memtable, no worker. An empty database has no files but its lock.
-//! - **Memory**: filters and indexes are partitioned and not pinned, so the block cache's cap holds for them too.
+//! - **Memory**: filters and indexes are partitioned. A sixteenth of the cache's capacity pins the partitions that are read
+//!   first; the others share the rest with data blocks.
 //! - **What a shard thread never does**: delete files. Superseded views are kept until a writer finds them unused.
 //!
 //! A value is a slice of the engine's block: no copy per read, and a value that is kept keeps its block of 4 KiB or more.
@@ -37,10 +38,12 @@ mod ingest;
 mod losses;
 mod manifest;
 mod opener;
+mod run_scan;
 mod salvage;
 mod scan;
 mod state;
 mod strategy;
+mod table;
 mod verify;
 mod view;
 

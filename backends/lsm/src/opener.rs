@@ -12,6 +12,7 @@ use crate::compaction_filter::Filters;
 use crate::directory::Directory;
 use crate::error::translate;
 use crate::losses::Losses;
+use crate::table::PinBudget;
 
 /// A tree and the directory it lives in; the directory is free when both are gone.
 pub(crate) struct OpenTree {
@@ -58,6 +59,7 @@ impl OpenTree {
 /// How the trees of an engine are set up.
 pub(crate) struct Opener {
     pub(crate) cache: Arc<Cache>,
+    pub(crate) pin_budget: Arc<PinBudget>,
     pub(crate) filters: Arc<Filters>,
     pub(crate) block_bytes: u32,
     pub(crate) losses: Losses,

@@ -1,130 +1,23 @@
 //! Scans: the runs of a view, merged lazily in one direction.
 
-use std::ops::Bound;
+use std::cmp::Ordering;
+use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-use backend::{Direction, Entry, Error, Scan};
-use lsm_tree::{InternalValue, Table, UserKey};
+use backend::{Direction, Entry, Error, Scan, Visitor};
 
 use crate::losses::Loss;
+use crate::run_scan::{Bounds, RunScan};
 use crate::view::{OnLoss, View};
-
-type TableIter = Box<dyn DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>> + Send>;
-
-/// The bounds of a scan, as the engine wants them.
-#[derive(Clone)]
-struct Bounds {
-    start: Bound<UserKey>,
-    end: Bound<UserKey>,
-}
-
-impl Bounds {
-    fn is_empty(&self) -> bool {
-        match (&self.start, &self.end) {
-            (Bound::Included(start), Bound::Included(end)) => start[..] > end[..],
-            (Bound::Included(start), Bound::Excluded(end))
-            | (Bound::Excluded(start), Bound::Included(end) | Bound::Excluded(end)) => {
-                start[..] >= end[..]
-            }
-            (Bound::Unbounded, _) | (_, Bound::Unbounded) => false,
-        }
-    }
-
-    /// Of the losses that the range touches, the one that a scan comes to first.
-    fn first_loss(&self, losses: &[Loss], direction: Direction) -> Option<Loss> {
-        let touched = losses.iter().filter(|loss| {
-            let begins = match &self.end {
-                Bound::Unbounded => true,
-                Bound::Included(end) => loss.keys.start[..] <= end[..],
-                Bound::Excluded(end) => loss.keys.start[..] < end[..],
-            };
-            let ends = match (&self.start, &loss.keys.end) {
-                (Bound::Unbounded, _) | (_, None) => true,
-                (Bound::Included(start) | Bound::Excluded(start), Some(end)) => start[..] < end[..],
-            };
-            begins && ends
-        });
-        let first = match direction {
-            Direction::Forward => touched.min_by_key(|loss| &loss.keys.start),
-            Direction::Reverse => touched.max_by_key(|loss| &loss.keys.end),
-        };
-        first.cloned()
-    }
-
-    /// The tables of a run that the range touches.
-    fn tables(&self, run: &[Table]) -> std::ops::Range<usize> {
-        let start = match &self.start {
-            Bound::Unbounded => 0,
-            Bound::Included(key) => {
-                run.partition_point(|table| table.metadata.key_range.max()[..] < key[..])
-            }
-            Bound::Excluded(key) => {
-                run.partition_point(|table| table.metadata.key_range.max()[..] <= key[..])
-            }
-        };
-        let end = match &self.end {
-            Bound::Unbounded => run.len(),
-            Bound::Included(key) => {
-                run.partition_point(|table| table.metadata.key_range.min()[..] <= key[..])
-            }
-            Bound::Excluded(key) => {
-                run.partition_point(|table| table.metadata.key_range.min()[..] < key[..])
-            }
-        };
-        start..end.max(start)
-    }
-}
-
-/// One run of the view: its tables one after the other, and the entry that is next.
-struct RunScan {
-    /// Which run of the view.
-    run: usize,
-    tables: std::ops::Range<usize>,
-    table: Option<TableIter>,
-    head: Option<InternalValue>,
-}
-
-impl RunScan {
-    /// Makes the next entry of the run its head.
-    fn advance(
-        &mut self,
-        view: &View,
-        bounds: &Bounds,
-        direction: Direction,
-    ) -> lsm_tree::Result<()> {
-        loop {
-            let item = self.table.as_mut().and_then(|table| match direction {
-                Direction::Forward => table.next(),
-                Direction::Reverse => table.next_back(),
-            });
-            if let Some(item) = item {
-                self.head = Some(item?);
-                return Ok(());
-            }
-            self.head = None;
-            let next = match direction {
-                Direction::Forward => self.tables.next(),
-                Direction::Reverse => self.tables.next_back(),
-            };
-            let run = view.runs().get(self.run);
-            let Some(table) = next.and_then(|next| run?.get(next)) else {
-                self.table = None;
-                return Ok(());
-            };
-            self.table = Some(Box::new(
-                table.range((bounds.start.clone(), bounds.end.clone())),
-            ));
-        }
-    }
-}
 
 /// A merge of all runs of a view; a few runs at most, so the nearest head is found by looking at each.
 pub(crate) struct ViewScan {
     view: Arc<View>,
     bounds: Bounds,
-    direction: Direction,
-    /// The newest run first; emptied at the end or by an error.
+    /// The runs that have entries left, the newest first; emptied by an error.
     runs: Vec<RunScan>,
+    /// The run whose entry was returned last. It advances at the next call, since a visitor borrows that entry.
+    taken: Option<usize>,
     /// The first place of the range where something is lost.
     loss: Option<Loss>,
 }
@@ -137,112 +30,123 @@ impl ViewScan {
         direction: Direction,
         lost: OnLoss,
     ) -> Result<Self, Error> {
-        let bounds = Bounds {
-            start: start.map(UserKey::new),
-            end: end.map(UserKey::new),
+        let bounds = Bounds::new(start, end, direction);
+        let count = if bounds.is_empty() {
+            0
+        } else {
+            view.runs().len()
         };
-        let mut runs = Vec::new();
-        if !bounds.is_empty() {
-            for (run, tables) in view.runs().iter().enumerate() {
-                let tables = bounds.tables(tables);
-                if tables.is_empty() {
-                    continue;
-                }
-                let mut scan = RunScan {
-                    run,
-                    tables,
-                    table: None,
-                    head: None,
-                };
-                scan.advance(&view, &bounds, direction)
-                    .map_err(|error| view.failed("read a range", error))?;
-                runs.push(scan);
-            }
-        }
+        let runs =
+            (0..count).filter_map(|run| RunScan::open(view.runs(), run, &bounds).transpose());
+        let runs = runs
+            .collect::<Result<_, _>>()
+            .map_err(|error| view.failed("read a range", error))?;
         let loss = match lost {
-            OnLoss::Fails => bounds.first_loss(view.losses(), direction),
+            OnLoss::Fails => bounds.first_loss(view.losses()),
             OnLoss::IsAbsent => None,
         };
         Ok(Self {
             view,
             bounds,
-            direction,
             runs,
+            taken: None,
             loss,
         })
     }
 
     /// Fails once the scan has come to keys of which some are lost, or beyond them.
-    fn check_loss(&mut self, key: Option<&[u8]>) -> Result<(), Error> {
-        let is_reached = |loss: &mut Loss| match (key, self.direction) {
+    fn check_loss(&mut self) -> Result<(), Error> {
+        let key = self
+            .taken
+            .and_then(|taken| self.runs.get(taken))
+            .map(RunScan::key);
+        let is_reached = |loss: &mut Loss| match (key, self.bounds.direction) {
             (None, _) => true,
             (Some(key), Direction::Forward) => key >= &loss.keys.start[..],
             (Some(key), Direction::Reverse) => {
                 loss.keys.end.as_ref().is_none_or(|end| key < &end[..])
             }
         };
-        match self.loss.take_if(is_reached) {
-            None => Ok(()),
-            Some(loss) => {
-                self.runs.clear();
-                Err(loss.error())
-            }
-        }
+        self.loss
+            .take_if(is_reached)
+            .map_or(Ok(()), |loss| Err(loss.error()))
     }
 
-    /// Which run has the nearest key; of equal keys the newest run's, which comes first.
-    fn nearest(&self) -> Option<usize> {
-        let heads = self.runs.iter().enumerate();
-        let heads =
-            heads.filter_map(|(index, run)| Some((index, &run.head.as_ref()?.key.user_key)));
-        let nearest = heads.reduce(|best, next| {
-            let nearer = match self.direction {
-                Direction::Forward => next.1[..] < best.1[..],
-                Direction::Reverse => next.1[..] > best.1[..],
-            };
-            if nearer { next } else { best }
-        });
-        nearest.map(|(index, _)| index)
-    }
-
-    /// Takes the newest version of the nearest key, and passes by the older ones.
-    fn step(&mut self) -> lsm_tree::Result<Option<InternalValue>> {
-        let Some(newest) = self.nearest() else {
-            return Ok(None);
+    /// Returns whether the run is still there.
+    #[inline]
+    fn advance(&mut self, at: usize) -> lsm_tree::Result<bool> {
+        let Some(run) = self.runs.get_mut(at) else {
+            return Ok(false);
         };
-        let mut taken: Option<InternalValue> = None;
-        for run in self.runs.iter_mut().skip(newest) {
-            while let Some(head) = run.head.take_if(|head| {
-                taken
-                    .as_ref()
-                    .is_none_or(|taken| head.key.user_key == taken.key.user_key)
-            }) {
-                taken.get_or_insert(head);
-                run.advance(&self.view, &self.bounds, self.direction)?;
+        let has_entry = run.advance(self.view.runs(), &self.bounds)?;
+        if !has_entry {
+            self.runs.remove(at);
+        }
+        Ok(has_entry)
+    }
+
+    /// Takes the newest version of the nearest key, and passes by older versions of any key.
+    #[inline]
+    fn take_nearest(&mut self) -> lsm_tree::Result<()> {
+        if let Some(taken) = self.taken.take() {
+            self.advance(taken)?;
+        }
+        let (mut nearest, mut other) = (0, 1);
+        while let (Some(best), Some(next)) = (self.runs.get(nearest), self.runs.get(other)) {
+            match (next.key().cmp(best.key()), self.bounds.direction) {
+                (Ordering::Equal, _) => other += usize::from(self.advance(other)?),
+                (Ordering::Less, Direction::Forward) | (Ordering::Greater, Direction::Reverse) => {
+                    (nearest, other) = (other, other + 1)
+                }
+                (Ordering::Less | Ordering::Greater, _) => other += 1,
             }
         }
-        Ok(taken)
+        self.taken = Some(nearest);
+        Ok(())
+    }
+
+    /// The run that has the next key, with a value or a tombstone.
+    #[inline]
+    fn step(&mut self) -> Result<Option<&RunScan>, Error> {
+        let stepped = match self.take_nearest() {
+            Ok(()) if self.loss.is_none() => Ok(()),
+            Ok(()) => self.check_loss(),
+            Err(error) => Err(self.view.failed("read a range", error)),
+        };
+        if stepped.is_err() {
+            (self.runs, self.loss) = (Vec::new(), None);
+        }
+        stepped.map(|()| self.runs.get(self.taken?))
     }
 }
 
 impl Scan for ViewScan {
     fn next(&mut self) -> Result<Option<Entry>, Error> {
-        loop {
-            let item = match self.step() {
-                Ok(item) => item,
-                Err(error) => {
-                    self.runs.clear();
-                    return Err(self.view.failed("read a range", error));
-                }
-            };
-            if self.loss.is_some() {
-                self.check_loss(item.as_ref().map(|item| &item.key.user_key[..]))?;
-            }
-            match item {
-                Some(item) if item.key.is_tombstone() => {}
-                Some(item) => return Ok(Some((item.key.user_key.into(), item.value.into()))),
-                None => return Ok(None),
+        while let Some(run) = self.step()? {
+            if let Some(entry) = run.entry() {
+                return Ok(Some(entry));
             }
         }
+        Ok(None)
+    }
+
+    fn visit(&mut self, visitor: &mut Visitor<'_>) -> Result<(), Error> {
+        while let Some(run) = self.step()? {
+            if run.value().map(|value| visitor(run.key(), value)) == Some(ControlFlow::Break(())) {
+                break;
+            }
+            // Most ranges lie in one table, and need no merging.
+            if let ([only], None) = (&mut self.runs[..], &self.loss)
+                && let Some(has_more) = only.visit_table(self.view.runs(), &self.bounds, visitor)
+            {
+                if !matches!(has_more, Ok(true)) {
+                    self.runs.clear();
+                }
+                return has_more
+                    .map(drop)
+                    .map_err(|error| self.view.failed("read a range", error));
+            }
+        }
+        Ok(())
     }
 }

@@ -60,7 +60,7 @@ impl LsmState {
         strategy_options: StrategyOptions,
         faults: Arc<FaultSwitch>,
     ) -> Self {
-        let view = Arc::new(View::of(&open, &opener.losses));
+        let view = Arc::new(View::of(&open, &opener, None));
         Self {
             open: RwLock::new(Some(Arc::new(open))),
             published: RwLock::new(Some(view)),
@@ -94,7 +94,9 @@ impl LsmState {
     /// Makes the newest version of the tree the one that is read.
     pub(crate) fn publish(&self, open: &OpenTree) {
         let _publishing = self.publishing.lock();
-        let view = Arc::new(View::of(open, &self.opener.losses));
+        let previous = self.published.read().clone();
+        let view = Arc::new(View::of(open, &self.opener, previous.as_deref()));
+        drop(previous);
         let old = self.published.write().replace(view);
         self.retired.lock().extend(old);
         // Lets the tree forget older versions and their manifests. What fails here is tried again by the next one.

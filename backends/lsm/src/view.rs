@@ -1,5 +1,6 @@
 //! A view: the immutable tables of one version, and how a key is found in them.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
@@ -10,18 +11,25 @@ use lsm_tree::{AbstractTree, InternalValue, SeqNo, Table};
 use crate::directory::Directory;
 use crate::discards::KeyRange;
 use crate::error::translate;
-use crate::losses::{Loss, Losses};
-use crate::opener::OpenTree;
+use crate::losses::Loss;
+use crate::opener::{OpenTree, Opener};
+use crate::table::{Lookup, TableReader, prefetch_restart_points};
 
 /// Reads see all of a view: its tables are those of one version.
 const EVERYTHING: SeqNo = SeqNo::MAX;
 
-/// The tables of one version, the newest run first; in a run, tables are in key order and do not overlap.
+/// So many keys are looked up together; their blocks fit the processor's cache.
+const BATCH_KEYS: usize = 64;
+
+/// Tables in key order that do not overlap.
+pub(crate) type Run = Vec<Arc<TableReader>>;
+
+/// The tables of one version, the newest run first.
 ///
 /// The directory comes last: a deleted table unlinks its file when it drops, and must do so before the directory is free
 /// for another engine, which may use the same file name again.
 pub(crate) struct View {
-    runs: Vec<Vec<Table>>,
+    runs: Vec<Run>,
     losses: Arc<[Loss]>,
     /// Set by whoever meets a damaged block.
     damaged: Arc<AtomicBool>,
@@ -38,14 +46,27 @@ pub(crate) enum OnLoss {
 }
 
 impl View {
-    /// The tables of the tree's newest version. Waits for an install that is in progress.
-    pub(crate) fn of(open: &OpenTree, losses: &Losses) -> Self {
+    /// The tables of the tree's newest version; those of `previous` keep what is pinned. Waits for an install that is in progress.
+    pub(crate) fn of(open: &OpenTree, opener: &Opener, previous: Option<&Self>) -> Self {
+        let known = previous.iter().flat_map(|view| view.runs.iter().flatten());
+        // By address: a reopened tree has other files under the same numbers.
+        let address = |table: &Table| std::ptr::from_ref(&table.metadata);
+        let known = BTreeMap::from_iter(known.map(|reader| (address(reader.table()), reader)));
+        let losses = &opener.losses;
         let runs = open.tree().map_or_else(Vec::new, |tree| {
+            let reader = |table: &Table| match known.get(&address(table)) {
+                Some(reader) => Arc::clone(reader),
+                None => Arc::new(TableReader::new(
+                    tree,
+                    table.clone(),
+                    Arc::clone(&opener.pin_budget),
+                )),
+            };
             let version = tree.current_version();
             let levels = version.iter_levels();
             levels
                 .flat_map(|level| level.iter())
-                .map(|run| run.to_vec())
+                .map(|run| run.iter().map(reader).collect())
                 .collect()
         });
         Self {
@@ -69,12 +90,12 @@ impl View {
         error
     }
 
-    pub(crate) fn runs(&self) -> &[Vec<Table>] {
+    pub(crate) fn runs(&self) -> &[Run] {
         &self.runs
     }
 
     pub(crate) fn tables(&self) -> impl Iterator<Item = &Table> {
-        self.runs.iter().flatten()
+        self.runs.iter().flatten().map(|reader| reader.table())
     }
 
     pub(crate) fn bytes(&self) -> u64 {
@@ -90,22 +111,108 @@ impl View {
             OnLoss::Fails => self.losses.iter().find(|loss| loss.keys.contains(key)),
             OnLoss::IsAbsent => None,
         };
+        if let Some(loss) = loss {
+            return self.get_after(loss, key);
+        }
+        let readers = self.runs.iter().filter_map(|run| table_for(run, key));
+        Ok(self.first_version(readers, key)?.into_value())
+    }
+
+    fn first_version<'a>(
+        &self,
+        readers: impl Iterator<Item = &'a TableReader>,
+        key: &[u8],
+    ) -> Result<Lookup, Error> {
         let hash = BloomBuilder::get_hash(key);
-        for run in &self.runs {
-            let Some(table) = table_for(run, key) else {
-                continue;
-            };
-            let item = table
-                .get(key, EVERYTHING, hash)
-                .map_err(|error| self.failed("read a value", error))?;
-            if let Some(item) = item {
-                return match loss {
-                    Some(loss) if item.key.seqno <= loss.seqno => Err(loss.error()),
-                    Some(_) | None => Ok((!item.key.is_tombstone()).then(|| item.value.into())),
-                };
+        for reader in readers {
+            match reader
+                .get(key, hash)
+                .map_err(|error| self.failed("read a value", error))?
+            {
+                Lookup::Absent => {}
+                found => return Ok(found),
             }
         }
-        loss.map_or(Ok(None), |loss| Err(loss.error()))
+        Ok(Lookup::Absent)
+    }
+
+    /// As [`View::get`] for each key. The keys of a batch mostly exist, or lie beside one that does. So where the oldest table
+    /// has its block in the cache, it is searched without asking its filter, and the searches wait for memory together.
+    pub(crate) fn multi_get(
+        &self,
+        keys: &[&[u8]],
+        lost: OnLoss,
+        out: &mut Vec<Option<Bytes>>,
+    ) -> Result<(), Error> {
+        for keys in keys.chunks(BATCH_KEYS) {
+            // Each block with its table and offset; for each key the number of its block.
+            let (mut blocks, mut places) = (
+                Vec::<(&TableReader, _, Bytes)>::with_capacity(keys.len()),
+                [None; BATCH_KEYS],
+            );
+            for (key, place) in keys
+                .iter()
+                .zip(&mut places)
+                .filter(|_| self.losses.is_empty())
+            {
+                let mut runs = self.runs.iter().enumerate().rev();
+                let Some((run, reader)) =
+                    runs.find_map(|(at, run)| Some((at, table_for(run, key)?)))
+                else {
+                    continue;
+                };
+                let Some(handle) = reader.block_of(key) else {
+                    continue;
+                };
+                if !blocks.last().is_some_and(|(last, offset, _)| {
+                    std::ptr::eq(*last, reader) && *offset == handle.offset()
+                }) {
+                    let Some(block) = reader.cached_block(&handle) else {
+                        continue;
+                    };
+                    blocks.push((reader, handle.offset(), block));
+                }
+                *place = Some((run, blocks.len() - 1));
+            }
+            prefetch_restart_points(blocks.iter().map(|(_, _, block)| &block[..]));
+            for (key, place) in keys.iter().zip(places) {
+                let Some((run, (_, _, block))) =
+                    place.and_then(|(run, block)| Some((run, blocks.get(block)?)))
+                else {
+                    out.push(self.get(key, lost)?);
+                    continue;
+                };
+                let newer = self
+                    .runs
+                    .iter()
+                    .take(run)
+                    .filter_map(|run| table_for(run, key));
+                let found = match self.first_version(newer, key)? {
+                    Lookup::Absent => Lookup::in_block(block, key)
+                        .map_err(|error| self.failed("read a value", error))?,
+                    found => found,
+                };
+                out.push(found.into_value());
+            }
+        }
+        Ok(())
+    }
+
+    /// The value of a key in a lost range, if it was written after the loss.
+    #[cold]
+    fn get_after(&self, loss: &Loss, key: &[u8]) -> Result<Option<Bytes>, Error> {
+        let mut versions = self
+            .runs
+            .iter()
+            .filter_map(|run| find(table_for(run, key)?.table(), key).transpose());
+        let newest = versions
+            .next()
+            .transpose()
+            .map_err(|error| self.failed("read a value", error))?;
+        let item = newest
+            .filter(|item| item.key.seqno > loss.seqno)
+            .ok_or_else(|| loss.error())?;
+        Ok((!item.key.is_tombstone()).then(|| item.value.into()))
     }
 
     /// The tables that may hold keys of a range.
@@ -125,10 +232,10 @@ pub(crate) fn find(table: &Table, key: &[u8]) -> lsm_tree::Result<Option<Interna
 }
 
 /// The table of a run that may hold a key.
-fn table_for<'run>(run: &'run [Table], key: &[u8]) -> Option<&'run Table> {
-    let index = run.partition_point(|table| table.metadata.key_range.max()[..] < *key);
-    run.get(index)
-        .filter(|table| table.metadata.key_range.min()[..] <= *key)
+fn table_for<'run>(run: &'run Run, key: &[u8]) -> Option<&'run TableReader> {
+    let index = run.partition_point(|reader| reader.table().metadata.key_range.max()[..] < *key);
+    let reader = run.get(index)?;
+    (reader.table().metadata.key_range.min()[..] <= *key).then_some(reader)
 }
 
 pub(crate) fn table_bytes(table: &Table) -> u64 {

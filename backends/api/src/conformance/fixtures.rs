@@ -1,7 +1,7 @@
 //! Fixtures that the checks share: fill a database, read a range, wait for compactions.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 use super::engine_under_test::{EngineUnderTest, FaultKind, Faults};
@@ -131,6 +131,15 @@ pub(super) fn drain(mut scan: Box<dyn Scan>) -> Result<Vec<Entry>, Error> {
     let mut entries = Vec::new();
     while let Some(entry) = scan.next()? {
         entries.push(entry);
+        // Both ways of reading take turns (C7).
+        scan.visit(&mut |key, value| {
+            entries.push((key.to_vec().into(), value.to_vec().into()));
+            if entries.len() % 3 == 0 {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
+        })?;
     }
     Ok(entries)
 }

@@ -1,0 +1,251 @@
+//! A scan of one run: its tables one after the other.
+
+use std::ops::Bound;
+
+use backend::{Bytes, Direction, Entry, Visitor};
+use lsm_tree::{InternalValue, UserKey};
+
+use crate::losses::Loss;
+use crate::table::{Opened, TableCursor, TableReader};
+use crate::view::Run;
+
+type TableIter = Box<dyn DoubleEndedIterator<Item = lsm_tree::Result<InternalValue>> + Send>;
+
+/// The bounds of a scan, and its direction.
+pub(crate) struct Bounds {
+    start: Bound<UserKey>,
+    end: Bound<UserKey>,
+    pub(crate) direction: Direction,
+}
+
+impl Bounds {
+    pub(crate) fn new(start: Bound<&[u8]>, end: Bound<&[u8]>, direction: Direction) -> Self {
+        Self {
+            start: start.map(UserKey::new),
+            end: end.map(UserKey::new),
+            direction,
+        }
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        match (&self.start, &self.end) {
+            (Bound::Included(start), Bound::Included(end)) => start[..] > end[..],
+            (Bound::Included(start), Bound::Excluded(end))
+            | (Bound::Excluded(start), Bound::Included(end) | Bound::Excluded(end)) => {
+                start[..] >= end[..]
+            }
+            (Bound::Unbounded, _) | (_, Bound::Unbounded) => false,
+        }
+    }
+
+    /// Of the losses that the range touches, the one that a scan comes to first.
+    pub(crate) fn first_loss(&self, losses: &[Loss]) -> Option<Loss> {
+        let touched = losses.iter().filter(|loss| {
+            let begins = match &self.end {
+                Bound::Unbounded => true,
+                Bound::Included(end) => loss.keys.start[..] <= end[..],
+                Bound::Excluded(end) => loss.keys.start[..] < end[..],
+            };
+            let ends = match (&self.start, &loss.keys.end) {
+                (Bound::Unbounded, _) | (_, None) => true,
+                (Bound::Included(start) | Bound::Excluded(start), Some(end)) => start[..] < end[..],
+            };
+            begins && ends
+        });
+        let first = match self.direction {
+            Direction::Forward => touched.min_by_key(|loss| &loss.keys.start),
+            Direction::Reverse => touched.max_by_key(|loss| &loss.keys.end),
+        };
+        first.cloned()
+    }
+
+    /// The tables of a run that the range touches.
+    fn tables(&self, run: &Run) -> std::ops::Range<usize> {
+        let start = match &self.start {
+            Bound::Unbounded => 0,
+            Bound::Included(key) => {
+                run.partition_point(|reader| reader.table().metadata.key_range.max()[..] < key[..])
+            }
+            Bound::Excluded(key) => {
+                run.partition_point(|reader| reader.table().metadata.key_range.max()[..] <= key[..])
+            }
+        };
+        let end = match &self.end {
+            Bound::Unbounded => run.len(),
+            Bound::Included(key) => {
+                run.partition_point(|reader| reader.table().metadata.key_range.min()[..] <= key[..])
+            }
+            Bound::Excluded(key) => {
+                run.partition_point(|reader| reader.table().metadata.key_range.min()[..] < key[..])
+            }
+        };
+        start..end.max(start)
+    }
+}
+
+fn borrowed(bound: &Bound<UserKey>) -> Bound<&[u8]> {
+    bound.as_ref().map(|key| &key[..])
+}
+
+/// Stands on an entry of a table.
+enum TableScan {
+    Cursor(TableCursor),
+    /// The tree's reader: for reverse scans, and where the index is not pinned.
+    Iter(TableIter, InternalValue),
+}
+
+fn next_item(
+    iter: &mut TableIter,
+    direction: Direction,
+) -> lsm_tree::Result<Option<InternalValue>> {
+    match direction {
+        Direction::Forward => iter.next().transpose(),
+        Direction::Reverse => iter.next_back().transpose(),
+    }
+}
+
+impl TableScan {
+    fn open(reader: &TableReader, bounds: &Bounds) -> lsm_tree::Result<Option<Self>> {
+        if bounds.direction == Direction::Forward {
+            match TableCursor::open(reader, borrowed(&bounds.start), borrowed(&bounds.end))? {
+                Opened::Cursor(cursor) => return Ok(Some(Self::Cursor(cursor))),
+                Opened::Empty => return Ok(None),
+                Opened::Unpinned => {}
+            }
+        }
+        let mut iter: TableIter = Box::new(
+            reader
+                .table()
+                .range((bounds.start.clone(), bounds.end.clone())),
+        );
+        Ok(next_item(&mut iter, bounds.direction)?.map(|head| Self::Iter(iter, head)))
+    }
+
+    #[inline]
+    fn advance(&mut self, reader: &TableReader, bounds: &Bounds) -> lsm_tree::Result<bool> {
+        match self {
+            Self::Cursor(cursor) => cursor.advance(reader, borrowed(&bounds.end)),
+            Self::Iter(iter, head) => {
+                while let Some(item) = next_item(iter, bounds.direction)? {
+                    if item.key.user_key != head.key.user_key {
+                        *head = item;
+                        return Ok(true);
+                    }
+                }
+                Ok(false)
+            }
+        }
+    }
+}
+
+/// Stands on an entry of a run.
+pub(crate) struct RunScan {
+    /// Which run of the view.
+    run: usize,
+    /// Which table of the run, and those that are left.
+    table: usize,
+    tables: std::ops::Range<usize>,
+    scan: TableScan,
+}
+
+impl RunScan {
+    /// `None` if the run has nothing within the bounds.
+    pub(crate) fn open(
+        runs: &[Run],
+        run: usize,
+        bounds: &Bounds,
+    ) -> lsm_tree::Result<Option<Self>> {
+        let tables = runs.get(run).map_or(0..0, |run| bounds.tables(run));
+        Self::open_tables(runs, run, tables, bounds)
+    }
+
+    fn open_tables(
+        runs: &[Run],
+        run: usize,
+        mut tables: std::ops::Range<usize>,
+        bounds: &Bounds,
+    ) -> lsm_tree::Result<Option<Self>> {
+        while let Some(table) = match bounds.direction {
+            Direction::Forward => tables.next(),
+            Direction::Reverse => tables.next_back(),
+        } {
+            if let Some(scan) = TableScan::open(reader(runs, run, table), bounds)? {
+                return Ok(Some(Self {
+                    run,
+                    table,
+                    tables,
+                    scan,
+                }));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Goes to the next key; `false` if there is none.
+    #[inline]
+    pub(crate) fn advance(&mut self, runs: &[Run], bounds: &Bounds) -> lsm_tree::Result<bool> {
+        if self
+            .scan
+            .advance(reader(runs, self.run, self.table), bounds)?
+        {
+            return Ok(true);
+        }
+        let next = Self::open_tables(runs, self.run, self.tables.clone(), bounds)?;
+        Ok(next.map(|next| *self = next).is_some())
+    }
+
+    /// [`TableCursor::visit`], if a cursor reads the last table of the range.
+    #[inline]
+    pub(crate) fn visit_table(
+        &mut self,
+        runs: &[Run],
+        bounds: &Bounds,
+        visitor: &mut Visitor<'_>,
+    ) -> Option<lsm_tree::Result<bool>> {
+        let (TableScan::Cursor(cursor), true) = (&mut self.scan, self.tables.is_empty()) else {
+            return None;
+        };
+        Some(cursor.visit(
+            reader(runs, self.run, self.table),
+            borrowed(&bounds.end),
+            visitor,
+        ))
+    }
+
+    #[inline]
+    pub(crate) fn key(&self) -> &[u8] {
+        match &self.scan {
+            TableScan::Cursor(cursor) => cursor.key(),
+            TableScan::Iter(_, head) => &head.key.user_key,
+        }
+    }
+
+    /// `None` for a tombstone.
+    #[inline]
+    pub(crate) fn value(&self) -> Option<&[u8]> {
+        match &self.scan {
+            TableScan::Cursor(cursor) => cursor.value(),
+            TableScan::Iter(_, head) => (!head.key.is_tombstone()).then_some(&head.value),
+        }
+    }
+
+    /// Key and value, to keep; `None` for a tombstone.
+    #[inline]
+    pub(crate) fn entry(&self) -> Option<Entry> {
+        match &self.scan {
+            TableScan::Cursor(cursor) => cursor
+                .shared_value()
+                .map(|value| (Bytes::copy_from_slice(cursor.key()), value)),
+            TableScan::Iter(_, head) => (!head.key.is_tombstone())
+                .then(|| (head.key.user_key.clone().into(), head.value.clone().into())),
+        }
+    }
+}
+
+#[inline]
+fn reader(runs: &[Run], run: usize, table: usize) -> &TableReader {
+    match runs.get(run).and_then(|run| run.get(table)) {
+        Some(reader) => reader,
+        None => unreachable!("the view has no table {table} in run {run}"),
+    }
+}

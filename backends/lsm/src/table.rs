@@ -1,0 +1,21 @@
+//! Point reads and forward scans of one table file.
+//!
+//! ```text
+//! top-level filter index ─► filter partition
+//! top-level block index  ─► index partition ─► data block ─► entry
+//! └────────── pinned, within a budget ──────┘  └ block cache ┘
+//! ```
+//!
+//! The tree's own reader looks each partition up in the block cache, parses index entries at every step of its searches, and
+//! allocates each key. This one takes about half the time. What does not fit the budget is left to the tree's reader.
+
+mod block_index;
+mod cursor;
+mod data_block;
+mod pin_budget;
+mod reader;
+
+pub(crate) use cursor::{Opened, TableCursor};
+pub(crate) use data_block::prefetch_restart_points;
+pub(crate) use pin_budget::PinBudget;
+pub(crate) use reader::{Lookup, TableReader};
