@@ -23,6 +23,7 @@
 //!   A stored part holds nothing of that, or purging the deletion would bring it back.
 
 mod deletions;
+mod generation;
 mod head;
 mod long_value;
 mod pieces;
@@ -33,7 +34,9 @@ mod window;
 
 pub(crate) use deletions::Deletions;
 pub use deletions::shadow_part;
-pub use head::{head_of, liveness_of, merge_heads, purge, row_of_head, shadow};
+pub use generation::{generation_of_parts, liveness_of_parts};
+pub(crate) use head::liveness_of;
+pub use head::{head_of, merge_heads, purge, row_of_head, shadow};
 pub(crate) use long_value::{long_value, take_long};
 pub use pieces::LongValue;
 pub(crate) use position::compare as compare_position;

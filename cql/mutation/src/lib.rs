@@ -70,8 +70,8 @@ pub use global_index::{IndexEntry, index_partition};
 pub use header::{PARTITION_HEADER_FORMAT, PartitionHeader, RangeChunks};
 pub use large::{
     CellPacker, CellPosition, LargeRow, LongValue, PART_BYTES, RowPart, RowParts,
-    WHOLE_ROW_PARTS_MAX, cell_position, head_of, liveness_of, merge_heads, merge_window, purge,
-    row_of_head, shadow, shadow_part,
+    WHOLE_ROW_PARTS_MAX, cell_position, generation_of_parts, head_of, liveness_of_parts,
+    merge_heads, merge_window, purge, row_of_head, shadow, shadow_part,
 };
 pub use list_equality::ListEquality;
 pub use merge::{Shadowed, merge};

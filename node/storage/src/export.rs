@@ -6,10 +6,8 @@
 use backend::{Direction, Engine};
 use bytes::Bytes;
 use cql_mutation::{
-    ClusteringKey, Mutation, PartitionUpdate, RowBuf, RowRef, cell_position, liveness_of,
-    row_of_head,
+    ClusteringKey, Mutation, PartitionUpdate, RowBuf, RowRef, liveness_of_parts, row_of_head,
 };
-use cql_schema::ColumnNumber;
 use cql_types::{PartitionKey, Partitioner, Space, TableId, Token};
 
 use crate::error::StorageError;
@@ -287,8 +285,7 @@ impl Export {
             &partition.prefix,
             clustering.unwrap_or(STATIC_ROW),
         );
-        let last = parts.part(&cell_position(ColumnNumber::VIEW_LIVENESS, &[]))?;
-        let liveness = last.and_then(|last| liveness_of(RowRef::trusted(&last.cells)));
+        let liveness = liveness_of_parts(|place| parts.part(place))?;
         let mut position = first_cell.to_vec();
         while let Some(part) = parts.part(&position)? {
             self.spend(part.cells.len());

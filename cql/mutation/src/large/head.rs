@@ -21,7 +21,7 @@ pub fn row_of_head(head: RowRef<'_>) -> RowBuf {
 /// The liveness column of a view row, or of its last part, as a row. A piece of a view row that travels alone needs it, to say
 /// which generation it belongs to.
 #[must_use]
-pub fn liveness_of(row: RowRef<'_>) -> Option<RowBuf> {
+pub(crate) fn liveness_of(row: RowRef<'_>) -> Option<RowBuf> {
     let mut column = CellWriter::default();
     for (path, cell) in liveness::elements(row)? {
         column.put(Header::default(), (LIVENESS, Some(path), cell));

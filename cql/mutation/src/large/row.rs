@@ -1,12 +1,15 @@
 //! A large row in memory.
 
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use cql_types::WriteTime;
 
 use super::deletions::Deletions;
+use super::generation::generation_of_parts;
 use super::head::{head_of, merge_heads};
 use super::position::{CellPosition, between, cell_position, compare};
 use super::split::{CellPacker, CellWriter, cells, merged, only_cell, split_cells};
@@ -45,6 +48,13 @@ impl RowParts {
             end: behind.next().map(|(next, _)| next.clone()),
             cells: cells.clone(),
         })
+    }
+
+    /// See [`generation_of_parts`].
+    #[must_use]
+    pub fn generation(&self) -> Option<WriteTime> {
+        let Ok(generation) = generation_of_parts(|at| Ok::<_, Infallible>(self.part(at)));
+        generation
     }
 
     /// The position of the first cell at or behind `position`.
@@ -221,6 +231,9 @@ impl LargeRow {
     /// Merges a row in.
     pub fn merge(&mut self, row: RowRef<'_>) {
         self.head = merge_heads(self.head.as_ref(), row);
+        if generation(row).is_some_and(|new| Some(new) > self.parts.generation()) {
+            (self.parts, self.bytes) = (Arc::default(), 0);
+        }
         self.change(|parts, part_bytes| parts.merge(row, part_bytes));
     }
 

@@ -5,6 +5,7 @@ use std::collections::VecDeque;
 use cql_schema::ColumnNumber;
 use cql_types::{WriteTime, length_usize};
 
+use super::RowSource;
 use super::emit::{RowFilterView, RowVisibility, without_value};
 use super::narrow::NarrowedRow;
 use crate::clustering::ClusteringKey;
@@ -42,6 +43,32 @@ pub(super) struct LargeRead {
     liveness: Option<(CellPosition, RowBuf)>,
     /// The cells for a narrowed comparison.
     pub(super) narrowed: Option<NarrowedRow>,
+    /// See [`outdated_sources`].
+    pub(super) outdated: Vec<usize>,
+}
+
+/// The sources that have an earlier generation of a view row than another one; their cells do not count.
+pub(super) fn outdated_sources<S: RowSource>(
+    sources: &mut [S],
+    key: &[u8],
+) -> Result<Vec<usize>, S::Error> {
+    let mut generations = Vec::new();
+    for (at, source) in sources.iter_mut().enumerate() {
+        match source.current().filter(|(found, _)| *found == key) {
+            Some((_, row)) if row.is_head() => generations.push((at, source.generation()?)),
+            Some((_, row)) => generations.push((at, liveness::generation(row))),
+            None => {}
+        }
+    }
+    let newest = generations
+        .iter()
+        .filter_map(|(_, generation)| *generation)
+        .max();
+    Ok(generations
+        .into_iter()
+        .filter(|(_, own)| *own < newest)
+        .map(|(at, _)| at)
+        .collect())
 }
 
 /// The progress of a large row.
@@ -87,6 +114,7 @@ impl LargeRead {
                 .needs_liveness
                 .then(|| (cell_position(LIVENESS, &[]), RowBuf::copy_of(&[]))),
             narrowed,
+            outdated: Vec::new(),
         }
     }
 

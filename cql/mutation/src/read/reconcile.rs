@@ -26,7 +26,7 @@ use cql_schema::Table;
 use cql_types::{PartitionKey, Token, length_u32};
 
 use super::emit::{RowFilterView, RowVisibility, write_visible};
-use super::large::{LargeRead, LargeStep};
+use super::large::{LargeRead, LargeStep, outdated_sources};
 use super::next_source::{Head, NextSource, first_source};
 use super::partition_state::{PartitionState, SlicePosition, slices_after};
 use super::result::{ITEM_ROW, ITEM_STATIC_ONLY};
@@ -342,6 +342,12 @@ impl<'c> Reconciler<'c> {
         self.current.as_ref().map_or(&[], |current| &current.slices)
     }
 
+    /// Whether it was made by [`Reconciler::retaining`].
+    #[must_use]
+    pub const fn is_retaining(&self) -> bool {
+        self.retained.is_some()
+    }
+
     /// Work so far: each row and each jump counts one, and so do 4 KiB of a row.
     #[must_use]
     pub const fn work(&self) -> u64 {
@@ -549,9 +555,17 @@ impl<'c> Reconciler<'c> {
                 merge_heads(head.as_ref(), row)
             });
             let mut large = self.open_large(&key, head);
-            versions()
-                .filter(|row| !row.is_head())
-                .for_each(|row| large.add_whole(row));
+            if self.needs_liveness {
+                large.outdated = outdated_sources(sources, &key)?;
+            }
+            for (at, source) in sources.iter().enumerate() {
+                let row = source
+                    .current()
+                    .filter(|(found, row)| *found == key.as_bytes() && !row.is_head());
+                if let Some((_, row)) = row.filter(|_| !large.outdated.contains(&at)) {
+                    large.add_whole(row);
+                }
+            }
             self.large = Some(Box::new(large));
             return Ok(Progress::Budget);
         }
@@ -618,12 +632,14 @@ impl<'c> Reconciler<'c> {
     ) -> Result<Progress, S::Error> {
         while self.work < end {
             let view = self.view_of_parts(None);
+            let outdated = large.outdated.clone();
             let step = large.step(&view, |key, place| {
-                let on_it = |source: &&mut S| {
-                    matches!(source.current(), Some((found, row)) if found == key && row.is_head())
+                let on_it = |(at, source): &(usize, &mut S)| {
+                    !outdated.contains(at)
+                        && matches!(source.current(), Some((found, row)) if found == key && row.is_head())
                 };
-                let sources = sources.iter_mut().filter(on_it);
-                sources.filter_map(|source| source.part(place).transpose()).collect()
+                let sources = sources.iter_mut().enumerate().filter(on_it);
+                sources.filter_map(|(_, source)| source.part(place).transpose()).collect()
             })?;
             match step {
                 LargeStep::More(bytes) => self.work += 1 + work_of(bytes),

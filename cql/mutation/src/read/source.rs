@@ -4,10 +4,12 @@ use std::convert::Infallible;
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use cql_types::WriteTime;
+
 use super::Order;
 use super::partition_state::slices_up_to;
 use crate::clustering::{ClusteringKey, Slice};
-use crate::large::{RowPart, RowParts};
+use crate::large::{RowPart, RowParts, generation_of_parts};
 use crate::range::RangeTombstones;
 use crate::row::{Deletion, RowRef};
 
@@ -36,6 +38,14 @@ pub trait RowSource {
     /// # Errors
     /// The part could not be fetched; the read fails.
     fn part(&mut self, place: &[u8]) -> Result<Option<RowPart>, Self::Error>;
+
+    /// See [`generation_of_parts`]; asked as [`RowSource::part`] is.
+    ///
+    /// # Errors
+    /// As [`RowSource::part`].
+    fn generation(&mut self) -> Result<Option<WriteTime>, Self::Error> {
+        generation_of_parts(|place| self.part(place))
+    }
 
     /// Why there is no current row. Asked only then.
     fn end(&self) -> SourceEnd<'_> {
@@ -154,6 +164,10 @@ impl<S: RowSource + ?Sized> RowSource for &mut S {
         (**self).part(place)
     }
 
+    fn generation(&mut self) -> Result<Option<WriteTime>, Self::Error> {
+        (**self).generation()
+    }
+
     fn end(&self) -> SourceEnd<'_> {
         (**self).end()
     }
@@ -189,6 +203,10 @@ impl<S: RowSource + ?Sized> RowSource for Box<S> {
 
     fn part(&mut self, place: &[u8]) -> Result<Option<RowPart>, Self::Error> {
         (**self).part(place)
+    }
+
+    fn generation(&mut self) -> Result<Option<WriteTime>, Self::Error> {
+        (**self).generation()
     }
 
     fn end(&self) -> SourceEnd<'_> {

@@ -5,7 +5,7 @@
 //! generation has nothing to add, and [`merge`](crate::merge()) drops it whole. Its cells must not stay: the base may delete
 //! one while the row has another key, and purge the tombstone before the key comes back.
 //!
-//! The parts of a [large row](crate::large) are merged one by one, and keep their cells.
+//! The same holds for a [large row](crate::large), of which every piece that travels carries the column.
 //!
 //! The column has a reserved number, so that merging and purging need no schema.
 

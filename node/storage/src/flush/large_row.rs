@@ -12,6 +12,7 @@
 //! Long values are not among them: those that are stored pass by as references, new ones stay where the memtable has them,
 //! and go into the engine piece by piece behind the last part of their row.
 
+use std::cmp::Ordering;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
@@ -19,8 +20,8 @@ use backend::Direction;
 use bytes::Bytes;
 use cql_mutation::{
     CellPacker, CellPosition, ClusteringKey, Deletion, LongValue, PurgePolicy, Purged, RowBuf,
-    RowBuilder, RowPart, RowParts, RowRef, Shadowed, WHOLE_ROW_PARTS_MAX, merge_heads,
-    merge_window, row_of_head, shadow, shadow_part,
+    RowBuilder, RowPart, RowParts, RowRef, Shadowed, WHOLE_ROW_PARTS_MAX, generation_of_parts,
+    merge_heads, merge_window, row_of_head, shadow, shadow_part,
 };
 use cql_types::Space;
 
@@ -131,13 +132,8 @@ impl LargeRows {
         } else {
             WHOLE_ROW_PARTS_MAX
         };
-        let mut windows = Windows {
-            stored: StoredParts::new(&sink.reader, &self.prefix, clustering),
-            older: RowParts::of(old, self.part_bytes),
-            newer: self.parts_of(newer),
-            deletions: pending.deletions.clone(),
-            at: Some(CellPosition::default()),
-        };
+        let mut windows =
+            self.windows(&pending, RowParts::of(old, self.part_bytes), newer, sink)?;
         let purge = |cells: RowRef<'_>| sink.purge(self.space, policy, cells);
         if let Some(cells) = windows.all_if_below(most * self.part_bytes, purge)? {
             if old.is_head() {
@@ -146,18 +142,43 @@ impl LargeRows {
             }
             return Ok(row_of_head(head.as_ref()).merged(&cells));
         }
-        if !old.is_head() || new.has_deletions() {
+        if !old.is_head() || new.has_deletions() || windows.is_stored_outdated {
             pending.change = PartsAffected::All;
         }
         self.pending.push_back(pending);
         Ok(head)
     }
 
-    fn parts_of(&self, row: &Row) -> Arc<RowParts> {
-        match row.parts() {
-            Some(parts) => Arc::clone(parts),
-            None => Arc::new(RowParts::of(row.as_ref(), self.part_bytes)),
+    /// `older` has the cells of the stored row if that is whole.
+    fn windows(
+        &self,
+        pending: &PendingRow,
+        older: RowParts,
+        newer: &Row,
+        sink: &Sink,
+    ) -> Result<Windows, StorageError> {
+        let mut windows = Windows {
+            stored: StoredParts::new(&sink.reader, &self.prefix, &pending.clustering),
+            is_stored_outdated: false,
+            older,
+            newer: match newer.parts() {
+                Some(parts) => Arc::clone(parts),
+                None => Arc::new(RowParts::of(newer.as_ref(), self.part_bytes)),
+            },
+            deletions: pending.deletions.clone(),
+            at: Some(CellPosition::default()),
+        };
+        if let Some(new) = windows.newer.generation() {
+            let stored = generation_of_parts(|place| windows.stored.part(place))?;
+            match Some(new).cmp(&stored.max(windows.older.generation())) {
+                Ordering::Greater => {
+                    (windows.older, windows.is_stored_outdated) = (RowParts::default(), true)
+                }
+                Ordering::Less => windows.newer = Arc::default(),
+                Ordering::Equal => {}
+            }
         }
+        Ok(windows)
     }
 
     /// The next change among the parts, in key order. They come when all rows of the partition are written; `partition` is
@@ -216,7 +237,7 @@ impl LargeRows {
         let Some(newer) = newer else {
             unreachable!("row {:?} has left its sealed memtable", pending.clustering);
         };
-        let older = match pending.older_static {
+        let older = match &pending.older_static {
             Some(row) => RowParts::of(row.as_ref(), self.part_bytes),
             None => {
                 // Of a head this is nothing: its cells are stored in parts.
@@ -226,13 +247,7 @@ impl LargeRows {
             }
         };
         Ok(OpenRow::Merged(Box::new(MergedParts {
-            windows: Windows {
-                stored: StoredParts::new(&sink.reader, &self.prefix, clustering),
-                older,
-                newer: self.parts_of(newer),
-                deletions: pending.deletions,
-                at: Some(CellPosition::default()),
-            },
+            windows: self.windows(&pending, older, newer, sink)?,
             affected: pending.change,
             part_bytes: self.part_bytes,
             span: None,
@@ -251,6 +266,8 @@ enum OpenRow {
 /// All versions of a row, side by side.
 struct Windows {
     stored: StoredParts,
+    /// The stored parts are of an earlier generation of a view row, and go.
+    is_stored_outdated: bool,
     older: RowParts,
     newer: Arc<RowParts>,
     deletions: RowBuf,
@@ -280,6 +297,9 @@ impl Windows {
             Some(part) => self.stored_value(&at, part, in_memory.clone())?,
             None => None,
         };
+        if let Some(part) = part.as_mut().filter(|_| self.is_stored_outdated) {
+            part.cells = Bytes::new();
+        }
         let (cells, end) = merge_window(&at, limit, part.into_iter().chain(in_memory));
         self.at = end;
         let cells = match shadow_part(RowRef::trusted(&cells), self.deletions.as_ref()) {

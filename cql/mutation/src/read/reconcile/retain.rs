@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 
 use cql_schema::Table;
-use cql_types::{PartitionKey, Token, length_usize};
+use cql_types::{PartitionKey, Token, WriteTime, length_usize};
 
 use super::{Progress, Reconciler};
 use crate::clustering::{ClusteringKey, Slice};
@@ -435,6 +435,11 @@ impl<S: RowSource> RowSource for RecordingSource<'_, S> {
             self.take(key, RowBuf::copy_of(&part.cells));
         }
         Ok(part)
+    }
+
+    /// Takes no part: those of an earlier generation must not join the later one.
+    fn generation(&mut self) -> Result<Option<WriteTime>, Self::Error> {
+        self.source.generation()
     }
 
     fn end(&self) -> SourceEnd<'_> {

@@ -2,8 +2,10 @@
 
 use std::time::Duration;
 
+use cql_mutation::{Mutation, PartitionUpdate, RowBuilder, ViewUpdater, ViewUpdates};
 use cql_protocol::{ErrorCode, ErrorKind, OutgoingParameters, WriteType};
 use cql_types::Consistency::{All, One, Quorum};
+use cql_types::{PartitionKey, WriteTime, encode_clustering};
 use messina_tests::client::ClientError;
 use node_env::injection::Action;
 use node_env::{InjectedBugs, Rng as _, SeededRng};
@@ -11,10 +13,10 @@ use node_group0::NodeOperation;
 use rstest::rstest;
 use tokio::time::{sleep, timeout};
 
-use super::super::super::{cluster_of, disturb, nodes_of};
+use super::super::super::{cluster_of, cluster_with, disturb, nodes_of};
 use super::super::{Cluster, HOLD, SECOND, TIMEOUT, begin_move, end_move, until};
 use super::{BASE, BY_A, BY_C, INDEX, VALUES, insert};
-use crate::machine::run;
+use crate::machine::{Machine, run};
 
 const NONE: InjectedBugs = InjectedBugs::NONE;
 const ALL_VIEWS: [&str; 3] = [BY_A, BY_C, INDEX];
@@ -466,5 +468,83 @@ fn tablets_and_build_status_go_with_their_view_or_index() {
             }
             assert_eq!(counts().await, left, "{statement}");
         }
+    });
+}
+
+/// The base deletes a cell while its row has another key in the view, and has purged the tombstone when the key returns.
+#[rstest]
+fn a_large_view_row_keeps_no_cell_of_an_earlier_key(
+    #[values(0b000, 0b001, 0b011, 0b101, 0b111)] view_flushes: u8,
+    #[values("b", "x")] deleted: &str,
+) {
+    run(1, async {
+        let small_parts = |_, machine: &mut Machine| machine.options.storage.part_bytes = 512;
+        let (_network, members) = cluster_with(3, 1, &[BASE, BY_A], small_parts).await;
+        let (member, long) = (&members[0], "x".repeat(5_000));
+        let [base, view] =
+            ["t", "by_a"].map(|name| member.state().schema.table("k", name).cloned().unwrap());
+        let updater = ViewUpdater::new(base.clone(), view).unwrap();
+        // Written past the base table, which then has no tombstone.
+        let (mut stored, key) = (
+            PartitionUpdate::default(),
+            PartitionKey::from_components(&[&0_i32.to_be_bytes()]).unwrap(),
+        );
+        let mut clustering = Vec::new();
+        encode_clustering(
+            base.clustering_types(),
+            &[&0_i32.to_be_bytes()],
+            &mut clustering,
+        )
+        .unwrap();
+        let row = |a: i32, time, without| {
+            let mut row = RowBuilder::new();
+            row.set(
+                base.column("a").unwrap().number,
+                WriteTime(time),
+                &a.to_be_bytes(),
+            );
+            for (name, value) in [("b", &7_i32.to_be_bytes()[..]), ("x", long.as_bytes())] {
+                if name != without {
+                    row.set(base.column(name).unwrap().number, WriteTime(1), value);
+                }
+            }
+            PartitionUpdate::of_row(clustering.clone().into(), row.finish())
+        };
+        for (step, update) in [row(1, 1, ""), row(2, 2, deleted), row(1, 3, deleted)]
+            .into_iter()
+            .enumerate()
+        {
+            let mut derived = ViewUpdates::default();
+            updater.derive(
+                &Mutation::new(&base, key.clone(), update.clone()),
+                &stored,
+                member.node.shared.env.clock.expiry_seconds(),
+                &mut derived,
+            );
+            stored = update;
+            let mutations = derived.updates.into_iter().map(|update| update.mutation);
+            let delivery = member.node.shards[0]
+                .service
+                .executor
+                .coordinator()
+                .view_delivery();
+            delivery
+                .deliver(mutations.collect(), WriteTime::MAX)
+                .await
+                .unwrap();
+            let shards = members.iter().flat_map(|member| &member.node.shards);
+            for shard in shards.filter(|_| view_flushes >> step & 1 == 1) {
+                shard.replica.store().flush().await.unwrap();
+            }
+        }
+        let rows = member.select(All, "SELECT b, x FROM k.by_a").await;
+        let lengths = rows
+            .iter()
+            .map(|row| Vec::from_iter(row.iter().map(|cell| cell.as_ref().map(Vec::len))));
+        let expected = [
+            (deleted != "b").then_some(4),
+            (deleted != "x").then_some(long.len()),
+        ];
+        assert_eq!(Vec::from_iter(lengths), [expected]);
     });
 }
