@@ -20,5 +20,6 @@ pub(crate) mod memtable;
 mod range;
 pub(crate) mod search;
 pub(crate) mod segment;
+mod stored_term;
 
 pub(crate) use cursor::POSTINGS_PER_ROW;

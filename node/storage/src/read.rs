@@ -21,6 +21,7 @@ mod candidates;
 mod copy;
 mod range_tombstones;
 mod raw_rows;
+mod row_lookups;
 mod scan;
 mod single;
 mod source;
@@ -32,7 +33,7 @@ use cql_types::{Space, Token};
 
 pub use bare_row::BareRow;
 pub(crate) use bare_row::read_bare_row;
-pub(crate) use candidates::{Candidate, Candidates, CandidatesEnd};
+pub(crate) use candidates::{Candidate, Candidates, CandidatesEnd, RowKeys};
 pub(crate) use copy::{CopyBudget, copy, copy_candidates};
 pub(crate) use raw_rows::read_raw_rows;
 pub(crate) use scan::{MergeScan, ScanOutput, ScanPoll};

@@ -6,12 +6,13 @@
 //!
 //! A source may stop early, so only the candidates up to the shortest reach are complete.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Bound;
 use std::sync::Arc;
 
 use cql_schema::{ColumnId, ColumnKind, Table};
 use cql_types::{BoundKind, PartitionKey, Token};
+use smallvec::SmallVec;
 
 use super::columns::ColumnSet;
 use super::command::{Order, Partitions, ReadCommand, Statics};
@@ -32,8 +33,8 @@ pub struct Candidates<'c> {
     table: &'c Table,
     /// The places of the command's keys; empty for a range of tokens.
     places: BTreeMap<&'c PartitionKey, usize>,
-    /// `None` is a whole partition.
-    partitions: BTreeMap<Rank, Option<BTreeSet<ClusteringKey>>>,
+    /// The rows of each, in any order and not unique; `None` is a whole partition.
+    partitions: BTreeMap<Rank, Option<SmallVec<[ClusteringKey; 1]>>>,
     /// The partition and the row up to which every source has looked; without a row, all of the partition.
     reach: Option<(Rank, Option<ClusteringKey>)>,
 }
@@ -72,7 +73,7 @@ impl<'c> Candidates<'c> {
         let rows = self
             .partitions
             .entry(self.rank(token, key))
-            .or_insert_with(|| Some(BTreeSet::new()));
+            .or_insert_with(|| Some(SmallVec::new()));
         match (row, &mut *rows) {
             (Some(row), Some(rows)) => {
                 rows.extend(self.command.slices.contains(&row).then_some(row))
@@ -247,7 +248,13 @@ impl<'c> Candidates<'c> {
     /// The command, for the candidates within the reach only; `None` if there are none.
     #[must_use]
     pub fn read(&self) -> Option<ReadCommand> {
-        let (mut keys, mut named) = (Vec::new(), Vec::new());
+        let (mut keys, mut named) = (Vec::with_capacity(self.partitions.len()), Vec::new());
+        // Partitions of one row need no slices of their own.
+        let common = if self.table.clustering().is_empty() && self.command.slices.contains(&[]) {
+            Slices::new([Slice::row(&[])])
+        } else {
+            self.command.slices.clone()
+        };
         for (rank, rows) in &self.partitions {
             let last = match &self.reach {
                 Some((end, _)) if rank > end => break,
@@ -260,7 +267,7 @@ impl<'c> Candidates<'c> {
                 if slices.as_slice().is_empty() {
                     continue;
                 }
-                named.extend((slices != self.command.slices).then(|| (rank.2.clone(), slices)));
+                named.extend((slices != common).then(|| (rank.2.clone(), slices)));
             }
             keys.push(rank.2.clone());
         }
@@ -272,6 +279,7 @@ impl<'c> Candidates<'c> {
                 .resume
                 .clone()
                 .filter(|position| position.key == *first),
+            slices: common,
             rows: Some(Arc::new(named.into_iter().collect())),
             driving: None,
             partitions: Partitions::Keys(keys),

@@ -3,17 +3,17 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
-use backend::Direction;
-use cql_mutation::{Lookup, prefix_end};
+use cql_mutation::Lookup;
 
-use super::layout::{IndexId, RowKey, ShortKey, StoredPosting, damaged_posting, partition_of};
+use super::layout::{ShortKey, damaged_posting, partition_of};
 use super::memtable::PostingSet;
 use super::segment::Segment;
+use super::stored_term::{StoredTerm, first_shared_token, token_of};
 use crate::error::StorageError;
-use crate::layout::long_keys::{KeyScan, Reader};
+use crate::layout::long_keys::Reader;
 use crate::yield_now::yield_now;
 
-/// Opening a scan is as much work as so many postings, so a seek steps over as many before it opens another.
+/// Opening a scan is as much work as so many postings.
 pub(super) const SEEK_WORK: u64 = 32;
 
 /// Postings that are as much work as one row.
@@ -71,7 +71,8 @@ impl Cursor {
         self.position.clear();
         match &mut self.source {
             Source::Stored(stored) => {
-                stored.seek(target, segment, reader, meter, &mut self.position)?
+                let found = stored.seek(target, segment, reader, meter)?;
+                self.position.extend_from_slice(found.unwrap_or_default());
             }
             Source::Unflushed { set, term } => {
                 meter.work += 2;
@@ -96,63 +97,6 @@ impl Cursor {
             }
         }
         Ok(!self.position.is_empty())
-    }
-}
-
-/// The postings of one term in the engine.
-struct StoredTerm {
-    id: IndexId,
-    term: Vec<u8>,
-    scan: Option<KeyScan>,
-}
-
-impl StoredTerm {
-    /// Appends the first position at or behind `target`, if there is one.
-    fn seek(
-        &mut self,
-        target: &[u8],
-        segment: &Segment,
-        reader: &Reader,
-        meter: &mut Meter,
-        out: &mut Vec<u8>,
-    ) -> Result<(), StorageError> {
-        let open = |from: &[u8]| {
-            let end = match &segment.end {
-                Some(end) => self.id.key(&[&self.term, end]),
-                None => prefix_end(&self.id.key(&[&self.term])),
-            };
-            reader.scan(self.id.key(&[&self.term, from]), end, Direction::Forward)
-        };
-        let scan = match &mut self.scan {
-            Some(scan) => scan,
-            none => {
-                meter.work += SEEK_WORK;
-                none.insert(open(target)?)
-            }
-        };
-        let mut steps = 0;
-        while let Some((key, value)) = scan.next()? {
-            meter.work += 1;
-            let position = StoredPosting::parse(&key, &value)
-                .ok_or_else(damaged_posting)?
-                .position;
-            if position >= target {
-                out.extend_from_slice(position);
-                break;
-            }
-            steps += 1;
-            if steps == SEEK_WORK {
-                (steps, meter.work) = (0, meter.work + SEEK_WORK);
-                // The postings of this row may sort behind the target by their paths.
-                let behind = prefix_end(
-                    RowKey::of_position(position)
-                        .map(|_| position)
-                        .ok_or_else(damaged_posting)?,
-                );
-                *scan = open(target.max(&behind))?;
-            }
-        }
-        Ok(())
     }
 }
 
@@ -185,11 +129,7 @@ impl Union {
     /// Reads nothing yet.
     pub(super) fn of_terms(lookup: &Lookup, terms: &[Vec<u8>], segment: &Segment) -> Self {
         let sources = terms.iter().flat_map(|term| {
-            let stored = StoredTerm {
-                id: segment.index(lookup),
-                term: term.clone(),
-                scan: None,
-            };
+            let stored = StoredTerm::new(segment.index(lookup), term.clone());
             let unflushed = segment.sets(lookup).map(|set| Source::Unflushed {
                 set: PostingSet::clone(set),
                 term: term.clone(),
@@ -240,6 +180,30 @@ impl Union {
                 partition_of(found).ok_or_else(damaged_posting)?.max(target),
             )),
             found => Ok(found),
+        }
+    }
+
+    /// Raises `target` past the tokens that only one of two unions has, as far as they have read ahead. Most of an intersection
+    /// is this, and comparing numbers is several times as fast as seeking.
+    #[inline]
+    pub(super) fn skip_unshared_tokens(
+        &mut self,
+        other: &mut Self,
+        target: &mut Vec<u8>,
+        meter: &mut Meter,
+    ) {
+        let ([one], [other]) = (&mut self.cursors[..], &mut other.cursors[..]) else {
+            return;
+        };
+        let (Source::Stored(own), Source::Stored(others)) = (&mut one.source, &mut other.source)
+        else {
+            return;
+        };
+        let (at, others_at) = (token_of(&one.position), token_of(&other.position));
+        let token = first_shared_token((at, own), (others_at, others), meter);
+        if token > token_of(target) {
+            target.clear();
+            target.extend(token.to_be_bytes());
         }
     }
 

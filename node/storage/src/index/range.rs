@@ -4,7 +4,7 @@
 //! gives up when a scan of equal cost would have ended, or filled the page.
 
 use std::collections::BTreeSet;
-use std::ops::{Bound, Range};
+use std::ops::{Bound, ControlFlow, Range};
 
 use backend::Direction;
 use cql_mutation::Lookup;
@@ -113,18 +113,18 @@ impl<'a> RangeSearch<'a> {
 
     /// Adds a batch; returns whether there may be more.
     fn add_stored(&mut self, scan: &mut KeyScan, meter: &mut Meter) -> Result<bool, StorageError> {
-        for _ in 0..BATCH {
-            let Some((key, value)) = scan.next()? else {
-                return Ok(false);
-            };
-            meter.work += 1;
-            self.add(
-                StoredPosting::parse(&key, &value)
-                    .ok_or_else(damaged_posting)?
-                    .position,
-            )?;
-        }
-        Ok(true)
+        let (mut left, mut added) = (BATCH, Ok(()));
+        let has_more = scan.visit(|key, value| {
+            (left, meter.work) = (left - 1, meter.work + 1);
+            let posting = StoredPosting::parse(key, value).ok_or_else(damaged_posting);
+            added = posting.and_then(|posting| self.add(posting.position));
+            if left > 0 && added.is_ok() {
+                ControlFlow::Continue(())
+            } else {
+                ControlFlow::Break(())
+            }
+        })?;
+        added.map(|()| has_more)
     }
 
     /// As [`RangeSearch::add_stored`]; moves `from` behind the batch.

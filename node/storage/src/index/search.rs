@@ -13,7 +13,7 @@ use super::layout::{RowKey, damaged_posting, partition_of};
 use super::range::{Alternative, RangeSearch};
 use super::segment::{IndexSnapshot, Segment};
 use crate::error::StorageError;
-use crate::read::{Candidate, Candidates, CandidatesEnd};
+use crate::read::{Candidate, Candidates, CandidatesEnd, RowKeys};
 
 /// The fewest and the most candidates that a search looks for.
 const WANTED: (usize, usize) = (16, 8_192);
@@ -133,12 +133,16 @@ impl<'a> Search<'a> {
             .chain([&*lead])
             .filter_map(|union| union.horizon.clone())
             .min();
+        let has_slices = !matches!(self.command.slices.as_slice(), [only] if *only == Slice::all());
         let is_lead_cut = lead.horizon.is_some();
         let work_end = self.meter.work.saturating_add(self.budget);
         let start = partition_of(&segment.start).filter(|_| lead.is_per_partition);
         let (mut target, mut position) = (start.unwrap_or(&segment.start).to_vec(), Vec::new());
         'search: loop {
             self.meter.yield_if_due().await;
+            if let [other] = others {
+                lead.skip_unshared_tokens(other, &mut target, &mut self.meter);
+            }
             let found = lead.seek(&target, segment, reader, &mut self.meter)?;
             position.clear();
             match (found, &horizon) {
@@ -150,7 +154,7 @@ impl<'a> Search<'a> {
                 (None, Some(horizon)) if is_lead_cut => return self.add(horizon, segment),
                 (None, _) => return Ok(CandidatesEnd::Complete),
             }
-            if let Some(next) = self.next_in_slices(&position) {
+            if has_slices && let Some(next) = self.next_in_slices(&position) {
                 target = next;
                 continue;
             }
@@ -197,9 +201,6 @@ impl<'a> Search<'a> {
     /// Where to go on, if the position is that of a row outside the slices.
     fn next_in_slices(&self, position: &[u8]) -> Option<Vec<u8>> {
         let slices = self.command.slices.as_slice();
-        if matches!(slices, [only] if *only == Slice::all()) {
-            return None;
-        }
         let row = RowKey::of_position(position)?;
         let clustering = row.clustering?;
         match slices.get(slices.partition_point(|slice| slice.end.as_bytes() <= clustering)) {
@@ -228,7 +229,7 @@ impl<'a> Search<'a> {
                 space: segment.space,
                 token: decode_token(*token),
                 key: key.ok_or_else(damaged_posting)?,
-                rows: Some(Vec::new()),
+                rows: Some(RowKeys::new()),
             });
             partition.clone_into(&mut self.partition);
             self.bytes += partition.len();

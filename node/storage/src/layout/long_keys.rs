@@ -11,7 +11,7 @@
 //! costs nothing to everybody else.
 
 use std::collections::VecDeque;
-use std::ops::Bound;
+use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 use backend::{Direction, Engine, Entry, Ingest, Ingested, Scan, Snapshot};
@@ -93,6 +93,16 @@ impl Reader {
         } else {
             Ok(catch_panic(|| self.snapshot.get(key))?)
         }
+    }
+
+    /// The value of each key; cheapest if they ascend.
+    pub(crate) fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, StorageError> {
+        if keys.iter().any(|key| is_cut(key)) {
+            return keys.iter().map(|key| self.get(key)).collect();
+        }
+        let mut values = Vec::with_capacity(keys.len());
+        catch_panic(|| self.snapshot.multi_get(keys, &mut values))?;
+        Ok(values)
     }
 
     #[cold]
@@ -212,6 +222,45 @@ impl KeyScan {
             } else if !self.wider || self.wants(&key) {
                 return Ok(Some((key, value)));
             }
+        }
+    }
+
+    /// Lends the next entries to `visitor` until it breaks. Returns whether it did; if not, the scan has ended.
+    pub(crate) fn visit(
+        &mut self,
+        mut visitor: impl FnMut(&[u8], &[u8]) -> ControlFlow<()>,
+    ) -> Result<bool, StorageError> {
+        loop {
+            while let Some((key, value)) = self.list.pop() {
+                if visitor(&key, &value).is_break() {
+                    return Ok(true);
+                }
+            }
+            let (mut piece, mut has_stopped) = (None, false);
+            let Self {
+                scan,
+                start,
+                end,
+                wider,
+                ..
+            } = self;
+            let mut take = |key: &[u8], value: &[u8]| {
+                if is_cut(key) && value.first() == Some(&CUT_LIST) {
+                    piece = Some((key.to_vec(), Bytes::copy_from_slice(value)));
+                } else if !*wider || (&start[..]..&end[..]).contains(&key) {
+                    has_stopped = visitor(key, value).is_break();
+                }
+                if has_stopped || piece.is_some() {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
+                }
+            };
+            catch_panic(|| scan.visit(&mut take))?;
+            let Some((key, value)) = piece else {
+                return Ok(has_stopped);
+            };
+            self.open_piece(key.get(..CUT_KEY_BYTES).unwrap_or(&key), &value)?;
         }
     }
 

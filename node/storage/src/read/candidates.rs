@@ -4,6 +4,10 @@ use std::collections::VecDeque;
 
 use cql_mutation::{ClusteringKey, Position};
 use cql_types::{PartitionKey, Space, Token};
+use smallvec::SmallVec;
+
+/// Rows of one partition; mostly one.
+pub(crate) type RowKeys = SmallVec<[ClusteringKey; 1]>;
 
 /// The candidates in one partition.
 #[derive(Debug)]
@@ -12,7 +16,7 @@ pub(crate) struct Candidate {
     pub(crate) token: Token,
     pub(crate) key: PartitionKey,
     /// Ascending; `None` for all rows.
-    pub(crate) rows: Option<Vec<ClusteringKey>>,
+    pub(crate) rows: Option<RowKeys>,
 }
 
 /// The next candidates of a read.

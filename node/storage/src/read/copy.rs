@@ -1,5 +1,7 @@
 //! Copies out of memtables: what one turn of a read takes along.
 
+use std::borrow::Cow;
+
 use cql_mutation::{
     ClusteringKey, Order, PARTITION_END, PARTITION_START, PartitionHead, Partitions, ReadCommand,
     RowBuilder, RowCopies, Slice,
@@ -7,7 +9,7 @@ use cql_mutation::{
 use cql_schema::Table;
 use cql_types::{PartitionKey, Space, Token, length_usize};
 
-use super::{Candidate, Candidates, CandidatesEnd, space_of, wanted_ranges};
+use super::{Candidate, Candidates, CandidatesEnd, RowKeys, space_of, wanted_ranges};
 use crate::commitlog::LogPosition;
 use crate::error::StorageError;
 use crate::layout::key::{PartitionPrefix, SpaceToken};
@@ -75,7 +77,7 @@ pub(crate) struct CopiedPartition {
     /// Rows in reading order, one list for each memtable that has some.
     pub(crate) rows: Vec<CopiedRows>,
     /// The only rows that are read, in reverse reading order; `None` for all in the slices.
-    pub(crate) candidates: Option<Vec<ClusteringKey>>,
+    pub(crate) candidates: Option<RowKeys>,
 }
 
 /// Rows of one memtable.
@@ -215,13 +217,15 @@ impl<'a> Copier<'a> {
             Order::Forward => left.next(),
             Order::Reverse => left.next_back(),
         };
-        let mut rows = Vec::from_iter(std::iter::from_fn(&mut next).take(CANDIDATES_MAX).cloned());
+        let mut rows =
+            RowKeys::from_iter(std::iter::from_fn(&mut next).take(CANDIDATES_MAX).cloned());
         let last = match next() {
             Some(_) => rows.last().cloned(),
             None => all.last().filter(|_| is_cut).cloned(),
         };
         rows.reverse();
-        let mut slices = Vec::from_iter(rows.iter().map(|row| Slice::row(row)));
+        let wanted = if found.is_empty() { &[] } else { &rows[..] };
+        let mut slices = Vec::from_iter(wanted.iter().map(|row| Slice::row(row)));
         if order == Order::Forward {
             slices.reverse();
         }
@@ -255,7 +259,13 @@ impl<'a> Copier<'a> {
             let space =
                 space_of(owned_ranges, token).ok_or(StorageError::TokenNotOwned { token })?;
             let (found, slices) = (self.find(space, token, key), slices_left(self.command, key));
-            partitions.push(self.partition(space, token, key, &found, &slices));
+            let mut copied = self.partition(space, token, key, &found, &slices);
+            if let [only] = &slices[..] {
+                copied.candidates = only
+                    .single_row()
+                    .map(|row| RowKeys::from_buf([ClusteringKey::new(row)]));
+            }
+            partitions.push(copied);
         }
         Ok((partitions, Extent::All))
     }
@@ -399,19 +409,19 @@ impl<'a> Copier<'a> {
 
 /// The slices of a partition that earlier pages have not done. A row that is done is not among them: it could use up a turn,
 /// and then the next one.
-pub(super) fn slices_left(command: &ReadCommand, key: &PartitionKey) -> Vec<Slice> {
-    let slices = command.slices_of(key).as_slice().to_vec();
+pub(super) fn slices_left<'c>(command: &'c ReadCommand, key: &PartitionKey) -> Cow<'c, [Slice]> {
+    let slices = command.slices_of(key).as_slice();
     let Some(position) = command
         .resume
         .as_ref()
         .filter(|position| position.key == *key)
     else {
-        return slices;
+        return Cow::Borrowed(slices);
     };
     let Some(done) = &position.clustering else {
-        return Vec::new();
+        return Cow::default();
     };
-    let left = slices.into_iter().map(|mut slice| {
+    let left = slices.iter().cloned().map(|mut slice| {
         match command.order {
             Order::Forward if slice.start <= *done => slice.start = Slice::row(done).end,
             Order::Reverse if slice.end > *done => slice.end = done.clone(),

@@ -8,13 +8,15 @@ use std::collections::VecDeque;
 use backend::Direction;
 use bytes::Bytes;
 use cql_mutation::{
-    ClusteringKey, Order, PageLimit, PartitionAction, PartitionHead, Position, Progress,
-    RangeChunks, ReadCommand, ReadResult, Reconciler, ReplicaRows, SortedRows,
+    Order, PageLimit, PartitionAction, PartitionHead, Position, Progress, RangeChunks, ReadCommand,
+    ReadResult, Reconciler, ReplicaRows, RowRef, SortedRows,
 };
 use cql_types::{PartitionKey, Token};
 
+use super::RowKeys;
 use super::copy::{Copied, CopiedPartition, CopiedRows, Extent, hull, is_whole};
 use super::range_tombstones::{StoredRanges, add_header};
+use super::row_lookups::{RowLookups, StoredRow};
 use super::source::{Cursor, EngineRows, Source};
 use crate::error::StorageError;
 use crate::layout::key::{
@@ -37,6 +39,7 @@ pub(crate) struct MergeScan<'c> {
     ranges: VecDeque<(Vec<u8>, Vec<u8>)>,
     /// Whether the copies name all partitions that are read.
     is_listed: bool,
+    lookups: RowLookups,
     /// Over the range that is being read; only for token ranges.
     cursor: Option<Cursor>,
     /// A partition whose large static row is being read.
@@ -54,7 +57,9 @@ struct Opening {
     prefix: PartitionPrefix,
     head: PartitionHead,
     rows: Vec<CopiedRows>,
-    candidates: Option<Vec<ClusteringKey>>,
+    candidates: Option<RowKeys>,
+    /// What the engine has of the only candidate, if that was looked up ahead.
+    stored_row: Option<Option<Bytes>>,
     /// Of the static row, if it is large.
     static_parts: Option<StoredParts>,
 }
@@ -80,14 +85,6 @@ pub(crate) struct ScanOutput {
     pub(crate) result: ReadResult,
     /// Rows may follow, although the page is not full: copy again from here on, for what is left of the page.
     pub(crate) again: Option<(Box<Position>, PageLimit)>,
-}
-
-/// The next partition, with its rows in memtables.
-struct Next {
-    token: Token,
-    key: PartitionKey,
-    prefix: PartitionPrefix,
-    copied: Option<CopiedPartition>,
 }
 
 impl<'c> MergeScan<'c> {
@@ -140,6 +137,7 @@ impl<'c> MergeScan<'c> {
             copied: copied.partitions.into(),
             ranges,
             is_listed: copied.ranges.is_none(),
+            lookups: RowLookups::new(command),
             cursor: None,
             opening: None,
             open: None,
@@ -171,7 +169,7 @@ impl<'c> MergeScan<'c> {
     /// Merges rows for so much work, or opens the next partition.
     fn step(&mut self, work: u64) -> Result<ScanPoll, StorageError> {
         if let Some(opening) = self.opening.take() {
-            return self.open_partition(opening, work);
+            return self.open_partition(*opening, work);
         }
         let Some(open) = &mut self.open else {
             return self.next_partition(work);
@@ -182,10 +180,7 @@ impl<'c> MergeScan<'c> {
                 self.leave_partition()?;
                 Ok(ScanPoll::Pending)
             }
-            Progress::Stop => {
-                self.horizon = None;
-                Ok(ScanPoll::Done)
-            }
+            Progress::Stop => Ok(self.stop()),
             Progress::RowOutgrowsPage => Err(StorageError::RowOutgrowsPage),
         }
     }
@@ -218,25 +213,33 @@ impl<'c> MergeScan<'c> {
 
     fn next_partition(&mut self, work: u64) -> Result<ScanPoll, StorageError> {
         self.partitions_opened += 1;
+        let mut looked_up = None;
         let next = if self.is_listed {
-            self.copied.pop_front().map(Next::copied)
+            if !self.reconciler.is_retaining() {
+                looked_up = self.lookups.next(&self.copied, &self.reader)?;
+            }
+            self.copied.pop_front()
         } else {
             self.next_in_ranges()?
         };
         let Some(next) = next else {
             return Ok(ScanPoll::Done);
         };
-        let Next {
+        let CopiedPartition {
             token,
             key,
             prefix,
-            copied,
+            mut head,
+            rows,
+            candidates,
         } = next;
-        let (mut head, rows, candidates) = match copied {
-            Some(copied) => (copied.head, copied.rows, copied.candidates),
-            None => (PartitionHead::default(), Vec::new(), None),
+        let (header, stored_row) = match looked_up {
+            Some(StoredRow { header, row }) => (header, Some(row)),
+            None => (self.read_header(&prefix)?, None),
         };
-        self.read_head(&prefix, &mut head)?;
+        if let Some(header) = header {
+            add_header(&header, &mut head)?;
+        }
         let static_parts = head
             .has_large_static_row()
             .then(|| StoredParts::new(&self.reader, &prefix, STATIC_ROW));
@@ -247,15 +250,16 @@ impl<'c> MergeScan<'c> {
             head,
             rows,
             candidates,
+            stored_row,
             static_parts,
         };
-        self.open_partition(Box::new(opening), work)
+        self.open_partition(opening, work)
     }
 
     /// Reads a large static row for so much work, and when it is there, or if there is none, goes on to the rows.
     fn open_partition(
         &mut self,
-        mut opening: Box<Opening>,
+        mut opening: Opening,
         work: u64,
     ) -> Result<ScanPoll, StorageError> {
         let Opening {
@@ -263,12 +267,12 @@ impl<'c> MergeScan<'c> {
             head,
             static_parts,
             ..
-        } = &mut *opening;
+        } = &mut opening;
         if let Some(parts) = static_parts {
             let stored = |place: &[u8]| parts.part(place);
             match self.reconciler.read_static(key, head, stored, work)? {
                 Progress::Budget => {
-                    self.opening = Some(opening);
+                    self.opening = Some(Box::new(opening));
                     return Ok(ScanPoll::Pending);
                 }
                 Progress::RowOutgrowsPage => return Err(StorageError::RowOutgrowsPage),
@@ -282,16 +286,23 @@ impl<'c> MergeScan<'c> {
             head,
             rows,
             candidates,
+            stored_row,
             ..
-        } = *opening;
+        } = opening;
         let stored_ranges = head.stored_ranges;
         if self
             .reconciler
             .begin_partition(Cow::Owned(key), token, head)
             == PartitionAction::Stop
         {
-            self.horizon = None;
-            return Ok(ScanPoll::Done);
+            return Ok(self.stop());
+        }
+        if let (Some(stored), Some([clustering])) = (&stored_row, candidates.as_deref())
+            && let row = stored.as_deref().map(RowRef::trusted)
+            && stored_ranges == RangeChunks::Absent
+            && !row.is_some_and(RowRef::is_head)
+        {
+            return Ok(self.offer(clustering, row));
         }
         let mut sources = Vec::with_capacity(rows.len() + 1);
         sources.extend(rows.into_iter().map(|rows| {
@@ -307,23 +318,32 @@ impl<'c> MergeScan<'c> {
         Ok(ScanPoll::Pending)
     }
 
-    /// Adds what the engine has beside rows.
-    fn read_head(
-        &mut self,
-        prefix: &PartitionPrefix,
-        head: &mut PartitionHead,
-    ) -> Result<(), StorageError> {
+    /// Reads the open partition without sources: only one small row of the engine is wanted, as by most index queries.
+    fn offer(&mut self, clustering: &[u8], row: Option<RowRef<'_>>) -> ScanPoll {
+        let is_full =
+            row.is_some_and(|row| self.reconciler.offer(clustering, row) == Progress::Stop);
+        if is_full || self.reconciler.close_partition() == Progress::Stop {
+            self.stop()
+        } else {
+            ScanPoll::Pending
+        }
+    }
+
+    /// The page is full, so the end of the copies does not matter.
+    fn stop(&mut self) -> ScanPoll {
+        self.horizon = None;
+        ScanPoll::Done
+    }
+
+    /// What the engine has beside rows.
+    fn read_header(&self, prefix: &PartitionPrefix) -> Result<Option<Bytes>, StorageError> {
         let header = prefix.header();
         // A scan over the range stands on the header, if there is one.
-        let stored = match &self.cursor {
-            Some(cursor) => match cursor.current() {
-                Some((key, value)) if key[..] == header[..] => Some(value.clone()),
-                Some(_) | None => None,
-            },
-            None => self.reader.get(&header)?,
+        let Some(cursor) = &self.cursor else {
+            return self.reader.get(&header);
         };
-        let Some(stored) = stored else { return Ok(()) };
-        add_header(&stored, head)
+        let stored = cursor.current().filter(|(key, _)| key[..] == header[..]);
+        Ok(stored.map(|(_, value)| value.clone()))
     }
 
     /// The rows of the engine in the slices that are left, or `None` if no row is wanted.
@@ -331,7 +351,7 @@ impl<'c> MergeScan<'c> {
         &mut self,
         prefix: &PartitionPrefix,
         stored_ranges: RangeChunks,
-        candidates: Option<Vec<ClusteringKey>>,
+        candidates: Option<RowKeys>,
     ) -> Result<Option<EngineRows>, StorageError> {
         let Some((start, end)) = hull(self.reconciler.slices()) else {
             return Ok(None);
@@ -395,7 +415,7 @@ impl<'c> MergeScan<'c> {
     }
 
     /// The next partition in token order that a memtable or the engine has.
-    fn next_in_ranges(&mut self) -> Result<Option<Next>, StorageError> {
+    fn next_in_ranges(&mut self) -> Result<Option<CopiedPartition>, StorageError> {
         loop {
             let Some((start, end)) = self.ranges.front() else {
                 return Ok(None);
@@ -433,7 +453,7 @@ impl<'c> MergeScan<'c> {
                 (None, Some(_)) => false,
             };
             if take_copied {
-                return Ok(self.copied.pop_front().map(Next::copied));
+                return Ok(self.copied.pop_front());
             }
             let Some(stored) = stored else { continue };
             let (_, token, key, prefix) =
@@ -444,27 +464,18 @@ impl<'c> MergeScan<'c> {
                 (token, &key) < done || (token, &key) == done && position.clustering.is_none()
             });
             if !is_done {
-                return Ok(Some(Next {
+                return Ok(Some(CopiedPartition {
                     token,
                     key,
                     prefix,
-                    copied: None,
+                    head: PartitionHead::default(),
+                    rows: Vec::new(),
+                    candidates: None,
                 }));
             }
             if let Some(cursor) = &mut self.cursor {
                 cursor.seek(&prefix.end())?;
             }
-        }
-    }
-}
-
-impl Next {
-    fn copied(copied: CopiedPartition) -> Self {
-        Self {
-            token: copied.token,
-            key: copied.key.clone(),
-            prefix: copied.prefix.clone(),
-            copied: Some(copied),
         }
     }
 }
