@@ -113,6 +113,8 @@ pub enum InjectedBug {
     RetractAtPartnerOnly,
     /// A node that has reported the build of a view ignores the base ranges that come to it later.
     BuildForgetsRange,
+    /// A build does not compare its base rows with those of the other replicas.
+    BuildFromOwnRows,
     /// Streamed rows derive no view updates where they meet the rows of their pending replica.
     StreamWithoutViewUpdates,
 }

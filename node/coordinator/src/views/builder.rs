@@ -2,25 +2,34 @@
 //!
 //! A build takes no lock and stores no pending update. A write that comes after a page was read derives its own updates, which
 //! commute with those of the page, and the cursor moves only when a page is delivered.
+//!
+//! A replica may have missed a write before the view existed, and then nobody has retracted the row that it asserts. So the page
+//! of a materialized view is compared with those of the other base replicas. A global index needs none: its reads check the base.
 
+use std::cmp;
 use std::ops::Bound;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use cql_mutation::{
-    ColumnSet, Mutation, Narrowing, PageLimit, Partitions, Position, ReadCommand, ReplicaRows,
-    Statics, ViewUpdater, ViewUpdates,
+    ColumnSet, Mutation, Narrowing, PageLimit, PartitionUpdate, Partitions, Position, ReadCommand,
+    ReplicaRows, Statics, ViewUpdater, ViewUpdates,
 };
-use cql_types::{TableId, Token, WriteTime};
-use node_env::{Deadline, Injected, Injections};
-use node_replica::{LossCause, ReadError, ReadMode, WriteError};
+use cql_types::{HostId, TableId, Token, WriteTime};
+use futures_util::future::join_all;
+use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
+use node_env::{Deadline, Injected, Injections, injected_bug};
+use node_replica::{LossCause, ReadError, ReadMode, Route, ShardView, WriteError};
 
 use super::delivery::ViewDelivery;
 use crate::injection_points::BUILD_VIEW_PAGE;
 
-/// A page is derived in one poll, and written to a shard in another.
 const PAGE_ROWS: u64 = 512;
+/// Requests get a turn after so many rows are derived or written, which takes about 0.1 ms.
+const TURN_ROWS: usize = 32;
+/// The turns of a page that may wait for replicas at once.
+const WRITES_IN_FLIGHT: usize = 16;
 const PAGE_BYTES: u64 = 256 << 10;
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 /// Of a longer row, only the columns that the view needs are read.
@@ -79,7 +88,21 @@ impl BuildCursor {
             .map_or(self.first, |position| position.token)
     }
 
-    fn behind(&self, page: &ReplicaRows) -> Self {
+    /// Orders the cursors of one range by how far they are.
+    fn progress(&self) -> impl Ord + use<> {
+        let resume = self.resume.as_ref().map(|at| {
+            (
+                at.token,
+                at.key.clone(),
+                at.clustering.is_none(),
+                at.clustering.clone(),
+            )
+        });
+        (self.is_done, self.next_token(), resume)
+    }
+
+    /// Behind a page of the tokens up to `end`.
+    fn behind(&self, page: &ReplicaRows, end: Token) -> Self {
         let resume = page.complete_to.clone().map(|(token, key)| {
             let last = page.partitions.last().filter(|last| last.key == key);
             Box::new(Position {
@@ -91,11 +114,13 @@ impl BuildCursor {
                 remaining_in_partition: None,
             })
         });
+        let next = end.next().filter(|_| resume.is_none() && end < self.last);
         Self {
-            is_done: resume.is_none(),
+            first: next.unwrap_or(self.first),
+            last: self.last,
+            is_done: resume.is_none() && next.is_none(),
             resume,
             rows: PAGE_ROWS.min(2 * self.rows),
-            ..*self
         }
     }
 }
@@ -146,7 +171,7 @@ impl ViewBuilder {
                 }
             };
             let (written, read) =
-                tokio::join!(biased; self.delivery.deliver(mutations, truncation), reading);
+                tokio::join!(biased; self.deliver(mutations, truncation), reading);
             written?;
             *cursor = next;
             page = read?;
@@ -155,43 +180,92 @@ impl ViewBuilder {
         Ok(())
     }
 
+    async fn deliver(
+        &self,
+        mutations: Vec<Mutation>,
+        truncation: WriteTime,
+    ) -> Result<(), WriteError> {
+        let turns = stream::iter(mutations)
+            .chunks(TURN_ROWS)
+            .then(async |turn| {
+                tokio::task::yield_now().await;
+                Ok(turn)
+            });
+        turns
+            .try_for_each_concurrent(WRITES_IN_FLIGHT, |turn| {
+                self.delivery.deliver(turn, truncation)
+            })
+            .await
+    }
+
     async fn read_page(&self, view: TableId, mut cursor: BuildCursor) -> Result<Page, BuildError> {
         let (local, state) = (&self.delivery.local, self.delivery.local.state());
         let base = state
             .schema
             .table_by_id(view)
             .and_then(|table| state.route(table.view.as_ref()?.base));
-        let updaters = base.as_deref().map_or(&[][..], |base| base.views());
-        let updater = updaters
+        let base = base.ok_or(BuildError::Dropped)?;
+        let updater = base
+            .views()
             .iter()
             .find(|one| one.view().id == view)
             .ok_or(BuildError::Dropped)?;
+        let (mut peers, end) = self.peers(&state, &base, updater, &cursor);
         let (backlog, mut derived) = (local.replica().view_backlog(), ViewUpdates::default());
-        let rows = loop {
-            match self
-                .read_rows(updater, &cursor, updater.columns().collect())
+        let read = async |cursor: &BuildCursor, columns| {
+            let command = self.command(updater, cursor, end, columns);
+            local
+                .read_mutations(
+                    updater.base(),
+                    &command,
+                    ReadMode::Paged,
+                    Deadline::after(READ_TIMEOUT),
+                )
                 .await
-            {
+        };
+        let rows = loop {
+            match read(&cursor, updater.columns().collect()).await {
                 Err(ReadError::RowOutgrowsPage) if cursor.rows > 1 => cursor.rows /= 2,
                 Err(ReadError::RowOutgrowsPage) => {
                     backlog.losses.note(Some(view), LossCause::TooLarge);
-                    let mut skipped = self.read_rows(updater, &cursor, ColumnSet::new()).await?;
+                    let mut skipped = read(&cursor, ColumnSet::new()).await?;
                     skipped
                         .partitions
                         .iter_mut()
                         .for_each(|one| one.update.rows.clear());
+                    peers.clear();
                     break skipped;
                 }
                 rows => break rows?,
             }
         };
-        let (next, now) = (cursor.behind(&rows), self.delivery.clock.expiry_seconds());
+        let command = self.command(updater, &cursor, end, updater.columns().collect());
+        let others = self
+            .read_peers(&peers, updater, &command, state.topology.version)
+            .await?;
+        let ends = others.iter().map(|page| cursor.behind(page, end));
+        let next = ends.fold(cursor.behind(&rows, end), |a, b| {
+            cmp::min_by_key(a, b, BuildCursor::progress)
+        });
+        let (now, mut turn) = (self.delivery.clock.expiry_seconds(), 0);
         for partition in rows.partitions {
-            updater.assert_rows(
-                &Mutation::new(updater.base(), partition.key, partition.update),
-                now,
-                &mut derived,
-            );
+            let own = Mutation::new(updater.base(), partition.key, partition.update);
+            updater.assert_rows(&own, now, &mut derived);
+            for other in others
+                .iter()
+                .filter_map(|page| partition_of(page, &own))
+                .filter(|other| **other != own.update)
+            {
+                // What each of the two would derive from a repair by the other.
+                updater.derive_streamed(&own, other, now, &mut derived);
+                let other = Mutation::new(updater.base(), own.key.clone(), other.clone());
+                updater.derive_streamed(&other, &own.update, now, &mut derived);
+            }
+            turn += own.update.rows.len();
+            if turn >= TURN_ROWS {
+                turn = 0;
+                tokio::task::yield_now().await;
+            }
         }
         backlog.counters.skipped.add(derived.skipped.len() as u64);
         Ok(Page {
@@ -205,18 +279,75 @@ impl ViewBuilder {
         })
     }
 
-    async fn read_rows(
+    /// The live replicas to compare the next page with, and the token at which it must end for that.
+    fn peers(
+        &self,
+        state: &ShardView,
+        base: &Route,
+        updater: &ViewUpdater,
+        cursor: &BuildCursor,
+    ) -> (Vec<HostId>, Token) {
+        let (token, view) = (cursor.next_token(), updater.view().id);
+        let is_index = updater
+            .base()
+            .indexes()
+            .iter()
+            .any(|index| index.table == Some(view));
+        if is_index || injected_bug!(state.local.bugs, BuildFromOwnRows) {
+            return (Vec::new(), cursor.last);
+        }
+        let hosts = base
+            .replica_sets(token)
+            .read
+            .iter()
+            .map(|replica| replica.host);
+        let is_peer = |host: &HostId| {
+            *host != state.local.host_id
+                && self.delivery.remote.is_up(*host)
+                && !state.topology.is_excluded(*host)
+        };
+        (
+            hosts.filter(is_peer).collect(),
+            cursor.last.min(base.tablet(token).last_token),
+        )
+    }
+
+    /// Leaves out a replica whose page has a row that is too large; its own build reports that.
+    async fn read_peers(
+        &self,
+        peers: &[HostId],
+        updater: &ViewUpdater,
+        command: &ReadCommand,
+        version: i64,
+    ) -> Result<Vec<ReplicaRows>, ReadError> {
+        let deadline = Deadline::after(self.delivery.options.get().range_timeout);
+        let read = |host: &HostId| {
+            self.delivery.remote.read_mutations(
+                *host,
+                updater.base(),
+                command,
+                ReadMode::Paged,
+                (version, deadline),
+            )
+        };
+        let pages = join_all(peers.iter().map(read)).await.into_iter();
+        pages
+            .filter(|page| !matches!(page, Err(ReadError::RowOutgrowsPage)))
+            .collect()
+    }
+
+    fn command(
         &self,
         updater: &ViewUpdater,
         cursor: &BuildCursor,
+        end: Token,
         columns: ColumnSet,
-    ) -> Result<ReplicaRows, ReadError> {
-        let local = &self.delivery.local;
+    ) -> ReadCommand {
         let tokens = Partitions::Range {
             start: Bound::Included(cursor.next_token()),
-            end: Bound::Included(cursor.last),
+            end: Bound::Included(end),
         };
-        let command = ReadCommand {
+        ReadCommand {
             columns,
             statics: Statics::Skip,
             page: PageLimit {
@@ -224,20 +355,20 @@ impl ViewBuilder {
                 // A partition counts as a visit, too.
                 visits: 2 * cursor.rows,
                 rows: cursor.rows,
-                row_bytes: local.batch_max() as u64,
+                row_bytes: self.delivery.local.batch_max() as u64,
                 ..PageLimit::NONE
             },
             resume: cursor.resume.clone(),
             narrowing: Some(Arc::new(Narrowing::new(WHOLE_ROW_BYTES))),
             ..ReadCommand::all_of(updater.base(), tokens, self.delivery.clock.expiry_seconds())
-        };
-        local
-            .read_mutations(
-                updater.base(),
-                &command,
-                ReadMode::Paged,
-                Deadline::after(READ_TIMEOUT),
-            )
-            .await
+        }
     }
+}
+
+/// What a page has of the partition of `own`.
+fn partition_of<'p>(page: &'p ReplicaRows, own: &Mutation) -> Option<&'p PartitionUpdate> {
+    let at = page
+        .partitions
+        .binary_search_by(|one| (one.token, &one.key).cmp(&(own.token, &own.key)));
+    Some(&page.partitions.get(at.ok()?)?.update)
 }

@@ -1,8 +1,9 @@
 //! Each safety rule of view updates and builds, in a scenario that ends well with it and badly without it.
 
-use cql_types::Consistency::{All, One};
+use cql_types::Consistency::{All, One, Quorum};
 use node_env::InjectedBug;
 use node_env::injection::Action;
+use rstest::rstest;
 use tokio::time::sleep;
 
 use super::super::injected_bugs::assert_needed;
@@ -81,6 +82,31 @@ fn a_retraction_goes_to_all_view_replicas() {
         sleep(5 * SECOND).await;
         cluster.node(1).run(All, &insert(0, 0, 2)).await;
         cluster.divergence().await.is_none()
+    });
+}
+
+#[rstest]
+fn a_build_retracts_what_a_stale_base_replica_asserts(
+    #[values(
+        "UPDATE k.t SET a = 2 WHERE p = 0 AND c = 0",
+        "DELETE FROM k.t WHERE p = 0"
+    )]
+    missed: &str,
+) {
+    assert_needed(InjectedBug::BuildFromOwnRows, async |bugs| {
+        let mut cluster = Cluster::with_views(bugs, 3, 3, &[]).await;
+        cluster.node(1).run(All, &insert(0, 0, 1)).await;
+        cluster.stop_hints();
+        let (_, machine) = cluster.lose(3).await;
+        cluster.node(1).run(Quorum, missed).await;
+        cluster.start(3, machine).await;
+        sleep(5 * SECOND).await;
+        cluster.create_views(&[BY_A]).await;
+        cluster
+            .node(1)
+            .select(All, "SELECT p FROM k.by_a WHERE a = 1")
+            .await
+            .is_empty()
     });
 }
 
