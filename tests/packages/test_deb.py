@@ -27,6 +27,7 @@ def test_the_unit_fits_the_package(service):
     assert f"\nworkdir: /var/lib/{service['StateDirectory']}\n" in (ROOT / "etc/messina/messina.yaml").read_text()
     assert (ROOT / "var/lib/dpkg/info/messina.conffiles").read_text().split() == ["/etc/messina/messina.yaml"]
     assert (ROOT / "usr/share/doc/messina/docs/operations/running.md").is_file()
+    assert "tokio" in (ROOT / "usr/share/doc/messina/NOTICES.txt").read_text()
 
 
 def test_the_service_notifies_systemd_and_serves_a_driver(service, tmp_path, connect, write_and_read):

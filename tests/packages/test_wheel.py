@@ -18,6 +18,10 @@ def test_the_programs_are_installed(program):
     assert program in subprocess.check_output([Path(sys.executable).with_name(program), "--help"], text=True)
 
 
+def test_the_licences_of_others_are_included():
+    assert "tokio" in Path(messina.__file__).with_name("NOTICES.txt").read_text()
+
+
 def test_one_node(messina_node, connect, write_and_read):
     assert metadata.version("messina") in messina_node.log()
     write_and_read(connect([messina_node.address], messina_node.port), 1)
