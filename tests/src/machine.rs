@@ -420,6 +420,7 @@ impl Node {
             shard.replica.store().close(wait_max()).await.unwrap();
             assert_eq!(shard.tasks.close(wait_max()).await, [""; 0]);
         }
+        self.shared.unsynced_file.remove();
         self.local.close(wait_max()).await.unwrap();
         assert_eq!(self.control.close(wait_max()).await, [""; 0]);
         self.shared.storage.close(wait_max()).await.unwrap();

@@ -30,6 +30,7 @@ mod shards;
 mod shared;
 mod stored_names;
 mod superuser;
+mod unsynced_file;
 mod view_builds;
 
 use std::rc::Rc;
@@ -57,6 +58,7 @@ pub use peers::Transport;
 pub use shards::{Shard, ShardInit};
 pub use shared::NodeShared;
 
+use self::unsynced_file::UnsyncedFile;
 use crate::view_checks::losses::may_lack_writes;
 use crate::view_checks::tasks::ViewChecks;
 use crate::virtual_tables::NodeVirtualTables;
@@ -148,6 +150,8 @@ pub(crate) async fn boot_with(
     // The batch log may still bring old writes when the commit logs are done with.
     let batchlog_pin = storage.watermarks().pin_all();
     let (replayed, report) = shards::replay(&storage, &raft.published, &raft.running).await?;
+    let unsynced_file =
+        UnsyncedFile::open(&env.files, &options.storage).context("record the commit log mode")?;
     let shared = NodeShared {
         clients: Clients::new(&options.query, shards, VERSIONS.cql, &env),
         streams: Streams::new(Arc::clone(&env.clock)),
@@ -169,7 +173,8 @@ pub(crate) async fn boot_with(
         coordinator: Published::new(options.coordinator),
         hint_backlog: HintBacklog::new(shards),
         coordinator_counters: Arc::default(),
-        may_have_lost_writes: may_lack_writes(&options.storage, &report),
+        may_have_lost_writes: unsynced_file.was_found || may_lack_writes(&options.storage, &report),
+        unsynced_file,
         large_responses: options.large_responses,
         counters: senders.counters,
         config: Published::new(options.config),

@@ -379,6 +379,7 @@ impl Serving {
         for shard in &self.shards {
             shard.stopped().await;
         }
+        self.node.unsynced_file.remove();
         close(&self.local, "system tables", SYSTEM_FLUSH_TIMEOUT).await;
         self.tasks.close(Deadline::after(TASK_TIMEOUT)).await;
         let _ = Deadline::after(TASK_TIMEOUT)

@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 use super::clock_file::ClockFile;
 use super::clock_readings::ClockSkews;
 use super::options::BalancerOptions;
+use super::unsynced_file::UnsyncedFile;
 use crate::view_checks::tasks::ViewChecks;
 
 /// State shared by all threads of a node; clones refer to the same state.
@@ -74,6 +75,8 @@ pub struct NodeShared {
     pub closes_clients: CancellationToken,
     /// Whether its commit logs may have lacked writes that it had acknowledged.
     pub may_have_lost_writes: bool,
+    /// Says so to the next start.
+    pub unsynced_file: UnsyncedFile,
     /// When it started, on its clock that never jumps.
     pub started: Duration,
 }
