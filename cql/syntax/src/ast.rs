@@ -70,6 +70,8 @@ pub enum StatementKind {
     CreateView(Box<CreateView>),
     AlterView(AlterView),
     DropView(DropObject),
+    /// The `SELECT *` of the rows to look at.
+    PruneView(Box<Select>),
     CreateFunction(Box<CreateFunction>),
     DropFunction(DropFunction),
     CreateAggregate(Box<CreateAggregate>),
@@ -155,6 +157,7 @@ impl StatementKind {
             Self::CreateView(_) => "CREATE MATERIALIZED VIEW",
             Self::AlterView(_) => "ALTER MATERIALIZED VIEW",
             Self::DropView(_) => "DROP MATERIALIZED VIEW",
+            Self::PruneView(_) => "PRUNE MATERIALIZED VIEW",
             Self::CreateFunction(_) => "CREATE FUNCTION",
             Self::DropFunction(_) => "DROP FUNCTION",
             Self::CreateAggregate(_) => "CREATE AGGREGATE",

@@ -146,6 +146,7 @@ keywords! {
     Permission "PERMISSION" Free,
     Permissions "PERMISSIONS" Free,
     Primary "PRIMARY" Reserved,
+    Prune "PRUNE" Free,
     Reducefunc "REDUCEFUNC" Free,
     Rename "RENAME" Reserved,
     Replace "REPLACE" Free,

@@ -118,6 +118,11 @@ impl Display for StatementKind {
             Self::CreateIndex(create) => create.fmt(f),
             Self::CreateView(create) => create.fmt(f),
             Self::AlterView(alter) => alter.fmt(f),
+            Self::PruneView(rows) => {
+                write!(f, "{} {}", self.verb(), rows.from)?;
+                clause(f, " WHERE ", &rows.relations)?;
+                rows.using.fmt(f)
+            }
             Self::CreateFunction(create) => create.fmt(f),
             Self::CreateAggregate(create) => create.fmt(f),
             Self::DropFunction(drop) | Self::DropAggregate(drop) => {

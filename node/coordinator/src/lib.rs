@@ -69,6 +69,7 @@ pub use schema_agreement::SchemaAgreement;
 pub use trace_store::{TraceStore, TracedRequest};
 pub use view_check::{
     CheckPosition, RequiredCheck, RequiredChecks, ViewCheck, ViewCheckError, ViewCheckReport,
+    prune_view,
 };
 pub use views::{BuildCursor, BuildError, ViewBuilder, ViewDelivery};
 pub use virtual_tables::{VirtualRead, VirtualReadPermit, VirtualTables};

@@ -14,6 +14,7 @@
 
 mod check;
 mod error;
+mod prune;
 mod replicas;
 mod report;
 mod store;
@@ -21,5 +22,6 @@ mod suspects;
 
 pub use check::ViewCheck;
 pub use error::ViewCheckError;
+pub use prune::prune_view;
 pub use report::{CheckPosition, ViewCheckReport};
 pub use store::{RequiredCheck, RequiredChecks};

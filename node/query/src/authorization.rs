@@ -205,6 +205,9 @@ impl Caller {
                 UtilityKind::Group0(Group0Statement::Access(change)) => {
                     change.authorize(self.user.as_ref(), access)
                 }
+                UtilityKind::PruneView(plan) => {
+                    self.check_table(Permission::Modify, state.schema.base_of(plan.table()))
+                }
                 UtilityKind::List(list) => list.authorize(self.user.as_ref(), access),
                 UtilityKind::Nothing | UtilityKind::Describe(..) => self.check(User::check_login),
             },

@@ -123,6 +123,8 @@ pub(crate) struct Utility {
 pub(crate) enum UtilityKind {
     /// Goes through group 0.
     Group0(Group0Statement),
+    /// PRUNE MATERIALIZED VIEW.
+    PruneView(Box<ReadPlan>),
     /// DROP IF EXISTS of what does not exist.
     Nothing,
     /// DESCRIBE: rows made of the schema.
@@ -281,6 +283,7 @@ impl StatementKind {
                 Some(AccessStatement::List(list)) => UtilityKind::List(list),
                 None => unreachable!("EXPLAIN does not accept role statements"),
             },
+            PreparedKind::PruneView(plan) => UtilityKind::PruneView(plan),
             PreparedKind::Nothing => UtilityKind::Nothing,
             PreparedKind::Describe(plan) => UtilityKind::Describe(columns, plan),
             PreparedKind::Explain(plan) => {
@@ -337,6 +340,7 @@ impl StatementKind {
                 UtilityKind::List(list) if list.is_about_levels() => "ADMIN",
                 UtilityKind::Group0(Group0Statement::Access(_)) | UtilityKind::List(_) => "DCL",
                 UtilityKind::Group0(_) | UtilityKind::Nothing => "DDL",
+                UtilityKind::PruneView(_) => "DML",
                 UtilityKind::Describe(..) => "OTHER",
             },
         }
@@ -360,6 +364,7 @@ impl StatementKind {
                     (Some(change.subject().0), change.subject().1)
                 }
                 UtilityKind::Group0(Group0Statement::Truncate(table)) => of(table),
+                UtilityKind::PruneView(plan) => of(plan.table()),
                 _ => (None, None),
             },
         }])
@@ -373,7 +378,10 @@ impl StatementKind {
             Self::Write(_) | Self::Use(_) => None,
             Self::Utility(utility) => match &utility.kind {
                 UtilityKind::Describe(columns, _) => Some(columns),
-                UtilityKind::Group0(_) | UtilityKind::Nothing | UtilityKind::List(_) => None,
+                UtilityKind::Group0(_)
+                | UtilityKind::PruneView(_)
+                | UtilityKind::Nothing
+                | UtilityKind::List(_) => None,
             },
         }
     }

@@ -17,6 +17,7 @@ use node_env::injection::Action;
 use node_env::{Deadline, InjectedBug, InjectedBugs, Rng as _, SeededRng};
 use node_rpc::simulation::SimLink;
 use node_storage::{LogOptions, SyncMode, WriteBatch};
+use rstest::rstest;
 use tokio::time::sleep;
 
 use super::{Member, NODES, address, cluster_with, nodes_of};
@@ -178,6 +179,48 @@ pub(super) async fn await_automatic_checks(members: &[Member]) -> u64 {
     })
     .await;
     checks().map(|checks| checks.counters.repaired.get()).sum()
+}
+
+#[test]
+fn prune_deletes_the_surplus_rows_of_the_partitions_that_it_names() {
+    run(1, async {
+        let members = start(NODES, 1, |_, _| {}).await;
+        let first = &members[0];
+        // The partition of `by_v` is `p`.
+        plant(&members, &insert(first, 0, 0), None, (3, 1)).await;
+        plant(&members, &insert(first, 1, 1), None, (3, 3)).await;
+        for p in 1..=4 {
+            plant(&members, &insert(first, p, 0), None, (0, 2)).await;
+        }
+        for (partitions, surplus) in [
+            (" WHERE v IN (1, 6)", 3),
+            (" WHERE token(v) > token(2) AND token(v) < token(2)", 3),
+            (" WHERE token(v) >= token(2) AND token(v) <= token(2)", 2),
+            (" USING TIMEOUT 1m", 0),
+        ] {
+            let statement = format!("PRUNE MATERIALIZED VIEW k.by_v{partitions}");
+            first.request(One, &statement).await.unwrap();
+            assert_eq!(
+                differences(check(first, "by_v", false).await),
+                [1, surplus, 0],
+                "{statement}"
+            );
+        }
+        for (statement, message) in [
+            ("k.t", "not a materialized view"),
+            ("k.by_v WHERE v = 1 AND p = 1", "whole partitions"),
+            ("k.by_v WHERE w = 1", "whole partitions"),
+            ("k.by_v WHERE v > 1", "whole partitions"),
+            ("k.by_v WHERE v = ?", "Bind variables"),
+            ("k.by_v USING TIMEOUT 1ms", "timed out"),
+        ] {
+            let error = first
+                .request(One, &format!("PRUNE MATERIALIZED VIEW {statement}"))
+                .await
+                .unwrap_err();
+            assert!(error.to_string().contains(message), "{statement}: {error}");
+        }
+    });
 }
 
 #[test]
@@ -468,8 +511,8 @@ fn a_required_check_survives_a_restart_and_waits_for_replicas() {
     });
 }
 
-#[test]
-fn an_unclean_start_in_periodic_mode_begins_a_check() {
+#[rstest]
+fn an_unclean_start_in_periodic_mode_begins_a_check(#[values(true, false)] replays: bool) {
     run(1, async {
         let periodic = |_, machine: &mut Machine| {
             machine.options.storage.log.sync = SyncMode::Periodic(SECOND)
@@ -483,6 +526,9 @@ fn an_unclean_start_in_periodic_mode_begins_a_check() {
                 .all(|member| member.node.shared.view_checks.list().is_empty())
         );
         let third = members.pop().unwrap();
+        for shard in third.node.shards.iter().filter(|_| !replays) {
+            shard.replica.store().flush().await.unwrap();
+        }
         members.push(third.crash_and_start(&mut SeededRng::new(1)).await);
         assert_eq!(await_automatic_checks(&members).await, 8);
         assert_agree(&members[0]).await;

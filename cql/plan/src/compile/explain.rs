@@ -65,6 +65,10 @@ fn lines(kind: &PreparedKind) -> Vec<String> {
             lines
         }
         PreparedKind::Truncate(table) => vec![format!("drop all rows of {}", name(table))],
+        PreparedKind::PruneView(plan) => vec![format!(
+            "delete the rows of {} that have no base row",
+            name(&plan.table)
+        )],
         PreparedKind::Schema(_) => vec!["schema change".to_owned()],
         PreparedKind::Access => unreachable!("access statements are rejected before planning"),
         PreparedKind::Nothing => {

@@ -28,18 +28,19 @@ pub fn prepare(
 ) -> Result<Prepared, PlanError> {
     let scope = Scope { schema, keyspace };
     let mut variables = Variables::new(statement.markers().len());
-    let defines = |kind: &StatementKind| {
+    let takes_no_markers = |kind: &StatementKind| {
         matches!(
             kind,
             StatementKind::CreateView(_)
                 | StatementKind::CreateTable(_)
                 | StatementKind::AlterTable(_)
+                | StatementKind::PruneView(_)
         )
     };
     let planned = match &statement.kind {
         kind if !statement.markers().is_empty()
-            && (defines(kind)
-                || matches!(kind, StatementKind::Explain { explained, .. } if defines(explained))) =>
+            && (takes_no_markers(kind)
+                || matches!(kind, StatementKind::Explain { explained, .. } if takes_no_markers(explained))) =>
         {
             Err(PlanError::invalid(format!(
                 "Bind variables are not allowed in {} statements",
@@ -125,6 +126,9 @@ fn plan(
             PreparedKind::Use(Arc::from(name.as_str()))
         }
         StatementKind::Truncate(name) => PreparedKind::Truncate(Arc::clone(scope.writable(name)?)),
+        StatementKind::PruneView(rows) => {
+            PreparedKind::PruneView(Box::new(select::pruned_rows(rows, scope, variables)?))
+        }
         StatementKind::Describe(one) => {
             let (plan, result) = describe::describe(one, scope);
             return Ok((PreparedKind::Describe(plan), Some(result)));
@@ -145,6 +149,7 @@ fn tables(kind: &PreparedKind, schema: &Schema) -> Vec<(TableId, Uuid)> {
         PreparedKind::Write(plan) => vec![&plan.table],
         PreparedKind::Batch(batch) => batch.statements.iter().map(|one| &one.table).collect(),
         PreparedKind::Read(plan) => vec![&plan.table],
+        PreparedKind::PruneView(plan) => vec![&plan.table],
         PreparedKind::Truncate(table) => vec![table],
         PreparedKind::Schema(Change::CreateView(create)) => {
             Vec::from_iter(schema.table_by_id(create.base))

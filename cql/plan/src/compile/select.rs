@@ -30,6 +30,39 @@ pub(crate) fn select(
     Ok((clear, result))
 }
 
+/// Plans the partitions of PRUNE MATERIALIZED VIEW.
+pub(crate) fn pruned_rows(
+    rows: &Select,
+    scope: &Scope<'_>,
+    variables: &mut Variables,
+) -> Result<ReadPlan, PlanError> {
+    let (_, table) = scope.table(&rows.from)?;
+    if table.view.is_none() {
+        let message = format!(
+            "{}.{} is not a materialized view",
+            table.keyspace, table.name
+        );
+        return Err(PlanError::invalid(message).at(rows.from.span()));
+    }
+    let restrictions = Restrictions::compile(
+        &rows.relations,
+        table,
+        &mut variables.clone(),
+        Filtering::Allowed,
+    )?;
+    if !restrictions.filters.is_empty()
+        || restrictions
+            .columns(table)
+            .any(|column| column.kind != ColumnKind::PartitionKey)
+    {
+        return Err(
+            PlanError::invalid("PRUNE MATERIALIZED VIEW works on whole partitions")
+                .help("restrict the whole partition key with = or IN, or its token"),
+        );
+    }
+    Ok(plan(rows, scope, variables, Masks::Ignore)?.0)
+}
+
 fn plan(
     select: &Select,
     scope: &Scope<'_>,

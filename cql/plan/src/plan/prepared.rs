@@ -46,6 +46,8 @@ pub enum PreparedKind {
     Use(Arc<str>),
     /// TRUNCATE.
     Truncate(Arc<Table>),
+    /// PRUNE MATERIALIZED VIEW, of the partitions that this plan reads.
+    PruneView(Box<ReadPlan>),
     /// DROP IF EXISTS of what does not exist.
     Nothing,
     /// A statement about roles, permissions or service levels, of which a schema knows nothing.

@@ -49,6 +49,29 @@ pub(super) fn select(input: Tokens<'_>) -> Parsed<'_, Select> {
     Ok((input, select))
 }
 
+/// Reads on behind `PRUNE`.
+pub(super) fn pruned_rows(input: Tokens<'_>) -> Parsed<'_, Select> {
+    let (input, span) = phrase([Keyword::Materialized, Keyword::View])(input)?;
+    let (input, from) = qualified("a view")(input)?;
+    let (input, relations) = where_clause(input)?;
+    let (input, using) = using(&[UsingKind::Timeout])(input)?;
+    let select = Select {
+        json: false,
+        distinct: false,
+        selectors: Selectors::All(span),
+        from,
+        relations,
+        group_by: Vec::new(),
+        order_by: Vec::new(),
+        per_partition_limit: None,
+        limit: None,
+        allow_filtering: None,
+        bypass_cache: None,
+        using,
+    };
+    Ok((input, select))
+}
+
 /// `JSON` and `DISTINCT` are also fine names of columns; they are modifiers if a selector follows.
 fn modifier(input: Tokens<'_>, word: Keyword) -> (Tokens<'_>, bool) {
     if input.keyword_at(0) != Some(word) {

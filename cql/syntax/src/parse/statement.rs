@@ -78,6 +78,9 @@ fn kind(input: Tokens<'_>) -> Parsed<'_, StatementKind> {
         Some(Keyword::Create) => create(rest),
         Some(Keyword::Alter) => alter(rest),
         Some(Keyword::Drop) => drop(rest),
+        Some(Keyword::Prune) => select::pruned_rows
+            .map(|rows| StatementKind::PruneView(Box::new(rows)))
+            .parse(rest),
         Some(Keyword::Grant) => access::grant(rest),
         Some(Keyword::Revoke) => access::revoke(rest),
         Some(Keyword::List) => access::list(rest),

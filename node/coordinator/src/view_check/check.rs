@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use cql_mutation::{Position, RowBuf, ViewComparer};
 use cql_types::{TableId, Token};
-use node_env::{Deadline, Env, InjectedBugs, Injections, Stopwatch};
+use node_env::{Deadline, InjectedBugs, Injections, Stopwatch};
 use node_replica::truncation::request_truncation;
 use tokio::time::sleep;
 
@@ -44,6 +44,8 @@ pub struct ViewCheck {
     repairs: bool,
     stage: Stage,
     position: CheckPosition,
+    /// The last token of the view that is scanned.
+    last: Token,
     resume: Option<Box<Position>>,
     checkpoint: CheckPosition,
     suspects: Vec<Suspect>,
@@ -59,7 +61,6 @@ impl ViewCheck {
     #[must_use]
     pub fn new(
         coordinator: &Coordinator,
-        env: &Env,
         view: TableId,
         repairs: bool,
         position: CheckPosition,
@@ -71,12 +72,13 @@ impl ViewCheck {
                 clock: Arc::clone(&coordinator.clock),
                 options: coordinator.options.clone(),
             },
-            injections: env.injections.clone(),
-            bugs: env.bugs,
+            injections: coordinator.view_builder().injections.clone(),
+            bugs: coordinator.local.state().local.bugs,
             view,
             repairs,
             stage: Stage::Scan,
             position,
+            last: Token::MAX,
             resume: None,
             checkpoint: position,
             suspects: Vec::new(),
@@ -85,6 +87,11 @@ impl ViewCheck {
             batch_rows: PAGE_ROWS,
             report: ViewCheckReport::default(),
         }
+    }
+
+    /// The same, ending at a token of the view.
+    pub(super) fn until(self, last: Token) -> Self {
+        Self { last, ..self }
     }
 
     /// What it has found so far.
@@ -202,7 +209,7 @@ impl ViewCheck {
     ) -> Result<bool, ViewCheckError> {
         let scan = self
             .replicas
-            .scan(comparer.base(), from, self.resume.clone());
+            .scan(comparer.base(), (from, Token::MAX), self.resume.clone());
         let Page { rows, next, resume } = scan.await?;
         let (mut wanted, mut wanted_rows) = (Vec::new(), Vec::new());
         let now = self.replicas.clock.expiry_seconds();
@@ -233,7 +240,7 @@ impl ViewCheck {
     ) -> Result<bool, ViewCheckError> {
         let scan = self
             .replicas
-            .scan(comparer.view(), from, self.resume.clone());
+            .scan(comparer.view(), (from, self.last), self.resume.clone());
         let Page { rows, next, resume } = scan.await?;
         let found = Vec::from_iter(rows.into_iter().filter_map(|(view, versions)| {
             let (_, row) = versions.iter().find(|(_, row)| comparer.is_live(row))?;

@@ -35,7 +35,7 @@ pub(super) type RowVersions = BTreeMap<PrimaryKey, Vec<(HostId, RowBuf)>>;
 pub(super) struct Page {
     /// The rows that some replica has, dead or alive, as those replicas have them.
     pub(super) rows: RowVersions,
-    /// The token at which the scan goes on; `None` at the end of the table.
+    /// The token at which the scan goes on; `None` at the end of the range.
     pub(super) next: Option<Token>,
     /// What is done of that token.
     pub(super) resume: Option<Box<Position>>,
@@ -57,16 +57,16 @@ pub(super) fn merged(versions: &[(HostId, RowBuf)]) -> RowBuf {
 }
 
 impl Replicas {
-    /// A page of one tablet, from a token on.
+    /// A page of one tablet, within a range of tokens.
     pub(super) async fn scan(
         &self,
         table: &Arc<Table>,
-        from: Token,
+        (from, end): (Token, Token),
         resume: Option<Box<Position>>,
     ) -> Result<Page, ViewCheckError> {
         let state = self.local.state();
         let tablet = state.tablets.get(table.id).and_then(|map| map.tablet(from));
-        let last = tablet.ok_or(ViewCheckError::Dropped)?.last_token;
+        let last = tablet.ok_or(ViewCheckError::Dropped)?.last_token.min(end);
         let hosts = self.read_hosts(&state, table, from)?;
         let version = state.topology.version;
         drop(state);
@@ -94,7 +94,7 @@ impl Replicas {
             rows,
             next: match &resume {
                 Some(position) => Some(position.token),
-                None => last.0.checked_add(1).map(Token),
+                None => last.next().filter(|_| last < end),
             },
             resume,
         })

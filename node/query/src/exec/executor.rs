@@ -10,6 +10,7 @@ use cql_syntax::DescribeTarget;
 use node_coordinator::{Coordinator, ShardView};
 use node_env::{Setting, Spawn};
 use node_group0::Group0Handle;
+use tokio::sync::Semaphore;
 
 use super::batch::{self, BatchBinder};
 use super::bound::Bound;
@@ -48,6 +49,8 @@ pub struct Executor {
     pub(super) limits: Setting<QueryLimits>,
     pub(super) offload: Rc<OffloadQueue>,
     conditionals: Rc<Conditionals>,
+    /// One PRUNE at a time: each holds about 10 MB.
+    pub(super) prunes: Arc<Semaphore>,
 }
 
 impl Executor {
@@ -72,6 +75,7 @@ impl Executor {
             limits: Setting::from(&clients.limits),
             offload,
             conditionals: Rc::new(Conditionals::new(counters)),
+            prunes: Arc::new(Semaphore::new(1)),
         }
     }
 
@@ -407,6 +411,7 @@ impl Executor {
                     text,
                 ));
             }
+            UtilityKind::PruneView(plan) => return self.prune_view(responder, plan, &utility.text),
             UtilityKind::Nothing => responder.void(&[], out),
             UtilityKind::Describe(columns, plan) => {
                 let state = self.coordinator.state();

@@ -13,7 +13,7 @@ pub(super) async fn run_check(
     from: CheckPosition,
     mut on_checkpoint: impl AsyncFnMut(CheckPosition) -> Result<(), ViewCheckError>,
 ) -> Result<(), ViewCheckError> {
-    let mut check = ViewCheck::new(coordinator, &node.env, task.view, task.repairs, from);
+    let mut check = ViewCheck::new(coordinator, task.view, task.repairs, from);
     while check.checkpoint() != CheckPosition::End {
         let before = check.report();
         let Some(stepped) = task.ended.run_until_cancelled(check.step()).await else {
