@@ -118,7 +118,9 @@ impl TableScan {
                 .table()
                 .range((bounds.start.clone(), bounds.end.clone())),
         );
-        Ok(next_item(&mut iter, bounds.direction)?.map(|head| Self::Iter(iter, head)))
+        Ok(reader
+            .checked(next_item(&mut iter, bounds.direction))?
+            .map(|head| Self::Iter(iter, head)))
     }
 
     #[inline]
@@ -126,7 +128,7 @@ impl TableScan {
         match self {
             Self::Cursor(cursor) => cursor.advance(reader, borrowed(&bounds.end)),
             Self::Iter(iter, head) => {
-                while let Some(item) = next_item(iter, bounds.direction)? {
+                while let Some(item) = reader.checked(next_item(iter, bounds.direction))? {
                     if item.key.user_key != head.key.user_key {
                         *head = item;
                         return Ok(true);

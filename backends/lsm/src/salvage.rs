@@ -18,6 +18,7 @@ use crate::error::translate;
 use crate::losses::Loss;
 use crate::opener::OpenTree;
 use crate::state::LsmState;
+use crate::table::TableReader;
 use crate::view::find;
 
 /// Where damaged files are kept.
@@ -34,18 +35,20 @@ impl LsmState {
         }
         let damaged = self
             .view()?
-            .tables()
-            .find(|table| is_damaged(table))
+            .runs()
+            .iter()
+            .flatten()
+            .find(|reader| is_damaged(reader.table()))
             .cloned();
-        let Some(table) = damaged else {
+        let Some(reader) = damaged else {
             self.opener.losses.damaged.store(false, Ordering::Release);
             return Ok(());
         };
         // There may be others: the next step looks again.
         let temporary = open.directory.path.join(".tmp-salvaged");
-        let lost = self.copy_readable_entries(&table, &temporary)?;
+        let lost = self.copy_readable_entries(reader.table(), &temporary)?;
         self.opener.losses.add(lost)?;
-        if self.reopen(open, || replace(&table, &temporary, &open.directory.path))? {
+        if self.reopen(open, || replace(&reader, &temporary, &open.directory.path))? {
             Ok(())
         } else {
             Err(Error::IngestInProgress)
@@ -131,7 +134,8 @@ fn is_damaged(table: &Table) -> bool {
     clippy::disallowed_methods,
     reason = "an engine owns the files of its directory"
 )]
-fn replace(table: &Table, new: &Path, directory: &Path) -> Result<(), Error> {
+fn replace(reader: &TableReader, new: &Path, directory: &Path) -> Result<(), Error> {
+    let table = reader.table();
     let replacing = |error| Error::io("replace a damaged table", error);
     let aside = directory.join(DAMAGED_DIRECTORY);
     create_durably(&aside).map_err(replacing)?;
@@ -140,7 +144,10 @@ fn replace(table: &Table, new: &Path, directory: &Path) -> Result<(), Error> {
         fs::hard_link(&*table.path, &kept).map_err(replacing)?;
         sync_directory(&aside).map_err(replacing)?;
     }
-    fs::rename(new, &*table.path).map_err(replacing)?;
+    reader.set_replaced(true);
+    fs::rename(new, &*table.path)
+        .inspect_err(|_| reader.set_replaced(false))
+        .map_err(replacing)?;
     table
         .path
         .parent()

@@ -72,37 +72,48 @@ impl ViewScan {
             .map_or(Ok(()), |loss| Err(loss.error()))
     }
 
-    /// Returns whether the run is still there.
+    /// Removes the run at its end.
     #[inline]
-    fn advance(&mut self, at: usize) -> lsm_tree::Result<bool> {
-        let Some(run) = self.runs.get_mut(at) else {
-            return Ok(false);
-        };
-        let has_entry = run.advance(self.view.runs(), &self.bounds)?;
-        if !has_entry {
+    fn advance(&mut self, at: usize) -> lsm_tree::Result<()> {
+        if let Some(run) = self.runs.get_mut(at)
+            && !run.advance(self.view.runs(), &self.bounds)?
+        {
             self.runs.remove(at);
         }
-        Ok(has_entry)
+        Ok(())
     }
 
-    /// Takes the newest version of the nearest key, and passes by older versions of any key.
+    /// Takes the newest version of the nearest key, and passes by the older ones.
     #[inline]
     fn take_nearest(&mut self) -> lsm_tree::Result<()> {
         if let Some(taken) = self.taken.take() {
             self.advance(taken)?;
         }
-        let (mut nearest, mut other) = (0, 1);
-        while let (Some(best), Some(next)) = (self.runs.get(nearest), self.runs.get(other)) {
-            match (next.key().cmp(best.key()), self.bounds.direction) {
-                (Ordering::Equal, _) => other += usize::from(self.advance(other)?),
-                (Ordering::Less, Direction::Forward) | (Ordering::Greater, Direction::Reverse) => {
-                    (nearest, other) = (other, other + 1)
+        let (mut nearest, mut has_older) = (0, false);
+        for (at, run) in self.runs.iter().enumerate().skip(1) {
+            match (
+                self.key_of(nearest).map(|best| run.key().cmp(best)),
+                self.bounds.direction,
+            ) {
+                (Some(Ordering::Equal), _) => has_older = true,
+                (Some(Ordering::Less), Direction::Forward)
+                | (Some(Ordering::Greater), Direction::Reverse) => {
+                    (nearest, has_older) = (at, false)
                 }
-                (Ordering::Less | Ordering::Greater, _) => other += 1,
+                _ => {}
+            }
+        }
+        for at in (nearest + 1..self.runs.len()).rev().filter(|_| has_older) {
+            if self.key_of(at) == self.key_of(nearest) {
+                self.advance(at)?;
             }
         }
         self.taken = Some(nearest);
         Ok(())
+    }
+
+    fn key_of(&self, run: usize) -> Option<&[u8]> {
+        self.runs.get(run).map(RunScan::key)
     }
 
     /// The run that has the next key, with a value or a tombstone.

@@ -204,7 +204,8 @@ impl View {
         let mut versions = self
             .runs
             .iter()
-            .filter_map(|run| find(table_for(run, key)?.table(), key).transpose());
+            .filter_map(|run| table_for(run, key))
+            .filter_map(|reader| reader.checked(find(reader.table(), key)).transpose());
         let newest = versions
             .next()
             .transpose()

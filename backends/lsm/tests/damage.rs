@@ -186,3 +186,43 @@ fn an_empty_database_has_no_files_but_its_lock() {
         Some(&value(2, 0)[..])
     );
 }
+
+#[test]
+fn a_snapshot_does_not_read_the_file_that_has_replaced_a_damaged_one() {
+    let (_folder, engine) = damaged();
+    let lost = lost(&*engine);
+    let before = engine.snapshot();
+    engine.compact(CompactionGoal::Due).expect("salvaged");
+    let behind = key(lost.last().expect("a lost key") + 1);
+    assert!(matches!(before.get(&behind), Err(Error::Io { .. })));
+    assert!(engine.get(&behind).expect("read").is_some());
+}
+
+#[test]
+fn a_scan_returns_the_keys_before_a_damaged_block_of_a_newer_run() {
+    let folder = TempDir::new().expect("a folder");
+    let engine = open(folder.path());
+    let put_keys = |engine: &dyn Engine, keys: &[&[u8]], bytes| {
+        let mut ingest = engine.ingest().expect("an ingest");
+        for key in keys {
+            ingest.put(key, &vec![7; bytes]).expect("put");
+        }
+        ingest.finish().expect("finished");
+    };
+    put_keys(&*engine, &[b"a", b"z"], 1);
+    // A block each.
+    put_keys(&*engine, &[b"m", b"n"], 2_000);
+    put_keys(&*engine, &[b"m"], 1);
+    engine.close().expect("closed");
+    drop(engine);
+    flip(&largest_table(folder.path()), 3_000);
+    let snapshot = open(folder.path()).snapshot();
+    let mut scan = snapshot
+        .scan(Bound::Unbounded, Bound::Unbounded, Direction::Forward)
+        .expect("a scan");
+    assert_eq!(
+        scan.next().expect("undamaged").expect("an entry").0,
+        &b"a"[..]
+    );
+    assert!(matches!(scan.next(), Err(Error::Corrupt { .. })));
+}

@@ -13,12 +13,13 @@ use cql_types::WriteTime;
 
 use crate::clustering::ClusteringKey;
 use crate::codec::{DecodeError, OrTruncated as _, Reader, bytes_len, put_bytes, put_varint};
-use crate::large::{long_value, shadow, take_long};
+use crate::large::{RowParts, long_value, shadow, take_long};
 use crate::merge::Shadowed;
 use crate::range::{
     RangeTombstone, RangeTombstoneRuns, RangeTombstones, put_deletion, take_deletion,
 };
 use crate::row::{Deletion, RowBuf, RowRef};
+use crate::view::liveness::generation;
 
 const FLAG_DELETION: u8 = 0x01;
 const FLAG_STATIC: u8 = 0x02;
@@ -45,9 +46,18 @@ pub struct LongCell {
     /// The cell alone, as a part of a [large row](crate::LargeRow).
     pub cell: Bytes,
     value_bytes: usize,
+    /// Of its row, in a view.
+    generation: Option<WriteTime>,
 }
 
 impl LongCell {
+    /// Whether a row in memory, whole or in `parts`, is a later generation of a view row than the one that it came with.
+    #[must_use]
+    pub fn is_outdated_by(&self, row: RowRef<'_>, parts: Option<&RowParts>) -> bool {
+        self.generation.is_some()
+            && self.generation < parts.map_or_else(|| generation(row), RowParts::generation)
+    }
+
     /// Its write time.
     #[must_use]
     pub fn timestamp(&self) -> Option<WriteTime> {
@@ -143,6 +153,7 @@ impl PartitionUpdate {
                 clustering: key.cloned(),
                 cell,
                 value_bytes,
+                generation: generation(row.as_ref()),
             })
         });
         long.collect()

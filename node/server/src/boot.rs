@@ -173,7 +173,8 @@ pub(crate) async fn boot_with(
         coordinator: Published::new(options.coordinator),
         hint_backlog: HintBacklog::new(shards),
         coordinator_counters: Arc::default(),
-        may_have_lost_writes: unsynced_file.was_found || may_lack_writes(&options.storage, &report),
+        may_have_lost_writes: unsynced_file.awaits_checks()
+            || may_lack_writes(&options.storage, &report),
         unsynced_file,
         large_responses: options.large_responses,
         counters: senders.counters,

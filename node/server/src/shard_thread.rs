@@ -112,7 +112,7 @@ async fn run(
     ready: oneshot::Sender<Result<(), BootError>>,
 ) {
     let name = format!("shard {}", init.number());
-    let injections = init.env().injections.clone();
+    let (injections, unsynced_file) = (init.env().injections.clone(), init.unsynced_file().clone());
     let started = init.start().and_then(|shard| {
         if let Some(audit) = audit {
             let storing = audit.store(Rc::clone(shard.service.executor.coordinator()));
@@ -155,6 +155,10 @@ async fn run(
         service.executor.coordinator().flush_hints().await;
     }
     close(replica.store(), &name, FLUSH_TIMEOUT).await;
+    let log = replica.store().status();
+    if log.durable < log.accepted {
+        unsynced_file.keep();
+    }
     tasks.close(Deadline::after(TASK_TIMEOUT)).await;
 }
 

@@ -1,6 +1,6 @@
 //! A table with the partitions of its filter and index that reads have pinned.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use backend::Bytes;
@@ -27,6 +27,7 @@ pub(crate) struct TableReader {
     index: OnceLock<Partitioned<Arc<BlockIndex>>>,
     budget: Arc<PinBudget>,
     pinned_bytes: AtomicU64,
+    is_replaced: AtomicBool,
 }
 
 /// A top-level index and its pinned partitions.
@@ -75,11 +76,27 @@ impl TableReader {
             index: OnceLock::new(),
             budget,
             pinned_bytes: AtomicU64::new(0),
+            is_replaced: AtomicBool::new(false),
         }
     }
 
     pub(crate) const fn table(&self) -> &Table {
         &self.table
+    }
+
+    /// A salvaged copy takes the file's name, which the next read may open, and read at the old offsets.
+    pub(crate) fn set_replaced(&self, is_replaced: bool) {
+        self.is_replaced.store(is_replaced, Ordering::SeqCst);
+    }
+
+    /// The outcome of a read, unless it may be of another file.
+    pub(crate) fn checked<T>(&self, read: lsm_tree::Result<T>) -> lsm_tree::Result<T> {
+        if self.is_replaced.load(Ordering::SeqCst) {
+            return Err(
+                std::io::Error::other("a damaged table was replaced meanwhile; retry").into(),
+            );
+        }
+        read
     }
 
     /// `hash` is that of the key for filters.
@@ -104,17 +121,12 @@ impl TableReader {
 
     /// A data block, unless it would have to be read from the file.
     pub(crate) fn cached_block(&self, handle: &BlockHandle) -> Option<Bytes> {
-        Some(
-            self.table
-                .cache
-                .get_block(self.id, handle.offset())?
-                .data
-                .into(),
-        )
+        let block = self.table.cache.get_block(self.id, handle.offset())?;
+        self.checked(Ok(block.data.into())).ok()
     }
 
     fn get_unpinned(&self, key: &[u8], hash: u64) -> lsm_tree::Result<Lookup> {
-        Ok(match self.table.get(key, SeqNo::MAX, hash)? {
+        Ok(match self.checked(self.table.get(key, SeqNo::MAX, hash))? {
             None => Lookup::Absent,
             Some(item) if item.key.is_tombstone() => Lookup::Tombstone,
             Some(item) => Lookup::Value(item.value.into()),
@@ -235,7 +247,7 @@ impl TableReader {
         let Some(files) = &self.files else {
             unreachable!("nothing of a file without partitions is pinned")
         };
-        load_block(
+        self.checked(load_block(
             self.id,
             &self.table.path,
             files,
@@ -243,7 +255,7 @@ impl TableReader {
             handle,
             block_type,
             compression,
-        )
+        ))
     }
 }
 

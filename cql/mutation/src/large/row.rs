@@ -1,5 +1,6 @@
 //! A large row in memory.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::ops::Bound;
@@ -231,8 +232,10 @@ impl LargeRow {
     /// Merges a row in.
     pub fn merge(&mut self, row: RowRef<'_>) {
         self.head = merge_heads(self.head.as_ref(), row);
-        if generation(row).is_some_and(|new| Some(new) > self.parts.generation()) {
-            (self.parts, self.bytes) = (Arc::default(), 0);
+        match generation(row).map(|new| Some(new).cmp(&self.parts.generation())) {
+            Some(Ordering::Greater) => (self.parts, self.bytes) = (Arc::default(), 0),
+            Some(Ordering::Less) => return,
+            Some(Ordering::Equal) | None => {}
         }
         self.change(|parts, part_bytes| parts.merge(row, part_bytes));
     }

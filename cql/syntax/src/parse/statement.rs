@@ -22,7 +22,7 @@ pub(super) fn statement(input: Tokens<'_>) -> Parsed<'_, Statement> {
 }
 
 /// The words that statements start with.
-const VERBS: [Keyword; 19] = [
+const VERBS: [Keyword; 20] = [
     Keyword::Select,
     Keyword::Insert,
     Keyword::Update,
@@ -42,6 +42,7 @@ const VERBS: [Keyword; 19] = [
     Keyword::Desc,
     Keyword::Explain,
     Keyword::Add,
+    Keyword::Prune,
 ];
 
 fn kind(input: Tokens<'_>) -> Parsed<'_, StatementKind> {

@@ -46,6 +46,8 @@ pub struct ViewCheck {
     position: CheckPosition,
     /// The last token of the view that is scanned.
     last: Token,
+    /// The ranges of the view that follow, the next one last.
+    ranges: Vec<(Token, Token)>,
     resume: Option<Box<Position>>,
     checkpoint: CheckPosition,
     suspects: Vec<Suspect>,
@@ -79,6 +81,7 @@ impl ViewCheck {
             stage: Stage::Scan,
             position,
             last: Token::MAX,
+            ranges: Vec::new(),
             resume: None,
             checkpoint: position,
             suspects: Vec::new(),
@@ -89,9 +92,21 @@ impl ViewCheck {
         }
     }
 
-    /// The same, ending at a token of the view.
-    pub(super) fn until(self, last: Token) -> Self {
-        Self { last, ..self }
+    /// Scans only these ranges of the view, each given by its first and last token.
+    pub(super) fn of_view_ranges(mut self, ranges: Vec<(Token, Token)>) -> Self {
+        self.ranges = ranges;
+        self.position = self.next_view_range();
+        self.checkpoint = self.position;
+        self
+    }
+
+    fn next_view_range(&mut self) -> CheckPosition {
+        self.ranges
+            .pop()
+            .map_or(CheckPosition::End, |(first, last)| {
+                self.last = last;
+                CheckPosition::View(first)
+            })
     }
 
     /// What it has found so far.
@@ -228,7 +243,8 @@ impl ViewCheck {
                 }
             }
         }
-        (self.position, self.resume) = (self.position.moved_to(next), resume);
+        self.position = next.map_or(CheckPosition::View(Token::MIN), CheckPosition::Base);
+        self.resume = resume;
         self.stage = Stage::Screen(wanted, wanted_rows);
         Ok(true)
     }
@@ -248,7 +264,8 @@ impl ViewCheck {
             Some(Suspect::new(view, base))
         }));
         self.report.view_rows += found.len() as u64;
-        (self.position, self.resume) = (self.position.moved_to(next), resume);
+        self.position = next.map_or_else(|| self.next_view_range(), CheckPosition::View);
+        self.resume = resume;
         self.stage = Stage::Screen(found, Vec::new());
         Ok(true)
     }

@@ -43,12 +43,10 @@ pub async fn prune_view(
     view: &Table,
     partitions: &Partitions,
 ) -> Result<(), ViewCheckError> {
-    for (first, last) in token_ranges(view, partitions) {
-        let mut check =
-            ViewCheck::new(coordinator, view.id, true, CheckPosition::View(first)).until(last);
-        while check.checkpoint() != CheckPosition::End {
-            check.step().await?;
-        }
+    let mut check = ViewCheck::new(coordinator, view.id, true, CheckPosition::End)
+        .of_view_ranges(token_ranges(view, partitions));
+    while check.checkpoint() != CheckPosition::End {
+        check.step().await?;
     }
     Ok(())
 }

@@ -63,14 +63,4 @@ impl CheckPosition {
             Self::End => 100,
         }
     }
-
-    /// The position at a token of the same table; without one, behind that table.
-    pub(super) const fn moved_to(self, token: Option<Token>) -> Self {
-        match (self, token) {
-            (Self::Base(_), Some(token)) => Self::Base(token),
-            (Self::Base(_), None) => Self::View(Token(i64::MIN)),
-            (Self::View(_), Some(token)) => Self::View(token),
-            (Self::View(_), None) | (Self::End, _) => Self::End,
-        }
-    }
 }

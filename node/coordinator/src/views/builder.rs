@@ -21,12 +21,13 @@ use futures_util::future::join_all;
 use futures_util::stream::{self, StreamExt as _, TryStreamExt as _};
 use node_env::{Deadline, Injected, Injections, injected_bug};
 use node_replica::{LossCause, ReadError, ReadMode, Route, ShardView, WriteError};
+use smallvec::SmallVec;
 
 use super::delivery::ViewDelivery;
 use crate::injection_points::BUILD_VIEW_PAGE;
 
 const PAGE_ROWS: u64 = 512;
-/// Requests get a turn after so many rows are derived or written, which takes about 0.1 ms.
+/// Requests get a turn after so many rows are written, or derived in whole partitions. That takes about 0.1 ms.
 const TURN_ROWS: usize = 32;
 /// The turns of a page that may wait for replicas at once.
 const WRITES_IN_FLIGHT: usize = 16;
@@ -251,16 +252,16 @@ impl ViewBuilder {
         for partition in rows.partitions {
             let own = Mutation::new(updater.base(), partition.key, partition.update);
             updater.assert_rows(&own, now, &mut derived);
-            for other in others
-                .iter()
-                .filter_map(|page| partition_of(page, &own))
-                .filter(|other| **other != own.update)
-            {
-                // What each of the two would derive from a repair by the other.
-                updater.derive_streamed(&own, other, now, &mut derived);
-                let other = Mutation::new(updater.base(), own.key.clone(), other.clone());
-                updater.derive_streamed(&other, &own.update, now, &mut derived);
+            let mut compared = SmallVec::<[&PartitionUpdate; 4]>::from_slice(&[&own.update]);
+            for other in others.iter().filter_map(|page| partition_of(page, &own)) {
+                if !compared.contains(&other) {
+                    compared.push(other);
+                    // What this replica would derive from a repair by the other; that retracts the losers of both.
+                    let repair = Mutation::new(updater.base(), own.key.clone(), other.clone());
+                    updater.derive_streamed(&repair, &own.update, now, &mut derived);
+                }
             }
+            drop(compared);
             turn += own.update.rows.len();
             if turn >= TURN_ROWS {
                 turn = 0;
@@ -301,15 +302,15 @@ impl ViewBuilder {
             .read
             .iter()
             .map(|replica| replica.host);
-        let is_peer = |host: &HostId| {
-            *host != state.local.host_id
-                && self.delivery.remote.is_up(*host)
-                && !state.topology.is_excluded(*host)
-        };
-        (
-            hosts.filter(is_peer).collect(),
-            cursor.last.min(base.tablet(token).last_token),
-        )
+        let others =
+            hosts.filter(|host| *host != state.local.host_id && !state.topology.is_excluded(*host));
+        let (up, down): (Vec<_>, Vec<_>) =
+            others.partition(|host| self.delivery.remote.is_up(*host));
+        if down.len() > up.len() {
+            let losses = &self.delivery.local.replica().view_backlog().losses;
+            losses.note(Some(view), LossCause::BuiltByMinority);
+        }
+        (up, cursor.last.min(base.tablet(token).last_token))
     }
 
     /// Leaves out a replica whose page has a row that is too large; its own build reports that.

@@ -30,6 +30,9 @@ pub enum LossCause {
     /// The node has started without the end of a commit log.
     #[error("a commit log may be incomplete")]
     CommitLog,
+    /// A stale row may have been asserted, and no other replica may see it in its own build.
+    #[error("a view was built without a majority of its base replicas")]
+    BuiltByMinority,
 }
 
 /// A reason to check views.

@@ -19,6 +19,7 @@ use tokio::sync::mpsc;
 
 use super::error::{BootContext, BootError, spawn_until_stopped};
 use super::shared::NodeShared;
+use super::unsynced_file::UnsyncedFile;
 use super::{leave, load, peers, view_builds};
 use crate::view_checks::{automatic, losses, requested};
 
@@ -154,6 +155,10 @@ impl ShardInit {
     #[must_use]
     pub fn number(&self) -> ShardId {
         self.inbox.number
+    }
+
+    pub(crate) fn unsynced_file(&self) -> &UnsyncedFile {
+        &self.shared.unsynced_file
     }
 
     /// The environment interfaces of its node.

@@ -4,6 +4,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use node_env::{FileError, Files, SyncPoint};
 use node_storage::{StorageOptions, SyncMode};
@@ -17,8 +18,10 @@ pub struct UnsyncedFile {
     files: Arc<dyn Files>,
     path: Arc<Path>,
     exists: bool,
-    /// An earlier run has left it.
-    pub(super) was_found: bool,
+    /// An earlier run has left it, and the checks for that are not durable yet.
+    awaits_checks: Arc<AtomicBool>,
+    /// A commit log of this run has ended without its last sync.
+    is_kept: Arc<AtomicBool>,
 }
 
 impl UnsyncedFile {
@@ -42,13 +45,28 @@ impl UnsyncedFile {
             files: Arc::clone(files),
             path: path.into(),
             exists: was_found || is_periodic,
-            was_found,
+            awaits_checks: Arc::new(was_found.into()),
+            is_kept: Arc::default(),
         })
+    }
+
+    pub(crate) fn awaits_checks(&self) -> bool {
+        self.awaits_checks.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn checks_are_recorded(&self) {
+        self.awaits_checks.store(false, Ordering::Release);
+    }
+
+    pub(crate) fn keep(&self) {
+        self.is_kept.store(true, Ordering::Release);
     }
 
     /// Removes it once the commit logs of the shards are closed. If it stays or returns, views are checked needlessly. Blocks.
     pub fn remove(&self) {
         if self.exists
+            && !self.awaits_checks()
+            && !self.is_kept.load(Ordering::Acquire)
             && let Err(error) = self.files.remove(&self.path)
         {
             tracing::warn!(%error, "failed to remove the file {FILE}; the next start will check all views");

@@ -8,7 +8,7 @@ use cql_types::{HostId, ShardId};
 use futures_util::future::join_all;
 use node_cluster::ClusterState;
 use node_coordinator::Coordinator;
-use node_replica::{LossCause, PossibleLoss};
+use node_replica::{LossCause, PossibleLoss, PossibleLosses};
 use node_storage::{ReplayReport, StorageOptions, SyncMode};
 use system_tables::types::NodeState;
 use tokio::time::sleep;
@@ -28,18 +28,26 @@ pub(crate) fn may_lack_writes(options: &StorageOptions, replay: &ReplayReport) -
 pub(crate) async fn report(node: NodeShared, coordinator: Rc<Coordinator>) {
     let unread = &coordinator.view_backlog().losses;
     let has_views = || node.published.load().views().next().is_some();
-    if coordinator.shard() == ShardId(0) && node.may_have_lost_writes && has_views() {
-        unread.note(None, LossCause::CommitLog);
+    if coordinator.shard() == ShardId(0) && node.may_have_lost_writes {
+        if has_views() {
+            unread.note(None, LossCause::CommitLog);
+            require_checks(&node, unread).await;
+        }
+        node.unsynced_file.checks_are_recorded();
     }
     loop {
-        let losses = unread.take().await;
-        let require = |loss: PossibleLoss| {
-            node.view_checks
-                .require(loss.table, &loss.cause.to_string())
-        };
-        join_all(losses.into_iter().map(require)).await;
+        require_checks(&node, unread).await;
         sleep(REPORT_PERIOD).await;
     }
+}
+
+/// Waits for possible losses, and until their checks are durable.
+async fn require_checks(node: &NodeShared, unread: &PossibleLosses) {
+    let require = |loss: PossibleLoss| {
+        node.view_checks
+            .require(loss.table, &loss.cause.to_string())
+    };
+    join_all(unread.take().await.into_iter().map(require)).await;
 }
 
 /// Waits until the cluster has lost a node that is not among `known`, and this node is the one to check for it. Returns all

@@ -105,7 +105,9 @@ impl Partition {
             unreachable!("the row of a long value, {:?}, is missing", long.clustering)
         };
         let before = row.heap_bytes();
-        row.put(long.cell, part_bytes);
+        if !long.is_outdated_by(row.as_ref(), row.parts().map(|parts| &**parts)) {
+            row.put(long.cell, part_bytes);
+        }
         (before, row.heap_bytes())
     }
 

@@ -7,7 +7,6 @@ use cql_mutation::ReadCommand;
 use cql_types::length_usize;
 
 use super::copy::CopiedPartition;
-use crate::error::StorageError;
 use crate::layout::key::EntryKey;
 use crate::layout::long_keys::Reader;
 
@@ -47,15 +46,16 @@ impl RowLookups {
         &mut self,
         partitions: &VecDeque<CopiedPartition>,
         reader: &Reader,
-    ) -> Result<Option<StoredRow>, StorageError> {
+    ) -> Option<StoredRow> {
         if self.values.len() == 0 {
             let keys = Vec::from_iter(partitions.iter().take(self.batch).map_while(keys_of));
             if !keys.is_empty() {
                 let keys = Vec::from_iter(keys.iter().flatten().map(|key| &key[..]));
-                self.values = reader.multi_get(&keys)?.into_iter();
+                // A damaged row fails the read only if that gets to it, and looks it up again.
+                self.values = reader.multi_get(&keys).unwrap_or_default().into_iter();
             }
         }
         let values = self.values.next().zip(self.values.next());
-        Ok(values.map(|(header, row)| StoredRow { header, row }))
+        values.map(|(header, row)| StoredRow { header, row })
     }
 }

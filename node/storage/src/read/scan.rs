@@ -216,7 +216,7 @@ impl<'c> MergeScan<'c> {
         let mut looked_up = None;
         let next = if self.is_listed {
             if !self.reconciler.is_retaining() {
-                looked_up = self.lookups.next(&self.copied, &self.reader)?;
+                looked_up = self.lookups.next(&self.copied, &self.reader);
             }
             self.copied.pop_front()
         } else {

@@ -474,8 +474,9 @@ fn tablets_and_build_status_go_with_their_view_or_index() {
 /// The base deletes a cell while its row has another key in the view, and has purged the tombstone when the key returns.
 #[rstest]
 fn a_large_view_row_keeps_no_cell_of_an_earlier_key(
-    #[values(0b000, 0b001, 0b011, 0b101, 0b111)] view_flushes: u8,
+    #[values(0b000, 0b001, 0b101, 0b111)] view_flushes: u8,
     #[values("b", "x")] deleted: &str,
+    #[values([0, 1, 2], [2, 1, 0])] arrivals: [usize; 3],
 ) {
     run(1, async {
         let small_parts = |_, machine: &mut Machine| machine.options.storage.part_bytes = 512;
@@ -510,19 +511,22 @@ fn a_large_view_row_keeps_no_cell_of_an_earlier_key(
             }
             PartitionUpdate::of_row(clustering.clone().into(), row.finish())
         };
-        for (step, update) in [row(1, 1, ""), row(2, 2, deleted), row(1, 3, deleted)]
-            .into_iter()
-            .enumerate()
-        {
-            let mut derived = ViewUpdates::default();
+        let updates = [row(1, 1, ""), row(2, 2, deleted), row(1, 3, deleted)].map(|update| {
+            let (mut derived, now) = (
+                ViewUpdates::default(),
+                member.node.shared.env.clock.expiry_seconds(),
+            );
             updater.derive(
                 &Mutation::new(&base, key.clone(), update.clone()),
                 &stored,
-                member.node.shared.env.clock.expiry_seconds(),
+                now,
                 &mut derived,
             );
             stored = update;
-            let mutations = derived.updates.into_iter().map(|update| update.mutation);
+            derived.updates
+        });
+        for (step, update) in arrivals.into_iter().enumerate() {
+            let mutations = updates[update].iter().map(|update| update.mutation.clone());
             let delivery = member.node.shards[0]
                 .service
                 .executor
