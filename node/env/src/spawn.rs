@@ -141,6 +141,12 @@ where
     result.await.map_err(|_| OffloadError::Panicked { name })
 }
 
+/// Lets another thread have this CPU if one waits for it. Long background work calls it every few tenths of a millisecond:
+/// the kernel preempts it only at a timer tick, so a shard on the same CPU would stall for up to 4 ms.
+pub fn yield_cpu() {
+    std::thread::yield_now();
+}
+
 /// Runs a job of the pool.
 fn run_job(name: &str, job: Job, fail_stop: &FailStop) {
     if let Err(payload) = catch_unwind(AssertUnwindSafe(job)) {

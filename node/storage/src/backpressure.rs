@@ -5,7 +5,7 @@
 //! flush, at most [`ADMISSION_TIMEOUT`]. Without the second rule flushes would at some number of runs wait for a whole compaction,
 //! for seconds, and all writers with them.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use backend::Engine;
@@ -20,6 +20,9 @@ const DELAY_MAX: Duration = Duration::from_millis(40);
 pub(crate) const ADMISSION_TIMEOUT: Duration = Duration::from_secs(5);
 /// A memtable is sealed when it takes this part of the limit, in percent.
 const SEAL_PERCENT: u64 = 25;
+
+/// About a quarter of a millisecond of work.
+const ENTRIES_PER_YIELD: u64 = 256;
 
 /// The step before a write is applied.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,6 +53,33 @@ impl CompactionBacklog {
 
     pub(crate) fn permille(&self) -> u64 {
         self.0.load(Ordering::Relaxed)
+    }
+}
+
+/// Makes flushes and compactions give way to the shards that they share a CPU with, unless writes wait for them.
+#[derive(Debug, Default)]
+pub(crate) struct CpuPriority {
+    /// A write was delayed since the last flush ended.
+    is_behind: AtomicBool,
+}
+
+impl CpuPriority {
+    pub(crate) fn set_behind(&self, is_behind: bool) {
+        self.is_behind.store(is_behind, Ordering::Relaxed);
+    }
+
+    /// Adds one to the entries that a loop has handled, and yields now and then.
+    pub(crate) fn count_entry(&self, entries: &mut u64) {
+        *entries += 1;
+        if entries.is_multiple_of(ENTRIES_PER_YIELD) {
+            self.yield_unless_behind();
+        }
+    }
+
+    pub(crate) fn yield_unless_behind(&self) {
+        if !self.is_behind.load(Ordering::Relaxed) {
+            node_env::spawn::yield_cpu();
+        }
     }
 }
 

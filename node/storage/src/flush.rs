@@ -43,7 +43,7 @@ use backend::Engine;
 use cql_types::WriteTime;
 use node_env::{InjectedBugs, NodeClock, Waker};
 
-use crate::backpressure::CompactionBacklog;
+use crate::backpressure::{CompactionBacklog, CpuPriority};
 use crate::commitlog::{LogPosition, SharedLog};
 use crate::directories::FormatUpgrade;
 use crate::error::StorageError;
@@ -97,6 +97,7 @@ pub(crate) type LocalLog = Arc<OnceLock<Arc<SharedLog>>>;
 pub(crate) struct FlushContext {
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) backlog: Arc<CompactionBacklog>,
+    pub(crate) cpu_priority: Arc<CpuPriority>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) indexes: Arc<IndexCatalog>,

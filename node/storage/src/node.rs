@@ -11,7 +11,7 @@ use node_env::files::FileLock;
 use node_env::{Env, FileError, Files, LoopHandle, Priority, offload};
 use parking_lot::Mutex;
 
-use crate::backpressure::CompactionBacklog;
+use crate::backpressure::{CompactionBacklog, CpuPriority};
 use crate::commitlog::reader::{
     KnownLog, ReplayError, list_logs, list_logs_aside, remove_logs, set_aside_logs,
 };
@@ -46,6 +46,7 @@ pub(crate) struct Node {
     pub(crate) options: StorageOptions,
     pub(crate) engine: Arc<dyn Engine>,
     pub(crate) backlog: Arc<CompactionBacklog>,
+    pub(crate) cpu_priority: Arc<CpuPriority>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) indexes: Arc<IndexCatalog>,
@@ -95,12 +96,7 @@ impl Node {
             forget_logs(env, &options, factory.name())?;
         }
         let hooks = Arc::new(CompactionFilter::default());
-        let engine_options = OpenOptions {
-            directory: options.engine_directory(),
-            cache_bytes: options.cache_bytes,
-        };
-        let engine = catch_panic(|| factory.open(&engine_options, Arc::clone(&hooks) as Arc<_>))?;
-        let engine: Arc<dyn Engine> = Arc::new(PanicSafeEngine(engine));
+        let engine = open_engine(factory, &options, &hooks)?;
         let found = read_entries(&Reader::new(&*engine))?;
         let FoundLogs {
             generation,
@@ -119,7 +115,9 @@ impl Node {
             spaces.mark_dead(*range);
             discard(&*engine, *range)?;
         }
+        let cpu_priority = Arc::new(CpuPriority::default());
         hooks.set(FilterContext {
+            cpu_priority: Arc::clone(&cpu_priority),
             spaces: Arc::clone(&spaces),
             indexes: Arc::clone(&indexes),
             watermarks: Arc::clone(&watermarks),
@@ -136,6 +134,7 @@ impl Node {
         let assigned = Arc::new(AtomicI64::new(found.assigned.0));
         let local_log = LocalLog::default();
         let context = FlushContext {
+            cpu_priority: Arc::clone(&cpu_priority),
             local_log: Arc::clone(&local_log),
             engine: Arc::clone(&engine),
             backlog: Arc::clone(&backlog),
@@ -163,6 +162,7 @@ impl Node {
             options,
             engine,
             backlog,
+            cpu_priority,
             watermarks,
             spaces,
             indexes,
@@ -350,6 +350,19 @@ impl Node {
         });
         Ok(changed.await??)
     }
+}
+
+fn open_engine(
+    factory: &dyn Factory,
+    options: &StorageOptions,
+    hooks: &Arc<CompactionFilter>,
+) -> Result<Arc<dyn Engine>, StorageError> {
+    let options = OpenOptions {
+        directory: options.engine_directory(),
+        cache_bytes: options.cache_bytes,
+    };
+    let engine = catch_panic(|| factory.open(&options, Arc::clone(hooks) as Arc<_>))?;
+    Ok(Arc::new(PanicSafeEngine(engine)))
 }
 
 /// An engine that keeps nothing has forgotten what the logs of earlier runs go on from.

@@ -154,29 +154,15 @@ impl ViewBuilder {
         pages: usize,
     ) -> Result<(), BuildError> {
         self.injections.pass(BUILD_VIEW_PAGE).await?;
-        let mut page = Some(self.read_page(view, cursor.clone()).await?);
-        for left in (0..pages).rev() {
-            let Some(Page {
-                mutations,
-                truncation,
-                next,
-            }) = page
-            else {
-                break;
-            };
-            let reading = async {
-                if left == 0 || next.is_done {
-                    Ok(None)
-                } else {
-                    self.read_page(view, next.clone()).await.map(Some)
-                }
-            };
-            let (written, read) =
-                tokio::join!(biased; self.deliver(mutations, truncation), reading);
-            written?;
-            *cursor = next;
-            page = read?;
+        // One after the other: a read beside the writes would keep the shard from looking at its sockets between their turns.
+        for _ in 0..pages {
+            let page = self.read_page(view, cursor.clone()).await?;
+            self.deliver(page.mutations, page.truncation).await?;
+            *cursor = page.next;
             tokio::task::yield_now().await;
+            if cursor.is_done {
+                break;
+            }
         }
         Ok(())
     }

@@ -13,7 +13,7 @@ use super::{
 };
 
 /// Zero bytes written at once when a file is made.
-const FILL: usize = 1 << 20;
+const FILL: usize = 512 << 10;
 
 /// The operating system's files; paths mean what they mean to the process.
 #[derive(Clone, Copy, Debug, Default)]
@@ -91,6 +91,9 @@ impl RealFile {
         let zeros = vec![0; FILL.min(usize::try_from(len).unwrap_or(FILL))];
         let mut at = 0;
         while at < len {
+            if at > 0 {
+                crate::spawn::yield_cpu();
+            }
             let rest = usize::try_from(len - at).unwrap_or(FILL);
             let chunk = zeros.get(..rest).unwrap_or(&zeros);
             self.write_at(at, chunk)?;

@@ -280,7 +280,11 @@ impl Sink {
         if injected_bug!(context.bugs, PostingsInSecondIngest) {
             self.install(context)?;
         }
-        postings.write(&mut |key, value| self.write(key, value))?;
+        let mut written = 0;
+        postings.write(&mut |key, value| {
+            context.cpu_priority.count_entry(&mut written);
+            self.write(key, value)
+        })?;
         for (key, value) in std::mem::take(&mut self.last) {
             self.write(&key, value.as_deref())?;
         }

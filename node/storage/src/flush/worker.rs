@@ -202,11 +202,18 @@ impl Loop for FlushLoop {
             self.tombstone_gc.stop();
             self.index_builder.stop();
         }
+        // Between the steps of a merge that no job waits for.
+        if phase == Phase::Running && self.in_flight() > 0 && self.queue.lock().jobs.is_empty() {
+            self.context.cpu_priority.yield_unless_behind();
+        }
         self.begin_jobs(phase);
         match (self.active.pop_front(), phase) {
             (Some((mut job, done)), _) => match job.step(&mut self.context) {
                 Ok(Step::More) => self.active.push_front((job, done)),
-                Ok(Step::Finished) => done.complete(Ok(())),
+                Ok(Step::Finished) => {
+                    self.context.cpu_priority.set_behind(false);
+                    done.complete(Ok(()));
+                }
                 Err(error) => done.complete(Err(error)),
             },
             (None, Phase::Running) => return self.poll_background(),

@@ -21,6 +21,7 @@ use cql_mutation::{
 use cql_types::{Seconds, Space};
 use node_env::NodeClock;
 
+use crate::backpressure::CpuPriority;
 use crate::index::catalog::{IndexCatalog, Indexes};
 use crate::index::layout::{IndexId, StoredPosting};
 use crate::layout::key::{Kind, parse_space_token, prefix_len};
@@ -39,6 +40,7 @@ pub(crate) struct CompactionFilter {
 #[derive(Clone)]
 pub(crate) struct FilterContext {
     pub(crate) spaces: Arc<PurgeRules>,
+    pub(crate) cpu_priority: Arc<CpuPriority>,
     pub(crate) indexes: Arc<IndexCatalog>,
     pub(crate) watermarks: Arc<PurgeWatermarks>,
     pub(crate) clock: Arc<NodeClock>,
@@ -63,6 +65,7 @@ impl GcHooks for CompactionFilter {
                 parts: parts.clone(),
                 policies: BTreeMap::new(),
                 deleted: None,
+                entries: 0,
             }),
         }
     }
@@ -73,6 +76,7 @@ struct Run {
     rules: Arc<SpaceRules>,
     indexes: Arc<Indexes>,
     now: Seconds,
+    entries: u64,
     policies: BTreeMap<Space, PurgePolicy>,
     /// The last partition with a deletion that stands: the front of its keys, and the deletion.
     deleted: Option<(Vec<u8>, Deletion)>,
@@ -196,6 +200,7 @@ impl Run {
 
 impl GcRun for Run {
     fn visit(&mut self, key: &[u8], value: &[u8]) -> Gc {
+        self.parts.cpu_priority.count_entry(&mut self.entries);
         let Some((space, token)) = parse_space_token(key) else {
             return Gc::Keep;
         };

@@ -134,7 +134,11 @@ impl Shard {
 
     pub(super) fn admission(&self) -> Admission {
         let backlog = self.node.backlog.permille();
-        self.budget.admission(self.unflushed_bytes(), backlog)
+        let admission = self.budget.admission(self.unflushed_bytes(), backlog);
+        if admission != Admission::Now {
+            self.node.cpu_priority.set_behind(true);
+        }
+        admission
     }
 
     pub(super) async fn wait_for_flush(&self) {
