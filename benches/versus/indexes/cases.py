@@ -100,6 +100,8 @@ def _writes(bench: Bench, results: Results) -> None:
         bench.load(script)
     windows = bench.warm_up(Workload(script, "mixed"), nodes.options.max_warmup, flush=True)
     for function in "plain", "sai", "global", "view":
+        # Or this workload may pay for compacting what the others have written.
+        bench.compact()
         before, first_cycle = nodes.usage(), latte.next_cycle
         sample = latte.run(Workload(script, function), nodes.options.duration)
         # Much of an index's cost falls to the flush, which a short run may never reach.
