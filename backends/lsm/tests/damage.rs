@@ -205,7 +205,10 @@ fn a_scan_returns_the_keys_before_a_damaged_block_of_a_newer_run() {
     let put_keys = |engine: &dyn Engine, keys: &[&[u8]], bytes| {
         let mut ingest = engine.ingest().expect("an ingest");
         for key in keys {
-            ingest.put(key, &vec![7; bytes]).expect("put");
+            // Bytes that do not compress.
+            let value = (0..bytes)
+                .map(|at: u64| xxhash_rust::xxh3::xxh3_64(&at.to_le_bytes()).to_le_bytes()[0]);
+            ingest.put(key, &Vec::from_iter(value)).expect("put");
         }
         ingest.finish().expect("finished");
     };

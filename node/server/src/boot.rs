@@ -109,8 +109,7 @@ pub(crate) async fn boot_with(
     let versions = group0::versions(&env);
     let endpoint = peers::endpoint(&env, &options, &local, &versions, transport.network, &tasks)?;
     let guard = MembershipGuard::load(&env, &options, &mut opened, &endpoint).await?;
-    let storage = opened.storage.clone();
-    let clock_file = opened.clock_file.clone();
+    let (storage, clock_file) = (opened.storage.clone(), opened.clock_file.clone());
     let (senders, inboxes) = shards::inboxes(shards);
     let published = Arc::new(Published::new(group0::empty_state(&local)));
     let (listener, incoming) = (transport.listener, senders.incoming);
