@@ -99,6 +99,16 @@ pub trait Engine: Send + Sync {
     /// Counters and sizes, cheap enough for every second.
     fn stats(&self) -> Stats;
 
+    /// About how many bytes on disk hold the keys in `start..end`; `None` if the engine cannot tell. It may read indexes.
+    fn approximate_size(&self, _start: &[u8], _end: &[u8]) -> Option<u64> {
+        None
+    }
+
+    /// Block cache lookups since the last call, by the first four bytes of their keys; `None` if the engine does not count them.
+    fn take_cache_lookups(&self) -> Option<Vec<([u8; 4], CacheLookups)>> {
+        None
+    }
+
     /// Whether the engine takes writes, and if not, why (C29).
     fn health(&self) -> Health;
 
@@ -329,6 +339,15 @@ pub struct Stats {
     pub compactions: u64,
     /// Bytes written by compactions since open.
     pub compaction_written_bytes: u64,
+}
+
+/// Lookups of data blocks in the block cache.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct CacheLookups {
+    /// Blocks that were cached.
+    pub hits: u64,
+    /// Blocks that were read from their files.
+    pub misses: u64,
 }
 
 /// Whether an engine works.

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use backend::{
-    Bytes, CompactionGoal, Direction, Engine, Error, Health, Ingest, Progress, Reclaimed, Scan,
-    Snapshot, Stats, VerifyReport,
+    Bytes, CacheLookups, CompactionGoal, Direction, Engine, Error, Health, Ingest, Progress,
+    Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
 use lsm_tree::AbstractTree;
 
@@ -151,6 +151,14 @@ impl Engine for LsmEngine {
             compactions: self.state.compactions.load(Ordering::Relaxed),
             compaction_written_bytes: self.state.compaction_written_bytes.load(Ordering::Relaxed),
         }
+    }
+
+    fn approximate_size(&self, start: &[u8], end: &[u8]) -> Option<u64> {
+        Some(self.state.view().ok()?.bytes_between(start, end))
+    }
+
+    fn take_cache_lookups(&self) -> Option<Vec<([u8; 4], CacheLookups)>> {
+        Some(self.state.opener.cache_counters.take())
     }
 
     fn health(&self) -> Health {

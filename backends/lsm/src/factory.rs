@@ -78,6 +78,7 @@ impl LsmFactory {
                 options.cache_bytes - pin_budget.limit(),
             )),
             pin_budget,
+            cache_counters: Arc::default(),
             filters: Arc::new(Filters::new(hooks, discards.clone(), self.faults.clone())),
             block_bytes: self.block_bytes,
             losses: Losses::read(&directory.path)?,

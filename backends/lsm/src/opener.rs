@@ -12,7 +12,7 @@ use crate::compaction_filter::Filters;
 use crate::directory::Directory;
 use crate::error::translate;
 use crate::losses::Losses;
-use crate::table::PinBudget;
+use crate::table::{CacheCounters, PinBudget};
 
 /// A tree and the directory it lives in; the directory is free when both are gone.
 pub(crate) struct OpenTree {
@@ -60,6 +60,7 @@ impl OpenTree {
 pub(crate) struct Opener {
     pub(crate) cache: Arc<Cache>,
     pub(crate) pin_budget: Arc<PinBudget>,
+    pub(crate) cache_counters: Arc<CacheCounters>,
     pub(crate) filters: Arc<Filters>,
     pub(crate) block_bytes: u32,
     pub(crate) losses: Losses,

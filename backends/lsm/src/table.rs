@@ -10,11 +10,13 @@
 //! allocates each key. This one takes about half the time. What does not fit the budget is left to the tree's reader.
 
 mod block_index;
+mod cache_counters;
 mod cursor;
 mod data_block;
 mod pin_budget;
 mod reader;
 
+pub(crate) use cache_counters::{CacheCounters, FileCounters};
 pub(crate) use cursor::{Opened, TableCursor};
 pub(crate) use data_block::prefetch_restart_points;
 pub(crate) use pin_budget::PinBudget;

@@ -13,7 +13,7 @@ use crate::discards::KeyRange;
 use crate::error::translate;
 use crate::losses::Loss;
 use crate::opener::{OpenTree, Opener};
-use crate::table::{Lookup, TableReader, prefetch_restart_points};
+use crate::table::{FileCounters, Lookup, TableReader, prefetch_restart_points};
 
 /// Reads see all of a view: its tables are those of one version.
 const EVERYTHING: SeqNo = SeqNo::MAX;
@@ -60,6 +60,7 @@ impl View {
                     tree,
                     table.clone(),
                     Arc::clone(&opener.pin_budget),
+                    FileCounters::new(&opener.cache_counters),
                 )),
             };
             let version = tree.current_version();
@@ -100,6 +101,28 @@ impl View {
 
     pub(crate) fn bytes(&self) -> u64 {
         self.tables().map(table_bytes).sum()
+    }
+
+    /// About the bytes of the files' parts from `start` to `end`.
+    pub(crate) fn bytes_between(&self, start: &[u8], end: &[u8]) -> u64 {
+        let touched = self.runs.iter().flat_map(|run| {
+            let first =
+                run.partition_point(|reader| reader.table().metadata.key_range.max()[..] < *start);
+            run.iter()
+                .skip(first)
+                .take_while(|reader| reader.table().metadata.key_range.min()[..] < *end)
+        });
+        // A file whose index cannot be read counts whole.
+        let part = |reader: &TableReader| {
+            Some(
+                reader
+                    .offset_of(end)?
+                    .saturating_sub(reader.offset_of(start)?),
+            )
+        };
+        touched
+            .map(|reader| part(reader).unwrap_or_else(|| table_bytes(reader.table())))
+            .sum()
     }
 
     /// The newest value of a key; newer runs hide older ones.
@@ -167,7 +190,7 @@ impl View {
                 if !blocks.last().is_some_and(|(last, offset, _)| {
                     std::ptr::eq(*last, reader) && *offset == handle.offset()
                 }) {
-                    let Some(block) = reader.cached_block(&handle) else {
+                    let Some(block) = reader.cached_block(&handle, key) else {
                         continue;
                     };
                     blocks.push((reader, handle.offset(), block));

@@ -25,6 +25,7 @@ pub mod files;
 mod injected_bug;
 pub mod injection;
 
+mod latency;
 pub mod metrics;
 mod node_clock;
 mod pause;
@@ -48,6 +49,7 @@ pub use files::{File, FileError, FileErrorKind, Files, RealFiles, SimFiles, Sync
 pub use injected_bug::InjectedBug;
 pub use injected_bug::InjectedBugs;
 pub use injection::{Injected, InjectionPoint, Injections};
+pub use latency::LatencyHistogram;
 pub use metrics::{Counter, Metric};
 pub use node_clock::{ClockStatus, NodeClock, PeerClock};
 pub use pause::Pause;

@@ -6,9 +6,10 @@
 use std::ops::RangeInclusive;
 
 use backend::{Direction, Engine};
-use cql_types::Token;
+use cql_types::{Space, Token};
 
 use crate::error::StorageError;
+use crate::index::layout::IndexId;
 use crate::layout::key::{PartitionPrefix, parse_front};
 use crate::layout::long_keys::Reader;
 use crate::purge::rules::key_bounds;
@@ -139,4 +140,13 @@ pub(crate) fn sample(
     // Where there is nothing, partitions are of no size.
     sample.partition_bytes = bytes.checked_div(measured).unwrap_or(0);
     Ok(sample)
+}
+
+pub(crate) fn disk_bytes(engine: &dyn Engine, space: Space) -> Option<u64> {
+    let [(start, _), (_, end)] = [0, u32::MAX].map(|number| IndexId { space, number }.bounds());
+    let ranges = [key_bounds(SpaceRange::whole(space)), (start, end)];
+    ranges
+        .iter()
+        .map(|(start, end)| engine.approximate_size(start, end))
+        .sum()
 }

@@ -66,6 +66,7 @@ mod stats;
 mod storage;
 mod store;
 mod stored_rows;
+mod table_activity;
 mod yield_now;
 
 pub use batch::WriteBatch;
@@ -92,3 +93,4 @@ pub use stats::{LogCounters, NodeCounters, ShardCounters};
 pub use storage::Storage;
 pub use store::{ShardStore, StoreStatus, UnflushedRows};
 pub use stored_rows::{StoredRows, StoredRowsError};
+pub use table_activity::{LocalOperations, TableActivity};

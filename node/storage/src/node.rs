@@ -36,6 +36,7 @@ use crate::purge::rules::{PurgeRules, key_bounds};
 use crate::purge::watermark::{PurgeWatermarks, WatermarkPin};
 use crate::space::SpaceRange;
 use crate::stats::NodeCounters;
+use crate::table_activity::TableActivity;
 
 /// Numbers of spaces are made durable in blocks of this many.
 const SPACE_BLOCK: u32 = 64;
@@ -51,6 +52,7 @@ pub(crate) struct Node {
     pub(crate) spaces: Arc<PurgeRules>,
     pub(crate) indexes: Arc<IndexCatalog>,
     pub(crate) counters: Arc<NodeCounters>,
+    pub(crate) table_activity: TableActivity,
     pub(crate) flush_worker: FlushWorker,
     pub(crate) flush_loop: LoopHandle,
     /// That of the local store, for the flush worker.
@@ -159,6 +161,7 @@ impl Node {
         let flush_worker = flush_worker(flush_loop.waker());
         Ok(Self {
             env: env.clone(),
+            table_activity: TableActivity::default(),
             options,
             engine,
             backlog,

@@ -14,8 +14,8 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
 use backend::{
-    Bytes, CompactionGoal, Direction, Engine, Error, Health, Ingest, Ingested, Progress, Reclaimed,
-    Scan, Snapshot, Stats, VerifyReport,
+    Bytes, CacheLookups, CompactionGoal, Direction, Engine, Error, Health, Ingest, Ingested,
+    Progress, Reclaimed, Scan, Snapshot, Stats, VerifyReport,
 };
 use node_env::spawn::panic_text;
 
@@ -82,6 +82,14 @@ impl Engine for PanicSafeEngine {
             pending_discards: 1,
             ..Stats::default()
         })
+    }
+
+    fn approximate_size(&self, start: &[u8], end: &[u8]) -> Option<u64> {
+        catch_panic(|| Ok(self.0.approximate_size(start, end))).ok()?
+    }
+
+    fn take_cache_lookups(&self) -> Option<Vec<([u8; 4], CacheLookups)>> {
+        catch_panic(|| Ok(self.0.take_cache_lookups())).ok()?
     }
 
     fn health(&self) -> Health {

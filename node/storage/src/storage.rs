@@ -12,7 +12,7 @@ use node_env::{Deadline, Env, Metric, metrics};
 
 use crate::commitlog::LogId;
 use crate::error::StorageError;
-use crate::estimate::{Sample, sample};
+use crate::estimate::{Sample, disk_bytes, sample};
 use crate::export::{ExportChunk, ExportCursor, SmallRows, export};
 use crate::import::ImportBatch;
 use crate::index::catalog::IndexStatus;
@@ -24,6 +24,7 @@ use crate::replay::{Owner, ReplayReport, Replayed, replay};
 use crate::space::SpaceRange;
 use crate::stats::{NodeCounters, engine_metrics};
 use crate::store::ShardStore;
+use crate::table_activity::TableActivity;
 
 /// The storage of a node. Cloning shares it; it may be used from any thread.
 ///
@@ -302,6 +303,18 @@ impl Storage {
     /// The engine's error if the space cannot be read.
     pub fn sample(&self, space: Space, bytes_max: u64) -> Result<Sample, StorageError> {
         self.sample_range(SpaceRange::whole(space), bytes_max)
+    }
+
+    /// About the bytes on disk of a space and its attached indexes; `None` if the engine cannot tell. It may block for the disk.
+    #[must_use]
+    pub fn disk_bytes(&self, space: Space) -> Option<u64> {
+        disk_bytes(&*self.node.engine, space)
+    }
+
+    /// The reads and writes of each table.
+    #[must_use]
+    pub fn table_activity(&self) -> &TableActivity {
+        &self.node.table_activity
     }
 
     /// As [`Storage::sample`], of some tokens only.

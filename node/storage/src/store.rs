@@ -43,6 +43,7 @@ use crate::read::{self, BareRow, ReadOutput, ScanOutput};
 use crate::replay::Replayed;
 use crate::space::SpaceRange;
 use crate::stats::{LogCounters, ShardCounters};
+use crate::table_activity::Operation;
 use crate::yield_now::yield_now;
 use index_read::IndexRead;
 use shard::{Sealed, Shard};
@@ -135,6 +136,7 @@ impl ShardStore {
             to_flush: Notify::new(),
             was_flushed: Notify::new(),
             counters: ShardCounters::default(),
+            activity: node.table_activity.add_shard(),
             log_counters,
             log,
         };
@@ -304,6 +306,7 @@ impl ShardStore {
             return Ok(None);
         };
         let shard = &self.shard;
+        let mut timer = shard.activity.begin(table.id, Operation::Read);
         let output = shard.with_memtables(|memtables, reader| {
             read::read_single_rows(table, command, keys, owned_ranges, memtables, reader)
         })?;
@@ -314,6 +317,8 @@ impl ShardStore {
                 .counters
                 .rows_visited
                 .add(output.result.stats.rows_scanned);
+        } else {
+            shard.activity.cancel(Operation::Read, &mut timer);
         }
         Ok(output)
     }
@@ -367,6 +372,7 @@ impl ShardStore {
             return Ok(output);
         }
         self.shard.counters.reads.add(1);
+        let _timer = self.shard.activity.begin(table.id, command.into());
         let mut command = command.clone();
         let mut round = 0;
         let mut parts = Vec::with_capacity(1);
@@ -424,6 +430,7 @@ impl ShardStore {
         owned_ranges: &[SpaceRange],
     ) -> Result<(ReplicaRows, LogPosition), StorageError> {
         self.shard.counters.reads.add(1);
+        let _timer = self.shard.activity.begin(table.id, command.into());
         self.shard.read_rows(table, command, owned_ranges).await
     }
 

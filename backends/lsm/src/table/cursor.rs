@@ -53,7 +53,7 @@ impl TableCursor {
         };
         let at = index.find(first);
         // Each block and partition has its end key.
-        let block = reader.data_block(&index.handle(at).ok_or(Malformed)?)?;
+        let block = reader.data_block(&index.handle(at).ok_or(Malformed)?, first)?;
         let found = data_block::seek(&block, first)?.ok_or(Malformed)?;
         let mut key = Vec::with_capacity(first.len() + found.entry.rest.len());
         key.extend_from_slice(first);
@@ -162,7 +162,8 @@ impl TableCursor {
             };
             (self.index, self.at) = (index, (self.at.0 + 1, 0));
         }
-        self.block = reader.data_block(&self.index.handle(self.at.1).ok_or(Malformed)?)?;
+        self.block =
+            reader.data_block(&self.index.handle(self.at.1).ok_or(Malformed)?, &self.key)?;
         self.next = BlockPosition::first(&self.block)?;
         self.is_last_block = !is_before(self.index.end_key(self.at.1), end);
         Ok(true)

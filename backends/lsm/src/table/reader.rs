@@ -12,6 +12,7 @@ use lsm_tree::table::{Block, BlockHandle, GlobalTableId};
 use lsm_tree::{AbstractTree, AnyTree, CompressionType, SeqNo, Table};
 
 use super::block_index::BlockIndex;
+use super::cache_counters::FileCounters;
 use super::data_block::{self, Malformed};
 use super::pin_budget::PinBudget;
 
@@ -28,6 +29,7 @@ pub(crate) struct TableReader {
     budget: Arc<PinBudget>,
     pinned_bytes: AtomicU64,
     is_replaced: AtomicBool,
+    cache_counters: FileCounters,
 }
 
 /// A top-level index and its pinned partitions.
@@ -63,7 +65,12 @@ impl Lookup {
 
 impl TableReader {
     /// Reads nothing yet.
-    pub(crate) fn new(tree: &AnyTree, table: Table, budget: Arc<PinBudget>) -> Self {
+    pub(crate) fn new(
+        tree: &AnyTree,
+        table: Table,
+        budget: Arc<PinBudget>,
+        cache_counters: FileCounters,
+    ) -> Self {
         let files = tree.tree_config().descriptor_table.clone();
         let is_partitioned = table.regions.index.is_some() && table.regions.filter_tli.is_some();
         Self {
@@ -77,6 +84,7 @@ impl TableReader {
             budget,
             pinned_bytes: AtomicU64::new(0),
             is_replaced: AtomicBool::new(false),
+            cache_counters,
         }
     }
 
@@ -108,7 +116,7 @@ impl TableReader {
             return Ok(Lookup::Absent);
         }
         match self.block_of(key) {
-            Some(handle) => Lookup::in_block(&self.data_block(&handle)?, key),
+            Some(handle) => Lookup::in_block(&self.data_block(&handle, key)?, key),
             None => self.get_unpinned(key, hash),
         }
     }
@@ -120,8 +128,9 @@ impl TableReader {
     }
 
     /// A data block, unless it would have to be read from the file.
-    pub(crate) fn cached_block(&self, handle: &BlockHandle) -> Option<Bytes> {
+    pub(crate) fn cached_block(&self, handle: &BlockHandle, key: &[u8]) -> Option<Bytes> {
         let block = self.table.cache.get_block(self.id, handle.offset())?;
+        self.cache_counters.count(key, true);
         self.checked(Ok(block.data.into())).ok()
     }
 
@@ -169,7 +178,29 @@ impl TableReader {
             .transpose()
     }
 
-    pub(super) fn data_block(&self, handle: &BlockHandle) -> lsm_tree::Result<Bytes> {
+    /// Where the data block of `key` begins. It pins nothing.
+    pub(crate) fn offset_of(&self, key: &[u8]) -> Option<u64> {
+        let metadata = &self.table.metadata;
+        if *key <= metadata.key_range.min()[..] {
+            return Some(0);
+        }
+        if *key > metadata.key_range.max()[..] {
+            return Some(metadata.file_size);
+        }
+        self.files.as_ref()?;
+        let descend = |handle: BlockHandle| {
+            let index = self.load_index(&handle).ok()?;
+            index.handle(index.find(key))
+        };
+        Some(*descend(descend(self.table.regions.tli)?)?.offset())
+    }
+
+    /// The lookup is counted for `key`.
+    pub(super) fn data_block(&self, handle: &BlockHandle, key: &[u8]) -> lsm_tree::Result<Bytes> {
+        if let Some(block) = self.cached_block(handle, key) {
+            return Ok(block);
+        }
+        self.cache_counters.count(key, false);
         let compression = self.table.metadata.data_block_compression;
         Ok(self.load(handle, BlockType::Data, compression)?.data.into())
     }

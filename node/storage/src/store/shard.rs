@@ -20,6 +20,7 @@ use crate::node::{Node, ReplayGroup};
 use crate::read::{self, Candidates, CopyBudget, MergeScan, ScanOutput, ScanPoll};
 use crate::space::SpaceRange;
 use crate::stats::{LogCounters, ShardCounters};
+use crate::table_activity::{Operation, ShardActivity};
 use crate::yield_now::yield_now;
 
 /// A memtable that takes no more writes.
@@ -56,6 +57,7 @@ pub(super) struct Shard {
     /// A memtable was flushed.
     pub(super) was_flushed: Notify,
     pub(super) counters: ShardCounters,
+    pub(super) activity: ShardActivity,
     pub(super) log_counters: Arc<LogCounters>,
 }
 
@@ -95,11 +97,16 @@ impl Shard {
             for (
                 space,
                 Mutation {
-                    key, token, update, ..
+                    table,
+                    key,
+                    token,
+                    update,
+                    ..
                 },
             ) in batch.mutations
             {
                 let long = long.next().unwrap_or_default();
+                let _timer = self.activity.begin(table, Operation::Write);
                 active.merge(space, token, key, update, long, position);
             }
             self.budget.is_full(active.bytes() as u64)
