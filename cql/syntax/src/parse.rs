@@ -26,6 +26,7 @@ pub(crate) use tokens::content;
 use crate::ast::{Statement, TypeName};
 use crate::error::SyntaxError;
 use crate::lexer::lex;
+use crate::normalize::digest;
 use crate::token::{Symbol, Token};
 use tokens::{Context, Parsed, Tokens, end, symbol};
 
@@ -34,11 +35,26 @@ use tokens::{Context, Parsed, Tokens, end, symbol};
 /// # Errors
 /// Says where the text stops being CQL and what could stand there.
 pub fn parse_statement(text: &str) -> Result<Statement, SyntaxError> {
-    whole(text, |input| {
-        let (input, statement) = statement::statement(input)?;
-        let (input, ()) = semicolons(input)?;
-        Ok((end(input)?, statement))
-    })
+    whole(text, only_statement)
+}
+
+/// As [`parse_statement`], with a hash that statements share if they have the same [normalized](crate::normalized) text.
+///
+/// # Errors
+/// As [`parse_statement`].
+#[inline]
+pub fn parse_with_digest(text: &str) -> Result<(Statement, u64), SyntaxError> {
+    let tokens = lex(text)?;
+    Ok((
+        whole_of(text, &tokens, only_statement)?,
+        digest(text, &tokens),
+    ))
+}
+
+fn only_statement(input: Tokens<'_>) -> Parsed<'_, Statement> {
+    let (input, statement) = statement::statement(input)?;
+    let (input, ()) = semicolons(input)?;
+    Ok((end(input)?, statement))
 }
 
 /// Parses a script: statements with semicolons between them. Spans count from the start of the script.
@@ -83,14 +99,21 @@ fn semicolons(mut input: Tokens<'_>) -> Parsed<'_, ()> {
 
 /// Runs `rule` over all tokens of `text`; once more if it fails, to learn why.
 fn whole<T>(text: &str, rule: impl Fn(Tokens<'_>) -> Parsed<'_, T>) -> Result<T, SyntaxError> {
-    let tokens: Vec<Token> = lex(text)?;
+    whole_of(text, &lex(text)?, rule)
+}
+
+fn whole_of<T>(
+    text: &str,
+    tokens: &[Token],
+    rule: impl Fn(Tokens<'_>) -> Parsed<'_, T>,
+) -> Result<T, SyntaxError> {
     let quick = Context::quick(text);
-    if let Ok((_, node)) = rule(Tokens::new(&tokens, &quick)) {
+    if let Ok((_, node)) = rule(Tokens::new(tokens, &quick)) {
         return Ok(node);
     }
     let with_diagnostics = Context::with_diagnostics(text);
-    match rule(Tokens::new(&tokens, &with_diagnostics)) {
+    match rule(Tokens::new(tokens, &with_diagnostics)) {
         Ok((_, node)) => Ok(node),
-        Err(_) => Err(with_diagnostics.into_error(&tokens)),
+        Err(_) => Err(with_diagnostics.into_error(tokens)),
     }
 }

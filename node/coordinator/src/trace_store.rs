@@ -64,12 +64,17 @@ pub struct TraceStore {
 }
 
 impl TraceStore {
-    /// Stores a trace, and returns its id. A failure is logged: it is none of the request.
+    /// A session id for a request.
+    #[must_use]
+    pub fn new_id(&self, request: &TracedRequest) -> Uuid {
+        self.ids.timeuuid(request.began.0)
+    }
+
+    /// Stores a trace. A failure is logged: it is none of the request.
     ///
     /// # Cancel safety
     /// Some nodes may have it.
-    pub async fn store(&self, request: TracedRequest, recording: Recording) -> Uuid {
-        let id = self.ids.timeuuid(request.began.0);
+    pub async fn store(&self, id: Uuid, request: TracedRequest, recording: Recording) {
         let rows = match self.trace_rows(id, request, recording.steps().await) {
             Ok(rows) => rows,
             Err(error) => unreachable!("a trace does not fit its tables: {error}"),
@@ -92,18 +97,22 @@ impl TraceStore {
         for error in join_all(writes).await.into_iter().filter_map(Result::err) {
             tracing::debug!(%id, %error, "failed to store a trace on a node");
         }
-        id
     }
 
     /// The same for a trace that no client waits for. It is dropped while many others are on their way.
-    pub fn store_in_background(self: &Rc<Self>, request: TracedRequest, recording: Recording) {
+    pub fn store_in_background(
+        self: &Rc<Self>,
+        id: Uuid,
+        request: TracedRequest,
+        recording: Recording,
+    ) {
         const IN_FLIGHT_MAX: usize = 64;
         let (traces, guard) = (Rc::clone(self), Rc::clone(&self.in_flight));
         if Rc::strong_count(&guard) > IN_FLIGHT_MAX {
             return self.counters.traces_dropped.add(1);
         }
         self.tasks.spawn("store a trace", async move {
-            traces.store(request, recording).await;
+            traces.store(id, request, recording).await;
             drop(guard);
         });
     }

@@ -19,6 +19,7 @@ use crate::rate_limit::RateLimiter;
 use crate::routing::ShardAwareness;
 use crate::session::{LWT_METADATA_MARK, METADATA_ID, RATE_LIMIT_ERROR};
 use crate::statement_cache::StatementCache;
+use crate::stats::ShardStats;
 
 /// A node's state for the clients of all its shards. Clones share it.
 #[derive(Debug, Clone)]
@@ -41,6 +42,8 @@ pub struct Clients {
     pub statements: StatementCache,
     /// Those who are connected, by shard.
     pub connected: Arc<[Arc<ConnectedClients>]>,
+    /// The statistics of their requests, by shard.
+    pub stats: Arc<[Arc<ShardStats>]>,
     /// The memory of large requests.
     pub(crate) requests: RequestMemory,
     pub(crate) frame_bytes: usize,
@@ -69,6 +72,7 @@ impl Clients {
             rate_limiter: RateLimiter::default(),
             statements: StatementCache::new(options.statement_bytes),
             connected: (0..shards).map(|_| Arc::default()).collect(),
+            stats: (0..shards).map(|_| Arc::default()).collect(),
             requests: RequestMemory::new(options.request_bytes),
             frame_bytes: options.frame_bytes,
             client_memory_bytes: length_usize(client_memory_bytes),

@@ -66,7 +66,10 @@ pub async fn serve<S: AsyncRead + AsyncWrite + Unpin>(
     stop: CancellationToken,
 ) -> CloseReason {
     let clock = service.executor.coordinator().clock();
-    let slice = Rc::new(TimeSlice::new(Arc::clone(clock)));
+    let slice = Rc::new(TimeSlice::new(
+        Arc::clone(clock),
+        Rc::clone(&service.executor.recorder),
+    ));
     let mut connection = Connection {
         service: &service,
         socket,
@@ -205,6 +208,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 _permit: permit,
             } = self.sent.remove(tag);
             let responder = reply.responder();
+            self.service.executor.recorder.current.set(request.profile);
             let out = &mut self.outbound.bytes;
             let start = out.len();
             let outcome = self
@@ -212,7 +216,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
                 .executor
                 .completer
                 .on_shard_response(reply, response, out);
-            self.handle_outcome(request, responder, start, outcome, permit);
+            self.handle_outcome(request.at, responder, start, outcome, permit);
         }
     }
 
@@ -239,16 +243,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         }
     }
 
-    fn push_response(&mut self, request: RequestMeta, response: Response) {
+    fn push_response(&mut self, mut request: RequestMeta, response: Response) {
         if let Some(keyspace) = self.session.used_by_retry.take() {
             self.session.keyspace = Some(keyspace);
         }
-        self.count_response(Some(&response.bytes));
+        request.profile.error = self.count_response(Some(&response.bytes));
         let coordinator = self.service.executor.coordinator();
         if coordinator.is_durable(response.sync.until) {
             self.outbound.append(response.bytes);
-            self.outbound
-                .count(request, response.sync.request_kind, response.permit);
+            self.outbound.count(request, response.permit);
         } else {
             self.unsynced.push_response(request, response);
         }
@@ -257,17 +260,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
     fn handle(&mut self, frame: &Frame, mut permit: Option<MemoryPermit>, needs_slow_path: bool) {
         self.service.counters.requests.add(1);
         let responder = self.session.responder(frame);
-        let meta = RequestMeta {
-            stream: frame.stream,
-            at: self.slice.start(),
-        };
+        let at = self.slice.start();
         let start = self.outbound.bytes.len();
         let outcome = if needs_slow_path || frame.wants_tracing() {
             self.execute_slow_path(frame, responder, &mut permit)
         } else {
             self.execute(frame, responder, &mut permit)
         };
-        self.handle_outcome(meta, responder, start, outcome, permit);
+        self.handle_outcome(at, responder, start, outcome, permit);
     }
 
     async fn write(&mut self, stop: &CancellationToken) -> Result<(), CloseReason> {
@@ -286,8 +286,12 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
             written = self.outbound.write(&mut self.socket) => written,
             () = stop.cancelled() => return Err(CloseReason::ByNode),
         };
-        self.outbound
-            .clear(self.slice.now(), &self.service.counters);
+        self.outbound.clear(
+            self.slice.now(),
+            &self.service.counters,
+            &self.service.executor.recorder,
+            self.session.client,
+        );
         // The response to STARTUP is the last one outside of a segment.
         self.outbound.segments = self.session.segments;
         self.client_memory

@@ -39,6 +39,7 @@ mod session;
 mod statement;
 mod statement_cache;
 mod statement_id;
+pub mod stats;
 mod time_slice;
 mod unsynced;
 mod values;

@@ -5,12 +5,13 @@
 
 use std::future::poll_fn;
 use std::io;
+use std::net::IpAddr;
 use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
 use bytes::BytesMut;
-use cql_protocol::{Segments, WriteType};
+use cql_protocol::Segments;
 use node_coordinator::ReadPermit;
 use node_env::Deadline;
 use tokio::io::{AsyncWrite, AsyncWriteExt as _};
@@ -18,7 +19,7 @@ use tokio::task::yield_now;
 
 use crate::counters::RequestCounters;
 use crate::inbound::BUFFER_BYTES;
-use crate::response::RequestKind;
+use crate::stats::{Completed, Profile, Recorder, RequestClass};
 
 /// How long a client may take nothing of what it is sent.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -36,14 +37,16 @@ pub(crate) struct RequestMeta {
     pub(crate) stream: i16,
     /// When its time slice began.
     pub(crate) at: Duration,
+    /// What it was, as far as it has run.
+    pub(crate) profile: Profile,
 }
 
 /// Frames on their way out.
 pub(crate) struct Outbound {
     /// Encoded; answers are appended to it.
     pub(crate) bytes: BytesMut,
-    /// How many responses are among them, by when their requests were taken up, and by their kind if that has a histogram.
-    responses: Vec<((Duration, Option<WriteType>), u64)>,
+    /// The requests whose responses are among them.
+    responses: Vec<Completed>,
     /// Their share of the memory for reads.
     read_permits: Vec<ReadPermit>,
     /// What they are put into, in version 5.
@@ -69,22 +72,22 @@ impl Outbound {
     }
 
     /// The response to a request is among the frames.
-    pub(crate) fn count(
-        &mut self,
-        request: RequestMeta,
-        kind: RequestKind,
-        permit: Option<Box<ReadPermit>>,
-    ) {
-        self.read_permits.extend(permit.map(|permit| *permit));
-        let group = match kind {
-            RequestKind::Write(_, kind @ (WriteType::Cas | WriteType::Counter)) => {
-                (request.at, Some(kind))
-            }
-            RequestKind::Read(_) | RequestKind::Write(..) => (request.at, None),
-        };
-        match self.responses.last_mut() {
-            Some((last, responses)) if *last == group => *responses += 1,
-            _ => self.responses.push((group, 1)),
+    #[inline]
+    pub(crate) fn count(&mut self, request: RequestMeta, permit: Option<Box<ReadPermit>>) {
+        if let Some(permit) = permit {
+            self.read_permits.push(*permit);
+        }
+        if let Some(last) = self.responses.last_mut()
+            && last.began == request.at
+            && last.profile.absorb(&request.profile)
+        {
+            last.requests += 1;
+        } else {
+            self.responses.push(Completed {
+                began: request.at,
+                profile: request.profile,
+                requests: 1,
+            });
         }
     }
 
@@ -109,16 +112,28 @@ impl Outbound {
     }
 
     /// All of it was written: gives its memory back, and notes how long the requests have taken.
-    pub(crate) fn clear(&mut self, now: Duration, counters: &RequestCounters) {
+    pub(crate) fn clear(
+        &mut self,
+        now: Duration,
+        counters: &RequestCounters,
+        recorder: &Recorder,
+        client: IpAddr,
+    ) {
         empty(&mut self.bytes);
         self.read_permits.clear();
-        for ((at, kind), responses) in self.responses.drain(..) {
-            let took = now.saturating_sub(at);
-            counters.latencies.add(took, responses);
-            match kind {
-                None => {}
-                Some(WriteType::Cas) => counters.lwt_latencies.add(took, responses),
-                Some(_) => counters.counter_latencies.add(took, responses),
+        recorder.record(&self.responses, now, client);
+        for Completed {
+            began,
+            profile,
+            requests,
+        } in self.responses.drain(..)
+        {
+            let took = now.saturating_sub(began);
+            counters.latencies.add(took, requests);
+            if profile.class == RequestClass::Lwt {
+                counters.lwt_latencies.add(took, requests);
+            } else if profile.class == RequestClass::Counter {
+                counters.counter_latencies.add(took, requests);
             }
         }
     }

@@ -21,9 +21,13 @@ impl Responder {
         self.encoder.void(out, self.head(warnings));
     }
 
-    /// An error.
+    /// An error. It is not compressed, so that its code can be read from the frame.
     pub(crate) fn error(&self, error: &ErrorBody, out: &mut BytesMut) {
-        self.encoder.error(out, self.stream, &with_code(error));
+        let encoder = Encoder {
+            compression: None,
+            ..self.encoder
+        };
+        encoder.error(out, self.stream, &with_code(error));
     }
 
     /// The head that comes before the response.

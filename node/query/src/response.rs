@@ -73,9 +73,18 @@ pub(crate) fn is_error(frame: &[u8]) -> bool {
     frame.get(4) == Some(&Opcode::Error.code())
 }
 
-/// Whether an encoded frame may be a syntax error. The code follows the nine bytes of the header, unless a flag in the second one
-/// says that the body is compressed.
-pub(crate) fn may_be_syntax_error(frame: &[u8]) -> bool {
-    let code = ErrorCode::SyntaxError.code().to_be_bytes();
-    is_error(frame) && (frame.get(1) != Some(&0) || frame.get(9..13) == Some(&code))
+/// The code of an error that a [`Responder`] has encoded. It follows the nine bytes of the header, and the id of a trace.
+#[inline]
+pub(crate) fn error_code(frame: &[u8]) -> Option<ErrorCode> {
+    const TRACING: u8 = 2;
+    is_error(frame).then(|| {
+        let start = if frame.get(1) == Some(&TRACING) {
+            9 + 16
+        } else {
+            9
+        };
+        let code = frame.get(start..).and_then(<[u8]>::first_chunk);
+        code.and_then(|code| ErrorCode::from_code(u32::from_be_bytes(*code)))
+            .unwrap_or(ErrorCode::ServerError)
+    })
 }

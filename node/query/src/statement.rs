@@ -16,6 +16,7 @@ use node_cluster::ClusterState;
 
 use crate::failure;
 use crate::statement_id::Fingerprint;
+use crate::stats::{RequestClass, Subject};
 
 /// A statement that was parsed and planned, with its metadata in the form in which it is sent.
 #[derive(Debug)]
@@ -32,6 +33,8 @@ pub(crate) struct Statement {
     pub(crate) has_changed: bool,
     /// Of the keyspace and text that it was prepared with, if it was.
     pub(crate) fingerprint: Option<Fingerprint>,
+    /// For statistics, if it reads or writes a table.
+    pub(crate) subject: Option<Subject>,
     /// The markers as described to clients.
     variables: ColumnsMetadata,
     /// The markers that are the partition key.
@@ -42,6 +45,8 @@ pub(crate) struct Statement {
     schema: Uuid,
     /// See [`Statement::redacted`].
     redacted: OnceLock<String>,
+    /// See [`Statement::normalized`].
+    normalized: OnceLock<Arc<str>>,
 }
 
 /// The kind of a statement, by the component that executes it.
@@ -160,7 +165,8 @@ impl Statement {
         keyspace: Option<&str>,
         text: &str,
     ) -> Result<Self, ErrorBody> {
-        let parsed = cql_syntax::parse_statement(text).map_err(|error| failure::syntax(&error))?;
+        let (parsed, digest) =
+            cql_syntax::parse_with_digest(text).map_err(|error| failure::syntax(&error))?;
         let prepared = cql_plan::prepare(&parsed, &state.schema, keyspace)
             .map_err(|error| failure::plan(&error, text))?;
         let access = matches!(prepared.kind, PreparedKind::Access)
@@ -175,10 +181,22 @@ impl Statement {
             ))
             .with_code(DiagnosticCode::Limit.as_str()));
         }
-        Ok(Self::new(text, prepared, access, state.schema.version()))
+        Ok(Self::new(
+            text,
+            digest,
+            prepared,
+            access,
+            state.schema.version(),
+        ))
     }
 
-    fn new(text: &str, prepared: Prepared, access: Option<AccessStatement>, schema: Uuid) -> Self {
+    fn new(
+        text: &str,
+        digest: u64,
+        prepared: Prepared,
+        access: Option<AccessStatement>,
+        schema: Uuid,
+    ) -> Self {
         let Prepared {
             variables: markers,
             pk_indexes,
@@ -203,7 +221,18 @@ impl Statement {
         // A plan takes a few times its text.
         let bytes = 2_048 + text.len() * 8 + items * ITEM_BYTES + metadata_bytes;
         let text: Arc<str> = Arc::from(text);
+        let subject = match &kind {
+            PreparedKind::Read(plan) => Some((plan.table().id, RequestClass::Read)),
+            PreparedKind::Write(plan) => Some((plan.table().id, RequestClass::Write)),
+            PreparedKind::Batch(batch) => batch
+                .statements
+                .first()
+                .map(|plan| (plan.table().id, RequestClass::Batch)),
+            _ => None,
+        };
         Self {
+            subject: subject.map(|(table, class)| Subject::new(digest, table, class)),
+            normalized: OnceLock::new(),
             kind: StatementKind::new(&text, kind, access, columns),
             text,
             markers,
@@ -221,6 +250,26 @@ impl Statement {
     /// Its text for the audit; the first call costs a look at all of it.
     pub(crate) fn redacted(&self) -> &str {
         self.redacted.get_or_init(|| described(&self.text))
+    }
+
+    /// The beginning of its text without literals.
+    pub(crate) fn normalized(&self) -> Arc<str> {
+        const BYTES_MAX: usize = 1 << 10;
+        Arc::clone(self.normalized.get_or_init(|| {
+            let mut text = beginning(&self.text);
+            if text.len() < self.text.len() {
+                // A part of a UUID would pass for a name.
+                text = text.trim_end_matches(|letter: char| {
+                    letter.is_ascii_alphanumeric() || letter == '-'
+                });
+            }
+            let mut shown = cql_syntax::normalized(text);
+            if shown.len() > BYTES_MAX || text.len() < self.text.len() {
+                shown.truncate(shown.floor_char_boundary(BYTES_MAX));
+                shown.push_str(" ...");
+            }
+            shown.into()
+        }))
     }
 
     /// What a client learns when it prepares the statement.

@@ -10,13 +10,15 @@
 
 use std::cell::{Cell, RefCell};
 use std::future::{Future, poll_fn};
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
 use node_env::NodeClock;
 use node_env::scheduler::{Class, Scheduler, YieldState};
+
+use crate::stats::{Profile, Recorder};
 
 /// Frames that are executed in one time slice.
 const FRAMES_MAX: usize = 64;
@@ -31,6 +33,7 @@ const FRAMES_PER_CLOCK_CHECK: usize = 4;
 /// The time slice of one connection.
 pub(crate) struct TimeSlice {
     clock: Arc<NodeClock>,
+    recorder: Rc<Recorder>,
     start: Cell<Duration>,
     frames: Cell<usize>,
     steps: Cell<u64>,
@@ -39,13 +42,14 @@ pub(crate) struct TimeSlice {
 }
 
 impl TimeSlice {
-    pub(crate) fn new(clock: Arc<NodeClock>) -> Self {
+    pub(crate) fn new(clock: Arc<NodeClock>, recorder: Rc<Recorder>) -> Self {
         Self {
             start: Cell::new(clock.monotonic()),
             frames: Cell::new(0),
             steps: Cell::new(0),
             class: RefCell::default(),
             clock,
+            recorder,
         }
     }
 
@@ -109,16 +113,14 @@ impl TimeSlice {
         self.now().saturating_sub(self.start.get())
     }
 
-    /// A request in flight whose steps are counted.
-    pub(crate) async fn counted<T>(
-        self: Rc<Self>,
-        mut request: Pin<Box<dyn Future<Output = T>>>,
-    ) -> T {
-        poll_fn(|context| {
-            self.steps.set(self.steps.get().wrapping_add(1));
-            request.as_mut().poll(context)
-        })
-        .await
+    /// Lets a request in flight take a step, which adds to its profile.
+    #[inline]
+    pub(crate) fn step<T>(&self, profile: &mut Profile, step: impl FnOnce() -> T) -> T {
+        self.steps.set(self.steps.get().wrapping_add(1));
+        self.recorder.current.set(*profile);
+        let result = step();
+        *profile = self.recorder.current.take();
+        result
     }
 
     /// How many steps requests in flight have gone.

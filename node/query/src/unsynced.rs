@@ -96,11 +96,7 @@ impl UnsyncedResponses {
         let may_leave = |unsynced: &mut Unsynced| is_durable(unsynced.sync.until);
         while let Some(unsynced) = self.responses.pop_front_if(may_leave) {
             bytes += unsynced.bytes;
-            out.count(
-                unsynced.request,
-                unsynced.sync.request_kind,
-                unsynced.permit,
-            );
+            out.count(unsynced.request, unsynced.permit);
         }
         if bytes == 0 {
             return;
@@ -146,6 +142,7 @@ mod tests {
             let request = RequestMeta {
                 stream: 0,
                 at: Duration::ZERO,
+                profile: Default::default(),
             };
             let sync = SyncWait::read(LogPosition(position), Consistency::One);
             unsynced.push(request, sync, frame.as_bytes());

@@ -247,6 +247,14 @@ pub struct Recording {
 }
 
 impl Recording {
+    /// The steps until now, in the order of their times.
+    #[must_use]
+    pub fn steps_so_far(&self) -> Vec<Step> {
+        let mut steps = self.steps.borrow().clone();
+        steps.sort_by_key(|step| step.at);
+        steps
+    }
+
     /// In the order of their times, once the trace is dropped. Replicas that respond after the client could be are waited for, a little.
     ///
     /// # Cancel safety

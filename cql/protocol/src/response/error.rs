@@ -39,6 +39,15 @@ macro_rules! errors {
             pub fn code(self) -> u32 {
                 self as u32
             }
+
+            /// The error with that number.
+            #[must_use]
+            pub fn from_code(code: u32) -> Option<Self> {
+                match code {
+                    $( $code => Some(Self::$name), )+
+                    _ => None,
+                }
+            }
         }
 
         impl ErrorKind {

@@ -14,7 +14,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 use super::state::{CloseReason, Connection, unexpected};
 use crate::exec::Outcome;
 use crate::login::{Authenticator, Credentials};
-use crate::outbound::RequestMeta;
 use crate::responder::Responder;
 use crate::session::Stage;
 
@@ -171,12 +170,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Connection<'_, S> {
         start: usize,
         result: Result<(), ErrorBody>,
     ) {
-        let meta = RequestMeta {
-            stream: responder.stream,
-            at: self.slice.start(),
-        };
         self.handle_outcome(
-            meta,
+            self.slice.start(),
             responder,
             start,
             result.map(|()| Outcome::READY),

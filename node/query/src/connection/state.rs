@@ -1,8 +1,10 @@
 //! The state of a connection, and the steps that the handshake, the fast path and the slow path share.
 
 use std::collections::VecDeque;
+use std::future::poll_fn;
 use std::io;
 use std::rc::Rc;
+use std::time::Duration;
 
 use cql_protocol::{Encoder, ErrorBody, ErrorKind, Frame, FrameError, ProtocolError, Request};
 use futures_util::stream::FuturesUnordered;
@@ -20,9 +22,10 @@ use crate::inbound::{Inbound, MemoryPermit};
 use crate::login::Credentials;
 use crate::outbound::{Outbound, RequestMeta};
 use crate::responder::Responder;
-use crate::response::{Response, is_error};
+use crate::response::{Response, error_code};
 use crate::service::Service;
 use crate::session::Session;
+use crate::stats::ErrorClass;
 use crate::time_slice::TimeSlice;
 use crate::unsynced::UnsyncedResponses;
 
@@ -176,12 +179,17 @@ impl<S> Connection<'_, S> {
     /// Does what the outcome of a request asks for; what was answered begins at `start` of the output.
     pub(super) fn handle_outcome(
         &mut self,
-        meta: RequestMeta,
+        at: Duration,
         responder: Responder,
         start: usize,
         outcome: Result<Outcome, ErrorBody>,
         permit: Option<MemoryPermit>,
     ) {
+        let mut meta = RequestMeta {
+            stream: responder.stream,
+            at,
+            profile: self.service.executor.recorder.current.take(),
+        };
         let outcome = outcome.unwrap_or_else(|error| {
             self.service.executor.clients.counters.count(&error);
             responder.error(&error, &mut self.outbound.bytes);
@@ -190,10 +198,10 @@ impl<S> Connection<'_, S> {
         match outcome {
             Outcome::Ready(sync) => {
                 let (_, response) = self.outbound.bytes.split_at(start);
-                self.count_response(Some(response));
+                meta.profile.error = self.count_response(Some(response));
                 let coordinator = self.service.executor.coordinator();
                 if coordinator.is_durable(sync.until) {
-                    self.outbound.count(meta, sync.request_kind, None);
+                    self.outbound.count(meta, None);
                 } else {
                     self.unsynced.push(meta, sync, response);
                     self.outbound.bytes.truncate(start);
@@ -208,22 +216,23 @@ impl<S> Connection<'_, S> {
                 let coordinator = self.service.executor.coordinator();
                 coordinator.deliver(ticket, Rc::clone(&self.mailbox), tag);
             }
-            Outcome::Later(request) => {
-                let response = Rc::clone(&self.slice).counted(request);
-                self.pending.push(Box::pin(async move {
-                    let _permit = permit;
-                    (meta, response.await)
-                }));
+            Outcome::Later(mut request) => {
+                let slice = Rc::clone(&self.slice);
+                self.pending.push(Box::pin(poll_fn(move |context| {
+                    let _held = &permit;
+                    let polled = slice.step(&mut meta.profile, || request.as_mut().poll(context));
+                    polled.map(|response| (meta, response))
+                })));
             }
         }
     }
 
-    pub(super) fn count_response(&self, frame: Option<&[u8]>) {
+    pub(super) fn count_response(&self, frame: Option<&[u8]>) -> Option<ErrorClass> {
         let counters = &self.service.counters;
         counters.completed.add(1);
-        if frame.is_some_and(is_error) {
-            counters.errors.add(1);
-        }
+        let code = error_code(frame?)?;
+        counters.errors.add(1);
+        Some(code.into())
     }
 
     /// Answers a frame that is no request.

@@ -14,11 +14,13 @@ use crate::exec::offload::OffloadQueue;
 use crate::exec::read_reply::{RowsReply, Summary};
 use crate::failure;
 use crate::response::{Response, SyncWait};
+use crate::stats::Recorder;
 
 /// The pages of an aggregate, and the response that they become.
 pub(super) struct Aggregation {
     coordinator: Rc<Coordinator>,
     offload: Rc<OffloadQueue>,
+    recorder: Rc<Recorder>,
     command: ReadCommand,
     reply: RowsReply,
     /// The rows and tombstones of the worst page.
@@ -31,12 +33,14 @@ impl Aggregation {
     pub(super) fn new(
         coordinator: Rc<Coordinator>,
         offload: Rc<OffloadQueue>,
+        recorder: Rc<Recorder>,
         command: ReadCommand,
         reply: RowsReply,
     ) -> Self {
         Self {
             coordinator,
             offload,
+            recorder,
             command,
             reply,
             summary: Summary::default(),
@@ -78,7 +82,9 @@ impl Aggregation {
             let page = self
                 .coordinator
                 .read_async(state, table, command, self.reply.terms);
-            let mut page = page.await.map_err(|error| failure::read(&error, level))?;
+            let page = page.await;
+            self.recorder.read_page(page.as_ref());
+            let mut page = page.map_err(|error| failure::read(&error, level))?;
             // Each page counts for itself, as in Cassandra: the worst one decides whether the client is warned.
             if page.stats.tombstones > self.summary.stats.tombstones {
                 self.summary.rows = page.parts.iter().map(ReadResult::row_count).sum();

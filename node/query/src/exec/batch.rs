@@ -27,6 +27,7 @@ use crate::response::Response;
 use crate::session::Session;
 use crate::statement::{Statement, StatementKind, WriteStatement};
 use crate::statement_cache::{LastStatement, StatementCache};
+use crate::stats::RequestClass;
 use crate::values::MarkerValues;
 
 /// Statements that are bound in one time slice; some tenths of a millisecond.
@@ -132,6 +133,7 @@ impl BatchBinder {
     fn note_counters(&mut self, shared: &Rc<Conditionals>) {
         if self.contents.has_counters {
             self.writing.reply.is_counter = true;
+            self.writing.recorder.classify(RequestClass::Counter);
             self.writing.reply.counters = Some(Arc::clone(&shared.counters));
         }
     }
@@ -173,6 +175,11 @@ impl BatchBinder {
                 "Invalid statement in batch: only UPDATE, INSERT and DELETE statements are allowed.",
             ));
         };
+        if index == 0 {
+            self.writing
+                .recorder
+                .begin(&statement.subject, true, || statement.normalized());
+        }
         if index >= self.admitted {
             caller.admit(statement, self.writing.reply.terms.level, state)?;
         }

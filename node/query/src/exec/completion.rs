@@ -11,12 +11,14 @@ use super::outcome::{Outcome, Reply};
 use super::read;
 use crate::responder::Responder;
 use crate::response::{Response, SyncWait, is_error};
+use crate::stats::Recorder;
 
 /// Drives an [`Outcome`] to its response.
 #[derive(Clone)]
 pub(crate) struct Completer {
     pub(super) coordinator: Rc<Coordinator>,
     pub(super) offload: Rc<OffloadQueue>,
+    pub(super) recorder: Rc<Recorder>,
 }
 
 impl Completer {
@@ -30,7 +32,7 @@ impl Completer {
         match reply {
             Reply::Rows(reply) => {
                 let read = self.coordinator.on_shard_read(response, reply.terms);
-                read::reply_with(read, reply, &self.offload, out)
+                read::reply_with(read, reply, &self.offload, &self.recorder, out)
             }
             Reply::Write(reply) => {
                 let written = self.coordinator.on_shard_write(response, reply.terms);

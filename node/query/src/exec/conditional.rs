@@ -23,6 +23,7 @@ use crate::failure;
 use crate::response::{RequestKind, Response, SyncWait};
 use crate::routing::Routing;
 use crate::statement::result_metadata;
+use crate::stats::RequestClass;
 
 const NEWER_CELLS: &str = "The row has cells with a later write time than this conditional write, which does not change those; \
     do not mix conditional and plain writes, or USING TIMESTAMP, on one row";
@@ -85,6 +86,11 @@ pub(super) fn run(
         timeout,
         ignores_timestamp,
     } = bound;
+    writing.recorder.classify(RequestClass::Lwt);
+    writing
+        .recorder
+        .keys()
+        .observe(table.id, &update.key, true, || table.token(&update.key));
     writing
         .coordinator
         .check_clock([table.id])

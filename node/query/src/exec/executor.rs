@@ -37,6 +37,7 @@ use crate::statement::{
     Explain, Select, Statement, StatementKind, Utility, UtilityKind, WriteStatement, check_keyspace,
 };
 use crate::statement_id::StatementId;
+use crate::stats::{Recorder, RequestClass};
 
 /// Runs the requests of all connections of one shard. A clone does the same.
 #[derive(Clone)]
@@ -45,6 +46,7 @@ pub struct Executor {
     pub(crate) clients: Rc<Clients>,
     pub(crate) group0: Group0Handle,
     pub(crate) completer: Completer,
+    pub(crate) recorder: Rc<Recorder>,
     pub(super) schema_sync: Rc<SchemaSync>,
     pub(super) limits: Setting<QueryLimits>,
     pub(super) offload: Rc<OffloadQueue>,
@@ -63,8 +65,18 @@ impl Executor {
         spawn: Arc<dyn Spawn>,
     ) -> Self {
         let offload = Rc::new(OffloadQueue::new(spawn));
+        let Some(stats) = clients.stats.get(coordinator.shard().index()) else {
+            unreachable!("each shard has statistics")
+        };
+        let recorder = Rc::new(Recorder::new(
+            Arc::clone(stats),
+            Setting::from(&clients.sampling),
+            Setting::from(&clients.limits),
+            Arc::clone(coordinator.clock()),
+        ));
         Self {
             completer: Completer {
+                recorder: Rc::clone(&recorder),
                 coordinator: Rc::clone(&coordinator),
                 offload: Rc::clone(&offload),
             },
@@ -72,6 +84,7 @@ impl Executor {
             coordinator,
             clients: Rc::new(clients.clone()),
             group0,
+            recorder,
             limits: Setting::from(&clients.limits),
             offload,
             conditionals: Rc::new(Conditionals::new(counters)),
@@ -114,6 +127,8 @@ impl Executor {
             .note(|| "Parsing and planning the statement".to_owned());
         let statement = Statement::plan(&state, keyspace, query.text)
             .inspect_err(|error| session.caller.audit_denial(query.text, error))?;
+        self.recorder
+            .begin(&statement.subject, false, || statement.normalized());
         let execution = Execution::new(
             responder,
             &session.caller,
@@ -143,6 +158,8 @@ impl Executor {
         {
             return Err(ErrorBody::unprepared(execute.id));
         }
+        self.recorder
+            .begin(&statement.subject, false, || statement.normalized());
         let execution = Execution::new(
             responder,
             &session.caller,
@@ -264,7 +281,7 @@ impl Executor {
                 read::fetch(
                     &self.coordinator,
                     &self.clients.rate_limiter,
-                    &self.offload,
+                    (&self.offload, &self.recorder),
                     state,
                     &command,
                     reply,
@@ -309,7 +326,7 @@ impl Executor {
         read::fetch(
             &self.coordinator,
             &self.clients.rate_limiter,
-            &self.offload,
+            (&self.offload, &self.recorder),
             state,
             command,
             reply,
@@ -356,6 +373,7 @@ impl Executor {
     /// The writes of a request that runs in this state of the cluster.
     fn writing(&self, state: Rc<ShardView>, mut reply: WriteReply) -> WriteExecution {
         if reply.is_counter {
+            self.recorder.classify(RequestClass::Counter);
             reply.counters = Some(Arc::clone(&self.conditionals.counters));
         }
         WriteExecution {
@@ -364,6 +382,7 @@ impl Executor {
             limits: self.limits.get(),
             clients: Rc::clone(&self.clients),
             reply,
+            recorder: Rc::clone(&self.recorder),
         }
     }
 

@@ -32,6 +32,7 @@ use crate::session::Session;
 use crate::statement::{Statement, check_keyspace};
 use crate::statement_cache::{LastStatement, StatementCache};
 use crate::statement_id::StatementId;
+use crate::stats::Subject;
 
 /// With more bytes than this values take a time slice's time to bind; a text takes that with a quarter of it.
 const VALUES_PER_SLICE: usize = 256 << 10;
@@ -57,11 +58,12 @@ struct Parser {
 }
 
 /// The work left for the shard to do.
+#[expect(clippy::large_enum_variant, reason = "it is moved once")]
 enum Parsed {
     /// To keep a statement.
     Prepare(StatementId, Arc<Statement>),
-    /// To carry it out.
-    Run(Bound),
+    /// To carry it out; with its normalized text.
+    Run(Bound, Option<Subject>, Arc<str>),
 }
 
 impl Parser {
@@ -114,7 +116,7 @@ impl Parser {
         // Others of the connection may have gone on meanwhile.
         let bound = execution.bind(&statement.kind, &self.limits)?;
         bound
-            .map(Parsed::Run)
+            .map(|bound| Parsed::Run(bound, statement.subject, statement.normalized()))
             .ok_or_else(|| failure::invalid("the request is too large for a USE statement"))
     }
 }
@@ -175,7 +177,10 @@ impl Executor {
         let mut bytes = BytesMut::new();
         let outcome = match parsed.inspect_err(|error| self.clients.counters.count(error))? {
             Parsed::Prepare(id, statement) => self.prepared(responder, id, statement, &mut bytes),
-            Parsed::Run(bound) => self.run_bound(responder, state, bound, &mut bytes)?,
+            Parsed::Run(bound, subject, text) => {
+                self.recorder.begin(&subject, false, || text);
+                self.run_bound(responder, state, bound, &mut bytes)?
+            }
         };
         self.completer.complete(outcome, bytes).await
     }

@@ -20,6 +20,7 @@ use crate::rate_limit::RateLimiter;
 use crate::response::SyncWait;
 use crate::routing::Routing;
 use crate::statement::Select;
+use crate::stats::{Recorder, RequestClass};
 
 impl Execution<'_> {
     /// The storage command for a read.
@@ -39,7 +40,7 @@ impl Execution<'_> {
 pub(super) fn fetch(
     coordinator: &Rc<Coordinator>,
     rate_limiter: &RateLimiter,
-    offload: &Rc<OffloadQueue>,
+    (offload, recorder): (&Rc<OffloadQueue>, &Rc<Recorder>),
     state: Rc<ShardView>,
     command: &ReadCommand,
     mut reply: RowsReply,
@@ -59,12 +60,19 @@ pub(super) fn fetch(
     }
     if let Partitions::Keys(keys) = &command.partitions {
         let table = reply.select.plan.table();
+        for key in keys {
+            recorder
+                .keys()
+                .observe(table.id, key, false, || table.token(key));
+        }
         rate_limiter.admit(
             table,
             RateLimitedOperation::Read,
             keys.iter().map(|key| table.token(key)),
             coordinator.clock(),
         )?;
+    } else {
+        recorder.classify(RequestClass::Scan);
     }
     let table = reply.select.plan.table();
     if table.view.is_some() || !table.views().is_empty() {
@@ -72,12 +80,18 @@ pub(super) fn fetch(
     }
     if let Some(groups) = reply.groups.take() {
         let (coordinator, offload) = (Rc::clone(coordinator), Rc::clone(offload));
-        let pages = Aggregation::new(coordinator, offload, command.clone(), reply);
+        let pages = Aggregation::new(
+            coordinator,
+            offload,
+            Rc::clone(recorder),
+            command.clone(),
+            reply,
+        );
         return Ok(Outcome::later(responder, pages.respond(state, groups)));
     }
     let table = reply.select.plan.table();
     let read = coordinator.read(&state, table, command, reply.terms);
-    reply_with(read, reply, offload, out)
+    reply_with(read, reply, offload, recorder, out)
 }
 
 #[cold]
@@ -106,10 +120,14 @@ pub(super) fn reply_with(
     read: Result<ReadOutcome, ReadError>,
     reply: RowsReply,
     offload: &Rc<OffloadQueue>,
+    recorder: &Rc<Recorder>,
     out: &mut BytesMut,
 ) -> Result<Outcome, ErrorBody> {
     let (responder, level) = (reply.responder, reply.terms.level);
     let offload = || Rc::clone(offload);
+    if let Ok(ReadOutcome::Local(result, _)) = &read {
+        recorder.read(result.row_count(), result.stats.tombstones);
+    }
     match read {
         Ok(ReadOutcome::Local(result, position)) if reply.needs_offload(&result) => {
             let page = ReadPage::of(result, position);
@@ -121,13 +139,17 @@ pub(super) fn reply_with(
         }
         Ok(ReadOutcome::OtherShard(ticket)) => Ok(Outcome::Sent(ticket, Reply::Rows(reply))),
         Ok(ReadOutcome::Pending(page)) => {
-            let offload = offload();
+            let (offload, recorder) = (offload(), Rc::clone(recorder));
             Ok(Outcome::later(responder, async move {
                 let page = page.await;
+                recorder.read_page(page.as_ref());
                 let page = page.map_err(|error| failure::read(&error, level))?;
                 reply.respond(page, offload).await
             }))
         }
-        Err(error) => Err(failure::read(&error, level)),
+        Err(error) => {
+            recorder.read_page(Err(&error));
+            Err(failure::read(&error, level))
+        }
     }
 }

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use bytes::BytesMut;
-use cql_protocol::{Frame, Opcode, Request, StatementSource};
+use cql_protocol::{ErrorCode, Frame, Opcode, Request, StatementSource};
 use cql_schema::Schema;
 use node_coordinator::{Coordinator, Recording, Trace, TracedRequest};
 use node_env::Sampling;
@@ -15,7 +15,7 @@ use node_env::Sampling;
 use super::completion::Completer;
 use super::outcome::Outcome;
 use crate::responder::Responder;
-use crate::response::may_be_syntax_error;
+use crate::response::error_code;
 use crate::session::Session;
 use crate::statement::redacted;
 use crate::statement_cache::StatementCache;
@@ -114,7 +114,8 @@ impl TracedExecution {
             request.slow_ttl =
                 (sampling.logs_slow && request.took >= sampling.threshold).then_some(sampling.ttl);
             drop(trace);
-            if may_be_syntax_error(&response.bytes) {
+            let error = error_code(&response.bytes);
+            if error == Some(ErrorCode::SyntaxError) {
                 // All may read traces, and nobody can tell where the password is in what does not parse.
                 request.parameters.remove("query");
             }
@@ -126,20 +127,19 @@ impl TracedExecution {
             {
                 request.parameters.remove("query");
             }
-            match reason {
-                Reason::Requested => responder.encoder.name_trace(
-                    &mut response.bytes,
-                    completer
-                        .coordinator
-                        .traces()
-                        .store(request, recording)
-                        .await,
-                ),
-                Reason::MayBeSlow if request.slow_ttl.is_none() => {}
-                Reason::Sampled | Reason::MayBeSlow => completer
-                    .coordinator
-                    .traces()
-                    .store_in_background(request, recording),
+            let traces = completer.coordinator.traces();
+            let id = (reason != Reason::MayBeSlow || request.slow_ttl.is_some())
+                .then(|| traces.new_id(&request));
+            completer
+                .recorder
+                .traced(&request, id, &recording, error.map(Into::into));
+            match id {
+                Some(id) if reason == Reason::Requested => {
+                    traces.store(id, request, recording).await;
+                    responder.encoder.name_trace(&mut response.bytes, id);
+                }
+                Some(id) => traces.store_in_background(id, request, recording),
+                None => {}
             }
             response
         }))

@@ -31,6 +31,7 @@ use crate::limits::QueryLimits;
 use crate::response::{RequestKind, Response, SyncWait};
 use crate::routing::Routing;
 use crate::statement::WriteStatement;
+use crate::stats::Recorder;
 
 /// Drafts of one request that are read for before other tasks of the shard run.
 const READS_PER_SLICE: usize = 64;
@@ -126,6 +127,7 @@ pub(super) struct WriteExecution {
     pub(super) state: Rc<ShardView>,
     pub(super) limits: QueryLimits,
     pub(super) clients: Rc<Clients>,
+    pub(super) recorder: Rc<Recorder>,
     pub(super) reply: WriteReply,
 }
 
@@ -196,6 +198,11 @@ impl WriteExecution {
     /// Rejects what is too large, or comes too often, and notes what the client is warned of.
     #[inline]
     fn admit(&mut self, mutations: &[Mutation]) -> Result<(), ErrorBody> {
+        for mutation in mutations {
+            self.recorder
+                .keys()
+                .observe(mutation.table, &mutation.key, true, || mutation.token);
+        }
         let tables = mutations.iter().map(|mutation| mutation.table);
         self.coordinator
             .check_clock(tables)

@@ -1,0 +1,271 @@
+//! Records the requests of one shard.
+
+use std::cell::Cell;
+use std::net::IpAddr;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use cql_mutation::ReadResult;
+use cql_types::{TableId, Uuid, length_u32};
+use node_coordinator::{ReadError, ReadPage, Recording, Step, TracedRequest};
+use node_env::{LatencyHistogram, NodeClock, Sampling, Setting};
+
+use super::hot_keys::KeySampler;
+use super::profile::{ErrorClass, Profile, RequestClass, Subject};
+use super::shard::{Recorded, ShardStats};
+use super::slow_queries::{self, SlowQuery};
+use super::statements::{self, StatementStats};
+use crate::limits::QueryLimits;
+
+/// Statements that are found without the lock.
+const RECENT: usize = 64;
+
+/// A slow query keeps so many steps from each end of its trace.
+const STEPS_PER_END: usize = 32;
+
+/// Requests that began together, and have the same profile.
+pub(crate) struct Completed {
+    pub(crate) began: Duration,
+    pub(crate) profile: Profile,
+    pub(crate) requests: u64,
+}
+
+/// A statement that the statistics have, as of a generation.
+#[derive(Clone, Copy, Default)]
+struct Known {
+    digest: u64,
+    generation: u64,
+    table_slot: u32,
+}
+
+/// Holds the profile of the request that the shard works on. Its connection puts it here before each step, and takes it after.
+pub(crate) struct Recorder {
+    pub(crate) current: Cell<Profile>,
+    recent: [Cell<Known>; RECENT],
+    stats: Arc<ShardStats>,
+    sampling: Setting<Sampling>,
+    limits: Setting<QueryLimits>,
+    clock: Arc<NodeClock>,
+}
+
+impl Recorder {
+    pub(crate) fn new(
+        stats: Arc<ShardStats>,
+        sampling: Setting<Sampling>,
+        limits: Setting<QueryLimits>,
+        clock: Arc<NodeClock>,
+    ) -> Self {
+        Self {
+            current: Cell::default(),
+            recent: std::array::from_fn(|_| Cell::default()),
+            stats,
+            sampling,
+            limits,
+            clock,
+        }
+    }
+
+    #[inline]
+    pub(crate) fn keys(&self) -> &KeySampler {
+        &self.stats.keys
+    }
+
+    /// The request executes this statement, or a batch that begins with it.
+    #[inline]
+    pub(crate) fn begin(
+        &self,
+        subject: &Option<Subject>,
+        begins_batch: bool,
+        text: impl FnOnce() -> Arc<str>,
+    ) {
+        let Some(Subject {
+            digest,
+            table,
+            class,
+        }) = *subject
+        else {
+            return;
+        };
+        let digest = digest | u64::from(begins_batch);
+        let Some(recent) = self.recent.get((digest >> 56) as usize % RECENT) else {
+            unreachable!("the remainder is an index")
+        };
+        let generation = self.stats.generation.load(Ordering::Relaxed);
+        if (recent.get().digest, recent.get().generation) != (digest, generation) {
+            let table_slot = self.register(digest, text, table, begins_batch);
+            recent.set(Known {
+                digest,
+                generation,
+                table_slot,
+            });
+        }
+        self.current.set(Profile {
+            statement: digest,
+            table: recent.get().table_slot,
+            class: if begins_batch {
+                RequestClass::Batch
+            } else {
+                class
+            },
+            ..Profile::default()
+        });
+    }
+
+    /// Returns the slot of the table.
+    #[inline(never)]
+    fn register(
+        &self,
+        digest: u64,
+        text: impl FnOnce() -> Arc<str>,
+        table: TableId,
+        begins_batch: bool,
+    ) -> u32 {
+        let Recorded {
+            tables,
+            table_slots,
+            statements,
+            ..
+        } = &mut *self.stats.recorded.lock();
+        if let Some(known) = statements.get(&digest) {
+            return known.table_slot;
+        }
+        if statements::evict(statements) {
+            self.stats.generation.fetch_add(1, Ordering::Relaxed);
+        }
+        let slot = length_u32(
+            *table_slots
+                .entry(table)
+                .or_insert_with(|| tables.insert(Default::default())),
+        );
+        statements.insert(
+            digest,
+            StatementStats::new(text(), begins_batch, table, slot),
+        );
+        slot
+    }
+
+    /// Its values have shown what kind of request it is.
+    #[inline]
+    pub(crate) fn classify(&self, class: RequestClass) {
+        self.current.update(|profile| Profile { class, ..profile });
+    }
+
+    /// It has read so many more.
+    #[inline]
+    pub(crate) fn read(&self, rows: u64, tombstones: u64) {
+        // Only an aggregate can read billions, and then the exact number tells nothing.
+        let add = |sum: u32, more: u64| {
+            u32::try_from(more.saturating_add(sum.into())).unwrap_or(u32::MAX)
+        };
+        self.current.update(|profile| Profile {
+            rows: add(profile.rows, rows),
+            tombstones: add(profile.tombstones, tombstones),
+            ..profile
+        });
+    }
+
+    /// It has read a page, or failed to.
+    #[inline]
+    pub(crate) fn read_page(&self, page: Result<&ReadPage, &ReadError>) {
+        match page {
+            Ok(page) => self.read(
+                page.parts.iter().map(ReadResult::row_count).sum(),
+                page.stats.tombstones,
+            ),
+            Err(ReadError::Tombstones(tombstones)) => self.read(0, *tombstones),
+            Err(_) => {}
+        }
+    }
+
+    /// Counts requests whose responses were written.
+    pub(crate) fn record(&self, completed: &[Completed], now: Duration, client: IpAddr) {
+        let threshold = self.sampling.get().threshold;
+        let recorded = &mut *self.stats.recorded.lock();
+        for Completed {
+            began,
+            profile,
+            requests,
+        } in completed
+        {
+            let latency = now.saturating_sub(*began);
+            let micros = LatencyHistogram::micros(latency);
+            if let Some(class) = recorded.classes.get_mut(profile.class as usize) {
+                class.record(profile, micros, *requests);
+            }
+            if profile.statement == 0 {
+                continue;
+            }
+            if let Some(table) = recorded.tables.get_mut(profile.table as usize) {
+                table.record(profile, micros, *requests);
+            }
+            if let Some(statement) = recorded.statements.get_mut(&profile.statement) {
+                statement.record(profile, micros, *requests);
+            }
+            if (latency >= threshold || self.has_many_tombstones(profile)) && !profile.is_logged {
+                self.log(recorded, profile, (micros, client), None, None);
+            }
+        }
+    }
+
+    /// The request was traced, and has its response: keeps it with its steps if it was slow.
+    pub(crate) fn traced(
+        &self,
+        request: &TracedRequest,
+        id: Option<Uuid>,
+        recording: &Recording,
+        error: Option<ErrorClass>,
+    ) {
+        let profile = Profile {
+            error,
+            is_logged: true,
+            ..self.current.get()
+        };
+        if request.took >= self.sampling.get().threshold || self.has_many_tombstones(&profile) {
+            let mut steps = recording.steps_so_far();
+            if steps.len() > 2 * STEPS_PER_END {
+                steps.drain(STEPS_PER_END..steps.len() - STEPS_PER_END);
+            }
+            let micros = LatencyHistogram::micros(request.took);
+            self.log(
+                &mut self.stats.recorded.lock(),
+                &profile,
+                (micros, request.client),
+                id,
+                Some(steps.into()),
+            );
+            self.current.set(profile);
+        }
+    }
+
+    #[inline]
+    fn has_many_tombstones(&self, profile: &Profile) -> bool {
+        profile.tombstones > 0 && u64::from(profile.tombstones) > self.limits.get().tombstone_warn
+    }
+
+    #[cold]
+    fn log(
+        &self,
+        recorded: &mut Recorded,
+        profile: &Profile,
+        (micros, client): (u64, IpAddr),
+        trace_id: Option<Uuid>,
+        steps: Option<Arc<[Step]>>,
+    ) {
+        if let Some(statement) = recorded.statements.get(&profile.statement) {
+            let query = SlowQuery {
+                time: self.clock.request_time(),
+                text: Arc::clone(&statement.text),
+                begins_batch: statement.begins_batch,
+                table: statement.table,
+                client,
+                micros,
+                tombstones: profile.tombstones,
+                error: profile.error,
+                trace_id,
+                steps,
+            };
+            slow_queries::push(&mut recorded.slow_queries, query);
+        }
+    }
+}

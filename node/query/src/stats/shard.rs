@@ -1,0 +1,96 @@
+//! The statistics of one shard, as operators read them.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use cql_types::TableId;
+use parking_lot::Mutex;
+use slab::Slab;
+
+use super::hot_keys::KeySampler;
+use super::profile::RequestClass;
+use super::requests::{ClassStats, TableRequests};
+use super::slow_queries::SlowQuery;
+use super::statements::StatementStats;
+
+/// The requests that one shard has coordinated since the node started.
+#[derive(Debug, Default)]
+pub struct ShardStats {
+    pub(super) recorded: Mutex<Recorded>,
+    /// Grows whenever statements or tables are forgotten.
+    pub(super) generation: AtomicU64,
+    /// Their partitions.
+    pub keys: KeySampler,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct Recorded {
+    pub(super) classes: [ClassStats; RequestClass::ALL.len()],
+    pub(super) tables: Slab<TableRequests>,
+    pub(super) table_slots: BTreeMap<TableId, usize>,
+    /// By digest.
+    pub(super) statements: BTreeMap<u64, StatementStats>,
+    pub(super) slow_queries: VecDeque<SlowQuery>,
+}
+
+impl ShardStats {
+    /// Adds its requests of one kind to `sum`.
+    pub fn add_class(&self, class: RequestClass, sum: &mut ClassStats) {
+        if let Some(stats) = self.recorded.lock().classes.get(class as usize) {
+            sum.merge(stats);
+        }
+    }
+
+    /// Adds its requests for one table to `sum`.
+    pub fn add_table(&self, table: TableId, sum: &mut TableRequests) {
+        let recorded = self.recorded.lock();
+        if let Some(stats) = recorded
+            .table_slots
+            .get(&table)
+            .and_then(|slot| recorded.tables.get(*slot))
+        {
+            sum.merge(stats);
+        }
+    }
+
+    /// The number of requests for each table that had any.
+    #[must_use]
+    pub fn requests_by_table(&self) -> Vec<(TableId, u64)> {
+        let recorded = self.recorded.lock();
+        recorded
+            .table_slots
+            .iter()
+            .filter_map(|(table, slot)| Some((*table, recorded.tables.get(*slot)?.count)))
+            .collect()
+    }
+
+    /// The statements that it remembers, by a digest that is the same on all shards.
+    #[must_use]
+    pub fn statements(&self) -> BTreeMap<u64, StatementStats> {
+        self.recorded.lock().statements.clone()
+    }
+
+    /// Oldest first.
+    #[must_use]
+    pub fn slow_queries(&self) -> VecDeque<SlowQuery> {
+        self.recorded.lock().slow_queries.clone()
+    }
+
+    /// Forgets the tables that were dropped, and their statements.
+    pub fn retain(&self, exists: impl Fn(TableId) -> bool) {
+        for (table, _) in self
+            .requests_by_table()
+            .into_iter()
+            .filter(|(table, _)| !exists(*table))
+        {
+            let mut recorded = self.recorded.lock();
+            if let Some(slot) = recorded.table_slots.remove(&table) {
+                recorded.tables.remove(slot);
+            }
+            recorded
+                .statements
+                .retain(|_, statement| statement.table != table);
+            self.generation.fetch_add(1, Ordering::Relaxed);
+        }
+    }
+}
